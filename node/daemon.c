@@ -41,7 +41,7 @@ enum {
     /* seconds after the start until clients from the network are admitted, unless this node leads
      * earlier */
     PATIENCE_S = 2,
-    ROOM_LOOK_S = 10 /* seconds between two looks at the free space of the disk */
+    DISK_CHECK_S = 10 /* seconds between two looks at the free space of the disk */
 };
 
 /* The disk counts as almost full if less than a tenth of it is free, and less than this many
@@ -59,7 +59,7 @@ struct daemon {
     struct monitor *monitor;
     /* The serving part. It accepts connections from the start, and they wait until the other parts
      * of the node exist. Then `serve` points to the same object. */
-    struct serve *door;
+    struct serve *listener;
     struct serve *serve;
     struct control control;
     struct retention *retention;
@@ -73,7 +73,7 @@ struct daemon {
     struct env_timer patience;
     /* when the free space of the disk was checked; the free bytes plus 1 if the disk is almost
      * full, else 0 */
-    uint64_t room_at, room;
+    uint64_t disk_checked_at, little_left;
     bool view_stale, settings_changed;
     bool leading;
     bool gtids_off; /* gtids_off in the newest view that the workers got */
@@ -286,20 +286,20 @@ static void cluster_need(void *owner, struct cluster_need *need)
     }
 }
 
-static void look_for_room(struct daemon *d)
+static void check_disk(struct daemon *d)
 {
     uint64_t now = env_now(d->loop), left, all;
-    if (d->room_at && now - d->room_at < ROOM_LOOK_S * ENV_S) {
+    if (d->disk_checked_at && now - d->disk_checked_at < DISK_CHECK_S * ENV_S) {
         return;
     }
     bool little = env_room(d->loop, d->config->data_dir, &left, &all) && left < all / 10 &&
                   left < LITTLE_ROOM;
-    if (little && !d->room) {
+    if (little && !d->little_left) {
         env_log(d->loop, ENV_WARN, "node: the disk of %s is almost full: %llu MiB are left",
                 d->config->data_dir, (unsigned long long)(left >> 20));
     }
-    d->room_at = now;
-    d->room = little ? left + 1 : 0;
+    d->disk_checked_at = now;
+    d->little_left = little ? left + 1 : 0;
 }
 
 /* Writes a problem of this node that operators must see on every node. Without a problem the text
@@ -321,12 +321,12 @@ static void cluster_note(void *owner, char *text, size_t size)
                  (unsigned long long)d->config->id);
         return;
     }
-    look_for_room(d);
-    if (d->room) {
+    check_disk(d);
+    if (d->little_left) {
         snprintf(
             text, size,
             "its disk is almost full: %llu MiB are left. Make room on all nodes with holdfast log purge --before 7d, or enlarge it",
-            (unsigned long long)(d->room >> 20));
+            (unsigned long long)(d->little_left >> 20));
     }
 }
 
@@ -426,7 +426,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     int rv = env_mkdir(d->loop, config->data_dir, em);
     rv = rv == E_EXISTS ? 0 : rv;
     rv = rv ? rv : identity_open(d->loop, config->data_dir, config->id, &d->identity, em);
-    rv = rv ? rv : control_listen(d->loop, config, &d->door, em);
+    rv = rv ? rv : control_listen(d->loop, config, &d->listener, em);
     rv = rv || config->tls_off ? rv : certificate_open(d->loop, config, &d->certificate, em);
     options.incarnation = d->identity.incarnation;
     rv = rv ? rv : member_tls_open(d->loop, config, &options.tls, &options.seal_key, em);
@@ -463,10 +463,10 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     d->retention = retention_new(&d->control);
     d->control.errant = errant_new(&d->control);
     struct view *view = new_view(d);
-    serve_hold(d->door);
-    rv = control_serve(&d->control, cluster_store(d->cluster), view, &d->door, em);
+    serve_hold(d->listener);
+    rv = control_serve(&d->control, cluster_store(d->cluster), view, &d->listener, em);
     view_unref(view);
-    d->control.serve = d->serve = d->door;
+    d->control.serve = d->serve = d->listener;
     if (!rv) {
         env_timer_open(d->loop, &d->patience, admission_timer_fired);
         env_timer_start(&d->patience, PATIENCE_S * ENV_S);

@@ -29,7 +29,7 @@ void control_close(struct control *control)
     sql_purge_stop(control);
     sql_wait_stop(control);
     judge_stop(control);
-    sql_rotate_stop(control);
+    sql_stop_trial_logins(control);
     control_close_changes(control);
 }
 

@@ -45,13 +45,13 @@ struct control {
     _Atomic bool closing; /* the node is closing; `thread` reads this, too */
     /* control_change.c: changes whose work runs on `thread`, or waits for it */
     struct control_change *working;
-    struct env *thread;           /* control_change.c: for slow work; NULL until it is needed */
-    bool sealing;                 /* passwords.c: old passwords are being encrypted */
-    struct verify_run *verifying; /* sql_check.c: the CHECK BINARY LOGS that runs */
-    struct purge_find *purges;    /* sql_purge.c: PURGE statements that wait */
-    struct sql_waiting *waiting;  /* sql_run.c: statements that wait */
-    struct judge_run *judging;    /* errant.c: verdicts that wait for their alarm */
-    struct rotation *rotations;   /* sql_source.c: trial logins at the source */
+    struct env *thread;               /* control_change.c: for slow work; NULL until it is needed */
+    bool sealing;                     /* passwords.c: old passwords are being encrypted */
+    struct verify_run *verifying;     /* sql_check.c: the CHECK BINARY LOGS that runs */
+    struct purge_find *purges;        /* sql_purge.c: PURGE statements that wait */
+    struct sql_waiting *waiting;      /* sql_run.c: statements that wait */
+    struct judge_run *judging;        /* errant.c: verdicts that wait for their alarm */
+    struct trial_login *trial_logins; /* sql_source.c: trial logins at the source */
     /* errant.c: judges replicas that have more than this node; NULL in some tests: nobody judges
      * them */
     struct errant *errant;

@@ -256,8 +256,8 @@ struct retention {
     struct store_age_search older;
     /* busy: a search, a question to the members or a proposal is under way */
     bool leading, busy, stopped;
-    struct filelist_file stays; /* the oldest file that is not due */
-    char said[FILE_NAME_SIZE];  /* the last warning was about this file */
+    struct filelist_file stays;     /* the oldest file that is not due */
+    char warned_of[FILE_NAME_SIZE]; /* the last warning was about this file */
 };
 
 static const struct state *state_of(const struct retention *r)
@@ -319,11 +319,11 @@ static void members_reported(void *arg)
     if (r->leading && !r->stopped &&
         filelist_find(state_of(r)->files, r->stays.era, r->stays.name, &wanted) && wanted > 0) {
         purge_plan(r->control, wanted, false, &plan);
-        if (plan.n < plan.wanted && strcmp(r->said, plan.file) != 0) {
+        if (plan.n < plan.wanted && strcmp(r->warned_of, plan.file) != 0) {
             env_log(r->control->loop, ENV_WARN,
                     "retention: cannot purge files that are due file=%s why=\"%s\"", plan.file,
                     plan.why);
-            snprintf(r->said, sizeof r->said, "%s", plan.file);
+            snprintf(r->warned_of, sizeof r->warned_of, "%s", plan.file);
         }
         update_held_alarm(r, &plan);
     }
@@ -399,7 +399,7 @@ static void check_retention(struct env_timer *timer)
 void retention_leading(struct retention *r, bool leading)
 {
     r->leading = leading;
-    r->said[0] = '\0';
+    r->warned_of[0] = '\0';
     if (leading && !r->busy && !r->stopped) {
         env_timer_start(&r->timer, LOOK_S * ENV_S);
     }

@@ -20,8 +20,8 @@
  * example 1064 if the statement cannot be read, or 1227 if the account lacks a privilege. */
 enum sql_outcome sql_execute(struct sql_session *session, const char *text, size_t n,
                              struct reply *reply, struct sql_statement **statement);
-/* Makes the final reply on the worker, from the data that the loop has sent. Takes `told`. */
-enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply *told,
+/* Makes the final reply on the worker, from the data that the loop has sent. Takes `from_loop`. */
+enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply *from_loop,
                                       struct reply *reply, struct sql_statement **statement);
 
 /* Checks a statement that is to be prepared, and finds the question marks of its parameters. The
@@ -45,7 +45,7 @@ void sql_wait_stop(struct control *control);
 /* These are called on the loop when the node closes, and reply to the clients. */
 void sql_verify_stop(struct control *control); /* stops a running CHECK BINARY LOGS */
 /* stops trial logins at the source with new login settings */
-void sql_rotate_stop(struct control *control);
+void sql_stop_trial_logins(struct control *control);
 void sql_purge_stop(struct control *control); /* ends a PURGE that has not removed anything yet */
 
 #endif

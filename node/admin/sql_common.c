@@ -26,14 +26,15 @@ bool sql_require_role(struct sql_call *call, uint32_t roles)
 const char *sql_ask(struct sql_call *call, const char *name)
 {
     struct sql_statement *s = call->statement;
-    const char *told = call->session->told ? sql_vars_get(call->session->told, name) : NULL;
+    const char *value = call->session->loop_values ? sql_vars_get(call->session->loop_values, name)
+                                                   : NULL;
     /* Only a statement on a worker can ask the loop for a value. A statement that already runs on
      * the loop may not use such a value. */
-    if (!told && call->control) {
+    if (!value && call->control) {
         sql_fail(call, "a constant value is expected here");
         return NULL;
     }
-    if (!told && (call->asks || !call->failed)) {
+    if (!value && (call->asks || !call->failed)) {
         s->asks = s->asks ? s->asks : sql_vars_new();
         if (sql_vars_set(s->asks, name, NULL)) {
             sql_fail(call, "the statement uses too many variables and functions");
@@ -41,7 +42,7 @@ const char *sql_ask(struct sql_call *call, const char *name)
         }
         call->asks = call->failed = true;
     }
-    return told;
+    return value;
 }
 
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n)

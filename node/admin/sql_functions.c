@@ -229,13 +229,13 @@ static void wait_for_gtids(struct sql_call *call, enum flavour flavour, int64_t 
         return;
     }
     LOCAL_GTIDS(set) = gtid_set_new(flavour);
-    struct gtid lacking;
+    struct gtid awaited;
     if (gtid_set_parse(set, args[0].text, strlen(args[0].text), NULL)) {
         sql_error(call, 1772, "HY000", "Malformed GTID set specification '%.200s'.", args[0].text);
-    } else if (!choose_missing(set, held, &lacking)) {
+    } else if (!choose_missing(set, held, &awaited)) {
         *value = sql_value_number(0);
     } else if (may_wait(call, call->n_args > 1 ? &args[1] : NULL, flavour == FLAVOUR_MYSQL)) {
-        call->statement->lacking = lacking;
+        call->statement->awaited = awaited;
         call->asks = call->failed = true;
     } else {
         *value = sql_value_number(over);

@@ -72,7 +72,7 @@ static inline void sql_wants_current(const struct sql_call *call)
 #define SQL_CURRENT "current"
 /* Asks for a value that only the loop knows. Returns NULL if the loop has not sent it yet. Then the
  * handler must return. The statement runs again from its beginning when the loop has sent the value
- * (session->told). */
+ * (session->loop_values). */
 const char *sql_ask(struct sql_call *call, const char *name);
 /* The loop adds a value with this name to an error if the binlog may contain the columns of a
  * table. The value is a SELECT that the worker can answer from the binlog. */

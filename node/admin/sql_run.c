@@ -167,10 +167,10 @@ enum sql_outcome sql_execute(struct sql_session *session, const char *text, size
 
 /* The source could not answer a question about columns. Replies with the columns from the binlog,
  * or else with the loop's error. */
-static void reply_binlog_columns(struct sql_session *session, const struct reply *told,
+static void reply_binlog_columns(struct sql_session *session, const struct reply *from_loop,
                                  struct reply *reply)
 {
-    const char *select = sql_vars_get(told->told, SQL_COLUMNS);
+    const char *select = sql_vars_get(from_loop->loop_values, SQL_COLUMNS);
     struct sql_statement s = {.text = (char *)(uintptr_t)select, .n = select ? strlen(select) : 0};
     bool found = false;
     if (select && read_statement_tokens(session, &s, reply)) {
@@ -179,33 +179,34 @@ static void reply_binlog_columns(struct sql_session *session, const struct reply
         sql_tokens_free(&s.tokens);
     }
     if (!found) {
-        reply_error(reply, told->code, told->state, "%s", told->message);
+        reply_error(reply, from_loop->code, from_loop->state, "%s", from_loop->message);
     }
 }
 
-enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply *told,
+enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply *from_loop,
                                       struct reply *reply, struct sql_statement **statement)
 {
-    struct sql_statement *s = told->again;
+    struct sql_statement *s = from_loop->again;
     struct sql_call call = make_call(s, session, reply);
     bool goes_on = false;
     reply_ok(reply);
     *statement = NULL;
-    told->again = NULL;
+    from_loop->again = NULL;
     if (ON_WHICH(s->row->where) == ON_BOTH) {
-        sql_filter_rows(&call, told->table);
-        told->table = NULL;
-    } else if (told->kind == REPLY_ERROR) {
-        reply_binlog_columns(session, told, reply);
+        sql_filter_rows(&call, from_loop->table);
+        from_loop->table = NULL;
+    } else if (from_loop->kind == REPLY_ERROR) {
+        reply_binlog_columns(session, from_loop, reply);
     } else {
-        session->told = told->told;
+        session->loop_values = from_loop->loop_values;
         goes_on = run_handler(&call);
-        session->told = NULL;
+        session->loop_values = NULL;
     }
-    for (size_t i = 0; i < told->warnings && !goes_on; i++) {
-        reply_note(reply, told->notes[i].level, told->notes[i].code, "%s", told->notes[i].text);
+    for (size_t i = 0; i < from_loop->warnings && !goes_on; i++) {
+        reply_note(reply, from_loop->notes[i].level, from_loop->notes[i].code, "%s",
+                   from_loop->notes[i].text);
     }
-    reply_free(told);
+    reply_free(from_loop);
     return hand_over_statement(s, goes_on, session, reply, statement);
 }
 
@@ -398,16 +399,16 @@ static void send_asked_values(struct sql_call *call)
     struct sql_statement *s = call->statement;
     const struct gtid_set *held = cluster_state(call->control->cluster)->executed;
     const char *name;
-    if (s->lacking.flavour && !(held && gtid_set_contains(held, &s->lacking)) &&
+    if (s->awaited.flavour && !(held && gtid_set_contains(held, &s->awaited)) &&
         env_now(call->control->loop) < s->session.wait_until) {
-        wait_on_loop(call, &s->lacking, s->session.wait_until);
+        wait_on_loop(call, &s->awaited, s->session.wait_until);
         return;
     }
-    call->reply->told = sql_vars_new();
-    sql_vars_allow(call->reply->told, SQL_VALUES_MAX);
+    call->reply->loop_values = sql_vars_new();
+    sql_vars_allow(call->reply->loop_values, SQL_VALUES_MAX);
     for (size_t i = 0; (name = sql_vars_name(s->asks, i)); i++) {
         char *value = sql_variable_tell(call, name);
-        int rv = sql_vars_set(call->reply->told, name, value);
+        int rv = sql_vars_set(call->reply->loop_values, name, value);
         mem_free(value);
         if (rv) {
             reply_free(call->reply);

@@ -65,8 +65,8 @@ struct source_change {
 enum { CANNOT_CONNECT = 2003 };
 
 /* one trial login */
-struct rotation {
-    struct rotation *next;
+struct trial_login {
+    struct trial_login *next;
     struct control *control;
     struct sql_request *request;
     struct client *client;
@@ -75,38 +75,38 @@ struct rotation {
     size_t n;
 };
 
-static void rotation_free(struct rotation *r)
+static void trial_free(struct trial_login *r)
 {
-    MEM_UNLINK(r->control->rotations, r);
+    MEM_UNLINK(r->control->trial_logins, r);
     client_free(&r->client);
     explicit_bzero(r->what, r->n); /* it contains a password */
     mem_free(r->what);
     mem_free(r);
 }
 
-static void rotation_store(void *owner)
+static void trial_store(void *owner)
 {
-    struct rotation *r = owner;
+    struct trial_login *r = owner;
     control_change(r->control, r->request, r->build, r->what, r->n);
-    rotation_free(r);
+    trial_free(r);
 }
 
-static void rotation_failed(void *owner, uint16_t code, const char *why)
+static void trial_failed(void *owner, uint16_t code, const char *why)
 {
-    struct rotation *r = owner;
+    struct trial_login *r = owner;
     if (code == CANNOT_CONNECT) {
         reply_note(&r->request->reply, "Warning", 1105, "the new login could not be tested: %s",
                    why);
-        rotation_store(r);
+        trial_store(r);
         return;
     }
     reply_fail(&r->request->reply, "nothing was changed: the source refuses the new login: %s",
                why);
     control_reply(r->request);
-    rotation_free(r);
+    trial_free(r);
 }
 
-static const struct client_handler handler = {.ready = rotation_store, .failed = rotation_failed};
+static const struct client_handler handler = {.ready = trial_store, .failed = trial_failed};
 
 /* Logs in to the source with `settings`. After a success, or if the source cannot be reached, it
  * calls control_change with build, what and n. */
@@ -114,10 +114,10 @@ static void sql_try_login(struct sql_call *call, const struct source_settings *s
                           control_build *build, const void *what, size_t n)
 {
     struct source_status link;
-    struct rotation *r = MEM_NEW(struct rotation, .next = call->control->rotations,
-                                 .control = call->control, .request = call->request, .build = build,
-                                 .what = mem_dup(what, n), .n = n);
-    call->control->rotations = r;
+    struct trial_login *r = MEM_NEW(struct trial_login, .next = call->control->trial_logins,
+                                    .control = call->control, .request = call->request,
+                                    .build = build, .what = mem_dup(what, n), .n = n);
+    call->control->trial_logins = r;
     call->later = true;
     source_get_status(call->control->source, &link);
     if (link.phase == SOURCE_OFF) {
@@ -129,13 +129,13 @@ static void sql_try_login(struct sql_call *call, const struct source_settings *s
                             &link.addr, &handler, r);
 }
 
-void sql_rotate_stop(struct control *control)
+void sql_stop_trial_logins(struct control *control)
 {
-    while (control->rotations) {
-        struct rotation *r = control->rotations;
+    while (control->trial_logins) {
+        struct trial_login *r = control->trial_logins;
         control_reply_closing(r->request, false);
         client_end(&r->client);
-        rotation_free(r);
+        trial_free(r);
     }
 }
 

@@ -53,9 +53,9 @@ static void offer_binlog_search(struct table_question *q)
         snprintf(
             reply->message + n, sizeof reply->message - n, "%s",
             ". Or set binlog_row_metadata=FULL on the source: then the binlog contains the columns of each table that is written to");
-        reply->told = sql_vars_new();
+        reply->loop_values = sql_vars_new();
         /* if this fails because the text is too long, the binlog is not searched */
-        (void)sql_vars_set(reply->told, SQL_COLUMNS, q->columns);
+        (void)sql_vars_set(reply->loop_values, SQL_COLUMNS, q->columns);
     }
 }
 

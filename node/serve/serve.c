@@ -100,9 +100,9 @@ struct serve {
     size_t sessions, sessions_max, sessions_peak;
     TAILQ_HEAD(, session_slot) strangers; /* not logged in yet; the oldest is first */
     size_t sessions_wanted;               /* the setting max_connections; 0: not set */
-    size_t refused;        /* connections refused since the last log line about them */
-    uint64_t refused_said; /* time of that log line */
-    bool held;             /* see serve_hold */
+    size_t refused;             /* connections refused since the last log line about them */
+    uint64_t refused_logged_at; /* time of that log line */
+    bool held;                  /* see serve_hold */
     struct parked_connection *parked, **last_parked;
     size_t n_parked;
     unsigned closing; /* number of workers that have not closed yet */
@@ -216,11 +216,11 @@ static void log_refused(struct serve *serve, const char *peer)
 {
     uint64_t now = env_now(serve->loop);
     serve->refused++;
-    if (!serve->refused_said || now - serve->refused_said > ENV_S) {
+    if (!serve->refused_logged_at || now - serve->refused_logged_at > ENV_S) {
         env_log(serve->loop, ENV_WARN,
                 "connections refused peer=%s why=\"too many connections\" sessions=%zu refused=%zu",
                 peer, serve->sessions, serve->refused);
-        serve->refused_said = now;
+        serve->refused_logged_at = now;
         serve->refused = 0;
     }
 }

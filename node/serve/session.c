@@ -75,12 +75,12 @@ static void log_failed_login(const struct session *s, const char *why)
 {
     struct worker *w = s->worker;
     uint64_t now = env_now(s->env);
-    w->logins_unsaid++;
-    if (!w->login_said || now - w->login_said > ENV_S) {
+    w->logins_unlogged++;
+    if (!w->login_logged_at || now - w->login_logged_at > ENV_S) {
         env_log(s->env, ENV_WARN, "login failed id=%lu who=%s why=\"%s\" since_last_line=%zu",
-                (unsigned long)s->sql.connection_id, session_name(s).text, why, w->logins_unsaid);
-        w->login_said = now;
-        w->logins_unsaid = 0;
+                (unsigned long)s->sql.connection_id, session_name(s).text, why, w->logins_unlogged);
+        w->login_logged_at = now;
+        w->logins_unlogged = 0;
     }
 }
 

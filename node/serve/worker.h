@@ -49,8 +49,8 @@ struct worker {
     struct throttle *throttle;
     /* Time of the last log line about a failed login. Failures in the second after it are only
      * counted. */
-    uint64_t login_said;
-    size_t logins_unsaid;
+    uint64_t login_logged_at;
+    size_t logins_unlogged;
     struct store_sub sub;
     struct session *sessions[WORKER_BUCKETS];
     size_t n_sessions;

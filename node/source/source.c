@@ -101,9 +101,9 @@ static void source_readable(void *owner, const uint8_t *data, size_t n)
     s->silent = false;
     s->read_at = env_now(s->loop);
     /* The source's last transaction is read again, to compare it with ours. A large one may take
-     * longer than SOURCE_CONNECT_S. */
+     * longer than SOURCE_ANSWER_S. */
     if (s->status.phase == SOURCE_PROVING) {
-        env_timer_start(&s->timer, SOURCE_CONNECT_S * ENV_S);
+        env_timer_start(&s->timer, SOURCE_ANSWER_S * ENV_S);
     }
     source_take_packets(s);
     if (s->connection != connection) {
@@ -241,8 +241,7 @@ static void source_timer_fired(struct env_timer *timer)
         }
         /* fall through */
     case SOURCE_PROVING:
-        source_failed(s, 2003, "no answer from %s within %u s", s->status.address,
-                      SOURCE_CONNECT_S);
+        source_failed(s, 2003, "no answer from %s within %u s", s->status.address, SOURCE_ANSWER_S);
         break;
     case SOURCE_STREAMING:
         if (s->paused) { /* the silence is ours: we do not read at the moment */

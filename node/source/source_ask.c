@@ -532,7 +532,7 @@ static void ask_next_query(struct source *s)
         source_queries[s->step].build(s, &sql);
     }
     s->asking_logs = source_queries[s->step].needed == may_be_far_behind && !must_probe_before(s);
-    env_timer_start(&s->timer, (s->asking_logs ? 1 : SOURCE_CONNECT_S) * ENV_S);
+    env_timer_start(&s->timer, (s->asking_logs ? 1 : SOURCE_ANSWER_S) * ENV_S);
     result_reset(&s->result);
     if (command_put_query(s->link.wire, s->caps, buf_cstr(&sql), sql.len)) {
         source_failed(s, 0, "cannot build a query");

@@ -26,7 +26,7 @@ enum {
     SOURCE_SILENCE_S = 5,
     /* Time limits in seconds, after the login: for the answer to a query, and for each pause in a
      * short dump (enum source_probe). */
-    SOURCE_CONNECT_S = 10,
+    SOURCE_ANSWER_S = 10,
     /* Interval in seconds at which a server that lacks transactions is tried again: `holdfast
      * compensate` may have brought them. */
     SOURCE_LOOK_AGAIN_S = 5,

@@ -50,7 +50,7 @@ struct sql_session {
     /* the client is root on the local socket, or the node itself; there is no account */
     bool by_socket;
     /* values that the loop has sent for the statement that runs now; NULL: none */
-    const struct sql_vars *told;
+    const struct sql_vars *loop_values;
     /* time at which the statement stops waiting for transactions (node/admin/sql_run.c); 0: it has
      * not begun to wait */
     uint64_t wait_until;
@@ -101,7 +101,7 @@ struct sql_statement {
     struct sql_vars *asks;
     /* The loop sends the values when this node holds this GTID, or at session.wait_until. No
      * flavour: the loop sends them at once. */
-    struct gtid lacking;
+    struct gtid awaited;
 };
 
 /* Copies everything that the loop needs of the session. */

@@ -263,9 +263,9 @@ void reply_free(struct reply *reply)
     table_free(reply->table);
     mem_free(reply->notes);
     sql_statement_free(reply->again);
-    sql_vars_free(reply->told);
+    sql_vars_free(reply->loop_values);
     reply->again = NULL;
-    reply->told = NULL;
+    reply->loop_values = NULL;
     reply->table = NULL;
     reply->notes = NULL;
     reply->warnings = 0;

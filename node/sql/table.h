@@ -49,7 +49,7 @@ struct reply {
     /* Set by the loop if it only collected data: the worker runs this statement with the data and
      * makes the final reply (sql_finish_on_worker). NULL: this is the final reply. */
     struct sql_statement *again;
-    struct sql_vars *told; /* the data that `again` asked for, by name */
+    struct sql_vars *loop_values; /* the data that `again` asked for, by name */
 };
 
 /* maximum number of notes in one reply; further ones are dropped */

@@ -42,9 +42,9 @@ struct loop_turns {
     /* minute: number of the current minute. longest: the longest turn of this minute and of the one
      * before, in nanoseconds. */
     uint64_t minute, longest[2];
-    /* said: time of the last log line about a step (one callback) that took too long. unsaid:
-     * number of such steps since then. */
-    uint64_t said, unsaid;
+    /* logged_at: time of the last log line about a step (one callback) that took too long.
+     * unlogged: number of such steps since then. */
+    uint64_t logged_at, unlogged;
 };
 
 /* An env with its thread. The parent makes it. After that, only its own thread changes it, unless a

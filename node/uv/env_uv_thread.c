@@ -66,15 +66,15 @@ void loop_stepped(struct loop *l, uint64_t began, const char *what, const char *
         /* a short step, or the node is ending and nobody waits for it */
         return;
     }
-    t->unsaid++;
-    if (!t->said || now - t->said > ENV_S) {
+    t->unlogged++;
+    if (!t->logged_at || now - t->logged_at > ENV_S) {
         env_log(
             &l->env, ENV_WARN,
             "event loop was busy ms=%llu with=\"%s %s\" long_steps=%llu why=\"commits had to wait\"",
             (unsigned long long)((now - began) / ENV_MS), what, whose ? whose : "the event loop",
-            (unsigned long long)t->unsaid);
-        t->said = now;
-        t->unsaid = 0;
+            (unsigned long long)t->unlogged);
+        t->logged_at = now;
+        t->unlogged = 0;
     }
 }
 
