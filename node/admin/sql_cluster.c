@@ -53,7 +53,7 @@ void sql_show_members(struct sql_call *call)
     reply_rows(call->reply, table);
 }
 
-/* ---- ALTER CLUSTER SWITCHOVER ---- */
+/* ---- ALTER CLUSTER LEADER ---- */
 
 /* The leader starts the switchover. Then the statement waits (node/admin/sql_run.c) until the
  * result is known: another node leads, or this node still leads because the other one did not take
@@ -116,17 +116,17 @@ static void switchover_failed(struct sql_call *call, uint64_t to)
         lacks = stored - target->stored;
     }
     if (target && !target->up) {
-        sql_fail(call, "switchover failed: node %llu is unreachable (%s); node %llu still leads",
+        sql_fail(call, "the leader did not change: node %llu is unreachable (%s); node %llu still leads",
                  (unsigned long long)to, target->trouble, from);
     } else if (lacks) {
         sql_fail(
             call,
-            "switchover failed: node %llu did not catch up in time (it lacked %llu log entries at its last report); node %llu still leads",
+            "the leader did not change: node %llu did not catch up in time (it lacked %llu log entries at its last report); node %llu still leads",
             (unsigned long long)to, lacks, from);
     } else {
         sql_fail(
             call,
-            "switchover failed: the other node did not take over in time; node %llu still leads. Try again",
+            "the leader did not change: the other node did not take over in time; node %llu still leads. Try again",
             from);
     }
 }
@@ -156,7 +156,7 @@ static void watch_switchover(struct sql_call *call, uint64_t to)
 void sql_switchover(struct sql_call *call)
 {
     uint64_t to = 0;
-    if (sql_take_word(call, "TO") && sql_read_number(call, &to) && !to) {
+    if (sql_peek(call)->kind == TOKEN_NUMBER && sql_read_number(call, &to) && !to) {
         sql_syntax(call);
     }
     if (!sql_expect_end(call)) {

@@ -128,7 +128,7 @@ struct sql_request {
     bool wants_current;
     /* 0: not asked yet; 1: this node has everything; E_...: it did not get everything in time */
     int current;
-    /* for ALTER CLUSTER SWITCHOVER, see node/admin/sql_cluster.c: the old leader, and the time
+    /* for ALTER CLUSTER LEADER, see node/admin/sql_cluster.c: the old leader, and the time
      * limit; both 0 at first */
     struct {
         uint64_t from, until;

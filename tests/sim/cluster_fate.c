@@ -433,7 +433,7 @@ void cluster_check_moved(void *arg, const char *error)
     for (uint64_t term = w->moved_after + 1; term < WORLD_TERMS && !led; term++) {
         led = w->leaders[term] == w->nodes[w->moved_to].id;
     }
-    if (strncmp(w->move, "ALTER CLUSTER SWITCHOVER", 24) != 0) {
+    if (strncmp(w->move, "ALTER CLUSTER LEADER", 20) != 0) {
         return;
     }
     w->moved += !error;
@@ -469,7 +469,7 @@ static void try_switchover(struct world *w)
          moved = false;
     w->moved_to = (size_t)rng_below(w->rng, w->n_nodes);
     w->switchovers++;
-    snprintf(w->move, sizeof w->move, "ALTER CLUSTER SWITCHOVER TO %" PRIu64,
+    snprintf(w->move, sizeof w->move, "ALTER CLUSTER LEADER %" PRIu64,
              w->nodes[w->moved_to].id);
     for (unsigned i = 0; planned && i < SWITCHOVER_TRIES && !moved; i++) {
         request_switchover(w);

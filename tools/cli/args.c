@@ -177,7 +177,6 @@ const struct option_row OPTIONS[] = {
      "replica monitor admin", TEXT(role)},
     {0, "auth", "PLUGIN", "default, caching_sha2_password, mysql_native_password", "user add",
      "default caching_sha2_password mysql_native_password", TEXT(auth)},
-    {0, "to", "ID", "the new leader (the best one)", "switchover", "", TEXT(to)},
     {0, "to", "[ERA/]FILE", "the oldest file to keep", "log purge", "", TEXT(to)},
     {0, "before", "TIME", "purge files older than TIME (UTC), or than an age: 36h, 7d", "log purge",
      "", TEXT(before)},

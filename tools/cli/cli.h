@@ -55,7 +55,7 @@ struct cli {
     const char *defaults_file; /* not used: args_parse reads this file before all other options */
     const char *ssl_ca;        /* path that --ssl-ca gives */
     const char *role;          /* option of user add */
-    const char *to;            /* option of switchover and log purge */
+    const char *to;            /* option of log purge */
     const char *before;        /* option of log purge */
     const char *since;         /* option of log events */
     const char *keep_old;      /* option of source reset */
@@ -240,7 +240,7 @@ int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg 
 #define CLI_COMMANDS(X) \
     X(status) X(source_show) X(source_set) X(source_check) X(source_start) X(source_stop) \
     X(source_reset) X(source_protect) X(source_release) X(compensate) X(user_add) \
-    X(user_passwd) X(user_drop) X(list) X(member_change) X(switchover) X(recover) X(debug) \
+    X(user_passwd) X(user_drop) X(list) X(member_change) X(member_lead) X(recover) X(debug) \
     X(replica_list) X(log_verify) X(log_purge) X(log_events) X(alarm_ack) X(gtid_show) \
     X(gtid_missing) X(gtid_wait) X(setting_set) X(sql) X(help) X(completion)
 /* clang-format on */

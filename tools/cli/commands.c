@@ -158,10 +158,10 @@ const struct command COMMANDS_TABLE[] = {
      "A standby has all data and serves replicas, but does not count for the majority. "
      "If the member leads, another voter takes over first.\n",
      "holdfast member demote 4\n", "", 1, 1, cmd_member_change},
-    {"switchover", "[--to ID]", "make another node the leader; the source stays the same",
+    {"member lead", "[ID]", "make another node the leader; the source stays the same",
      "Moves the leadership of the cluster to the given voter, or to the best one, and waits until it leads. "
      "Commits on the source wait for that moment.\n",
-     "holdfast switchover\nholdfast switchover --to 2\n", "", 0, 0, cmd_switchover},
+     "holdfast member lead\nholdfast member lead 2\n", "", 0, 1, cmd_member_lead},
     {"recover", "--data-dir DIR --force-new-cluster [--yes]",
      "make one node a new cluster, after a majority was lost for good",
      "Only for the case that a majority of the voters will never come back: acknowledged transactions may be lost. "

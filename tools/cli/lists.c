@@ -1,5 +1,5 @@
 /* lists.c: commands that need little more than one statement: for replicas, alarms, binlog files,
- * settings, GTIDs, switchovers, any SQL.
+ * settings, GTIDs, the leader, any SQL.
  *
  * The columns are those of the node's answer. So an old program also shows the new columns of a
  * newer node. */
@@ -51,17 +51,18 @@ static void lists_read_leader(struct cli *cli, char *id, size_t size)
     snprintf(id, size, "%s", value ? value : "0");
 }
 
-int cmd_switchover(struct cli *cli)
+int cmd_member_lead(struct cli *cli)
 {
-    char sql[64] = "ALTER CLUSTER SWITCHOVER", before[24], now[24], done[80];
+    char sql[64] = "ALTER CLUSTER LEADER", before[24], now[24], done[80];
     LOCAL_RESULT(r);
+    const char *to = cli->nwords ? cli->words[0] : NULL;
     unsigned long id;
-    if (cli->to && cli_read_number(cli->to, LONG_MAX, &id)) {
+    if (to && cli_read_number(to, LONG_MAX, &id)) {
         return cli_usage_error(
-            "switchover: invalid node id '%s'; holdfast member list shows the ids", cli->to);
+            "member lead: invalid node id '%s'; holdfast member list shows the ids", to);
     }
-    if (cli->to) {
-        snprintf(sql, sizeof sql, "ALTER CLUSTER SWITCHOVER TO %s", cli->to);
+    if (to) {
+        snprintf(sql, sizeof sql, "ALTER CLUSTER LEADER %s", to);
     }
     lists_read_leader(cli, before, sizeof before);
     int rv = cli_query(cli, sql, &r);
@@ -76,7 +77,7 @@ int cmd_switchover(struct cli *cli)
     }
     return rv ? rv
               : cli_server_error(
-                    "switchover: node %s still leads after %d s; holdfast status shows whether the other node is reachable and has caught up",
+                    "member lead: node %s still leads after %d s; holdfast status shows whether the other node is reachable and has caught up",
                     before, SWITCH_S);
 }
 

@@ -344,7 +344,7 @@ static bool ask(size_t asked, const char *statement)
 static bool switchover(size_t asked, size_t to)
 {
     char statement[64];
-    snprintf(statement, sizeof statement, "ALTER CLUSTER SWITCHOVER TO %zu", to + 1);
+    snprintf(statement, sizeof statement, "ALTER CLUSTER LEADER %zu", to + 1);
     return ask(asked, statement);
 }
 
@@ -372,7 +372,7 @@ static void switchover_says_that_the_lead_did_not_move(void)
     size_t to = other(leader), from = leader->number;
     cut_off(from, to); /* no node has noticed yet */
     UNIT_TRUE(switchover(from, to));
-    UNIT_TRUE(strstr(answer.error, "switchover failed") != NULL);
+    UNIT_TRUE(strstr(answer.error, "the leader did not change") != NULL);
     UNIT_UINT(answer.leader, from + 1);
     UNIT_TRUE(cluster_leading(leader->cluster));
     end();
