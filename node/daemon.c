@@ -21,6 +21,7 @@
 #include "node/certificate.h"
 #include "node/data_dir.h"
 #include "node/serve/serve.h"
+#include "node/source/failover.h"
 #include "node/source/lag.h"
 #include "node/source/monitor.h"
 #include "node/source/source.h"
@@ -121,6 +122,9 @@ static struct view *new_view(const struct daemon *d)
                 .rsa = auth_rsa_ref(d->certificate.rsa));
     put_server_version(state, view->version, sizeof view->version);
     snprintf(view->server_uuid, sizeof view->server_uuid, "%s", d->identity.server_uuid);
+    LOCAL_BUF(cuts, ENTRY_MAX);
+    handovers_put_cuts(state, &cuts);
+    view->cuts = cuts.len ? mem_str(buf_cstr(&cuts)) : NULL;
     view->seal_key = *cluster_seal_key(d->cluster);
     return view;
 }
@@ -155,6 +159,7 @@ static void apply_changes(struct env_msg *msg)
         source_settings_changed(d->source);
         monitor_settings_changed(d->monitor);
     }
+    failover_settings_changed(d->control.failover);
     if (d->leading) {
         passwords_seal_old(&d->control);
     }
@@ -194,7 +199,16 @@ static void cluster_is_leading(void *owner, bool leading)
     renew_view_later(d);
     source_leading(d->source, leading);
     monitor_leading(d->monitor, leading);
+    failover_leading(d->control.failover);
     retention_leading(d->retention, leading);
+}
+
+static void log_handover(const struct daemon *d)
+{
+    const struct handover *h = handover_newest(cluster_state(d->cluster));
+    env_log(d->loop, ENV_INFO, "source: change=%llu kind=%s step=%s old=%s:%u new=%s:%u",
+            (unsigned long long)h->number, HANDOVER_KIND_NAMES[h->kind],
+            HANDOVER_STEP_NAMES[h->step], h->from_host, h->from_port, h->to_host, h->to_port);
 }
 
 static void cluster_applied(void *owner, const struct state_effect *effect)
@@ -222,6 +236,13 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
     case ENTRY_SETTING:
         retention_settings_changed(d->retention);
         renew_view_later(d); /* this also applies the limits for clients */
+        break;
+    case ENTRY_HANDOVER:
+        if (effect->stepped) {
+            log_handover(d);
+        }
+        d->settings_changed = d->settings_changed || effect->redirected;
+        renew_view_later(d);
         break;
     case ENTRY_NOOP:
     case ENTRY_ALARM:
@@ -333,7 +354,11 @@ static void cluster_note(void *owner, char *text, size_t size)
 static enum cluster_reach cluster_reaches(void *owner)
 {
     const struct daemon *d = owner;
-    return d->source && !d->stopping ? source_reachable(d->source) : CLUSTER_REACH_UNKNOWN;
+    if (!d->control.failover || d->stopping) {
+        return CLUSTER_REACH_UNKNOWN;
+    }
+    return failover_is_silent(d->control.failover) ? CLUSTER_REACH_SILENT
+                                                   : source_reachable(d->source);
 }
 
 static const struct cluster_handler cluster_handler = {.leading = cluster_is_leading,
@@ -452,12 +477,15 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                   .cluster = d->cluster,
                                   .source = d->source,
                                   .monitor = d->monitor,
+                                  .address = own,
                                   .tables = source_tables_new(d->loop, d->cluster),
                                   .started_wall = env_wall(d->loop),
                                   .server_uuid = d->identity.server_uuid,
                                   .server_id = d->identity.server_id,
                                   .certificate_expires = tls_ctx_expires(d->certificate.tls),
                                   .member_certificate_expires = member_certificate_expires};
+    d->control.failover = failover_new(d->loop, d->cluster, d->source, d->monitor,
+                                       config->failover_user[0]);
     d->control.lag = lag_new(d->loop, d->cluster);
     d->control.forward = forward_new(&d->control);
     d->retention = retention_new(&d->control);
@@ -510,12 +538,18 @@ struct cluster *daemon_cluster(struct daemon *d)
     return d->cluster;
 }
 
+struct failover *daemon_failover(struct daemon *d)
+{
+    return d->control.failover;
+}
+
 static void cluster_closed(void *arg)
 {
     struct daemon *d = arg;
     void (*stopped)(void *arg) = d->stopped;
     void *stopped_arg = d->stopped_arg;
     monitor_free(d->monitor);
+    mem_free(d->control.failover);
     source_tables_free(d->control.tables);
     mem_free(d->retention);
     source_free(d->source);
@@ -539,6 +573,7 @@ static void stop_parts(struct daemon *d)
     d->stopping = true;
     env_timer_close(&d->patience);
     env_timer_close(&d->handover);
+    failover_stop(d->control.failover);
     monitor_stop(d->monitor);
     source_tables_stop(d->control.tables);
     retention_stop(d->retention);

@@ -102,6 +102,7 @@ static int print_small(enum entry_kind kind, struct cur *body)
     struct entry_alarm alarm;
     struct source_settings source;
     struct entry_user user;
+    struct entry_handover handover;
     int rv = 0;
     switch (kind) {
     case ENTRY_SETTING:
@@ -111,6 +112,12 @@ static int print_small(enum entry_kind kind, struct cur *body)
     case ENTRY_PURGE:
         rv = entry_read_purge(body, &purge);
         rv ? 0 : printf(" first_that_stays=%" PRIu64 "/%s", purge.era, purge.name);
+        break;
+    case ENTRY_HANDOVER:
+        rv = entry_read_handover(body, &handover);
+        rv ? 0
+           : printf(" change=%" PRIu64 " verb=%d step=%s", handover.with.number, handover.verb,
+                    HANDOVER_STEP_NAMES[handover.with.step]);
         break;
     case ENTRY_RESET:
         rv = entry_read_reset(body, &reset);
@@ -142,8 +149,9 @@ static int print_small(enum entry_kind kind, struct cur *body)
 
 static int print_entry(const uint8_t *data, size_t n)
 {
-    static const char *const names[] = {"?",       "noop",  "file",  "events", "source", "user",
-                                        "setting", "alarm", "purge", "member", "reset"};
+    static const char *const names[] = {"?",      "noop",   "file",    "events",
+                                        "source", "user",   "setting", "alarm",
+                                        "purge",  "member", "reset",   "handover"};
     struct entry_head head;
     struct cur body;
     int rv = entry_read(data, n, &head, &body);

@@ -77,6 +77,7 @@ static void handle_end_signal(void *arg, int signum)
     env_log(p->env, ENV_INFO, "node: stopping signal=%s", signum == SIGTERM ? "SIGTERM" : "SIGINT");
     notify_stopping();
     watcher_stopping();
+    jobs_stop();
     daemon_stop(p->daemon, daemon_stopped, p);
 }
 
@@ -90,6 +91,7 @@ static void handle_refusal(void *arg)
         p->stopping = true;
         notify_stopping();
         watcher_stopping();
+        jobs_stop();
         daemon_stop(p->daemon, daemon_stopped, p);
     }
 }
@@ -213,6 +215,7 @@ static int run_node(struct program *p)
     daemon_on_refusal(p->daemon, handle_refusal, p);
     notify_begin(p->env, p->daemon);
     watcher_begin(p->env, &p->config);
+    jobs_begin(p->env, &p->config, p->daemon);
     env_uv_signal(p->env, SIGTERM, handle_end_signal, p);
     env_uv_signal(p->env, SIGINT, handle_end_signal, p);
     env_uv_signal(p->env, SIGHUP, handle_hangup, p);

@@ -28,14 +28,12 @@ static struct {
     pid_t pid; /* 0: the process does not run */
 } watcher;
 
-/* holdfast-watch is in the same directory as holdfastd. */
-static bool find_program(char *path, size_t size)
+bool watcher_find_program(const char *name, char *path, size_t size)
 {
-    static const char name[] = "holdfast-watch";
-    ssize_t n = readlink("/proc/self/exe", path, size - sizeof name);
+    ssize_t n = readlink("/proc/self/exe", path, size - strlen(name) - 1);
     char *slash = n > 0 ? memrchr(path, '/', (size_t)n) : NULL;
     if (slash) {
-        memcpy(slash + 1, name, sizeof name);
+        memcpy(slash + 1, name, strlen(name) + 1);
     }
     return slash != NULL;
 }
@@ -64,7 +62,7 @@ static void start_program(void)
         argv[n++] = "--alarm-command";
         argv[n++] = config->alarm_command;
     }
-    int rv = find_program(program, sizeof program)
+    int rv = watcher_find_program("holdfast-watch", program, sizeof program)
                  ? posix_spawn(&watcher.pid, program, NULL, NULL, (char **)(uintptr_t)argv, environ)
                  : ENOENT;
     if (rv) {

@@ -6,12 +6,19 @@
 #ifndef HOLDFAST_NODE_WATCHER_H
 #define HOLDFAST_NODE_WATCHER_H
 
-#include "node/admin/config.h"
+#include "node/daemon.h"
 
 /* `config` must exist until the process ends. */
 void watcher_begin(struct env *loop, const struct config *config);
 void watcher_reload(void); /* call it when the certificate may have changed */
 /* tells the program that the node is about to end, so that load balancers learn it */
 void watcher_stopping(void);
+/* Writes the path of a program; `name` is relative to the directory of holdfastd. */
+bool watcher_find_program(const char *name, char *path, size_t size);
+
+/* ---- jobs.c: the programs that change the master, if the configuration has [failover] ---- */
+
+void jobs_begin(struct env *loop, const struct config *config, struct daemon *daemon);
+void jobs_stop(void); /* call it before daemon_stop */
 
 #endif

@@ -212,14 +212,18 @@ struct event_query {
 };
 int event_query_read(const struct event_format *f, const uint8_t *event, size_t n,
                      struct event_query *q, struct errmsg *em);
-/* The same if only the first `there` bytes of the event are available. They must include all that
- * comes before the text. The text that is returned lacks its end. */
+/* Like event_query_read, if only the first `there` bytes of the event are available. They must
+ * include all that comes before the text. The text that is returned lacks its end. */
 int event_query_read_head(const struct event_format *f, const uint8_t *event, size_t there,
                           struct event_query *q, struct errmsg *em);
 /* Is the text exactly this word, such as "COMMIT", in upper or lower case? */
 bool event_query_is(const struct event_query *q, const char *word);
 /* Does the text begin with these words, such as "XA START ", in upper or lower case? */
 bool event_query_begins(const struct event_query *q, const char *words);
+
+/* The transaction number (xid) of a DDL statement in MySQL. 0: there is none, so a crash does not
+ * roll the statement back. */
+uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_t n);
 
 /* The content of TRANSACTION_PAYLOAD: the events of a transaction, compressed. */
 struct event_payload {

@@ -91,8 +91,7 @@ static bool skip_status(struct cur *c, uint8_t code)
     return true;
 }
 
-/* The transaction number (xid) of a DDL statement in MySQL; 0: there is none. */
-static uint64_t ddl_xid(const struct event_format *f, const uint8_t *event, size_t n)
+uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_t n)
 {
     struct cur body;
     if (f->flavour != FLAVOUR_MYSQL || event[4] != EVENT_QUERY ||
@@ -131,7 +130,7 @@ static int info_put_query(const struct event_format *f, const uint8_t *event, si
     } else {
         info_put_text(out, cur_of(q.text, q.text_len));
     }
-    uint64_t xid = ddl_xid(f, event, n);
+    uint64_t xid = event_ddl_xid(f, event, n);
     if (xid) {
         buf_printf(out, " /* xid=%" PRIu64 " */", xid);
     }

@@ -608,3 +608,34 @@ void gtid_lacking_print(const struct gtid_set *lacking, const struct gtid_set *h
         buf_str(out, "...");
     }
 }
+
+bool gtid_next_cut(const char **text, struct gtid *first, uint64_t *last)
+{
+    int n = 0;
+    *first = (struct gtid){.flavour = FLAVOUR_MARIADB};
+    int got = sscanf(*text, "%" SCNu32 "-%" SCNu32 "-%" SCNu64 "..%" SCNu64 "%n", &first->domain,
+                     &first->server, &first->gno, last, &n);
+    *text += n + ((*text)[n] == ',');
+    return got == 4;
+}
+
+struct gtid_set *gtid_find_cut(const char *cuts, const struct gtid_set *has)
+{
+    struct gtid first, own;
+    uint64_t last;
+    if (!cuts) {
+        return NULL;
+    }
+    LOCAL_GTIDS(found) = gtid_set_new(gtid_set_flavour(has));
+    if (gtid_set_flavour(has) == FLAVOUR_MYSQL) {
+        (void)gtid_set_parse(found, cuts, strlen(cuts), NULL);
+        (void)gtid_set_intersect(found, has);
+    }
+    while (gtid_set_flavour(has) == FLAVOUR_MARIADB && gtid_next_cut(&cuts, &first, &last)) {
+        if (gtid_set_last(has, first.domain, first.server, &own) && own.gno >= first.gno &&
+            own.gno <= last) {
+            (void)gtid_set_add(found, &own);
+        }
+    }
+    return gtid_set_is_empty(found) ? NULL : gtid_set_copy(found);
+}

@@ -85,10 +85,8 @@ static bool name_is(struct cur name, const char *text)
     return cur_left(&name) == strlen(text) && memcmp(name.p, text, cur_left(&name)) == 0;
 }
 
-/* Reads the event up to the number of columns. */
-static int read_table_map_head(const struct event_format *f, const uint8_t *event, size_t n,
-                               struct cur *body, struct cur *db, struct cur *table,
-                               struct errmsg *em)
+int table_map_read_head(const struct event_format *f, const uint8_t *event, size_t n,
+                        struct cur *body, struct cur *db, struct cur *table, struct errmsg *em)
 {
     int rv = event_body(f, event, n, body, em);
     if (!rv) {
@@ -105,7 +103,7 @@ bool table_map_is_of(const struct event_format *f, const uint8_t *event, size_t 
     struct event_header h;
     struct cur body, its_db, its_table;
     return event_header_read(event, n, &h, NULL) == 0 && h.type == EVENT_TABLE_MAP &&
-           read_table_map_head(f, event, n, &body, &its_db, &its_table, NULL) == 0 &&
+           table_map_read_head(f, event, n, &body, &its_db, &its_table, NULL) == 0 &&
            cur_ok(&body) && name_is(its_db, db) && name_is(its_table, table);
 }
 
@@ -298,7 +296,7 @@ int table_map_read(const struct event_format *f, const uint8_t *event, size_t n,
                    struct table_map *map, struct errmsg *em)
 {
     struct cur body, db, table;
-    int rv = read_table_map_head(f, event, n, &body, &db, &table, em);
+    int rv = table_map_read_head(f, event, n, &body, &db, &table, em);
     uint64_t count = rv ? 0 : cur_lenenc(&body);
     if (rv || count > COLUMNS_MAX || !cur_ok(&body)) {
         return rv ? rv

@@ -35,6 +35,11 @@ struct table_map {
     struct table_map_column *columns;
 };
 
+/* Reads the names in a TABLE_MAP event. `body` is at the number of columns then; check it with
+ * cur_ok. */
+int table_map_read_head(const struct event_format *f, const uint8_t *event, size_t n,
+                        struct cur *body, struct cur *db, struct cur *table, struct errmsg *em);
+
 /* Is this a TABLE_MAP event of that table? */
 bool table_map_is_of(const struct event_format *f, const uint8_t *event, size_t n, const char *db,
                      const char *table);

@@ -264,10 +264,11 @@ bool txn_always_has_gtid(const struct event_format *f)
     return f->flavour == FLAVOUR_MARIADB || f->post_header[EVENT_GTID] >= GTID_POST_HEADER_57;
 }
 
-bool txn_is_between(uint8_t type)
-{
-    return kinds[type] == KIND_BETWEEN;
-}
+const bool TXN_BETWEEN_TYPES[256] = {
+#define IS_BETWEEN(name, number, text, kind) [number] = KIND_##kind == KIND_BETWEEN,
+    EVENT_TABLE(IS_BETWEEN)
+#undef IS_BETWEEN
+};
 
 bool txn_is_open(const struct txn *t)
 {

@@ -73,6 +73,10 @@ bool txn_is_open(const struct txn *t);
  * come without one.) */
 bool txn_always_has_gtid(const struct event_format *f);
 /* Events of this type never belong to a transaction. */
-bool txn_is_between(uint8_t type);
+extern const bool TXN_BETWEEN_TYPES[256];
+static inline bool txn_is_between(uint8_t type)
+{
+    return TXN_BETWEEN_TYPES[type];
+}
 
 #endif

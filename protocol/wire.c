@@ -381,7 +381,11 @@ int wire_put_many(struct wire *w, const void *head, size_t nhead, const uint8_t 
     uint8_t *to = buf_extend(&w->plain, all);
     for (size_t i = 0; to && i < count; i++) {
         wire_put_header(w, to, nhead + sizes[i]);
-        memcpy(to + PACKET_HEADER, head, nhead);
+        if (nhead == 1) { /* the usual case; a call of memcpy would cost as much as the body */
+            to[PACKET_HEADER] = *(const uint8_t *)head;
+        } else {
+            memcpy(to + PACKET_HEADER, head, nhead);
+        }
         to += PACKET_HEADER + nhead;
         memcpy(to, bodies, sizes[i]);
         to += sizes[i];

@@ -33,8 +33,14 @@ struct cluster_need {
     char who[176]; /* name of the replica that needs it */
 };
 /* Can a member reach the source? UNKNOWN: there is no result yet, or the member does not try, for
- * example because no source is followed. */
-enum cluster_reach { CLUSTER_REACH_UNKNOWN, CLUSTER_REACH_YES, CLUSTER_REACH_NO };
+ * example because no source is followed. NO: it cannot log in. SILENT: it has not even had an error
+ * from the source for failover_after seconds; only with failover=auto. */
+enum cluster_reach {
+    CLUSTER_REACH_UNKNOWN,
+    CLUSTER_REACH_YES,
+    CLUSTER_REACH_NO,
+    CLUSTER_REACH_SILENT
+};
 
 /* A member as this node knows it: from libraft's configuration, its connection, and its last
  * report. */

@@ -37,7 +37,8 @@
     X(OFFER_AGAIN, "a leader whose snapshot is being fetched hears no refusal") \
     X(OWN_DISK, "entries are applied that are not on the own disk") \
     X(COMMIT_BACK, "a short message takes the commit index back") \
-    X(LOOK_BEFORE, "another source begins where the heads of its files say")
+    X(LOOK_BEFORE, "another source begins where the heads of its files say") \
+    X(ERA_CLOSED, "an era takes more transactions after it was closed")
 
 enum mutation {
 #define MUTATION_ENUM(name, text) MUTATION_##name,

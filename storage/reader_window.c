@@ -22,6 +22,10 @@
 
 #include <string.h>
 #include <xxhash.h>
+/* With this header the library uses the widest vector instructions that the processor has. */
+#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+#include <xxh_x86dispatch.h>
+#endif
 
 enum { PART = 64 << 10 };
 

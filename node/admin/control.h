@@ -13,6 +13,7 @@
 struct source;
 struct lag;
 struct monitor;
+struct failover;
 struct forward;
 struct errant;
 struct source_tables;
@@ -24,6 +25,8 @@ struct control {
     struct cluster *cluster;
     struct source *source;
     struct monitor *monitor;
+    struct failover *failover;
+    struct env_addr address; /* where replicas reach this node */
     struct serve *serve;
     /* asks the source about its databases and tables; NULL in some tests, where every database name
      * is accepted */

@@ -547,6 +547,16 @@ static void ask_about_suspect(struct errant *e, struct suspect *s)
 
 /* ---- every second ---- */
 
+/* Has the replica read transactions that a rewind has cut from an old master? Then it is not served
+ * without a verdict, however long that takes. */
+static bool has_cut_gtids(const struct errant *e, const struct suspect *s)
+{
+    LOCAL_BUF(cuts, ENTRY_MAX);
+    handovers_put_cuts(cluster_state(e->control->cluster), &cuts);
+    LOCAL_GTIDS(cut) = gtid_find_cut(buf_cstr(&cuts), s->ahead);
+    return cut != NULL;
+}
+
 static void check_suspects(struct env_timer *timer)
 {
     struct errant *e = CONTAINER_OF(timer, struct errant, timer);
@@ -563,7 +573,7 @@ static void check_suspects(struct env_timer *timer)
             remove_suspect(at);
             continue;
         }
-        if (now >= s->since + HOLD_S * ENV_S) {
+        if (!s->released && now >= s->since + HOLD_S * ENV_S && !has_cut_gtids(e, s)) {
             serve_suspect(e, s);
         }
         due = now >= s->ask_at && (!due || s->ask_at < due->ask_at) ? s : due;

@@ -92,7 +92,7 @@ static void begin_switchover(struct sql_call *call, uint64_t to)
     } else if (status) {
         sql_fail(call, "node %llu cannot lead now: %s", (unsigned long long)to,
                  status == E_NOTFOUND ? "it is not a reachable voter"
-                 : status == E_BUSY   ? "another switchover is in progress"
+                 : status == E_BUSY   ? "the leader is being changed already"
                                       : err_text(status));
     } else {
         call->request->move.from = cluster_id(cluster);
@@ -116,7 +116,8 @@ static void switchover_failed(struct sql_call *call, uint64_t to)
         lacks = stored - target->stored;
     }
     if (target && !target->up) {
-        sql_fail(call, "the leader did not change: node %llu is unreachable (%s); node %llu still leads",
+        sql_fail(call,
+                 "the leader did not change: node %llu is unreachable (%s); node %llu still leads",
                  (unsigned long long)to, target->trouble, from);
     } else if (lacks) {
         sql_fail(

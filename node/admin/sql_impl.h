@@ -122,6 +122,10 @@ const char *sql_needed(uint32_t roles);
 bool sql_require_role(struct sql_call *call, uint32_t roles);
 /* Changes the replicated state, and replies when the change is committed: see control_change. */
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n);
+/* Takes a string. If it does not fit, the error names `option`. */
+bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t size);
+/* Logs in to a server with the cluster's account, and replies whether that has worked. */
+void sql_try_login_at(struct sql_call *call, const struct env_addr *addr);
 enum { SQL_TIME_SIZE = 32 };
 /* Reads "2026-11-21 03:12:07" as UTC. *time: seconds since 1970. */
 bool sql_read_time(const char *text, uint32_t *time);
@@ -144,7 +148,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(set_password) X(rename_user) X(flush_logs) X(kill) X(change_source) X(run_replica) X(reset_replica) X(create_user) X(alter_user) X(drop_user) X(grant) X(revoke) \
     X(check_source) X(release_source) X(check_logs) X(show_all_logs) X(show_events) \
     X(show_alarms) X(acknowledge_alarm) X(switchover) X(flush_status) \
-    X(change_member)
+    X(change_member) X(show_handovers) X(show_master) X(alter_handover) X(check_login) X(start_drill)
 /* clang-format on */
 
 #define SQL_HANDLER(name) void sql_##name(struct sql_call *call);

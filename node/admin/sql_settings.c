@@ -42,8 +42,13 @@ static bool build_setting(struct control *control, const void *what, struct repl
                           struct buf *entry)
 {
     const struct entry_setting *s = what;
-    (void)control;
-    (void)reply;
+    if (!strcmp(s->name, "failover") && !strcmp(s->value, "auto") &&
+        strcmp(setting_text(cluster_state(control->cluster), SETTING_ID_start_read_only), "on") !=
+            0) {
+        return reply_fail(
+            reply,
+            "failover=auto needs servers that start read-only, or an old master could take writes again. Run: holdfast source prepare --auto HOST...");
+    }
     entry_put_setting(entry, s->name, s->value);
     return true;
 }
@@ -66,7 +71,8 @@ static bool read_setting_value(struct sql_call *call, const struct setting *sett
     }
     sql_take(call);
     if (sql_is_word(token, "DEFAULT")) {
-        return setting->standard[0] || refuse_value(call, setting, "DEFAULT");
+        return setting->standard[0] || setting->kind == SETTING_TEXT ||
+               refuse_value(call, setting, "DEFAULT");
     }
     return setting_read(setting, token->text, out->value) == 0 ||
            refuse_value(call, setting, token->text);

@@ -70,7 +70,7 @@ struct trial_login {
     struct control *control;
     struct sql_request *request;
     struct client *client;
-    control_build *build;
+    control_build *build; /* NULL: only the login is wanted */
     void *what;
     size_t n;
 };
@@ -87,21 +87,26 @@ static void trial_free(struct trial_login *r)
 static void trial_store(void *owner)
 {
     struct trial_login *r = owner;
-    control_change(r->control, r->request, r->build, r->what, r->n);
+    if (r->build) {
+        control_change(r->control, r->request, r->build, r->what, r->n);
+    } else {
+        reply_ok(&r->request->reply);
+        control_reply(r->request);
+    }
     trial_free(r);
 }
 
 static void trial_failed(void *owner, uint16_t code, const char *why)
 {
     struct trial_login *r = owner;
-    if (code == CANNOT_CONNECT) {
+    if (code == CANNOT_CONNECT && r->build) {
         reply_note(&r->request->reply, "Warning", 1105, "the new login could not be tested: %s",
                    why);
         trial_store(r);
         return;
     }
-    reply_fail(&r->request->reply, "nothing was changed: the source refuses the new login: %s",
-               why);
+    reply_fail(&r->request->reply, "%s%s",
+               r->build ? "nothing was changed: the source refuses the new login: " : "", why);
     control_reply(r->request);
     trial_free(r);
 }
@@ -109,9 +114,10 @@ static void trial_failed(void *owner, uint16_t code, const char *why)
 static const struct client_handler handler = {.ready = trial_store, .failed = trial_failed};
 
 /* Logs in to the source with `settings`. After a success, or if the source cannot be reached, it
- * calls control_change with build, what and n. */
+ * calls control_change with build, what and n. `addr` NULL: the address of the source. */
 static void sql_try_login(struct sql_call *call, const struct source_settings *settings,
-                          control_build *build, const void *what, size_t n)
+                          const struct env_addr *addr, control_build *build, const void *what,
+                          size_t n)
 {
     struct source_status link;
     struct trial_login *r = MEM_NEW(struct trial_login, .next = call->control->trial_logins,
@@ -126,7 +132,12 @@ static void sql_try_login(struct sql_call *call, const struct source_settings *s
         (void)source_candidate(settings, 0, &link.addr);
     }
     r->client = client_open(call->control->loop, settings, cluster_seal_key(call->control->cluster),
-                            &link.addr, &handler, r);
+                            addr ? addr : &link.addr, &handler, r);
+}
+
+void sql_try_login_at(struct sql_call *call, const struct env_addr *addr)
+{
+    sql_try_login(call, &cluster_state(call->control->cluster)->source, addr, NULL, "", 1);
 }
 
 void sql_stop_trial_logins(struct control *control)
@@ -141,7 +152,7 @@ void sql_stop_trial_logins(struct control *control)
 
 /* ---- reading CHANGE ... TO ---- */
 
-static bool read_text_option(struct sql_call *call, const char *option, char *to, size_t size)
+bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t size)
 {
     const char *text = sql_take_string(call);
     if (!text) {
@@ -175,7 +186,7 @@ static bool read_number_option(struct sql_call *call, const char *option, unsign
 
 static bool option_host(struct sql_call *call, const char *option, struct source_change *change)
 {
-    return read_text_option(call, option, change->settings.host, sizeof change->settings.host) &&
+    return sql_read_text(call, option, change->settings.host, sizeof change->settings.host) &&
            (change->settings.host[0] ||
             sql_error(call, 1231, "42000",
                       "%s must not be empty; to forget the source: RESET REPLICA ALL", option));
@@ -212,7 +223,7 @@ static bool option_ssl_mode(struct sql_call *call, const char *option, struct so
 {
     char text[64];
     enum tls_mode mode;
-    if (!read_text_option(call, option, text, sizeof text)) {
+    if (!sql_read_text(call, option, text, sizeof text)) {
         return false;
     }
     if (tls_mode_parse(text, &mode)) {
@@ -252,7 +263,7 @@ static bool option_compression(struct sql_call *call, const char *option,
 {
     char text[64];
     struct compress_choice choice;
-    if (!read_text_option(call, option, text, sizeof text)) {
+    if (!sql_read_text(call, option, text, sizeof text)) {
         return false;
     }
     text[strcspn(text, ",")] = 0;
@@ -277,7 +288,7 @@ static bool option_compression(struct sql_call *call, const char *option,
 static bool option_start(struct sql_call *call, const char *option, struct source_change *change)
 {
     char *start = change->settings.start;
-    if (!read_text_option(call, option, start, sizeof change->settings.start)) {
+    if (!sql_read_text(call, option, start, sizeof change->settings.start)) {
         return false;
     }
     if (strcasecmp(start, "oldest") == 0 || strcasecmp(start, "now") == 0) {
@@ -347,7 +358,7 @@ static bool read_option_value(struct sql_call *call, const char *name,
     if (option->read) {
         return option->read(call, name, change);
     }
-    return read_text_option(call, name, to, option->size) &&
+    return sql_read_text(call, name, to, option->size) &&
            (!option->is_path || !to[0] || to[0] == '/' ||
             sql_error(call, 1231, "42000",
                       "%s must be the absolute path of a PEM file on each node, or '' for none",
@@ -457,6 +468,16 @@ static bool build_change(struct control *control, const void *what, struct reply
     return applied;
 }
 
+/* Reads the end of a statement that changes the source. False: the statement has failed. */
+static bool may_change_source(struct sql_call *call)
+{
+    return sql_expect_end(call) &&
+           (!handover_owns_source(cluster_state(call->control->cluster)) ||
+            sql_fail(
+                call,
+                "the master is being changed. If the command for that has died, run: holdfast source resume"));
+}
+
 static void read_channel(struct sql_call *call)
 {
     if (sql_match(call, "FOR CHANNEL")) {
@@ -473,7 +494,7 @@ void sql_change_source(struct sql_call *call)
     while (read_source_option(call, &change) && sql_take_mark(call, ",")) {
     }
     read_channel(call);
-    if (!sql_expect_end(call)) {
+    if (!may_change_source(call)) {
         explicit_bzero(&change, sizeof change);
         return;
     }
@@ -481,7 +502,7 @@ void sql_change_source(struct sql_call *call)
     struct source_settings next;
     if (old && old->running && cluster_leading(call->control->cluster) &&
         apply_source_change(call->control, &change, call->reply, &next)) {
-        sql_try_login(call, &next, build_change, &change, sizeof change);
+        sql_try_login(call, &next, NULL, build_change, &change, sizeof change);
     } else if (!old || !old->running || !cluster_leading(call->control->cluster)) {
         sql_propose(call, build_change, &change, sizeof change);
     }
@@ -537,7 +558,7 @@ void sql_run_replica(struct sql_call *call)
 {
     bool run = sql_row_has(call, "START");
     read_channel(call);
-    if (sql_expect_end(call)) {
+    if (may_change_source(call)) {
         sql_propose(call, build_running, &run, sizeof run);
     }
 }
@@ -619,7 +640,7 @@ static void reset_history(struct sql_call *call)
     const char *name = sql_take_string(call);
     bool ok = name && store_keep_ok(name);
     asked.force = !call->failed && sql_take_word(call, "FORCE");
-    if (!sql_expect_end(call)) {
+    if (!may_change_source(call)) {
         return;
     }
     if (!ok) {
@@ -641,7 +662,7 @@ void sql_reset_replica(struct sql_call *call)
     }
     bool all = sql_take_word(call, "ALL");
     read_channel(call);
-    if (sql_expect_end(call)) {
+    if (may_change_source(call)) {
         sql_propose(call, build_reset, &all, sizeof all);
     }
 }

@@ -4,6 +4,7 @@
 #include "node/admin/sql_impl.h"
 #include "node/admin/status_variables.h"
 #include "node/serve/serve.h"
+#include "node/source/failover.h"
 #include "node/source/monitor.h"
 #include "node/source/source.h"
 #include "node/source/verdict.h"
@@ -185,7 +186,7 @@ static void put_source(const struct status_facts *f, struct table *t)
     bool set = f->state->has_source;
     char alarm[1024] = "";
     verdict_source_alarm(source, &f->report, alarm, sizeof alarm);
-    put_place(t, NAME(source), set ? source->addr.host : "", source->addr.port);
+    TABLE_ROW(t, NAME(source), set && source->addr.host[0] ? source->address : "");
     TABLE_ROW(t, NAME(source_phase), source_phase_text(source->phase));
     TABLE_ROW(t, NAME(source_error), source->error);
     TABLE_ROW(t, NAME(source_semi_sync), source->semi_sync ? "yes" : "no");
@@ -210,6 +211,56 @@ static void put_source(const struct status_facts *f, struct table *t)
     uint64_t stalled = source->stalled / ENV_S, hanging = f->report.hanging_s;
     TABLE_ROW(t, NAME(source_waits), stalled > hanging ? stalled : hanging); /* seconds */
     TABLE_ROW(t, NAME(source_alarm), alarm);
+}
+
+/* ---- changes of the master ---- */
+
+static void put_newest_handover(const struct status_facts *f, struct table *t)
+{
+    enum { TELL_S = 60 }; /* the operator's command should have succeeded after this time */
+    const struct handover *h = handover_newest(f->state), *untold = handover_untold(f->state);
+    const struct control *control = f->control;
+    char text[1024] = "", since[SQL_TIME_SIZE];
+    if (h) {
+        sql_time_text(h->since, since);
+        snprintf(text, sizeof text, "%llu, %s from %s:%u to %s:%u at %s: %s",
+                 (unsigned long long)h->number, HANDOVER_KIND_NAMES[h->kind], h->from_host,
+                 h->from_port, h->to_host, h->to_port, since, HANDOVER_STEP_NAMES[h->step]);
+    }
+    TABLE_ROW(t, NAME(change), text);
+    TABLE_ROW(
+        t, NAME(change_alarm),
+        !cluster_leading(control->cluster) ? ""
+        : handover_unfinished(f->state) && failover_runner_is_gone(control->failover)
+            ? "a change of the master is not finished, so clients may not be able to write. Run: holdfast source resume --target-user USER"
+        : untold && control->config->failover_command[0] &&
+                env_wall(control->loop) > untold->since + TELL_S * UINT64_C(1000000)
+            ? "the [failover] command has not announced the new master; its output is in the leader's log"
+            : "");
+}
+
+static void put_handovers(const struct status_facts *f, struct table *t)
+{
+    const struct control *control = f->control;
+    const struct state_era *era = state_era(f->state);
+    char text[1024], address[MEMBER_ADDRESS_SIZE] = "";
+    struct era_end end;
+    failover_text(control->failover, text, sizeof text);
+    failover_judge_end(control->failover, &end);
+    if (control->address.host[0]) {
+        env_addr_format(&control->address, address, sizeof address);
+    }
+    TABLE_ROW(t, NAME(source_server_id), era ? era->origin.server_id : 0);
+    TABLE_ROW(t, NAME(source_registered), f->source.registered ? "yes" : "no");
+    const char *fault = failover_fence_fault(control->failover);
+    TABLE_ROW(t, NAME(source_fence_fault), fault ? fault : "");
+    TABLE_ROW(t, NAME(source_rewindable));
+    table_printf(t, "%s%s", end.doubt[0] ? "no: " : "yes", end.doubt);
+    put_newest_handover(f, t);
+    TABLE_ROW(t, NAME(failover), text);
+    TABLE_ROW(t, NAME(failover_account), control->config->failover_user[0] ? "yes" : "no");
+    TABLE_ROW(t, NAME(drill), failover_drill_text(control->failover));
+    TABLE_ROW(t, NAME(address), address);
 }
 
 /* ---- alarms and damage ---- */
@@ -323,6 +374,7 @@ struct table *sql_status_table(struct sql_call *call)
         put_cluster(&f, table);
         put_limits(control, table);
         put_source(&f, table);
+        put_handovers(&f, table);
         put_alarms(&f, table);
         put_progress(&f, table);
         put_serving(control, table);

@@ -214,7 +214,7 @@ static void get_purged(const struct sql_call *call, struct buf *out)
     VARIABLE(name, flavour, kind, name, .settable = settable_, .constant = value)
 #define SETTING(name_, kind_, ...) \
     {.name = "holdfast_" #name_, \
-     .kind = (kind_) == SETTING_CHOICE ? TEXT : NUMBER, \
+     .kind = (kind_) >= SETTING_CHOICE ? TEXT : NUMBER, \
      .asked = true, \
      .setting = SETTING_ID_##name_, \
      .source = SOURCE_VARIABLE_COUNT},

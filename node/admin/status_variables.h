@@ -48,6 +48,16 @@
     V(source_gives_up, "", true, "after which time the source returns a commit without an acknowledgement") \
     V(source_waits, "holdfast_source_waiting_seconds", true, "for how long commits have been waiting at the source without any progress") \
     V(source_alarm, "", true, "what somebody should do about the source") \
+    V(source_server_id, "", false, "server_id of the server from which the newest binlog file comes") \
+    V(source_registered, "", true, "would the cluster acknowledge a commit of the source now?") \
+    V(source_fence_fault, "", true, "why the source could go on committing beside a new master; empty: it could not") \
+    V(source_rewindable, "", true, "could the source be rewound if it died now? yes, or the reason against it") \
+    V(change, "", true, "the newest change of the master, and how far it is") \
+    V(change_alarm, "", true, "what somebody should do about that change") \
+    V(failover, "", true, "what the leader has decided about an automatic failover, or why none is possible") \
+    V(failover_account, "", false, "does this node have an account with which it can change the master?") \
+    V(drill, "", false, "result of the last drill that this node ran") \
+    V(address, "", false, "where replicas reach this node") \
     V(alarms, "holdfast_alarms", false, "alarms that somebody should look at") \
     V(alarms_dropped, "", false, "alarms that were dropped to make room, before anybody had acknowledged them") \
     V(damaged_files, "holdfast_damaged_files", false, "binlog files of this node with damage") \

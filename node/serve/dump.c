@@ -358,6 +358,13 @@ enum { AHEAD_MAX = 1000 };
 
 void dump_held(struct dump *d, const struct gtid_set *held)
 {
+    /* A MariaDB state seems to hold a GTID that was cut, as soon as the same server has been the
+     * master again. So the loop would not find this replica errant. */
+    LOCAL_GTIDS(cut) = gtid_find_cut(d->session->worker->view->cuts, d->have);
+    if (cut && held && gtid_set_flavour(cut) == FLAVOUR_MARIADB && gtid_set_subset(cut, held)) {
+        dump_judged(d, SERVE_ERRANT, cut);
+        return;
+    }
     struct gtid_set *ahead = gtid_set_copy(d->have);
     if (held) {
         /* a set of the other flavour is refused in dump_start.c */

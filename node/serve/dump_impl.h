@@ -32,7 +32,7 @@ enum dump_phase {
     /* Waits, because that place does not exist yet. The replica has been told the name of the
      * file. */
     DUMP_NO_PLACE,
-    /* The same, and the replica has got the format description of another file. */
+    /* Like DUMP_NO_PLACE, and the replica has got the format description of another file. */
     DUMP_NO_PLACE_FORMAT,
     DUMP_SENDING, /* sends events, or waits for new ones; the reader is open from here on */
     DUMP_FULL     /* waits until the kernel has taken what is queued */

@@ -104,7 +104,7 @@ static inline bool session_is_over(const struct session *session)
 /* Counts the memory that the client makes the session hold, plus `more` bytes that are about to
  * come. False: that is too much for this node. */
 bool session_count_memory(struct session *session, size_t more);
-/* The same. If it is too much, the session ends. */
+/* Like session_count_memory, but ends the session if it would use too much. */
 bool session_may_use(struct session *session, size_t more);
 /* gives the wire's output to the stream; may end the session */
 void session_flush(struct session *session);

@@ -48,6 +48,8 @@ struct client {
     char why[ERRMSG_MAX];
     unsigned inside; /* number of our callbacks that are running */
     bool freed;
+    bool tried; /* see client_has_tried */
+    uint64_t heard_at;
 };
 
 static int make_tls(const struct source_settings *set, enum tls_mode mode,
@@ -238,6 +240,7 @@ static void client_readable(void *owner, const uint8_t *data, size_t n)
     struct packet p;
     struct errmsg em;
     c->inside++;
+    c->heard_at = env_now(c->loop);
     int fed = wire_feed(c->link.wire, data, n, &em), rv = 0;
     while (!c->freed && c->phase != CLIENT_OVER && (rv = wire_next(c->link.wire, &p, &em)) == 1) {
         if (c->phase == CLIENT_LOGIN) {
@@ -266,6 +269,7 @@ static void client_readable(void *owner, const uint8_t *data, size_t n)
 static void client_closed(void *owner, int code, const char *why)
 {
     struct client *c = owner;
+    c->tried = code != E_NOTFOUND;
     if (c->phase == CLIENT_LOGIN) {
         client_fail(c, 2003, "%s", why);
     } else {
@@ -294,6 +298,7 @@ static void client_connect(struct client *c, const struct tls_files *files)
         return;
     }
     int rv = env_connect(c->loop, &c->addr, &stream_handler, c, &c->link.stream);
+    c->tried = !rv;
     if (rv) {
         c->link.stream = NULL;
         client_fail(c, 2003, "cannot connect to %s:%u: %s", c->addr.host, (unsigned)c->addr.port,
@@ -339,6 +344,16 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
         client_fail(c, 0, "cannot start a thread to read the TLS files for the source");
     }
     return c;
+}
+
+uint64_t client_heard_at(const struct client *c)
+{
+    return c->heard_at;
+}
+
+bool client_has_tried(const struct client *c)
+{
+    return c->tried;
 }
 
 bool client_idle(const struct client *c)

@@ -38,8 +38,13 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
 /* Closes the connection, frees the client and sets the pointer to NULL. The pointer may be NULL
  * already. An idle connection sends COM_QUIT before. */
 void client_free(struct client **client);
-/* The same, but it may block. For the end of the process. */
+/* Like client_free, but it may block. For the end of the process. */
 void client_end(struct client **client);
+
+/* When did the last bytes come from the server, whatever they were? ns; 0: none came. */
+uint64_t client_heard_at(const struct client *client);
+/* False if the client failed before it could call the server: for example, its name is unknown. */
+bool client_has_tried(const struct client *client);
 
 bool client_idle(const struct client *client); /* logged in, and no statement is under way */
 /* The next four calls need an idle client. */

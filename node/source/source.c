@@ -216,7 +216,7 @@ static void source_prepare(struct source *s)
     source_disconnect(s);
     s->probe = source_probe_first(s);
     s->found_file[0] = 0;
-    s->looked_before = false;
+    s->looked_before = s->takes_over = false;
     s->skip_logs = false;
     source_phase(s, SOURCE_PREPARING);
     entry_noop(&b);
@@ -320,6 +320,7 @@ void source_get_status(const struct source *s, struct source_status *status)
         snprintf(status->file, sizeof status->file, "%s", file->name);
         status->received = file->size;
     }
+    status->heard_at = s->read_at;
     status->stalled = s->flights ? env_now(s->loop) - s->moved_at : 0;
     status->registered = s->status.phase == SOURCE_STREAMING && s->peer.semi_sync;
 }

@@ -73,6 +73,7 @@ struct source_status {
     uint64_t since_wall; /* when this phase began, microseconds */
     /* For how long entries have been waiting without any being committed, ns. 0: none waits. */
     uint64_t stalled;
+    uint64_t heard_at; /* when the last bytes came from a source, ns */
 };
 
 struct source *source_new(struct env *loop, struct cluster *cluster);

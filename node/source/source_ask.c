@@ -92,10 +92,11 @@ static uint64_t binlog_size(const struct result *r, size_t row)
  * may lack the last transactions of the file before it, for example a commit that still waits for
  * an ACK. If we lack that transaction, a dump that begins after it would skip it and acknowledge
  * it. Holdfast nodes choose the file by the transactions that they really have, so they need no
- * search. */
+ * search. Nor does the new master of a handover: it is read-only, and has nothing that we lack.
+ * There the search could make clients wait for seconds. */
 static bool must_probe_before(const struct source *s)
 {
-    return s->found_file[0] && !s->looked_before && !s->peer.node_era &&
+    return s->found_file[0] && !s->looked_before && !s->peer.node_era && !s->takes_over &&
            s->peer.origin.flavour == FLAVOUR_MYSQL;
 }
 
@@ -405,6 +406,11 @@ static bool check_follow_rule(struct source *s)
     if (s->peer.own) {
         return source_refused(
             s, "it is a member of this cluster; set another source: holdfast source set host=HOST");
+    }
+    const struct state *state = cluster_state(s->cluster);
+    if (!source_is_another(s) && state_era(state) &&
+        handover_has_closed(state, state_era(state)->id)) {
+        return source_refused_for_now(s, "it is the old master, whose era is closed");
     }
     return !source_is_another(s) || source_follow_rule(s);
 }

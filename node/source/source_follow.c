@@ -174,6 +174,10 @@ bool source_follow_rule(struct source *s)
         return false;
     }
     if (!s->found_file[0]) {
+        const struct state *state = cluster_state(s->cluster);
+        s->takes_over = handover_owns_source(state) &&
+                        handover_newest(state)->step == HANDOVER_FOLLOWING && !s->peer.writable &&
+                        gtid_set_subset(s->peer.has, state->executed);
         s->probe = PROBE_FIND;
         env_log(
             s->loop, ENV_INFO,

@@ -164,7 +164,8 @@ struct source {
     bool asking_logs, skip_logs;
     char found_file[FILE_NAME_SIZE]; /* the file to begin with, from PROBE_FIND and PROBE_BEFORE */
     bool looked_before;              /* PROBE_BEFORE is done, or not needed */
-    struct entry_origin found_at;    /* the server on which found_file was found */
+    bool takes_over; /* the server is the new master of a handover, and has exactly what we hold */
+    struct entry_origin found_at; /* the server on which found_file was found */
     /* The source cannot read this file to its end: see source_stream.c. */
     char torn_file[FILE_NAME_SIZE];
     uint32_t probe_crc;
@@ -201,7 +202,7 @@ bool source_refuse(struct source *s, bool lacks, const char *fmt, ...)
 /* Ends the connection with a reason. As long as this node leads, it follows this address again only
  * after an operator has acted. */
 #define source_refused(s, ...) source_refuse(s, false, __VA_ARGS__)
-/* The same, but the source is tried again after some seconds. */
+/* Refuses to follow the source for now: it is tried again after some seconds. */
 #define source_refused_for_now(s, ...) source_refuse(s, true, __VA_ARGS__)
 void source_phase(struct source *s, enum source_phase phase);
 /* The link works: forgets the last error, and the next failure begins with the shortest delay

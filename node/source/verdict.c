@@ -104,6 +104,8 @@ bool verdict(const struct verdict_facts *facts, char *reason, size_t size)
         }
     } else if (!state->has_source || !state->source.host[0]) {
         buf_printf(next_reason(&r), "no source is set");
+    } else if (!state->source.running && handover_owns_source(state)) {
+        buf_printf(next_reason(&r), "the master is being changed");
     } else if (!state->source.running) {
         buf_printf(next_reason(&r), "following %s is stopped", facts->source->address);
     } else if (facts->leader != facts->self) {
@@ -226,7 +228,7 @@ bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_
                   (infos[i].role == CLUSTER_VOTER && infos[i].reach == CLUSTER_REACH_YES);
     }
     return another && infos[which].role == CLUSTER_VOTER && infos[which].up &&
-           infos[which].reach == CLUSTER_REACH_NO;
+           infos[which].reach >= CLUSTER_REACH_NO;
 }
 
 void quorum_weakness(const struct cluster *cluster, char *text, size_t size)

@@ -33,6 +33,7 @@ void view_unref(struct view *view)
         auth_rsa_free(view->rsa);
         mem_free(view->users);
         mem_free(view->settings);
+        mem_free(view->cuts);
         mem_free(view);
     }
 }

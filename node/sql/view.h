@@ -26,6 +26,7 @@ struct view {
     /* cluster-wide settings; also the source's variables, see node/source/source_variables.h */
     struct entry_setting *settings;
     size_t n_settings;
+    char *cuts;          /* GTIDs that were cut from old masters (gtid_find_cut); NULL: none */
     struct tls_ctx *tls; /* holds a reference; NULL: TLS is not offered */
     /* holds a reference; NULL: clients cannot send a password over an unencrypted connection */
     struct auth_rsa *rsa;

@@ -49,6 +49,14 @@ void buf_str(struct buf *b, const char *s);     /* without the NUL */
 void buf_str_nul(struct buf *b, const char *s); /* with the NUL */
 void buf_printf(struct buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 void buf_vprintf(struct buf *b, const char *fmt, va_list ap) __attribute__((format(printf, 2, 0)));
+/* In a function whose last parameters are (fmt, ...): appends the formatted text. */
+#define BUF_FORMAT(b, fmt) \
+    do { \
+        va_list ap_; \
+        va_start(ap_, fmt); \
+        buf_vprintf(b, fmt, ap_); \
+        va_end(ap_); \
+    } while (0)
 void buf_u8(struct buf *b, uint8_t v);
 void buf_u16(struct buf *b, uint16_t v);
 void buf_u24(struct buf *b, uint32_t v);

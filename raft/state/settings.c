@@ -65,6 +65,9 @@ int setting_read(const struct setting *setting, const char *text,
 {
     enum { VALUE_SIZE = sizeof((struct entry_setting *)0)->value };
     uint64_t number;
+    if (setting->kind == SETTING_TEXT) {
+        return snprintf(value, VALUE_SIZE, "%s", text) < VALUE_SIZE ? 0 : E_INVALID;
+    }
     if (setting->kind == SETTING_CHOICE) {
         const char *choice = NULL;
         size_t n = setting_find_choice(setting, text, &choice);
@@ -81,7 +84,7 @@ int setting_read(const struct setting *setting, const char *text,
 
 void setting_range(const struct setting *setting, struct buf *out)
 {
-    if (setting->kind != SETTING_CHOICE) {
+    if (!setting->choices) {
         buf_printf(out, "%" PRIu64 " to %" PRIu64, setting->min, setting->max);
         return;
     }

@@ -14,8 +14,10 @@
 
 #include <string.h>
 
-/* STATE_CLEAR is an older version that can be read, too. Its passwords are not encrypted. */
-enum { STATE_VERSION = 6, STATE_CLEAR = 5 };
+/* STATE_CLEAR is an older version that can be read, too. Its passwords are not encrypted.
+ * STATE_PLAIN has no handovers. It is written until the first one, so that an older program can
+ * still read the state. */
+enum { STATE_VERSION = 7, STATE_PLAIN = 6, STATE_CLEAR = 5 };
 
 struct state *state_new(void)
 {
@@ -41,6 +43,7 @@ void state_free(struct state *s)
     mem_free(s->users);
     mem_free(s->settings);
     mem_free(s->alarms);
+    mem_free(s->handovers);
     state_members_free(&s->members);
     mem_free(s);
 }
@@ -182,7 +185,8 @@ static bool state_file_continues(const struct state *s, const struct entry_file 
                                  const struct gtid_set *marks)
 {
     const struct state_era *era = state_era(s);
-    if (f->era <= s->era_floor || (era && f->era < era->id) || !store_name_ok(f->name)) {
+    if (f->era <= s->era_floor || (era && f->era < era->id) || !store_name_ok(f->name) ||
+        handover_has_closed(s, f->era)) {
         return false;
     }
     if (!era) {
@@ -410,8 +414,8 @@ static int state_apply_events(struct state *s, struct cur *body, struct state_ef
         return rv;
     }
     struct state_file *file = state_file(s) ? &s->file : NULL;
-    if (rv || !file || file->era != e.era || strcmp(file->name, e.name) != 0 ||
-        file->size != e.offset || e.boundary > e.offset + e.n ||
+    if (rv || !file || file->era != e.era || handover_has_closed(s, e.era) ||
+        strcmp(file->name, e.name) != 0 || file->size != e.offset || e.boundary > e.offset + e.n ||
         (e.boundary != s->boundary && (e.boundary < s->boundary || e.boundary < e.offset))) {
         entry_events_free(&e);
         effect->status = E_CONTRADICTION;
@@ -471,15 +475,36 @@ static int state_apply_setting(struct state *s, struct cur *body)
     return 0;
 }
 
-static int state_apply_source(struct state *s, struct cur *body)
+static int state_apply_source(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct source_settings source = {0};
     int rv = entry_read_source(body, &source);
-    if (!rv) {
+    if (!rv && handover_owns_source(s)) {
+        effect->status = E_CONTRADICTION;
+    } else if (!rv) {
         s->source = source;
         s->has_source = true;
     }
     return rv;
+}
+
+static int state_apply_handover(struct state *s, struct cur *body, struct state_effect *effect)
+{
+    struct entry_handover e;
+    int rv = entry_read_handover(body, &e);
+    if (rv || handover_obstacle(s, &e)) {
+        effect->status = E_CONTRADICTION;
+        return rv;
+    }
+    handover_apply(s, &e);
+    const struct handover *h = handover_newest(s);
+    effect->stepped = e.verb == HANDOVER_BEGIN || e.verb == HANDOVER_STEP;
+    effect->redirected = effect->stepped && h->end.era &&
+                         (h->step < HANDOVER_FINAL || h->step == HANDOVER_UNDOING);
+    if (effect->stepped && h->step == HANDOVER_CLOSED) {
+        state_cut_tail(s, effect);
+    }
+    return 0;
 }
 
 /* Forgets the eras of which no file is left. */
@@ -527,7 +552,8 @@ static int state_apply_reset(struct state *s, struct cur *body, struct state_eff
     if (rv) {
         return rv;
     }
-    if (!state_file(s) || s->source.running || !store_keep_ok(effect->reset_to.keep)) {
+    if (!state_file(s) || s->source.running || handover_owns_source(s) ||
+        !store_keep_ok(effect->reset_to.keep)) {
         effect->status = E_CONTRADICTION;
         return 0;
     }
@@ -643,12 +669,13 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
         return 0;
     case ENTRY_FILE: return state_apply_file(s, &body, effect);
     case ENTRY_EVENTS: return state_apply_events(s, &body, effect);
-    case ENTRY_SOURCE: return state_apply_source(s, &body);
+    case ENTRY_SOURCE: return state_apply_source(s, &body, effect);
     case ENTRY_USER: return state_apply_user(s, &body);
     case ENTRY_SETTING: return state_apply_setting(s, &body);
     case ENTRY_ALARM: return state_apply_alarm(s, &body, effect);
     case ENTRY_PURGE: return state_apply_purge(s, &body, effect);
     case ENTRY_RESET: return state_apply_reset(s, &body, effect);
+    case ENTRY_HANDOVER: return state_apply_handover(s, &body, effect);
     case ENTRY_MEMBER: return state_members_apply(&s->members, &body, &effect->status);
     }
     return E_VERSION;
@@ -667,7 +694,7 @@ static const struct field state_fields[] = {
 
 void state_encode(const struct state *s, struct buf *b)
 {
-    buf_u32(b, STATE_VERSION);
+    buf_u32(b, s->n_handovers ? STATE_VERSION : STATE_PLAIN);
     fields_put(b, s, FIELDS(state_fields));
     entry_set_put(b, s->executed);
     entry_set_put(b, s->logged);
@@ -698,6 +725,9 @@ void state_encode(const struct state *s, struct buf *b)
     buf_lenenc(b, s->n_alarms);
     for (size_t i = 0; i < s->n_alarms; i++) {
         entry_alarm_put(b, &s->alarms[i]);
+    }
+    if (s->n_handovers) {
+        handovers_encode(s, b);
     }
     state_members_encode(&s->members, b);
 }
@@ -752,7 +782,7 @@ static void state_decode_alarms(struct cur *c, struct state *s)
     }
 }
 
-static int state_decode_rest(struct cur *c, struct state *s)
+static int state_decode_rest(struct cur *c, uint32_t version, struct state *s)
 {
     for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
         s->users = mem_grow(s->users, s->n_users + 1, sizeof *s->users);
@@ -767,6 +797,9 @@ static int state_decode_rest(struct cur *c, struct state *s)
         cur_text(c, cur_lenenc(c), setting->value, sizeof setting->value);
     }
     state_decode_alarms(c, s);
+    if (version > STATE_PLAIN) {
+        handovers_decode(c, s);
+    }
     state_members_decode(c, &s->members);
     return cur_done(c) ? 0 : E_MALFORMED;
 }
@@ -784,7 +817,7 @@ int state_decode(struct cur *c, struct state **out)
     s->anonymous = anonymous & 1;
     s->anonymous_before = anonymous & 2;
     rv = rv ? rv : state_decode_files(c, s);
-    rv = rv ? rv : state_decode_rest(c, s);
+    rv = rv ? rv : state_decode_rest(c, version, s);
     if (rv) {
         state_free(s);
         return rv;

@@ -8,6 +8,7 @@
 #define HOLDFAST_RAFT_STATE_H
 
 #include "raft/state/entry.h"
+#include "raft/state/handover.h"
 #include "raft/state/state_members.h"
 #include "storage/filelist.h"
 
@@ -78,6 +79,8 @@ struct state {
     /* alarms that were dropped to make room, although they were not over or not acknowledged */
     uint64_t dropped_alarms;
     struct state_members members;
+    struct handover *handovers; /* changes of the master, oldest first */
+    size_t n_handovers;
 };
 
 /* The work that an entry causes for storage. Pointers lead into the entry or into the state. */
@@ -94,6 +97,8 @@ struct state_effect {
     struct entry_purge purge_to;
     bool reset; /* all files are moved away, to reset_to */
     struct entry_reset reset_to;
+    bool stepped;               /* the newest handover has begun, or has reached its next step */
+    bool redirected;            /* that step has changed which server is followed */
     struct entry_events events; /* n > 0: bytes to write; events.unpacked belongs to the caller */
 };
 

@@ -7,6 +7,7 @@
  * neither the format nor the transaction tracker. An event that our own builders make from it is
  * read in the same way. */
 #include "protocol/event.h"
+#include "protocol/tail.h"
 #include "protocol/txn.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/peer.h"
@@ -169,6 +170,21 @@ static void check_all_readers(struct event_format *f, struct txn *t, uint8_t *ev
     check_txn(t, f, event, n);
 }
 
+static void check_tail(enum flavour flavour, const struct buf *file)
+{
+    LOCAL_GTIDS(held) = gtid_set_new(flavour);
+    LOCAL_BUF(gtids, 1 << 20);
+    struct errmsg em = {.text = ""};
+    struct tail tail;
+    uint8_t *bytes = fuzz_exact(file->data, file->len);
+    tail_init(&tail, held);
+    MUST(!tail_read_file(&tail, bytes, file->len, EVENT_MAGIC_SIZE, &em) || em.text[0]);
+    MUST(tail.offset < file->len);
+    tail_print_gtids(&tail, &gtids);
+    tail_free(&tail);
+    free(bytes);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct cur in = cur_of(data, size);
@@ -177,6 +193,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct txn t;
     event_format_init(&f, flags & MARIADB ? FLAVOUR_MARIADB : FLAVOUR_MYSQL, CHECKSUM_CRC32);
     txn_init(&t);
+    LOCAL_BUF(file, SIZE_MAX);
+    buf_str(&file, EVENT_MAGIC);
     if (cur_left(&in) >= EVENT_MAGIC_SIZE && !memcmp(in.p, EVENT_MAGIC, EVENT_MAGIC_SIZE)) {
         cur_skip(&in, EVENT_MAGIC_SIZE);
     }
@@ -188,7 +206,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
         uint8_t *event = fuzz_exact(cur_bytes(&in, n), n);
         check_all_readers(&f, &t, event, n, flags);
+        buf_bytes(&file, event, n);
         free(event);
     }
+    check_tail(f.flavour, &file);
     return 0;
 }

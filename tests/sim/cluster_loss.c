@@ -13,6 +13,10 @@
  *   transactions that nobody else has.
  * - Perhaps the next source dies in the same way.
  *
+ * With --handover the operator takes the steps of raft/state/handover.h, with faults between them.
+ * The old source need not be dead: it may be cut off and come back, restart by itself, or go on
+ * writing although it should be read-only. Nothing after the end of its era may be acknowledged.
+ *
  * These things must always hold:
  * - Committed entries are on a majority of the disks, as in cluster_check.c.
  * - A new leader has every transaction that was acknowledged to any of the sources, or that a
@@ -72,6 +76,8 @@ struct loss {
     unsigned own; /* transactions that promoted servers have logged for themselves */
     /* how many transactions of the dead source the cluster holds, while the next one is promoted */
     size_t held;
+    bool by_handover;
+    unsigned handovers; /* how many were begun */
 };
 
 /* ---- what must hold after each event ---- */
@@ -120,6 +126,16 @@ static void loss_check_leader(struct loss *l, struct world_node *node)
     }
 }
 
+static void loss_check_era_end(struct loss *l, struct world_node *node)
+{
+    const struct state *s = cluster_state(node->cluster);
+    const struct handover *h = handover_newest(s);
+    if (h && h->step <= HANDOVER_DONE && h->end.era == s->file.era &&
+        (s->file.size != h->end.offset || strcmp(s->file.name, h->end.file) != 0)) {
+        sim_fail(l->w.sim, "%s has more of an era than its end", sim_host_name(node->host));
+    }
+}
+
 static void loss_check_step(struct loss *l)
 {
     loss_note_acks(l);
@@ -129,6 +145,9 @@ static void loss_check_step(struct loss *l)
         if (leads && !node->led) {
             l->w.elections++;
             loss_check_leader(l, node);
+        }
+        if (leads) {
+            loss_check_era_end(l, node);
         }
         node->led = leads;
     }
@@ -223,15 +242,36 @@ static bool loss_operator_done(struct loss *l)
     return admin_sim_done(l->admin);
 }
 
-static void loss_follow_host(struct loss *l, const char *host)
+static void loss_run_statements(struct loss *l)
 {
-    snprintf(l->change, sizeof l->change, "CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s'", host);
     sim_crash(l->tool, SIM_KILL);
     loss_run(l, ENV_MS);
     admin_sim_again(l->admin);
     admin_sim_start(l->admin);
     if (!loss_run_until(l, loss_operator_done, 60 * ENV_S)) {
-        sim_fail(l->w.sim, "the operator cannot point the cluster at %s", host);
+        sim_fail(l->w.sim, "the operator cannot run %s", l->change);
+    }
+}
+
+static void loss_follow_host(struct loss *l, const char *host)
+{
+    snprintf(l->change, sizeof l->change, "CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s'", host);
+    l->statements[0] = "STOP REPLICA";
+    l->statements[1] = l->change;
+    l->statements[2] = "START REPLICA";
+    loss_run_statements(l);
+}
+
+static void loss_take_step(struct loss *l, const char *words)
+{
+    snprintf(l->change, sizeof l->change, "ALTER SOURCE CHANGE %u RUNNER 1 %s", l->handovers,
+             words);
+    l->statements[0] = l->change;
+    l->statements[1] = NULL;
+    loss_run_statements(l);
+    if (rng_chance(l->w.rng, 30)) {
+        loss_inject_fault(l);
+        loss_end_faults(l);
     }
 }
 
@@ -275,9 +315,7 @@ static void loss_make_world(struct loss *l, uint64_t seed, const struct world_op
     l->early_host = sim_host_new(w->sim, "early1");
     l->early = loss_replica_new(l, l->early_host, 801, &l->expect, false);
     l->tool = sim_host_new(w->sim, "tool3");
-    l->statements[0] = "STOP REPLICA";
-    l->statements[1] = l->change;
-    l->statements[2] = "START REPLICA";
+    l->by_handover = options->handover;
     l->admin = admin_sim_new(l->tool, "/run/holdfast.sock", l->statements);
     admin_sim_roam(l->admin, w->node_hosts, w->n_nodes);
 }
@@ -507,6 +545,45 @@ static void loss_commit_until_death(struct loss *l)
     loss_run(l, rng_between(w->rng, 1, 300 * ENV_MS));
 }
 
+/* Closes the era of a source that may be dead, cut off, or busy. Sometimes the first attempt is
+ * undone. */
+static void loss_close_era(struct loss *l, struct sim_host *host)
+{
+    char begin[40];
+    bool dies = rng_chance(l->w.rng, 40), undone;
+    snprintf(begin, sizeof begin, "BEGIN promote 'db%zu' FORCE", l->now + 2);
+    if (dies) {
+        sim_crash(host, cluster_any_crash(&l->w));
+    }
+    do {
+        l->handovers++;
+        loss_take_step(l, begin);
+        source_sim_load(loss_source(l), source_sim_history(loss_source(l))->n_txns + 200);
+        loss_take_step(l, "STEP closed");
+        if ((undone = rng_chance(l->w.rng, 20))) {
+            loss_take_step(l, "STEP undoing");
+            loss_take_step(l, "STEP undone");
+        }
+    } while (undone);
+    if (dies && rng_chance(l->w.rng, 50)) {
+        source_sim_start(loss_source(l));
+    }
+}
+
+static void loss_finish_handover(struct loss *l, struct sim_host *old)
+{
+    loss_take_step(l, "STEP final");
+    loss_take_step(l, "STEP writable");
+    loss_take_step(l, "STEP done");
+    loss_end_faults(l);
+    loss_run(l, 5 * ENV_S);
+    if (source_sim_acked(loss_source(l)) > l->held) {
+        sim_fail(l->w.sim, "the old source got ACKs for %zu transactions, but its era has only %zu",
+                 source_sim_acked(loss_source(l)), l->held);
+    }
+    sim_crash(old, SIM_POWER);
+}
+
 static void loss_fail_over(struct loss *l)
 {
     struct world *w = &l->w;
@@ -516,7 +593,12 @@ static void loss_fail_over(struct loss *l)
         sim_fail(w->sim, "source %zu is not followed", l->now + 1);
     }
     loss_commit_until_death(l);
-    sim_crash(l->now ? l->hosts[l->now] : w->db, SIM_POWER);
+    struct sim_host *host = l->now ? l->hosts[l->now] : w->db;
+    if (l->by_handover) {
+        loss_close_era(l, host);
+    } else {
+        sim_crash(host, SIM_POWER);
+    }
     loss_inject_faults(l, 2);
     loss_end_faults(l);
     loss_run(l, 2 * ENV_S); /* messages that are on their way arrive, or are lost */
@@ -533,12 +615,19 @@ static void loss_fail_over(struct loss *l)
     l->held = held;
     loss_promote_next(l, part);
     snprintf(name, sizeof name, "db%zu", l->now + 2);
-    loss_follow_host(l, name);
+    if (l->by_handover) {
+        loss_take_step(l, "STEP following");
+    } else {
+        loss_follow_host(l, name);
+    }
     if (part < held) {
         l->lacked++;
         loss_check_not_followed(l, l->sources[l->now + 1], 0, 0, "the promoted server");
         loss_compensate(l, part, held);
         part = held;
+    }
+    if (l->by_handover) {
+        loss_finish_handover(l, host);
     }
     l->tails += old->n_txns > part;
     loss_note_acks(l);

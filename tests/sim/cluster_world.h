@@ -26,6 +26,7 @@ struct world_options {
     /* what the nodes know about each other's logs survives a restart of all nodes
      * (raft/core/known_logs.h) */
     bool memory;
+    bool handover; /* cluster_loss.c: the sources change as with holdfast source promote */
     bool verbose;
     unsigned fate; /* 0: all kinds of faults; otherwise only kind fate - 1 (cluster_misfortune) */
 };

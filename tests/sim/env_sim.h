@@ -234,6 +234,7 @@ void sim_slow_disk(struct sim_host *host, unsigned factor);
 void sim_cut(struct sim *sim, struct sim_host *a, struct sim_host *b);
 void sim_heal(struct sim *sim, struct sim_host *a, struct sim_host *b);
 void sim_heal_all(struct sim *sim);
+void sim_hide_name(struct sim_host *host, bool hidden); /* nobody can resolve its name */
 void sim_reset(struct sim *sim, struct sim_host *a, struct sim_host *b);
 /* Connections of this host may have ended without its knowledge, because the message is on its way.
  * Returns when the last of these messages arrives. 0: there is none. */

@@ -170,7 +170,7 @@ static void net_try_connect(void *arg)
         net_stream_end(s, E_RESET, "connection reset by peer", true, now);
         return;
     }
-    if (!to) {
+    if (!to || to->name_hidden) {
         net_stream_end(s, E_NOTFOUND, "host name not known", true, now);
         return;
     }
@@ -384,4 +384,9 @@ void sim_latency(struct sim *sim, uint64_t least, uint64_t most)
 {
     sim->latency_least = least;
     sim->latency_most = most;
+}
+
+void sim_hide_name(struct sim_host *host, bool hidden)
+{
+    host->name_hidden = hidden;
 }

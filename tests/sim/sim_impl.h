@@ -84,6 +84,7 @@ struct sim_host {
     struct sim *sim;
     char *name;
     unsigned id;
+    bool name_hidden; /* see sim_hide_name */
     struct disk *disk;
     struct sim_process *process;
     unsigned incarnation;

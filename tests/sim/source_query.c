@@ -222,6 +222,26 @@ static bool query_answer_both(struct session *s, const char *sql)
     return true;
 }
 
+static bool query_answer_settings(struct session *s, const char *sql)
+{
+    const struct source_sim_options *o = &s->run->source->options;
+    const char *const values[][2] = {
+        {"_wait_point", "AFTER_SYNC"}, {"_timeout", o->timeout_ms},
+        {"_wait_no_replica", "1"},     {"sync_binlog", "1"},
+        {"_trx_commit", "1"},          {"show grants", "GRANT ALL PRIVILEGES ON *.* TO repl"}};
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
+        if (strstr(sql, values[i][0]) && !strchr(sql, ',')) {
+            answer_row(s, "value", values[i][1]);
+            return true;
+        }
+    }
+    if (strstr(sql, "show global status")) {
+        answer_variable(s, "Rpl_semi_sync_source_status", o->no_semi_sync ? "OFF" : "ON");
+        return true;
+    }
+    return false;
+}
+
 static bool query_answer_mysql(struct session *s, const char *sql)
 {
     struct source_sim *source = s->run->source;
@@ -241,7 +261,7 @@ static bool query_answer_mysql(struct session *s, const char *sql)
     } else if (strcmp(sql, "select @@global.gtid_executed") == 0) {
         answer_set_text(s, "@@GLOBAL.GTID_EXECUTED", false);
     } else {
-        return false;
+        return source->options.timeout_ms && query_answer_settings(s, sql);
     }
     return true;
 }
@@ -450,6 +470,11 @@ void sim_session_new(void *owner, struct env_socket *socket)
     env_timer_open(run->env, &s->heartbeat, sim_session_on_heartbeat);
     int rv = env_attach(run->env, socket, &sim_session_handler, s, &s->stream);
     CHECK(rv == 0);
+    if (run->source->options.greets_with_error) {
+        put_err(s->wire, run->source->options.greets_with_error, NULL, "refused");
+        sim_session_send(s);
+        return;
+    }
     rv = server_auth_start(s->auth, s->wire);
     CHECK(rv == 0);
     sim_session_send(s);

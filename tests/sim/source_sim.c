@@ -339,6 +339,11 @@ void source_sim_witness(struct source_sim *source,
     source->witness_arg = arg;
 }
 
+struct source_sim_options *source_sim_options(struct source_sim *source)
+{
+    return &source->options;
+}
+
 struct history *source_sim_history(struct source_sim *source)
 {
     return source->history;

@@ -38,6 +38,10 @@ struct source_sim_options {
     /* A dump by GTID begins in the file that the GTID sets at the beginning of the files suggest,
      * as with MySQL. So a transaction that the reader lacks may be passed over. */
     bool heads_tell;
+    /* MySQL: its semi-sync timeout. If it is set, the source also tells its other settings and its
+     * counters, as a protected master would. */
+    const char *timeout_ms;
+    uint16_t greets_with_error; /* not 0: new connections get this error */
 };
 
 struct source_sim_options source_sim_defaults(enum flavour flavour);
@@ -63,6 +67,8 @@ void source_sim_floor(struct source_sim *source, size_t (*floor)(void *arg), voi
 void source_sim_witness(struct source_sim *source,
                         void (*witness)(void *arg, size_t txns, const char *how), void *arg);
 
+struct source_sim_options *source_sim_options(
+    struct source_sim *source); /* a test may change them */
 struct history *source_sim_history(struct source_sim *source);
 /* how many transactions were acknowledged, counted from the first one */
 size_t source_sim_acked(const struct source_sim *source);

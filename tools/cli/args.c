@@ -149,7 +149,10 @@ static int args_set_give_up_after(struct cli *cli, const struct option_row *row,
 #define SECONDS(member) args_set_seconds, offsetof(struct cli, member)
 #define TLS_MODE(member) args_set_tls_mode, offsetof(struct cli, member)
 
-#define LOGS_IN_TO_SERVER "compensate, source check, source protect, source release"
+#define HANDS_OVER "source switch, source promote"
+#define CHANGES_ROLES HANDS_OVER ", source prepare, source rejoin"
+#define LOGS_IN_TO_SERVER \
+    "compensate, source check, source protect, source release, source resume, " CHANGES_ROLES
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 
 const struct option_row OPTIONS[] = {
@@ -192,7 +195,7 @@ const struct option_row OPTIONS[] = {
      0},
     {0, "rebuild", NULL, "rebuild damaged or missing indexes", "log verify", "", FLAG(rebuild)},
     {0, "dry-run", NULL, "print the statements, change nothing",
-     "compensate, source protect, source release", "", FLAG(dry_run)},
+     "compensate, source protect, source release, " CHANGES_ROLES, "", FLAG(dry_run)},
     {0, "check", NULL, "print one line, with an exit status for monitoring", "status", "",
      FLAG(check)},
     {0, "dry-run", NULL, "only show what would be purged", "log purge", "", FLAG(dry_run)},
@@ -209,13 +212,37 @@ const struct option_row OPTIONS[] = {
     {0, "standby", NULL, "keep it a standby: it has all data, and does not count for the majority",
      "member add", "", FLAG(standby)},
     {0, "data-dir", "DIR", "data directory of the remaining node", "recover", "", TEXT(data_dir)},
+    {0, "data-dir", "DIR", "data directory of the database server", "source rewind", "",
+     TEXT(data_dir)},
+    {0, "server-config", "FILE", "its configuration file (/etc/my.cnf, /etc/mysql/my.cnf)",
+     "source rewind", "", TEXT(server_config)},
+    {0, "dry-run", NULL, "only check, change nothing", "source rewind, source drill", "",
+     FLAG(dry_run)},
+    {0, "best", NULL, "choose the server that lacks the least", HANDS_OVER, "", FLAG(best)},
+    {0, "accept-own", NULL, "accept transactions that only HOST has", HANDS_OVER ", source prepare",
+     "", FLAG(accept_own)},
+    {0, "force", NULL, "promote although the master answers", "source promote", "", FLAG(force)},
+    {0, "wait", "SECONDS", "time limit for catching up, before anything is changed (5)",
+     "source switch", "", SECONDS(wait)},
+    {0, "wait", "SECONDS", "time limit for catching up (600)", "source promote, source resume", "",
+     SECONDS(wait)},
+    {0, "wait", "SECONDS", "time limit for catching up (3600)", "source rejoin", "", SECONDS(wait)},
+    {0, "auto", NULL, "let the cluster promote one of them by itself", "source prepare", "",
+     FLAG(automatic)},
+    {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "source rejoin", "",
+     FLAG(no_checksum)},
+    {0, "unattended", NULL, "only for a node that runs this command by itself",
+     "source resume, source prepare, " HANDS_OVER, "", FLAG(unattended)},
     {0, "force-new-cluster", NULL, "make the node a cluster of its own", "recover", "",
      FLAG(force_new_cluster)},
     {0, "yes", NULL, "do not ask for confirmation", "recover", "", FLAG(yes)},
     {0, "yes", NULL, "do not ask; answer all questions with yes",
-     "compensate, source check, source protect, source release, source stop", "", FLAG(yes)},
+     "compensate, source check, source protect, source release, source stop, source drill, " CHANGES_ROLES,
+     "", FLAG(yes)},
     {0, "via", "HOST[:P]", "address of a member as the server reaches it (that of -h)",
-     LOGS_IN_TO_SERVER, "", TEXT(via)},
+     "compensate, source check, source protect, source release", "", TEXT(via)},
+    {0, "via", "HOST[:P]", "address of a member as the servers reach it (the leader's)",
+     "source resume, " CHANGES_ROLES, "", TEXT(via)},
     {0, "target-user", "USER", "account on the server (root)", LOGS_IN_TO_SERVER, "",
      TEXT(target_user)},
     {0, "target-password-file", "FILE", "its password is the first line of FILE", LOGS_IN_TO_SERVER,

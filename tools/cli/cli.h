@@ -74,10 +74,14 @@ struct cli {
     unsigned wait;
     bool no_wait, standby; /* options of the member commands above */
     bool check;            /* option of status */
-    const char *data_dir;  /* option of recover */
+    const char *data_dir;  /* option of recover and source rewind */
     bool force_new_cluster, yes;
     /* option of source protect: seconds after which commits return without an ACK; 0: never */
     unsigned long give_up_after;
+    /* options of the commands that change the master (handover.h) */
+    bool best, automatic, no_checksum, accept_own;
+    bool unattended; /* a node has started this program */
+    const char *server_config;
     bool help, version;
 
     /* the command and its arguments */
@@ -232,17 +236,24 @@ int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em)
 /* Asks for a new password, which must not be empty. On a terminal it has to be typed twice. */
 int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
 
+/* Makes a long password that contains every kind of character that the server's rules may
+ * require. */
+int password_make(char password[64]);
+
 /* ---- the commands ---- */
 
 /* The functions cmd_NAME that run the commands. cmd_list runs all commands like "user list".
- * cmd_member_change runs member add, replace, remove, promote and demote. */
+ * cmd_member_change runs member add, replace, remove, promote and demote. cmd_source_handover runs
+ * source switch and promote. */
 /* clang-format off */
 #define CLI_COMMANDS(X) \
     X(status) X(source_show) X(source_set) X(source_check) X(source_start) X(source_stop) \
     X(source_reset) X(source_protect) X(source_release) X(compensate) X(user_add) \
     X(user_passwd) X(user_drop) X(list) X(member_change) X(member_lead) X(recover) X(debug) \
     X(replica_list) X(log_verify) X(log_purge) X(log_events) X(alarm_ack) X(gtid_show) \
-    X(gtid_missing) X(gtid_wait) X(setting_set) X(sql) X(help) X(completion)
+    X(gtid_missing) X(gtid_wait) X(setting_set) X(sql) X(help) X(completion) \
+    X(source_handover) X(source_resume) X(source_changes) X(source_prepare) X(source_drill) \
+    X(source_rewind) X(source_rejoin)
 /* clang-format on */
 
 #define CLI_COMMAND(name) int cmd_##name(struct cli *cli);

@@ -100,6 +100,64 @@ const struct command COMMANDS_TABLE[] = {
      "While a replica still needs a file, the command is refused; --force overrides that.\n",
      "holdfast source stop\nholdfast source reset --keep-old 2026-11-before-reset\nholdfast source start\n",
      "", 0, 0, cmd_source_reset},
+    {"source switch", "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
+     "make a replica the master, and the master a replica",
+     "For a planned change. The command first checks both servers, and changes nothing if something is in the way. "
+     "Then it makes the master read-only, waits until HOST has everything, protects HOST and makes it writable. "
+     "Clients cannot write for a fraction of a second. Replicas below the nodes go on by themselves.\n"
+     "\n"
+     "Until HOST is about to take writes, a failure or Ctrl-C undoes the change.\n",
+     "holdfast source switch db2 --target-user ops --dry-run\nholdfast source switch db2 --target-user ops\n",
+     "", 0, 16, cmd_source_handover},
+    {"source promote", "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
+     "make a replica the master, after the master was lost",
+     "A majority of the nodes first agrees where the old master's binlog ends. From then on no node acknowledges it. "
+     "HOST gets what it lacks from a node, is protected, and becomes writable.\n"
+     "\n"
+     "--best compares the servers that are named, or else those of holdfast source prepare.\n"
+     "\n"
+     "Do not start the old master before holdfast source rewind.\n",
+     "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
+     "", 0, 16, cmd_source_handover},
+    {"source rewind", "--data-dir DIR [--server-config FILE] [--dry-run]",
+     "cut what was never acknowledged from the binlog of a crashed master",
+     "Run it on the machine of the old master, as root or as the server's user, after holdfast source promote and before the server is started again. "
+     "At its next start the server rolls the cut transactions back, so it does not have to be rebuilt. "
+     "They are listed, and saved beside the binlog.\n"
+     "\n"
+     "The command refuses if one of them may have been committed, or would not be rolled back.\n",
+     "holdfast -h node1,node2 -u admin -p source rewind --data-dir /var/lib/mysql\n", "", 0, 0,
+     cmd_source_rewind},
+    {"source rejoin", "HOST[:P] [REPLICA[:P]...] [--dry-run]",
+     "make an old master, or one of its replicas, a replica of a node",
+     "HOST is refused if it has transactions that the cluster lacks. Otherwise it becomes read-only, gets an account on the nodes, and catches up.\n"
+     "\n"
+     "After a rewind, the tables that the cut transactions touched are read completely on HOST and on the master, and compared. "
+     "Then HOST is opened to clients.\n"
+     "\n"
+     "Each REPLICA was connected to HOST directly; the default is the servers of holdfast source prepare. "
+     "If one of them has read a transaction that was cut, its replication is stopped.\n",
+     "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin},
+    {"source prepare", "[HOST[:P]...] [--auto] [--dry-run]",
+     "check the replicas that may become the master, and remember them",
+     "Installs the semi-sync plugin where it is missing. The servers and the present master replace the setting candidates, from which --best chooses. Without HOST the command only checks the present candidates.\n"
+     "\n"
+     "--auto also sets failover=auto: the cluster promotes the best one when a majority of the nodes gets no answer from the master. "
+     "For that each node needs an account in its section [failover] (man holdfast.conf). "
+     "From then on all servers start read-only, and the leader makes the master writable after a restart.\n",
+     "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n",
+     "", 0, 15, cmd_source_prepare},
+    {"source drill", "[--dry-run] [--yes]", "rehearse an automatic failover",
+     "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the master, and runs the [failover] command. "
+     "The old master is not killed: it hands over as in holdfast source switch.\n",
+     "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill},
+    {"source changes", "", "list the changes of the master",
+     "For each change: how far it came, where the old master's binlog ends, and which transactions a rewind has cut.\n",
+     "holdfast source changes\n", "", 0, 0, cmd_source_changes},
+    {"source resume", "", "finish or undo a change of the master whose command has died",
+     "A switch is undone if the new master cannot have taken writes yet. Every other change is finished. "
+     "A leader that has a [failover] account does this by itself after six seconds.\n",
+     "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume},
     {"compensate", "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",
      "Shows which transactions the server lacks, and which ones the cluster does not hold. "

@@ -1,6 +1,6 @@
 /* compensate.c: `holdfast compensate` gives a server the transactions that the cluster holds and
  * the server lacks. `holdfast source check HOST` shares this file's functions, but changes nothing;
- * see rejoin.c.
+ * see examine.c.
  *
  * Happy path, one server:
  * - Ask the server which transactions it has, and show the difference.
@@ -20,6 +20,7 @@
  *   what the server still lacks. */
 #include "tools/cli/target.h"
 
+#include "protocol/base/mem.h"
 #include "protocol/gtid.h"
 
 #include <inttypes.h>
@@ -29,7 +30,6 @@
 #include <unistd.h>
 
 enum {
-    TARGET_PORT = 3306,
     NAMED_MAX = 2000,          /* max bytes of GTIDs in a line of text */
     CELL_MAX = 60,             /* max bytes of GTIDs in a cell of a table */
     STATEMENTS_MAX = 64 << 10, /* max bytes of SQL statements */
@@ -548,7 +548,7 @@ static int compensate_one(struct work *w)
 
 /* ---- the command ---- */
 
-static struct conn_opts compensate_conn_options(struct work *w, size_t i)
+struct conn_opts work_conn_options(struct work *w, size_t i)
 {
     struct cli *cli = w->cli;
     return (struct conn_opts){
@@ -565,20 +565,18 @@ static struct conn_opts compensate_conn_options(struct work *w, size_t i)
 
 int work_connect(struct work *w, struct conn **conn, struct errmsg *em)
 {
-    struct conn_opts opts = compensate_conn_options(w, 0);
+    struct conn_opts opts = work_conn_options(w, 0);
     bool refused;
     return conn_open(&opts, conn, &refused, em);
 }
 
 static int compensate_open_servers(struct work *w, bool by_gtid)
 {
-    struct cli *cli = w->cli;
-    int rv = cli->target_ssl_ca ? cli_read_file("target-ssl-ca", cli->target_ssl_ca, "", &w->ca)
-                                : CLI_OK;
+    int rv = CLI_OK;
     for (size_t i = 0; !rv && i < w->n; i++) {
         struct errmsg em;
         bool refused = false;
-        struct conn_opts opts = compensate_conn_options(w, i);
+        struct conn_opts opts = work_conn_options(w, i);
         int code = target_open(&w->targets[i], &opts, &refused, &em);
         code = code || !by_gtid ? code : target_look(&w->targets[i], &em);
         if (code) {
@@ -604,6 +602,17 @@ static bool compensate_has_alarm(const struct result *alarms, const char *name)
     return false;
 }
 
+/* Has an administrator listed this server with `source prepare`? */
+static bool compensate_is_candidate(struct cli *cli, const char *name)
+{
+    LOCAL_RESULT(settings);
+    (void)cli_try(cli, "SHOW SETTINGS", &settings, NULL);
+    const char *candidates = status_find(&settings, "", "candidates");
+    LOCAL_STR(list) = mem_printf(",%s,", candidates ? candidates : "");
+    LOCAL_STR(item) = mem_printf(",%s,", name);
+    return strstr(list, item) != NULL;
+}
+
 /* Asks before a password is sent to a host that only an alarm names.
  *
  * Every account that may replicate can cause an alarm about any host. If an operator then examines
@@ -613,12 +622,12 @@ static int compensate_confirm_unverified(struct work *w)
 {
     LOCAL_RESULT(alarms);
     int rv = CLI_OK;
-    bool look = compensate_conn_options(w, 0).tls_mode < TLS_VERIFY_CA &&
+    bool look = work_conn_options(w, 0).tls_mode < TLS_VERIFY_CA &&
                 !cli_try(w->cli, "SHOW ALARMS", &alarms, NULL);
     for (size_t i = 0; look && !rv && i < w->n; i++) {
         char name[300];
         env_addr_format(&w->addrs[i], name, sizeof name);
-        if (compensate_has_alarm(&alarms, name) &&
+        if (compensate_has_alarm(&alarms, name) && !compensate_is_candidate(w->cli, name) &&
             !cli_confirm(
                 w->cli,
                 "%s is known only from an alarm, and its certificate is not verified. Is it your server, and may it receive the password?",
@@ -631,22 +640,35 @@ static int compensate_confirm_unverified(struct work *w)
     return rv;
 }
 
-int work_run(struct cli *cli, bool by_gtid, int (*rest)(struct work *w))
+int work_begin(struct work *w)
 {
-    struct work work = {.cli = cli, .ca.max = CA_MAX}, *w = &work;
+    const char *ca = w->cli->target_ssl_ca;
+    buf_init(&w->ca, CA_MAX);
     int rv = compensate_read_servers(w);
-    rv = rv ? rv : cli_connect(cli); /* connect first, so that nobody types a password in vain */
+    rv = rv ? rv : cli_connect(w->cli); /* connect first, so that nobody types a password in vain */
     rv = rv ? rv : compensate_confirm_unverified(w);
     rv = rv ? rv : compensate_find_password(w);
-    rv = rv ? rv : compensate_open_servers(w, by_gtid);
-    rv = rv || !by_gtid ? rv : compensate_ask_cluster(w, w->targets[0].flavour);
-    rv = rv ? rv : rest(w);
+    return rv || !ca ? rv : cli_read_file("target-ssl-ca", ca, "", &w->ca);
+}
+
+void work_end(struct work *w)
+{
     for (size_t i = 0; i < w->n; i++) {
         target_close(&w->targets[i]);
     }
     gtid_set_free(w->held);
     buf_free(&w->ca);
     explicit_bzero(w->password, sizeof w->password);
+}
+
+int work_run(struct cli *cli, bool by_gtid, int (*rest)(struct work *w))
+{
+    struct work work = {.cli = cli}, *w = &work;
+    int rv = work_begin(w);
+    rv = rv ? rv : compensate_open_servers(w, by_gtid);
+    rv = rv || !by_gtid ? rv : compensate_ask_cluster(w, w->targets[0].flavour);
+    rv = rv ? rv : rest(w);
+    work_end(w);
     return rv;
 }
 

@@ -306,12 +306,18 @@ void conn_close(struct conn *c)
 
 int conn_query(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
 {
-    conn_begin_step(c, c->answer_ms);
     result_reset(result);
     int rv = command_put_query(c->wire, c->caps, sql, strlen(sql));
     if (rv) {
         return err_set(em, rv, "cannot send the statement: %s", err_text(rv));
     }
+    return conn_await(c, result, em);
+}
+
+int conn_await(struct conn *c, struct result *result, struct errmsg *em)
+{
+    int rv;
+    conn_begin_step(c, c->answer_ms);
     do {
         struct packet p;
         rv = conn_flush(c, em);

@@ -42,6 +42,9 @@ void conn_close(struct conn *conn);
  * server answered with an error; the connection stays usable. */
 int conn_query(struct conn *conn, const char *sql, struct result *result, struct errmsg *em);
 
+/* After E_TIMEOUT of conn_query or of this function: waits for the same answer once more. */
+int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
+
 /* changes the time limit for all later answers */
 void conn_set_patience(struct conn *conn, unsigned answer_ms);
 /* conn_dump asks for all binlog events that exist now. by_gtid (MySQL): without the transactions in

@@ -51,10 +51,23 @@ static void lists_read_leader(struct cli *cli, char *id, size_t size)
     snprintf(id, size, "%s", value ? value : "0");
 }
 
+/* The chosen node has to win an election. If it stalls just then, a third node wins. In that case
+ * the winner is asked to hand over. */
+static int lists_move_leader(struct cli *cli, const char *sql)
+{
+    LOCAL_RESULT(r);
+    struct errmsg em = {""};
+    int rv = cli_try(cli, sql, &r, &em);
+    if (rv != CLI_SERVER || !cli->conn) {
+        return rv;
+    }
+    return strstr(em.text, "did not become the leader") ? cli_query(cli, sql, &r)
+                                                        : cli_fail(rv, "%s", em.text);
+}
+
 int cmd_member_lead(struct cli *cli)
 {
     char sql[64] = "ALTER CLUSTER LEADER", before[24], now[24], done[80];
-    LOCAL_RESULT(r);
     const char *to = cli->nwords ? cli->words[0] : NULL;
     unsigned long id;
     if (to && cli_read_number(to, LONG_MAX, &id)) {
@@ -65,7 +78,7 @@ int cmd_member_lead(struct cli *cli)
         snprintf(sql, sizeof sql, "ALTER CLUSTER LEADER %s", to);
     }
     lists_read_leader(cli, before, sizeof before);
-    int rv = cli_query(cli, sql, &r);
+    int rv = lists_move_leader(cli, sql);
     for (unsigned i = 0; !rv && i < SWITCH_S * 1000000 / SWITCH_LOOK_US; i++) {
         lists_read_leader(cli, now, sizeof now);
         if (strcmp(now, "0") && strcmp(now, before)) {

@@ -16,6 +16,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/random.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -146,4 +147,20 @@ int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg 
         explicit_bzero(out, PASSWORD_SIZE);
     }
     return rv;
+}
+
+int password_make(char password[64])
+{
+    static const char letters[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    unsigned char random[32];
+    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
+        return cli_server_error("cannot make a password: no random numbers are available");
+    }
+    for (size_t i = 0; i < sizeof random; i++) {
+        password[i] = letters[random[i] % 64];
+    }
+    memcpy(password + sizeof random, "-Aa1", 5);
+    explicit_bzero(random, sizeof random);
+    return CLI_OK;
 }

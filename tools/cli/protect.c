@@ -23,7 +23,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/random.h>
 
 enum {
     SQL_SIZE = 1024,   /* max bytes of an SQL statement */
@@ -297,24 +296,6 @@ static int protect_find_hosts(struct protection *p)
     return rv;
 }
 
-/* Makes a long password that contains every kind of character that the server's rules may
- * require. */
-static int protect_make_password(char password[64])
-{
-    static const char letters[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    unsigned char random[32];
-    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
-        return cli_server_error("cannot make a password: no random numbers are available");
-    }
-    for (size_t i = 0; i < sizeof random; i++) {
-        password[i] = letters[random[i] % 64];
-    }
-    memcpy(password + sizeof random, "-Aa1", 5);
-    explicit_bzero(random, sizeof random);
-    return CLI_OK;
-}
-
 /* CREATE USER is a commit: refuse if it would wait for an acknowledgement that never comes. */
 static int protect_may_create(struct protection *p)
 {
@@ -404,7 +385,7 @@ static int protect_make_accounts(struct protection *p)
     }
     int rv = protect_may_create(p);
     rv = rv ? rv : protect_find_hosts(p);
-    rv = rv ? rv : protect_make_password(p->password);
+    rv = rv ? rv : password_make(p->password);
     steps_say(&p->steps, "Create an account for the cluster:\n");
     for (size_t i = 0; !rv && i < p->n_hosts; i++) {
         rv = protect_create_account(p, p->account_host[i], NULL);

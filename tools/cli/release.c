@@ -44,6 +44,12 @@ static void release_name_replicas(struct steps *s)
 static int release_stop_following(struct steps *s)
 {
     release_name_replicas(s);
+    LOCAL_RESULT(settings);
+    if (!cli_try(s->cli, "SHOW SETTINGS", &settings, NULL) &&
+        status_yes(status_find(&settings, "", "start_read_only"))) {
+        cli_warn(
+            "the source starts read-only, and the cluster no longer makes it writable. Remove read_only from its configuration; on MySQL run there: SET PERSIST super_read_only = OFF, read_only = OFF");
+    }
     int rv = steps_run(s, STEP_CLUSTER, "SET GLOBAL holdfast_protect = 'off'", NULL, NULL);
     rv = rv ? rv : steps_run(s, STEP_CLUSTER, "STOP REPLICA", NULL, NULL);
     if (!rv && !s->cli->dry_run) {
@@ -117,12 +123,35 @@ static int release_is_source(struct work *w, bool no_leader)
     return rv;
 }
 
+/* Commits on an old master wait on purpose: released, they would succeed beside those of the new
+ * master. So ask a majority whether the master has changed. */
+static int release_no_other_master(struct cli *cli)
+{
+    LOCAL_RESULT(r);
+    if (!cli_try(cli, "SHOW SOURCE", &r, NULL)) {
+        int rv = cli_query(cli, "SHOW SOURCE CHANGES", &r);
+        return rv || !r.nrows || strstr(cli_cell(&r, 0, "Step"), "done")
+                   ? rv
+                   : cli_server_error(
+                         "nothing was changed: a change of the master is not finished; see holdfast source changes");
+    }
+    if (cli->dry_run ||
+        cli_confirm(
+            cli,
+            "No majority of the nodes answers here. If they run elsewhere, they may have promoted another server. Are you sure that no replica has become the master?")) {
+        return CLI_OK;
+    }
+    return cli_server_error(
+        "nothing was changed: no majority of the nodes answers here. If they run elsewhere, they may have promoted another server. Make sure that no replica has become the master, and then give --yes");
+}
+
 static int release_on_server(struct work *w)
 {
     struct steps s;
     char leader[24];
     int rv = release_read_status(w->cli, "leader_id", leader, sizeof leader);
     bool no_leader = !rv && !strcmp(leader, "0");
+    rv = rv ? rv : release_no_other_master(w->cli);
     steps_begin(&s, w->cli, &w->targets[0]);
     rv = rv ? rv : release_is_source(w, no_leader);
     rv = rv ? rv : release_switch_off(&s);
@@ -160,6 +189,7 @@ int cmd_source_release(struct cli *cli)
         return rv ? rv : work_run(cli, false, release_on_server);
     }
     int rv = cli_connect(cli);
+    rv = rv ? rv : release_no_other_master(cli);
     if (rv) {
         return rv;
     }

@@ -263,7 +263,7 @@ int cmd_source_check(struct cli *cli)
 {
     LOCAL_RESULT(r);
     if (cli->nwords) {
-        return work_run(cli, true, rejoin_check);
+        return work_run(cli, true, examine_server);
     }
     int rv = cli_query(cli, "CHECK REPLICATION SOURCE", &r);
     if (!rv && cli->json) {

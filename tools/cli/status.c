@@ -87,6 +87,9 @@ static const struct {
     {"source_no_tx", NULL, "without ACK", "no_tx", SHOWN_NUMBER},
     {"source_checks", NULL, "settings", "checks", SHOWN_TEXT},
     {"source_identity", NULL, "copy", "copy", SHOWN_TEXT},
+    {"source_rewindable", NULL, "rewindable", "rewindable", SHOWN_TEXT},
+    {"failover", NULL, "failover", "failover", SHOWN_TEXT},
+    {"change", NULL, "last change", "change", SHOWN_TEXT},
     {"received_position", NULL, "received", "received", SHOWN_TEXT},
     {"committed_position", NULL, "committed", "committed", SHOWN_TEXT},
     {"ack_position", NULL, "acknowledged", "acknowledged", SHOWN_TEXT},
@@ -236,6 +239,16 @@ static void status_find_alarms(const struct result *status, struct alarms *alarm
     if (!source[0]) {
         return;
     }
+    if (status_get_text(status, "change_alarm")[0]) {
+        status_add_alarm(alarms, "%s", status_get_text(status, "change_alarm"));
+    }
+    if (strstr(status_get_text(status, "protected_reason"), "the master is being changed")) {
+        return;
+    }
+    if (strstr(status_get_text(status, "failover"), "not possible") ||
+        strstr(status_get_text(status, "failover"), ", but ")) {
+        status_add_alarm(alarms, "a failover is %s", status_get_text(status, "failover"));
+    }
     bool streaming = strcasecmp(phase, "streaming") == 0;
     if (strcasecmp(phase, "off") == 0) {
         if (strcmp(status_get_text(status, "node_id"), status_get_text(status, "leader_id")) == 0) {
@@ -256,7 +269,7 @@ static void status_find_alarms(const struct result *status, struct alarms *alarm
         status_add_alarm(
             alarms, "source %s: %s%s", source, error,
             dead
-                ? ". Start that server again if its data is intact. If it is lost for good, a replica takes its place: holdfast compensate REPLICA"
+                ? ". Start that server again if its data is intact. If it is lost for good, a replica takes its place: holdfast source promote REPLICA"
                 : "");
     }
     if (strstr(status_get_text(status, "protected_reason"), "Access denied")) {

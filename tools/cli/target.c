@@ -95,6 +95,20 @@ static void target_read_replica(struct target *t, const struct result *r)
                                                          : t->io_error);
     t->by_gtid = strcmp(gtid, "1") == 0 || strcasecmp(gtid, "Slave_Pos") == 0;
     t->delay = strtoul(cli_cell(r, 0, "SQL_Delay"), NULL, 10);
+    (void)target_read_gtids(t, cli_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &t->received,
+                            NULL);
+    t->running = status_yes(io) && status_yes(sql);
+    t->apply_failed = !status_yes(sql) && sql_error[0];
+    t->busy = status_yes(sql) &&
+              !strstr(cli_either(r, "Replica_SQL_Running_State", "Slave_SQL_Running_State"),
+                      "has read all relay log");
+    t->has_ca = cli_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
+                cli_either(r, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
+    t->filters = false;
+    for (size_t i = 0; i < r->ncols; i++) {
+        const char *name = result_column_name(r, i);
+        t->filters = t->filters || (!strncmp(name, "Replicate_", 10) && cli_cell(r, 0, name)[0]);
+    }
 }
 
 int target_look_at_replication(struct target *t, struct errmsg *em)
@@ -146,8 +160,9 @@ void target_close(struct target *t)
     conn_close(t->conn);
     gtid_set_free(t->has);
     gtid_set_free(t->applied);
+    gtid_set_free(t->received);
     t->conn = NULL;
-    t->has = t->applied = NULL;
+    t->has = t->received = t->applied = NULL;
 }
 
 /* ---- statements ---- */
@@ -158,7 +173,7 @@ const char *target_reset_words(const struct target *t)
                                                               : "RESET MASTER";
 }
 
-static const char *target_replica_word(const struct target *t)
+const char *target_replica_word(const struct target *t)
 {
     return t->replica_words ? "REPLICA" : "SLAVE";
 }
@@ -183,8 +198,7 @@ static void target_put_semi_sync_off(struct target *t, bool even_off, struct buf
     }
 }
 
-static void target_put_address(const struct target *t, const char *host, uint16_t port,
-                               struct buf *sql)
+void target_put_address(const struct target *t, const char *host, uint16_t port, struct buf *sql)
 {
     buf_str(sql, t->replica_words ? "CHANGE REPLICATION SOURCE TO " : "CHANGE MASTER TO ");
     sql_literal(sql, t->replica_words ? "SOURCE_HOST=" : "MASTER_HOST=", host);
@@ -281,17 +295,22 @@ void steps_end(struct steps *s)
     sigprocmask(SIG_SETMASK, &s->signals, NULL);
 }
 
-int steps_check_signal(void)
+bool steps_interrupted(void)
 {
     sigset_t pending;
     sigemptyset(&pending);
     sigpending(&pending);
     for (size_t i = 0; i < sizeof SIGNALS / sizeof *SIGNALS; i++) {
         if (sigismember(&pending, SIGNALS[i]) == 1) {
-            return cli_server_error("interrupted");
+            return true;
         }
     }
-    return CLI_OK;
+    return false;
+}
+
+int steps_check_signal(void)
+{
+    return steps_interrupted() ? cli_server_error("interrupted") : CLI_OK;
 }
 
 void steps_say(const struct steps *s, const char *fmt, ...)

@@ -27,8 +27,18 @@ struct target {
     char io_error[500]; /* the last error of its connection to its source */
     /* the error that stopped its replication, which does not continue by itself */
     char stop_error[500];
+    struct gtid_set *received; /* from its source, whether applied or not; may be NULL */
     bool by_gtid;
     unsigned long delay; /* it applies transactions this many seconds late, on purpose */
+    bool running;        /* it is connected to its source, and applies what it gets */
+    bool busy;           /* it has not applied everything yet that it has received */
+    bool apply_failed;   /* stop_error is about a transaction that it cannot apply */
+    bool filters;        /* it leaves out some databases or tables */
+    bool has_ca;         /* it has a CA with which it can verify its source */
+    /* only for handover_server.c */
+    uint32_t server_id;
+    const char *plugin; /* rpl_semi_sync_source or rpl_semi_sync_master; NULL: not installed */
+    bool locked;        /* this connection holds FLUSH TABLES WITH READ LOCK */
 };
 
 /* Connects, and finds out the flavour (MySQL or MariaDB) and version. */
@@ -56,6 +66,9 @@ void target_stop(const struct target *t, struct buf *sql);
 void target_rejoin(struct target *t, const char *host, uint16_t port, struct buf *sql);
 /* Makes the server a source. It stays read-only. */
 void target_promote(const struct target *t, struct buf *sql);
+const char *target_replica_word(const struct target *t); /* REPLICA or SLAVE */
+/* Appends the beginning of CHANGE REPLICATION SOURCE TO: the host and the port. */
+void target_put_address(const struct target *t, const char *host, uint16_t port, struct buf *sql);
 /* returns the statement that empties the binlog and the GTIDs */
 const char *target_reset_words(const struct target *t);
 /* Runs each of the statements. Returns an enum cli_exit; the reason of a failure was printed. */
@@ -90,6 +103,7 @@ void steps_begin(struct steps *s, struct cli *cli, struct target *server);
 void steps_end(struct steps *s);
 /* Returns CLI_SERVER, and prints the reason, if a signal has arrived. */
 int steps_check_signal(void);
+bool steps_interrupted(void); /* Has a signal arrived? Prints nothing. */
 
 /* Prints text for a person immediately; nothing with --format=json. */
 void steps_say(const struct steps *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
@@ -110,7 +124,7 @@ void steps_undo(struct steps *s);
  * protect and release): the servers, what the cluster holds, and the differences. compensate.c
  * opens and frees everything. */
 
-enum { TARGETS_MAX = 16 };
+enum { TARGETS_MAX = 16, TARGET_PORT = 3306 };
 
 struct work {
     struct cli *cli;
@@ -142,6 +156,12 @@ struct difference {
  * enum cli_exit. */
 int work_run(struct cli *cli, bool by_gtid, int (*rest)(struct work *w));
 
+/* The first and the last part of work_run: work_begin does everything before the servers are
+ * opened. Only `cli` must be set before it. */
+int work_begin(struct work *w);
+void work_end(struct work *w);
+struct conn_opts work_conn_options(struct work *w, size_t i); /* for the server w->addrs[i] */
+
 struct difference work_compare(const struct work *w, struct target *t);
 void difference_free(struct difference *d);
 void work_say_difference(struct buf *b, const struct work *w, const struct difference *d);
@@ -152,8 +172,8 @@ void work_json_statements(struct json *j, const char *key, struct buf *sql);
 /* Opens another connection to the first server. */
 int work_connect(struct work *w, struct conn **conn, struct errmsg *em);
 
-/* ---- rejoin.c ---- */
+/* ---- examine.c ---- */
 
-int rejoin_check(struct work *w); /* returns an enum cli_exit */
+int examine_server(struct work *w); /* returns an enum cli_exit */
 
 #endif

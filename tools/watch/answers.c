@@ -60,6 +60,32 @@ static int answer_leader(struct watch *watch, struct buf *text)
     return status_yes(status_get(&status, "leads")) ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
+static int answer_source(struct watch *watch, struct buf *text)
+{
+    LOCAL_RESULT(r);
+    if (cli_query(&watch->cli, "SHOW STATUS LIKE 'Holdfast_voters%'", &r)) {
+        return HTTP_UNAVAILABLE;
+    }
+    /* Without a majority SHOW SOURCE fails only after a second, in which nobody else is answered.
+     */
+    if (strtoul(status_get_text(&r, "voters_up"), NULL, 10) <=
+            strtoul(status_get_text(&r, "voters"), NULL, 10) / 2 ||
+        cli_try(&watch->cli, "SHOW SOURCE", &r, NULL)) {
+        buf_str(text, "unknown: no majority of the cluster answers\n");
+        return HTTP_UNAVAILABLE;
+    }
+    buf_printf(text, "%s\n", r.nrows ? cli_cell(&r, 0, "Address") : "no server is the master now");
+    return r.nrows ? HTTP_OK : HTTP_UNAVAILABLE;
+}
+
+bool watch_names_source(const struct buf *source, const char *name)
+{
+    const uint8_t *colon = memrchr(source->data, ':', source->len);
+    size_t n = strlen(name); /* of HOST:PORT, or of HOST alone */
+    return colon && (n == source->len - 1 || n == (size_t)(colon - source->data)) &&
+           !memcmp(source->data, name, n);
+}
+
 /* Runs `holdfast status`: with --check if `check` is set, otherwise with --format=json. Returns its
  * exit status. */
 static int run_status(struct watch *watch, bool check, struct buf *text)
@@ -123,6 +149,21 @@ static int answer_metrics(struct watch *watch, struct buf *text)
     return HTTP_OK;
 }
 
+/* OpenMetrics names a counter without _total in its HELP and TYPE lines, and has a last line. */
+void watch_put_open_metrics(const char *metrics, struct buf *text)
+{
+    enum { NAME_AT = sizeof "# HELP " - 1, TOTAL = sizeof "_total" - 1 };
+    for (const char *line = metrics, *end; (end = strchr(line, '\n')); line = end + 1) {
+        const char *name_end = line[0] == '#' ? strchr(line + NAME_AT, ' ') : NULL;
+        if (name_end && !memcmp(name_end - TOTAL, "_total", TOTAL)) {
+            buf_bytes(text, line, (size_t)(name_end - TOTAL - line));
+            line = name_end;
+        }
+        buf_bytes(text, line, (size_t)(end + 1 - line));
+    }
+    buf_str(text, "# EOF\n");
+}
+
 /* The file page.html, as a part of the program. */
 __asm__(".section .rodata\n"
         ".global page_html\n"
@@ -151,6 +192,7 @@ const struct path PATHS[] = {
     {"/livez", TYPE_PLAIN, answer_alive, true},
     {"/readyz", TYPE_PLAIN, answer_ready, true},
     {"/leader", TYPE_PLAIN, answer_leader, true},
+    {"/source", TYPE_PLAIN, answer_source, false},
 };
 const size_t PATHS_COUNT = sizeof PATHS / sizeof *PATHS;
 

@@ -177,6 +177,9 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
         *n_body = 0;
         return MHD_YES;
     }
+    /* /source/NAME is for load balancers, so it needs no login. It only says yes or no. */
+    const char *name = strncmp(url, "/source/", 8) ? NULL : url + 8;
+    url = name ? "/source" : url;
     const struct path *path = NULL;
     size_t i;
     for (i = 0; i < PATHS_COUNT && !path; i++) {
@@ -186,7 +189,7 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
         return send_line(c, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET is possible\n");
     }
     int admitted =
-        server.needs_login && !(path && path->is_open)
+        server.needs_login && !name && !(path && path->is_open)
             ? check_login(MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Authorization"))
             : MHD_HTTP_OK;
     if (admitted != MHD_HTTP_OK) {
@@ -196,11 +199,14 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
                              : "the login cannot be checked now; try again in a moment\n");
     }
     if (!path) {
-        return send_line(c, MHD_HTTP_NOT_FOUND,
-                         "there are: / /status.json /metrics /protected /livez /readyz /leader\n");
+        return send_line(
+            c, MHD_HTTP_NOT_FOUND,
+            "there are: / /status.json /metrics /protected /livez /readyz /leader /source\n");
     }
     struct answer *a = &server.answers[path - PATHS];
-    if (a->made_at <= 0 || cli_clock_s() - a->made_at >= 1) {
+    /* clients wait until their load balancer has heard of a new master */
+    double valid_s = strcmp(url, "/source") ? 1 : 0.02;
+    if (a->made_at <= 0 || cli_clock_s() - a->made_at >= valid_s) {
         buf_reset(&a->text);
         server.watch.draining = draining;
         a->code = path->make(&server.watch, &a->text);
@@ -208,6 +214,18 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
         if (!a->text.len) {
             buf_str(&a->text, "the node does not answer\n");
         }
+    }
+    if (name) {
+        bool is = a->code == MHD_HTTP_OK && watch_names_source(&a->text, name);
+        return send_line(c, is ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, is ? "yes\n" : "no\n");
+    }
+    const char *accept = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Accept");
+    if (a->code == MHD_HTTP_OK && !strcmp(url, "/metrics") && accept &&
+        strstr(accept, "application/openmetrics-text")) {
+        LOCAL_BUF(text, TEXT_MAX);
+        watch_put_open_metrics(buf_cstr(&a->text), &text);
+        return send_text(c, a->code, "application/openmetrics-text; version=1.0.0; charset=utf-8",
+                         text.data, text.len);
     }
     return send_text(c, a->code, path->type, a->text.data, a->text.len);
 }

@@ -74,6 +74,11 @@ struct path {
     bool is_open;
 };
 
+/* Answers /source/NAME from the answer to /source: is this server the master? */
+bool watch_names_source(const struct buf *source, const char *name);
+/* Converts the answer to /metrics from the text format of Prometheus to OpenMetrics. */
+void watch_put_open_metrics(const char *metrics, struct buf *text);
+
 extern const struct path PATHS[];
 extern const size_t PATHS_COUNT;
 

@@ -228,7 +228,7 @@ static void a_followed_source_is_stopped_by_a_command(void)
 static void release_names_the_replicas_that_get_nothing(void)
 {
     START(
-        node, {"RELEASE", "OK"}, {"SET", "OK"}, {"STOP", "OK"},
+        node, {"SHOW SOURCE", "OK"}, {"RELEASE", "OK"}, {"SET", "OK"}, {"STOP", "OK"},
         {"SHOW CLUSTER REPLICAS",
          "Node#\tServer_id#\tAddress\tState\n1\t7\t10.0.0.7:4711\tconnected\n2\t8\t10.0.0.8:4712\tgone\n3\t9\t10.0.0.9:4713\tconnected"});
     struct ran r = cli_run("", "-S", node.socket, "source", "release", NULL);
@@ -237,7 +237,7 @@ static void release_names_the_replicas_that_get_nothing(void)
         "2 replicas read from the nodes and get nothing from now on, until the cluster follows a source again: 10.0.0.7 (server_id 7), 10.0.0.9 (server_id 9)\n");
     cli_expect_log(
         &node,
-        "RELEASE REPLICATION SOURCE\nSHOW CLUSTER REPLICAS\nSET GLOBAL holdfast_protect = 'off'\nSTOP REPLICA\n");
+        "SHOW SOURCE\nSHOW SOURCE CHANGES\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER REPLICAS\nSHOW SETTINGS\nSET GLOBAL holdfast_protect = 'off'\nSTOP REPLICA\n");
     fake_node_stop(&node);
 }
 

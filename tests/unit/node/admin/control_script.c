@@ -7,6 +7,7 @@
 #include "node/admin/forward.h"
 #include "node/admin/sql_impl.h"
 #include "node/serve/serve.h"
+#include "node/source/failover.h"
 #include "node/source/monitor.h"
 #include "node/source/source.h"
 #include "node/source/source_tables.h"
@@ -272,6 +273,8 @@ static void node_run_start(struct sim_process *process, struct env *env, void *a
         .monitor = monitor_new(env, run->cluster, run->source, &(struct env_addr){.port = 0}),
         .tables = source_tables_new(env, run->cluster),
         .started_wall = env_wall(env)};
+    run->control.failover = failover_new(env, run->cluster, run->source, run->control.monitor,
+                                         false);
     run->control.forward = forward_new(&run->control);
     CHECK(control_serve(&run->control, cluster_store(run->cluster), run->view, &run->serve, &em) ==
           0);
@@ -291,6 +294,7 @@ static void cluster_closed(void *arg)
 {
     struct node_run *run = arg;
     struct sim_process *process = run->process;
+    mem_free(run->control.failover);
     monitor_free(run->control.monitor);
     source_tables_free(run->control.tables);
     source_free(run->source);
@@ -335,6 +339,7 @@ static void node_run_stop(struct sim_process *process, void *arg)
     struct node_run *run = sim_process_get(process);
     (void)arg;
     env_timer_close(&run->busy);
+    failover_stop(run->control.failover);
     monitor_stop(run->control.monitor);
     source_tables_stop(run->control.tables);
     control_close(&run->control);

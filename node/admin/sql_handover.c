@@ -1,0 +1,209 @@
+/* sql_handover.c: the statements with which `holdfast source switch`, `promote` and `rewind` read
+ * and write the record of a change of the master (raft/state/handover.h).
+ *
+ * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded
+ * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
+ * a stale answer could name the wrong master, or make somebody cut acknowledged transactions. */
+#include "node/admin/sql_impl.h"
+#include "node/source/failover.h"
+
+#include <stdio.h>
+#include <strings.h>
+
+/* The error of a step that the record does not allow. Trying it again does not help. */
+enum { STEP_REFUSED = 1210 };
+
+/* False: the statement has failed, or runs again when this node is up to date. */
+static bool majority_confirms(struct sql_call *call)
+{
+    sql_wants_current(call);
+    if (call->request->current < 0) {
+        sql_fail(call, "no majority of the cluster answers, so the master may have changed");
+    }
+    return call->request->current > 0;
+}
+
+/* Why may the old master's binlog not be cut at the end of its era? "": it may. */
+static const char *doubt_about_end(const struct cluster *cluster, const struct era_end *end)
+{
+    const struct state *state = cluster_state(cluster);
+    if (end->era && strcmp(end->cluster, cluster_name(cluster)) != 0) {
+        return "the cluster went through --force-new-cluster, and may lack acknowledged commits";
+    }
+    if (end->era && end->era <= state->era_floor) {
+        return "the cluster has forgotten that history (holdfast source reset)";
+    }
+    for (size_t i = 0; end->era && i < state->n_eras; i++) {
+        if (state->eras[i].id > end->era && state->eras[i].origin.server_id == end->server_id) {
+            return "the cluster has followed that server again since this change";
+        }
+    }
+    return end->doubt;
+}
+
+void sql_show_handovers(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    if (!majority_confirms(call)) {
+        return;
+    }
+    struct table *table = table_of(
+        "#Number Kind Step Since Old New File #Position Cut #Era "
+        "#Server_id #Checksum Doubt #Fenced_until Scheduler Stops_old Tables");
+    for (size_t i = state->n_handovers; i--;) {
+        const struct handover *h = &state->handovers[i];
+        char since[SQL_TIME_SIZE], from[MEMBER_ADDRESS_SIZE], to[MEMBER_ADDRESS_SIZE];
+        sql_time_text(h->since, since);
+        handover_address(h->from_host, h->from_port, from);
+        handover_address(h->to_host, h->to_port, to);
+        TABLE_ROW(table, h->number, HANDOVER_KIND_NAMES[h->kind], HANDOVER_STEP_NAMES[h->step],
+                  since, from, to, h->end.file, h->end.offset, h->cut, h->end.era, h->end.server_id,
+                  h->end.crc);
+        TABLE_5(table, doubt_about_end(call->control->cluster, &h->end), h->end.fenced_until,
+                h->scheduler ? "yes" : "no", h->stops_old ? "yes" : "no", h->tables);
+    }
+    reply_rows(call->reply, table);
+}
+
+/* SHOW SOURCE: where should clients write? There is no row between two masters. */
+void sql_show_master(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    const struct handover *h = handover_unfinished(state);
+    char address[MEMBER_ADDRESS_SIZE];
+    if (!majority_confirms(call)) {
+        return;
+    }
+    struct table *table = table_of("Address Host #Port");
+    if (state->source.host[0] && !strchr(state->source.host, ',') &&
+        !(h && h->step > HANDOVER_BEGUN && h->step < HANDOVER_WRITABLE)) {
+        handover_address(state->source.host, state->source.port, address);
+        TABLE_ROW(table, address, state->source.host, state->source.port);
+    }
+    reply_rows(call->reply, table);
+}
+
+/* ---- ALTER SOURCE CHANGE ---- */
+
+static bool build_handover(struct control *control, const void *what, struct reply *reply,
+                           struct buf *entry)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct entry_handover e = *(const struct entry_handover *)what;
+    const struct handover *h = handover_find(state, e.with.number);
+    const char *obstacle = handover_obstacle(state, &e);
+    if (!cluster_leading(control->cluster)) {
+        return reply_fail(reply, "this node is not the leader any more; try again");
+    }
+    if (h && e.verb != HANDOVER_CUT && h->runner == e.with.runner &&
+        (e.verb != HANDOVER_STEP || h->step == e.with.step)) {
+        failover_runner_lives(control->failover);
+        reply_ok(reply);
+        return false;
+    }
+    if (!obstacle && e.with.kind == HANDOVER_AUTO && !failover_is_due(control->failover)) {
+        obstacle = "a failover is not due any more";
+    }
+    if (obstacle) {
+        return reply_error(reply, STEP_REFUSED, "HY000", "%s", obstacle);
+    }
+    bool takes = e.verb == HANDOVER_TAKE ||
+                 (e.verb == HANDOVER_BEGIN && handover_unfinished(state));
+    if (takes && !failover_runner_is_gone(control->failover)) {
+        return reply_fail(reply, "another program is still working on a change of the master");
+    }
+    e.with.since = env_wall(control->loop);
+    failover_judge_end(control->failover, &e.with.end);
+    failover_runner_lives(control->failover);
+    entry_put_handover(entry, &e);
+    return true;
+}
+
+/* Takes one of these words, and returns its place in the list. */
+static size_t read_one_of(struct sql_call *call, const char *const *words, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (sql_take_word(call, words[i])) {
+            return i;
+        }
+    }
+    sql_syntax(call);
+    return 0;
+}
+
+static bool read_server_address(struct sql_call *call, struct env_addr *addr)
+{
+    const char *text = sql_take_string(call);
+    *addr = (struct env_addr){0};
+    return text &&
+           ((!env_addr_parse(text, 3306, addr, NULL) && !addr->is_path && !strchr(text, ',')) ||
+            sql_error(call, STEP_REFUSED, "HY000", "invalid address '%.64s'", text));
+}
+
+/* The master may have changed while the runner made its checks, for example by a failover. */
+static void refuse_if_master_answers(struct sql_call *call)
+{
+    struct source_status link;
+    source_get_status(call->control->source, &link);
+    if (link.phase == SOURCE_STREAMING) {
+        sql_error(call, STEP_REFUSED, "HY000", "the master %s answers", link.address);
+    }
+}
+
+void sql_alter_handover(struct sql_call *call)
+{
+    struct entry_handover e = {0};
+    struct handover *with = &e.with;
+    struct env_addr to;
+    sql_read_number(call, &with->number);
+    if (sql_take_word(call, "CUT")) {
+        e.verb = HANDOVER_CUT;
+        sql_read_text(call, "CUT", with->cut, sizeof with->cut);
+        sql_need_word(call, "TABLES");
+        sql_read_text(call, "TABLES", with->tables, sizeof with->tables);
+    } else if (!sql_need_word(call, "RUNNER") || !sql_read_number(call, &with->runner)) {
+        return;
+    } else if (sql_take_word(call, "BEGIN")) {
+        e.verb = HANDOVER_BEGIN;
+        with->kind = (enum handover_kind)read_one_of(call, HANDOVER_KIND_NAMES, HANDOVER_KINDS);
+        read_server_address(call, &to);
+        memcpy(with->to_host, to.host, sizeof with->to_host);
+        with->to_port = to.port;
+        with->scheduler = sql_match(call, "WITH SCHEDULER");
+        if (!sql_take_word(call, "FORCE") && with->kind == HANDOVER_PROMOTE) {
+            refuse_if_master_answers(call);
+        }
+    } else if (sql_take_word(call, "STEP")) {
+        e.verb = HANDOVER_STEP;
+        with->step = (enum handover_step)read_one_of(call, HANDOVER_STEP_NAMES, HANDOVER_STEPS);
+    } else if (sql_need_word(call, "TAKE")) {
+        e.verb = HANDOVER_TAKE;
+    }
+    if (sql_expect_end(call)) {
+        sql_propose(call, build_handover, &e, sizeof e);
+    }
+}
+
+void sql_check_login(struct sql_call *call)
+{
+    struct env_addr addr;
+    if (read_server_address(call, &addr) && sql_expect_end(call)) {
+        sql_try_login_at(call, &addr);
+    }
+}
+
+void sql_start_drill(struct sql_call *call)
+{
+    bool dry = sql_match(call, "DRY RUN");
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    const char *obstacle = failover_obstacle(call->control->failover);
+    if (obstacle) {
+        sql_fail(call, "a failover would not be possible: %s", obstacle);
+    } else if (!failover_ask_drill(call->control->failover, dry)) {
+        sql_fail(call, "another drill is running");
+    } else {
+        reply_ok(call->reply);
+    }
+}

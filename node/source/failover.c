@@ -1,0 +1,508 @@
+/* failover.c: see failover.h.
+ *
+ * Happy path: with failover=auto each node asks the master a short question twice a second. A node
+ * that hears nothing for failover_after seconds says so in its report to the other members. If the
+ * leader and a majority of the voters say so, a replica is promoted.
+ *
+ * Failure modes:
+ * - The master answers with an error, such as "too many connections" or "access denied". It is
+ *   alive, so any byte from it counts as an answer.
+ * - This node cannot even try, because the master's name is unknown or a TLS file is missing. That
+ *   says nothing about the master, and does not count as silence.
+ * - The leader changes. The new leader counts the silence from zero. */
+#include "node/source/failover.h"
+
+#include "node/source/client.h"
+#include "raft/state/settings.h"
+
+#include "protocol/base/check.h"
+#include "protocol/base/mem.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    TICK_MS = 500,
+    ANSWER_S = 10,           /* time limit of the short question */
+    REPORT_AGE_MAX_S = 3,    /* an older report of a member does not count */
+    RUNNER_SILENT_S = 5,     /* a runner that gives no sign of life for this long is gone */
+    JOB_RETRY_S = 3,         /* pause after a job that failed */
+    ATTEMPT_PAUSE_S = 30,    /* pause after a failover that was undone */
+    INSPECT_S = 20,          /* time between two looks at the candidates */
+    FENCE_RENEW_S = 3600,    /* the fence record is written at least this often */
+    NEVER_GIVES_UP = 4294967 /* seconds; the longest semi-sync timeout that MySQL accepts */
+};
+
+struct failover {
+    struct env *loop;
+    struct cluster *cluster;
+    struct source *source;
+    struct monitor *monitor;
+    struct env_timer tick;
+    bool has_account, ticking, proposing;
+
+    struct client *probe; /* the connection for the short question */
+    struct env_addr master;
+    /* when the master last answered, and when `probe` was opened, ns */
+    uint64_t heard_at, opened_at;
+    uint64_t fence_seen; /* when the fence was last seen to hold, seconds since 1970 */
+
+    uint64_t runner_at; /* the runner's last sign of life, ns */
+    enum failover_job running, drill;
+    uint64_t retry_at, inspect_at;
+    char finding[512]; /* the problem that the last JOB_INSPECT has found */
+    /* The link's since_wall when JOB_RESUME last looked at the master. The link connects anew after
+     * each restart of the master. */
+    uint64_t link_seen;
+    char refusal[512]; /* why the last JOB_PROMOTE failed */
+    char obstacle[400], logged[1024], drill_text[600];
+};
+
+static bool setting_is(const struct failover *f, enum setting_id id, const char *value)
+{
+    return !strcmp(setting_text(cluster_state(f->cluster), id), value);
+}
+
+/* ---- the fence record ---- */
+
+static const char FENCE_SETTING[] = "source_fence";
+
+struct fence {
+    uint64_t era;
+    char cluster[UUID_TEXT_SIZE];
+    uint64_t seen;    /* when this was written, seconds since 1970 */
+    uint64_t timeout; /* of the master's semi-sync, seconds */
+    /* CHECK_CRITICAL: commits may return without our ACK. CHECK_WARN: they wait, but a crash may
+     * leave the master's tables and its binlog in different states. */
+    unsigned level;
+    char why[120];
+};
+
+static struct fence fence_read(const struct failover *f)
+{
+    const char *text = state_setting(cluster_state(f->cluster), FENCE_SETTING);
+    struct fence r = {0};
+    if (!text || sscanf(text, "%" SCNu64 " %36s %" SCNu64 " %" SCNu64 " %u %119[^\n]", &r.era,
+                        r.cluster, &r.seen, &r.timeout, &r.level, r.why) < 5) {
+        r.era = 0;
+    }
+    return r;
+}
+
+/* Fills in timeout, level and why. False: the monitor does not know enough yet. */
+static bool fence_from_checks(const struct monitor_report *report, struct fence *r)
+{
+    bool known = report->checks->n && report->counters.known;
+    r->level = CHECK_OK;
+    for (size_t i = 0; i < report->checks->n; i++) {
+        const struct check_result *c = &report->checks->results[i];
+        bool disk = !strcmp(c->name, "sync_binlog") ||
+                    !strcmp(c->name, "innodb_flush_log_at_trx_commit");
+        if (!strcmp(c->name, "timeout")) {
+            r->timeout = strtoull(c->value, NULL, 10) / 1000;
+        }
+        if (c->state > r->level && (disk || c->state == CHECK_CRITICAL)) {
+            r->level = c->state;
+            snprintf(r->why, sizeof r->why, "its %.40s was %.60s", c->name, c->value);
+        }
+        known = known && (c->state != CHECK_UNKNOWN || !strcmp(c->name, "filters"));
+    }
+    if (report->counters.known && !report->counters.on) {
+        r->level = CHECK_CRITICAL;
+        snprintf(r->why, sizeof r->why, "its semi-sync status was OFF");
+    }
+    return known || r->level == CHECK_CRITICAL;
+}
+
+static void fence_stored(void *arg, int status)
+{
+    struct failover *f = arg;
+    (void)status; /* after a failure the next tick tries again */
+    f->proposing = false;
+}
+
+static void fence_renew(struct failover *f)
+{
+    const struct state *state = cluster_state(f->cluster);
+    struct fence old = fence_read(f), now = {.seen = env_wall(f->loop) / 1000000};
+    struct source_status link;
+    struct monitor_report report;
+    source_get_status(f->source, &link);
+    monitor_get_report(f->monitor, &report);
+    if (link.phase != SOURCE_STREAMING || link.catching_up || !state_era(state) ||
+        handover_owns_source(state) || f->proposing || !fence_from_checks(&report, &now)) {
+        return;
+    }
+    /* The monitor's counters stay valid for some seconds after the master has fallen silent. */
+    f->fence_seen = now.seen - (env_now(f->loop) - link.heard_at) / ENV_S - 1;
+    if (old.era == state_era(state)->id && !strcmp(old.cluster, cluster_name(f->cluster)) &&
+        old.timeout == now.timeout && !strcmp(old.why, now.why) &&
+        now.seen < old.seen + FENCE_RENEW_S) {
+        return;
+    }
+    char text[256];
+    LOCAL_BUF(entry, ENTRY_MAX);
+    snprintf(text, sizeof text, "%" PRIu64 " %s %" PRIu64 " %" PRIu64 " %u %s",
+             state_era(state)->id, cluster_name(f->cluster), f->fence_seen, now.timeout, now.level,
+             now.why);
+    entry_put_setting(&entry, FENCE_SETTING, text);
+    f->proposing = true;
+    cluster_propose(f->cluster, &entry, fence_stored, f);
+}
+
+/* Returns the record, with a worse level if the record cannot be trusted. */
+static struct fence fence_judge(const struct failover *f)
+{
+    const struct state *state = cluster_state(f->cluster);
+    const struct era_end *earlier = handover_earlier_end(state);
+    struct fence r = fence_read(f);
+    bool current = state_era(state) &&
+                   (r.era == state_era(state)->id || (earlier && r.era == earlier->era));
+    const char *why =
+        !setting_is(f, SETTING_ID_protect, "on") ? "holdfast source protect was not in effect"
+        : !current                               ? "its settings had not been checked"
+        : strcmp(r.cluster, cluster_name(f->cluster)) != 0
+            ? "the cluster went through --force-new-cluster, and may lack acknowledged commits"
+        : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"
+        : state_alarm_open(state, ALARM_OTHER_CLIENT) ? "it had another semi-sync replica"
+                                                      : NULL;
+    if (why) {
+        r.level = CHECK_CRITICAL;
+        snprintf(r.why, sizeof r.why, "%s", why);
+    }
+    return r;
+}
+
+const char *failover_fence_fault(struct failover *f)
+{
+    struct fence fence = fence_judge(f);
+    if (fence.level == CHECK_CRITICAL) {
+        snprintf(f->obstacle, sizeof f->obstacle, "the master was not protected when last seen: %s",
+                 fence.why);
+        return f->obstacle;
+    }
+    return fence.timeout < NEVER_GIVES_UP
+               ? "the master gives up waiting for ACKs, so two masters could commit"
+               : NULL;
+}
+
+void failover_judge_end(const struct failover *f, struct era_end *end)
+{
+    struct fence r = fence_judge(f);
+    snprintf(end->cluster, sizeof end->cluster, "%s", cluster_name(f->cluster));
+    snprintf(end->doubt, sizeof end->doubt, "%s", r.why);
+    end->fenced_until = (f->fence_seen > r.seen ? f->fence_seen : r.seen) + r.timeout;
+}
+
+/* ---- does the master answer? ---- */
+
+static uint64_t failover_after_ns(const struct failover *f)
+{
+    return setting_number(cluster_state(f->cluster), SETTING_ID_failover_after) * ENV_S;
+}
+
+static bool probe_is_wanted(const struct failover *f)
+{
+    return setting_is(f, SETTING_ID_failover, "auto") && cluster_state(f->cluster)->source.running;
+}
+
+/* When did this node last hear from the master, on any connection? */
+static uint64_t probe_heard_at(const struct failover *f)
+{
+    struct source_status link;
+    source_get_status(f->source, &link);
+    uint64_t at = f->probe ? client_heard_at(f->probe) : 0;
+    at = at > link.heard_at ? at : link.heard_at;
+    return at > f->heard_at ? at : f->heard_at;
+}
+
+bool failover_is_silent(const struct failover *f)
+{
+    return f->ticking && probe_is_wanted(f) &&
+           env_now(f->loop) - probe_heard_at(f) >= failover_after_ns(f);
+}
+
+static void probe_close(struct failover *f)
+{
+    f->heard_at = probe_heard_at(f);
+    client_free(&f->probe);
+}
+
+static void probe_logged_in(void *owner)
+{
+    (void)owner; /* the next tick asks the question */
+}
+
+static void probe_answered(void *owner, int status, const struct result *result)
+{
+    (void)owner, (void)status, (void)result; /* only the time counts: see client_heard_at */
+}
+
+static void probe_failed(void *owner, uint16_t code, const char *why)
+{
+    struct failover *f = owner;
+    (void)code, (void)why; /* the link to the source reports the same error */
+    if (!client_has_tried(f->probe)) {
+        f->heard_at = env_now(f->loop);
+    }
+    probe_close(f);
+}
+
+static void probe_master(struct failover *f)
+{
+    static const struct client_handler handler = {.ready = probe_logged_in, .failed = probe_failed};
+    uint64_t now = env_now(f->loop), patience = failover_after_ns(f) / 3;
+    bool quiet = now - probe_heard_at(f) >= patience, old = now - f->opened_at >= patience;
+    /* One connection may hang on a server that lives, so try a new one before the time is over. */
+    if (f->probe && quiet && old && !failover_is_silent(f)) {
+        probe_close(f);
+    }
+    if (f->probe && client_idle(f->probe)) {
+        client_query(f->probe, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, probe_answered);
+    } else if (!f->probe && (quiet || old)) {
+        f->opened_at = now;
+        f->probe = client_open(f->loop, &cluster_state(f->cluster)->source,
+                               cluster_seal_key(f->cluster), &f->master, &handler, f);
+    }
+}
+
+/* Counts the voters that report this about the master. */
+static size_t count_voters_that(const struct failover *f, enum cluster_reach reach)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(f->cluster, infos, CLUSTER_MEMBERS_MAX), count = 0;
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_member_info *m = &infos[i];
+        count += m->role == CLUSTER_VOTER && m->up && m->reported &&
+                 m->age < REPORT_AGE_MAX_S * ENV_S && m->reach == reach;
+    }
+    return count;
+}
+
+/* A voter that still reaches the master gets the lead instead: see source_ready.c. */
+static bool majority_hears_nothing(const struct failover *f)
+{
+    return count_voters_that(f, CLUSTER_REACH_SILENT) > cluster_voters(f->cluster) / 2 &&
+           !count_voters_that(f, CLUSTER_REACH_YES);
+}
+
+/* ---- the decision ---- */
+
+const char *failover_obstacle(struct failover *f)
+{
+    const struct state *state = cluster_state(f->cluster);
+    if (!f->has_account) {
+        return "the leader has no [failover] user in its configuration";
+    }
+    if (setting_is(f, SETTING_ID_candidates, "") ||
+        !setting_is(f, SETTING_ID_start_read_only, "on")) {
+        return "the servers are not prepared: holdfast source prepare --auto HOST...";
+    }
+    if (handover_unfinished(state)) {
+        return "a change of the master is under way";
+    }
+    if (!state->source.running || strchr(state->source.host, ',')) {
+        return "the cluster does not follow exactly one address";
+    }
+    return failover_fence_fault(f);
+}
+
+static const char *failover_obstacle_or_pause(struct failover *f)
+{
+    const struct state *state = cluster_state(f->cluster);
+    uint64_t pause = setting_number(state, SETTING_ID_failover_pause) * 1000000;
+    for (size_t i = state->n_handovers; !handover_unfinished(state) && i--;) {
+        const struct handover *h = &state->handovers[i];
+        uint64_t wait = handover_is_final(h) ? pause : ATTEMPT_PAUSE_S * 1000000;
+        if (h->kind == HANDOVER_AUTO && env_wall(f->loop) < h->since + wait) {
+            return handover_is_final(h)
+                       ? "the last failover was less than failover_pause seconds ago (holdfast setting list)"
+                       : "an attempt has just failed; the leader's log says why";
+        }
+    }
+    return failover_obstacle(f);
+}
+
+bool failover_is_due(struct failover *f)
+{
+    return cluster_leading(f->cluster) && failover_is_silent(f) && majority_hears_nothing(f) &&
+           !failover_obstacle_or_pause(f);
+}
+
+void failover_text(struct failover *f, char *text, size_t size)
+{
+    const char *obstacle = failover_obstacle_or_pause(f);
+    if (!setting_is(f, SETTING_ID_failover, "auto")) {
+        snprintf(text, size, "off");
+    } else if (!cluster_leading(f->cluster)) {
+        snprintf(text, size, "auto; only a leader can decide");
+    } else if (obstacle) {
+        snprintf(text, size, "not possible: %s%s%s", obstacle, f->finding[0] ? "; and " : "",
+                 f->finding);
+    } else if (!failover_is_silent(f)) {
+        snprintf(text, size, "ready%s%s", f->finding[0] ? ", but " : "", f->finding);
+    } else if (!majority_hears_nothing(f)) {
+        snprintf(text, size,
+                 "waiting: the master does not answer the leader, but may answer others");
+    } else if (f->refusal[0]) {
+        snprintf(text, size, "not possible: the master is gone, but %s", f->refusal);
+    } else {
+        snprintf(text, size, "promoting a replica: the master does not answer a majority");
+    }
+}
+
+static void failover_log_decision(void *arg)
+{
+    struct failover *f = arg;
+    char text[sizeof f->logged];
+    if (!f->ticking || !setting_is(f, SETTING_ID_failover, "auto")) {
+        return;
+    }
+    failover_text(f, text, sizeof text);
+    if (strcmp(text, f->logged) != 0) {
+        env_log(f->loop, failover_is_silent(f) ? ENV_WARN : ENV_INFO, "failover: %s", text);
+        memcpy(f->logged, text, sizeof text);
+    }
+}
+
+static void failover_ticked(struct env_timer *timer)
+{
+    struct failover *f = CONTAINER_OF(timer, struct failover, tick);
+    env_timer_start(timer, TICK_MS * ENV_MS);
+    if (probe_is_wanted(f)) {
+        probe_master(f);
+    }
+    if (!cluster_leading(f->cluster)) {
+        return;
+    }
+    fence_renew(f);
+    if (failover_is_silent(f)) { /* do not wait for the members' next regular reports */
+        cluster_poll(f->cluster, failover_log_decision, f);
+    } else {
+        f->refusal[0] = 0;
+        failover_log_decision(f);
+    }
+}
+
+/* ---- jobs ---- */
+
+void failover_runner_lives(struct failover *f)
+{
+    f->runner_at = env_now(f->loop);
+}
+
+bool failover_runner_is_gone(const struct failover *f)
+{
+    return env_now(f->loop) - f->runner_at >= RUNNER_SILENT_S * ENV_S;
+}
+
+enum failover_job failover_take_job(struct failover *f)
+{
+    struct source_status link;
+    if (f->running || !cluster_leading(f->cluster) || env_now(f->loop) < f->retry_at) {
+        return JOB_NONE;
+    }
+    source_get_status(f->source, &link);
+    if (f->drill) {
+        f->running = f->drill;
+    } else if (handover_unfinished(cluster_state(f->cluster))) {
+        /* A second later than a person may act. Otherwise a job that fails again and again would
+         * keep that person out. */
+        bool gone = env_now(f->loop) - f->runner_at >= (RUNNER_SILENT_S + 1) * ENV_S;
+        f->running = gone ? JOB_RESUME : JOB_NONE;
+    } else if (failover_is_due(f)) {
+        failover_log_decision(f);
+        f->running = JOB_PROMOTE;
+    } else if (setting_is(f, SETTING_ID_start_read_only, "on") && link.registered &&
+               link.since_wall != f->link_seen) {
+        f->link_seen = link.since_wall;
+        f->running = JOB_RESUME;
+    } else if (probe_is_wanted(f) && link.registered && env_now(f->loop) >= f->inspect_at) {
+        f->running = JOB_INSPECT;
+    }
+    return f->running;
+}
+
+void failover_job_ended(struct failover *f, bool ok, const char *last_line)
+{
+    if (f->running == f->drill) {
+        snprintf(f->drill_text, sizeof f->drill_text, "%s: %s", ok ? "passed" : "failed",
+                 last_line);
+        f->drill = JOB_NONE;
+    } else if (f->running == JOB_INSPECT) {
+        snprintf(f->finding, sizeof f->finding, "%s", ok ? "" : last_line);
+        f->inspect_at = env_now(f->loop) + INSPECT_S * ENV_S;
+    } else if (!ok) {
+        snprintf(f->refusal, sizeof f->refusal, "%s", f->running == JOB_PROMOTE ? last_line : "");
+        f->retry_at = env_now(f->loop) + JOB_RETRY_S * ENV_S;
+        f->link_seen = 0;
+    }
+    f->running = JOB_NONE;
+}
+
+bool failover_ask_drill(struct failover *f, bool dry)
+{
+    if (f->drill) {
+        return false;
+    }
+    f->drill = dry ? JOB_DRY_DRILL : JOB_DRILL;
+    snprintf(f->drill_text, sizeof f->drill_text, "running");
+    return true;
+}
+
+const char *failover_drill_text(const struct failover *f)
+{
+    return f->drill_text;
+}
+
+/* ---- life ---- */
+
+void failover_settings_changed(struct failover *f)
+{
+    struct env_addr master = {0};
+    bool wanted = setting_is(f, SETTING_ID_protect, "on") || probe_is_wanted(f);
+    if (probe_is_wanted(f)) {
+        (void)source_candidate(&cluster_state(f->cluster)->source, 0, &master);
+    }
+    if (master.port != f->master.port || strcmp(master.host, f->master.host) != 0) {
+        probe_close(f);
+        f->master = master;
+        f->finding[0] = 0;
+        f->heard_at = env_now(f->loop);
+    }
+    if (wanted && !f->ticking) {
+        env_timer_start(&f->tick, 0);
+    } else if (!wanted) {
+        env_timer_stop(&f->tick);
+    }
+    f->ticking = wanted;
+}
+
+void failover_leading(struct failover *f)
+{
+    f->heard_at = f->runner_at = env_now(f->loop);
+    f->fence_seen = 0;
+    if (f->drill != f->running) { /* a drill must not start at some later time */
+        f->drill = JOB_NONE;
+        f->drill_text[0] = 0;
+    }
+}
+
+struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
+                              struct monitor *monitor, bool has_account)
+{
+    struct failover *f = MEM_NEW(struct failover, .loop = loop, .cluster = cluster,
+                                 .source = source, .monitor = monitor, .has_account = has_account);
+    env_timer_open(loop, &f->tick, failover_ticked);
+    failover_settings_changed(f);
+    return f;
+}
+
+void failover_stop(struct failover *f)
+{
+    f->ticking = false;
+    env_timer_close(&f->tick);
+    client_end(&f->probe);
+}

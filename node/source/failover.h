@@ -1,0 +1,58 @@
+/* failover.h: decides when the cluster acts on the database servers without a person: it promotes a
+ * replica because the master is gone (failover=auto), finishes a handover whose runner has died, or
+ * makes a restarted master writable. node/jobs.c starts the program that does the work.
+ *
+ * This file also keeps the "fence record": was the master set up so that no commit could return
+ * without our ACK? A dead master cannot be asked, so the answer is replicated while it lives.
+ *
+ * The daemon owns struct failover; everything runs on its loop. */
+#ifndef HOLDFAST_NODE_SOURCE_FAILOVER_H
+#define HOLDFAST_NODE_SOURCE_FAILOVER_H
+
+#include "node/source/monitor.h"
+
+struct failover;
+
+enum failover_job {
+    JOB_NONE,
+    JOB_PROMOTE,
+    JOB_RESUME, /* finish or undo a handover, or make a restarted master writable */
+    JOB_DRILL,  /* switch to the best candidate */
+    JOB_DRY_DRILL,
+    JOB_INSPECT /* look for a problem with the candidates; changes nothing */
+};
+
+/* has_account: this node's configuration has an administrator's account on the servers. */
+struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
+                              struct monitor *monitor, bool has_account);
+void failover_stop(struct failover *f);    /* free it with mem_free when cluster_close is done */
+void failover_leading(struct failover *f); /* this node has begun or ceased to lead */
+void failover_settings_changed(struct failover *f); /* those of the cluster or of the source */
+
+/* Has this node had no answer from the master for failover_after seconds? */
+bool failover_is_silent(const struct failover *f);
+/* On the leader: could the cluster promote a replica if the master died now, apart from
+ * failover_pause? NULL: yes. Otherwise the reason, which is valid until the next call. */
+const char *failover_obstacle(struct failover *f);
+/* On the leader: is the master gone, and does nothing speak against a failover? */
+bool failover_is_due(struct failover *f);
+/* Writes one line for `status`: what the leader has decided, or why it does nothing. */
+void failover_text(struct failover *f, char *text, size_t size);
+
+/* Call it when the runner of the unfinished handover gives a sign of life. */
+void failover_runner_lives(struct failover *f);
+bool failover_runner_is_gone(const struct failover *f);
+
+/* Why could the master commit without the cluster? NULL: it cannot. Valid until the next call. */
+const char *failover_fence_fault(struct failover *f);
+/* Fills in cluster, doubt and fenced_until for an era that is closed now. */
+void failover_judge_end(const struct failover *f, struct era_end *end);
+
+/* Returns the job to start now. No other job is returned until failover_job_ended. */
+enum failover_job failover_take_job(struct failover *f);
+void failover_job_ended(struct failover *f, bool ok, const char *last_line);
+bool failover_ask_drill(struct failover *f, bool dry); /* false: another drill has not ended */
+/* "" before the first drill on this node, then "running", "passed: ..." or "failed: ...". */
+const char *failover_drill_text(const struct failover *f);
+
+#endif

@@ -1,0 +1,355 @@
+/* test_failover: changes of the master, without real servers.
+ *
+ * - When do three simulated nodes decide that the master is gone, and when do they not?
+ * - Which steps of a handover does the cluster refuse?
+ * - Which ends of a binlog may be cut? */
+#include "tests/unit/unit.h"
+
+#include "node/daemon.h"
+#include "node/source/failover.h"
+#include "protocol/tail.h"
+#include "raft/cluster_impl.h"
+#include "tests/sim/cluster_world.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static struct world w;
+static struct source_sim_options *master;
+static char answer[512];
+
+static void answered(void *arg, const char *error)
+{
+    (void)arg;
+    if (!answer[0]) {
+        snprintf(answer, sizeof answer, "%s", error ? error : "OK");
+    }
+}
+
+static bool is_answered(struct world *world)
+{
+    (void)world;
+    return answer[0];
+}
+
+/* Runs a statement on a node. Its answer must contain `wanted`. */
+static void ask_node(size_t node, const char *statement, const char *wanted)
+{
+    answer[0] = 0;
+    w.moves[0] = statement;
+    admin_sim_watch(w.mover, answered, NULL);
+    admin_sim_again(w.mover);
+    sim_host_beside(w.tool2, w.node_hosts[node]);
+    admin_sim_start(w.mover);
+    UNIT_TRUE(world_until(&w, is_answered, 8 * ENV_S));
+    sim_crash(w.tool2, SIM_KILL);
+    world_run(&w, ENV_MS);
+    UNIT_STR(strstr(answer, wanted) ? wanted : answer, wanted);
+}
+
+static void ask(const char *statement, const char *wanted)
+{
+    ask_node(world_leader(&w)->number, statement, wanted);
+}
+
+static struct failover *leaders_failover(void)
+{
+    return world_leader(&w) ? daemon_failover(world_leader(&w)->cluster->owner) : NULL;
+}
+
+static bool is_due(struct world *world)
+{
+    return world_leader(world) && failover_is_due(leaders_failover());
+}
+
+static void status_says(const char *wanted)
+{
+    char text[1024];
+    failover_text(leaders_failover(), text, sizeof text);
+    UNIT_STR(strstr(text, wanted) ? wanted : text, wanted);
+}
+
+/* Three nodes follow a protected master, with failover=auto. */
+static void begin(void)
+{
+    world_make(&w, unit_seed(),
+               &(struct world_options){.nodes = 3, .flavour = FLAVOUR_MYSQL, .calm = true});
+    master = source_sim_options(w.source);
+    master->timeout_ms = "4294967295";
+    source_sim_start(w.source);
+    for (size_t i = 0; i < 3; i++) {
+        snprintf(w.nodes[i].config.failover_user, sizeof w.nodes[i].config.failover_user, "ops");
+        world_node_start(&w, i);
+    }
+    admin_sim_start(w.admin);
+    source_sim_load(w.source, 10);
+    world_run(&w, 20 * ENV_S);
+    ask("SET GLOBAL holdfast_failover = auto", "start read-only");
+    ask("SET GLOBAL holdfast_protect = on", "OK");
+    ask("SET GLOBAL holdfast_candidates = 'db2:3306'", "OK");
+    ask("SET GLOBAL holdfast_start_read_only = on", "OK");
+    ask("SET GLOBAL holdfast_failover = auto", "OK");
+    world_run(&w, 2 * ENV_S);
+    status_says("ready");
+}
+
+static void cut(struct sim_host *a, struct sim_host *b)
+{
+    sim_cut(w.sim, a, b);
+    sim_cut(w.sim, b, a);
+}
+
+static void end_connections_to_master(void)
+{
+    for (size_t i = 0; i < 3; i++) {
+        sim_reset(w.sim, w.node_hosts[i], w.db);
+    }
+}
+
+/* ---- is the master gone? ---- */
+
+static void a_master_that_is_gone_is_replaced_after_five_seconds(void)
+{
+    for (int how = 0; how < 3; how++) {
+        begin();
+        if (how < 2) {
+            sim_crash(w.db, how ? SIM_POWER : SIM_KILL);
+        }
+        for (size_t i = 0; how == 2 && i < 3; i++) {
+            cut(w.node_hosts[i], w.db);
+        }
+        UNIT_TRUE(!world_until(&w, is_due, 4400 * ENV_MS));
+        UNIT_TRUE(world_until(&w, is_due, 1600 * ENV_MS));
+        UNIT_INT(failover_take_job(leaders_failover()), JOB_PROMOTE);
+        failover_job_ended(leaders_failover(), false, "there is no candidate");
+        status_says("the master is gone, but there is no candidate");
+        world_free(&w);
+    }
+}
+
+static void errors_and_unknown_names_cause_no_failover(void)
+{
+    static const uint16_t errors[] = {1040, 1045, 1129, 0};
+    begin();
+    for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
+        master->greets_with_error = errors[i];
+        sim_hide_name(w.db, !errors[i]);
+        end_connections_to_master();
+        UNIT_TRUE(!world_until(&w, is_due, 60 * ENV_S));
+    }
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2'", "not due");
+    world_free(&w);
+}
+
+static void a_master_that_one_node_reaches_is_not_replaced(void)
+{
+    begin();
+    size_t leader = world_leader(&w)->number;
+    cut(w.node_hosts[leader], w.db);
+    cut(w.node_hosts[(leader + 1) % 3], w.db);
+    UNIT_TRUE(!world_until(&w, is_due, 60 * ENV_S));
+    UNIT_UINT(world_leader(&w)->number, (leader + 2) % 3);
+    world_free(&w);
+}
+
+static void a_new_leader_counts_anew(void)
+{
+    begin();
+    sim_crash(w.db, SIM_KILL);
+    world_run(&w, 4 * ENV_S);
+    sim_crash(world_leader(&w)->host, SIM_KILL);
+    UNIT_TRUE(!world_until(&w, is_due, 5 * ENV_S));
+    UNIT_TRUE(world_until(&w, is_due, 3 * ENV_S));
+    world_free(&w);
+}
+
+static void a_master_that_could_commit_alone_is_not_replaced(void)
+{
+    for (int off = 0; off < 2; off++) {
+        begin();
+        master->no_semi_sync = off;
+        master->timeout_ms = off ? master->timeout_ms : "60000";
+        world_run(&w, 65 * ENV_S);
+        sim_crash(w.db, SIM_KILL);
+        UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
+        status_says(off ? "was not protected" : "two masters could commit");
+        world_free(&w);
+    }
+}
+
+static void no_failover_during_a_change_or_soon_after_one(void)
+{
+    begin();
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2'", "OK");
+    sim_crash(w.db, SIM_KILL);
+    UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
+    UNIT_INT(failover_take_job(leaders_failover()), JOB_RESUME);
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP undoing", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP undone", "OK");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN auto 'db2'", "OK");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP undoing", "OK");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP undone", "OK");
+    UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
+    status_says("an attempt has just failed");
+    UNIT_TRUE(world_until(&w, is_due, 15 * ENV_S));
+    world_free(&w);
+}
+
+/* ---- the record ---- */
+
+static void only_one_runner_takes_the_steps_in_their_order(void)
+{
+    begin();
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2'", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2'", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 2 BEGIN promote 'db3' FORCE", "somebody else");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN promote 'db3' FORCE", "is not finished");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP following", "not possible");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP closed", "OK");
+    ask("START REPLICA", "is being changed");
+    ask("ALTER SOURCE CHANGE 1 CUT 'x' TABLES ''", "no other server has become the master");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 2 TAKE", "still working");
+    world_run(&w, 6 * ENV_S);
+    ask("ALTER SOURCE CHANGE 1 RUNNER 2 TAKE", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP following", "has taken this change over");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP following", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP final", "does not follow the new master");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP undoing", "OK");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' FORCE", "still working");
+    world_run(&w, 6 * ENV_S);
+    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3'", "the master db1:3306 answers");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' FORCE", "OK");
+    UNIT_TRUE(handover_newest(cluster_state(world_leader(&w)->cluster))->stops_old);
+    world_free(&w);
+}
+
+/* The new master's address leads to the old one. The position in a dump would be an ACK. */
+static void the_old_master_is_not_asked_for_a_dump(void)
+{
+    begin();
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db1' FORCE", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP closed", "OK");
+    uint64_t dumps = source_sim_dumps(w.source);
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP following", "OK");
+    world_run(&w, 10 * ENV_S);
+    UNIT_UINT(source_sim_dumps(w.source), dumps);
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP undoing", "OK");
+    world_run(&w, 10 * ENV_S);
+    UNIT_TRUE(source_sim_dumps(w.source) > dumps);
+    world_free(&w);
+}
+
+static void a_stale_node_does_not_answer(void)
+{
+    begin();
+    size_t stale = (world_leader(&w)->number + 1) % 3;
+    ask_node(stale, "SHOW SOURCE CHANGES", "OK");
+    cut(w.node_hosts[stale], w.node_hosts[(stale + 1) % 3]);
+    cut(w.node_hosts[stale], w.node_hosts[(stale + 2) % 3]);
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db2' FORCE", "OK");
+    ask_node(stale, "SHOW SOURCE CHANGES", "no majority");
+    ask_node(stale, "SHOW SOURCE", "no majority");
+    world_free(&w);
+}
+
+/* As after --force-new-cluster: the record comes from a cluster with another id. */
+static void the_record_of_another_cluster_allows_no_rewind(void)
+{
+    struct era_end end;
+    begin();
+    failover_judge_end(leaders_failover(), &end);
+    UNIT_STR(end.doubt, "");
+    world_leader(&w)->cluster->formation.cluster[0] = 'x';
+    failover_judge_end(leaders_failover(), &end);
+    UNIT_TRUE(strstr(end.doubt, "--force-new-cluster") != NULL);
+    world_free(&w);
+}
+
+/* ---- the end of a binlog ---- */
+
+/* `script` is what the master wrote after the end of its era. H: a transaction that the cluster
+ * holds. r, d, m: one that it lacks, with rows, DDL, or MyISAM. /: a new file. !: a start. .: a
+ * shutdown. ~: the last bytes are missing. */
+static void tail_is(enum flavour flavour, const char *script, const char *wanted)
+{
+    const uint64_t wall = UINT64_C(1790000000000000);
+    struct history *h = history_new(flavour, 1, 1);
+    struct errmsg em;
+    struct tail tail;
+    LOCAL_GTIDS(held) = gtid_set_new(flavour);
+    LOCAL_BUF(text, 4096);
+    history_begin_file(h, wall, true);
+    uint64_t end = history_newest(h)->bytes.len;
+    for (const char *c = script; *c; c++) {
+        if (*c == '/' || *c == '!') {
+            history_begin_file(h, wall, *c == '!');
+        } else if (*c == '.') {
+            history_stop(h, wall);
+        } else if (*c == '~') {
+            history_newest(h)->bytes.len -= 40;
+        } else {
+            size_t i = history_txn(h,
+                                   *c == 'd'   ? HISTORY_DDL
+                                   : *c == 'm' ? HISTORY_COMMIT
+                                               : HISTORY_ROWS,
+                                   100, wall, true);
+            UNIT_INT(*c == 'H' ? gtid_set_add(held, &h->txns[i].gtid) : 0, 0);
+        }
+    }
+    tail_init(&tail, held);
+    int rv = 0;
+    for (size_t i = 0; !rv && i < h->n_files; i++) {
+        rv = tail_read_file(&tail, h->files[i]->bytes.data, h->files[i]->bytes.len,
+                            i ? EVENT_MAGIC_SIZE : end, &em);
+    }
+    if (rv || tail_end(&tail, &em)) {
+        buf_str(&text, em.text);
+    } else if (tail.found) {
+        const struct history_txn *first = &h->txns[h->n_txns - tail.transactions];
+        UNIT_TRUE(tail.file == first->file && tail.offset == first->start);
+        tail_print_gtids(&tail, &text);
+    } else {
+        buf_str(&text, "nothing");
+    }
+    UNIT_STR(strstr(buf_cstr(&text), wanted) ? wanted : buf_cstr(&text), wanted);
+    tail_free(&tail);
+    history_free(h);
+}
+
+static void only_what_is_rolled_back_is_cut(void)
+{
+    for (enum flavour f = FLAVOUR_MYSQL; f <= FLAVOUR_MARIADB; f++) {
+        tail_is(f, "H.!", "nothing");
+        tail_is(f, "/r~", f == FLAVOUR_MYSQL ? ":1" : "0-1-1..1");
+        tail_is(f, "m", "without transactions");
+        tail_is(f, "d", "not roll");
+        tail_is(f, "r.", "shut down in order");
+        tail_is(f, "r!", "started since its crash");
+        tail_is(f, "!r", "has been used since");
+    }
+    tail_is(FLAVOUR_MARIADB, "Hr/rr", "0-1-2..4");
+    tail_is(FLAVOUR_MYSQL, "r/", "begun a new binlog file");
+    tail_is(FLAVOUR_MYSQL, "rH", "comes after one that it lacks");
+}
+
+static void cut_gtids_are_recognized(void)
+{
+    for (uint64_t gno = 90; gno <= 95; gno++) {
+        LOCAL_GTIDS(has) = gtid_set_new(FLAVOUR_MARIADB);
+        gtid_set_add(has, &(struct gtid){.flavour = FLAVOUR_MARIADB, .server = 1, .gno = gno});
+        LOCAL_GTIDS(found) = gtid_find_cut("0-2-90..95,0-1-91..94,1-1-90..95", has);
+        UNIT_INT(found != NULL, gno >= 91 && gno <= 94);
+    }
+}
+
+UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_five_seconds),
+          UNIT_TEST(errors_and_unknown_names_cause_no_failover),
+          UNIT_TEST(a_master_that_one_node_reaches_is_not_replaced),
+          UNIT_TEST(a_new_leader_counts_anew),
+          UNIT_TEST(a_master_that_could_commit_alone_is_not_replaced),
+          UNIT_TEST(no_failover_during_a_change_or_soon_after_one),
+          UNIT_TEST(only_one_runner_takes_the_steps_in_their_order),
+          UNIT_TEST(the_old_master_is_not_asked_for_a_dump),
+          UNIT_TEST(a_stale_node_does_not_answer),
+          UNIT_TEST(the_record_of_another_cluster_allows_no_rewind),
+          UNIT_TEST(only_what_is_rolled_back_is_cut), UNIT_TEST(cut_gtids_are_recognized))

@@ -1,0 +1,128 @@
+/* handover.h: what the commands share that change the master: source switch, promote, resume,
+ * prepare, drill, rewind and rejoin. raft/state/handover.h describes the cluster's side.
+ *
+ * Errors are sticky. After the first one, the functions below do nothing and return false or "". So
+ * a procedure reads as the list of its statements. run_recover ends that state.
+ *
+ * One thread. run_command owns the struct run. */
+#ifndef HOLDFAST_CLI_HANDOVER_H
+#define HOLDFAST_CLI_HANDOVER_H
+
+#include "tools/cli/target.h"
+
+#define PRINTF_LIKE(n) __attribute__((format(printf, n, n + 1)))
+
+enum { RUN_TEXT_MAX = 1 << 20 /* bytes of a statement or a list */ };
+
+struct run {
+    struct cli *cli;
+    struct work work; /* the account on the servers, and what the cluster holds */
+    char error[1600]; /* "": nothing has failed */
+    int exit;         /* enum cli_exit for that error */
+    /* The last answer of a server or of the cluster. The next statement overwrites it. */
+    struct result rows;
+    struct result status, settings, changes; /* of the cluster: see run_look */
+
+    /* the handover that this program runs */
+    uint64_t number, runner;
+    char step[16];      /* the last step that was recorded; "": none is being run */
+    double recorded_at; /* when the cluster last heard from this program (cli_clock_s) */
+    bool must_finish;   /* a signal does not end the work now */
+};
+
+/* ---- handover_cluster.c: errors, waiting, and the cluster ---- */
+
+/* Connects to a node, calls run_look and then `body`, and prints the error. Returns an enum
+ * cli_exit. logs_in: `body` logs in to database servers, so their password is needed. */
+int run_command(struct cli *cli, bool logs_in, void (*body)(struct run *r));
+
+static inline bool run_ok(const struct run *r)
+{
+    return !r->error[0];
+}
+bool run_fail(struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* returns false */
+/* Forgets the error. If `what` is not NULL, it is printed as a warning with the error. Returns
+ * true if there was an error. */
+bool run_recover(struct run *r, const char *what);
+void run_say(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2);  /* one line of progress */
+void run_done(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* the last words */
+
+struct patience {
+    double began, limit, shown_at; /* seconds */
+};
+/* `seconds` is the limit unless --wait was given. */
+struct patience run_patience(const struct run *r, double seconds);
+/* Sleeps for a moment. `what` says what is not yet as it should be: it is printed every second,
+ * and is the error when the time is over. */
+bool run_wait(struct run *r, struct patience *p, const char *what, ...) PRINTF_LIKE(3);
+
+/* Runs a statement on the cluster, and tries again while there is no leader. */
+bool run_sql(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
+bool run_set(struct run *r, const char *setting, const char *value); /* not with --dry-run */
+bool run_look(struct run *r);           /* reads changes, settings and status */
+bool run_look_at_status(struct run *r); /* reads only the status, and work.held */
+const char *run_status(const struct run *r, const char *name);
+const char *run_setting(const struct run *r, const char *name);
+/* Finds the row in r->changes in which this server last handed over for good. */
+bool run_find_change(const struct run *r, uint32_t server_id, size_t *row);
+bool run_is_changing(const struct run *r); /* is the newest change unfinished? */
+/* Returns those of these GTIDs that were cut from an old master. NULL: none, or `has` is NULL. */
+struct gtid_set *run_find_cut(const struct run *r, const struct gtid_set *has);
+bool run_record(struct run *r, const char *step);
+bool run_show_life(struct run *r); /* tells the cluster once a second that this program lives */
+
+/* ---- handover_server.c: a database server ---- */
+
+#define LOCAL_TARGET(name) \
+    __attribute__((cleanup(target_close))) struct target name = {.conn = NULL}
+
+bool server_open(struct run *r, struct target *t, const char *address);
+bool server_look(struct run *r, struct target *t); /* target_look */
+/* server_ask is for statements that change nothing. server_value returns the first value of the
+ * answer. server_change prints its statement; with --dry-run it does nothing else. */
+bool server_ask(struct run *r, struct target *t, const char *fmt, ...) PRINTF_LIKE(3);
+const char *server_value(struct run *r, struct target *t, const char *fmt, ...) PRINTF_LIKE(3);
+bool server_change(struct run *r, struct target *t, const char *fmt, ...) PRINTF_LIKE(3);
+/* Runs a statement that makes the server's clients wait until it gets its lock. It is cancelled
+ * after 200 ms, and tried a few times. */
+bool server_lock_quickly(struct run *r, struct target *t, const char *sql);
+void sql_name(struct buf *b, const char *before, const char *name); /* appends `name` */
+
+/* Makes this program the only one that changes the server's role. by_force: ends the connection of
+ * another one. */
+bool server_claim(struct run *r, struct target *t, bool by_force);
+bool server_is_source(const struct run *r, const struct target *t);
+bool server_has_no_waiting_commits(struct run *r, struct target *t);
+bool server_install_plugin(struct run *r, struct target *t);
+bool server_set_read_only(struct run *r, struct target *t);
+bool server_stop_writes(struct run *r, struct target *t);
+/* lasting: also after a restart, if the server can keep settings. */
+bool server_wait_for_acks(struct run *r, struct target *t, bool lasting);
+bool server_end_semi_sync(struct run *r, struct target *t);
+/* Waits until the cluster acknowledges this server's commits. */
+bool server_await_followed(struct run *r, struct target *t);
+/* Has the server been restarted since it was last made writable? */
+bool server_was_restarted(struct run *r, struct target *t);
+/* Makes the server start read-only from now on, and notes its present run if it is the master. */
+bool server_start_read_only(struct run *r, struct target *t);
+bool server_allow_writes(struct run *r, struct target *t);
+bool server_find_node(struct run *r, const struct target *t); /* sets work.via */
+/* Makes the server a read-only replica of a node, with an account of its own there. */
+bool server_follow_node(struct run *r, struct target *t);
+/* Waits until the server has all of work.held. may_point: if it gets nothing from its source, it is
+ * pointed at a node. */
+bool server_catch_up(struct run *r, struct target *t, struct patience *p, bool may_point);
+
+/* ---- candidate.c: may a server become the master? ---- */
+
+/* Opens the server that the command names, or with --best the best candidate. Fails with all that
+ * speaks against it. planned: the master lives. Changes nothing. */
+bool candidate_choose(struct run *r, struct target *t, bool planned);
+/* Fails if the master cannot hand over now. Changes nothing. */
+bool candidate_check_master(struct run *r, struct target *master);
+/* Calls visit() for each of the command's arguments from `first` on, or else for each server in the
+ * setting `candidates`. */
+void candidate_each(struct run *r, size_t first,
+                    void (*visit)(struct run *r, const char *address, void *arg), void *arg);
+
+#endif

@@ -1,0 +1,553 @@
+/* rewind.c: `holdfast source rewind` cuts the transactions that were never acknowledged from the
+ * binlog of a crashed master. InnoDB rolls them back at the next start.
+ *
+ * Happy path:
+ * - Lock the data directory, and find the binlog by the server's configuration.
+ * - Ask a majority where this server's era ends. The file here must have the same bytes up to
+ * there.
+ * - Check what comes after that end (protocol/tail.h).
+ * - Tell the cluster which GTIDs are cut, save them beside the binlog, and cut.
+ *
+ * Failure modes: any doubt refuses the rewind before a file is changed. If the program dies in the
+ * middle, the server can start from each state, and the program can be run again. */
+#include "tools/cli/handover.h"
+
+#include "protocol/base/crc.h"
+#include "protocol/base/mem.h"
+#include "protocol/tail.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+enum {
+    TEXT_MAX = 64 << 20,                  /* bytes of an index or a configuration file */
+    INCLUDE_DEPTH = 10,                   /* of configuration files */
+    EVENTS_LISTED = 200,                  /* list at most this many events */
+    INFO_MAX = 120,                       /* bytes of an event's content in that list */
+    FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17, /* of the in-use bit in a binlog file */
+};
+
+#define REBUILD \
+    "\nNothing was changed. The way that is left: start the server without clients, see what only it has with holdfast source check HOST, and rebuild it from a copy of another server."
+
+struct binlog_file {
+    char *path;
+    size_t index_end; /* bytes of the index up to the end of this file's line */
+    uint8_t *bytes;   /* NULL: not mapped */
+    size_t n;
+};
+
+struct rewind {
+    struct run *r;
+    const char *dir;
+    bool running; /* a server uses that directory */
+    /* from the server's configuration; "": not set there */
+    char datadir[PATH_MAX], log_bin[PATH_MAX], log_bin_index[PATH_MAX], innodb_home[PATH_MAX];
+    char harmful[100]; /* an option with which the server would not roll back */
+    char *index_path;
+    struct buf index;
+    struct binlog_file *files;
+    size_t n_files, first; /* `first`: the file in which the era ends */
+    size_t change;         /* row in r->changes */
+    struct tail tail;
+    unsigned listed;
+};
+
+static const char *change_value(const struct rewind *w, const char *column)
+{
+    return cli_cell(&w->r->changes, w->change, column);
+}
+
+static uint64_t change_number(const struct rewind *w, const char *column)
+{
+    return strtoull(change_value(w, column), NULL, 10);
+}
+
+static bool rewind_io(struct rewind *w, bool ok, const char *verb, const char *path)
+{
+    return ok || run_fail(w->r, "cannot %s %s: %s", verb, path, strerror(errno));
+}
+
+/* Paths in the server's configuration and index may be relative to its data directory. */
+static char *rewind_path(const struct rewind *w, const char *name, const char *ending)
+{
+    name += strncmp(name, "./", 2) ? 0 : 2;
+    return mem_printf("%s%s%s%s", name[0] == '/' ? "" : w->dir, name[0] == '/' ? "" : "/", name,
+                      ending);
+}
+
+static const char *name_of_path(const char *path)
+{
+    return strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
+}
+
+static bool read_text_file(const char *path, struct buf *text)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    bool ok = fd >= 0 && !cli_read_all(fd, text);
+    return fd >= 0 && !close(fd) && ok;
+}
+
+static bool is_same_file(const char *a, const char *b)
+{
+    struct stat x, y;
+    return !stat(a, &x) && !stat(b, &y) && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
+}
+
+/* ---- the server's configuration ---- */
+
+static char *trim_option(char *text)
+{
+    static const char around[] = " \t\r\"'";
+    text += strspn(text, around);
+    for (size_t n = strlen(text); n && strchr(around, text[n - 1]); n--) {
+        text[n - 1] = 0;
+    }
+    return text;
+}
+
+static void rewind_take_option(struct rewind *w, char *line)
+{
+    char *name = trim_option(strsep(&line, "="));
+    const char *value = line ? trim_option(line) : "";
+    for (char *dash; (dash = strchr(name, '-'));) {
+        *dash = '_';
+    }
+    name += strncmp(name, "loose_", 6) ? 0 : 6;
+    char *to = !strcmp(name, "datadir")                ? w->datadir
+               : !strcmp(name, "log_bin")              ? w->log_bin
+               : !strcmp(name, "log_bin_index")        ? w->log_bin_index
+               : !strcmp(name, "innodb_data_home_dir") ? w->innodb_home
+                                                       : NULL;
+    bool off = !strcmp(value, "0") || !strcasecmp(value, "OFF");
+    if (to) {
+        snprintf(to, PATH_MAX, "%s", value);
+    } else if (!off &&
+               (!strcmp(name, "innodb_force_recovery") || !strcmp(name, "tc_heuristic_recover") ||
+                !strcmp(name, "skip_log_bin") || !strcmp(name, "disable_log_bin"))) {
+        snprintf(w->harmful, sizeof w->harmful, "%s", name);
+    }
+}
+
+static void rewind_read_options(struct rewind *w, const char *path, unsigned depth)
+{
+    LOCAL_SECRET(text, TEXT_MAX); /* it may have passwords */
+    bool for_server = false;
+    if (depth > INCLUDE_DEPTH || !rewind_io(w, read_text_file(path, &text), "read", path) ||
+        !buf_cstr(&text)[0]) {
+        return;
+    }
+    for (char *rest = (char *)text.data, *line; (line = strsep(&rest, "\n"));) {
+        line = trim_option(strsep(&line, "#"));
+        if (!strncmp(line, "!includedir", 11)) {
+            LOCAL_STR(pattern) = mem_printf("%s/*.cnf", trim_option(line + 11));
+            glob_t found = {0};
+            (void)glob(pattern, 0, NULL, &found);
+            for (size_t i = 0; i < found.gl_pathc; i++) {
+                rewind_read_options(w, found.gl_pathv[i], depth + 1);
+            }
+            globfree(&found);
+        } else if (!strncmp(line, "!include", 8)) {
+            rewind_read_options(w, trim_option(line + 8), depth + 1);
+        } else if (line[0] == '[') {
+            for_server = strstr(line, "[mysqld") || strstr(line, "[mariadb") ||
+                         strstr(line, "server]");
+        } else if (for_server) {
+            rewind_take_option(w, line);
+        }
+    }
+}
+
+static void rewind_check_options(struct rewind *w)
+{
+    static const char *const usual[] = {"/etc/my.cnf", "/etc/mysql/my.cnf"};
+    const char *given = w->r->cli->server_config;
+    LOCAL_STR(kept_path) = rewind_path(w, "mysqld-auto.cnf", "");
+    LOCAL_BUF(kept, TEXT_MAX);
+    if (given) {
+        rewind_read_options(w, given, 0);
+    }
+    for (size_t i = 0; !given && i < sizeof usual / sizeof *usual; i++) {
+        if (!access(usual[i], F_OK)) {
+            rewind_read_options(w, usual[i], 0);
+        }
+    }
+    if (!is_same_file(w->datadir[0] ? w->datadir : given ? w->dir : "/var/lib/mysql", w->dir)) {
+        run_fail(
+            w->r,
+            "%s is not the datadir of %s. Name this server's configuration file with --server-config FILE",
+            w->dir, given ? given : "/etc/my.cnf or /etc/mysql/my.cnf");
+    }
+    if (read_text_file(kept_path, &kept) && strstr(buf_cstr(&kept), "\"innodb_force_recovery\"")) {
+        snprintf(w->harmful, sizeof w->harmful, "innodb_force_recovery (in mysqld-auto.cnf)");
+    }
+    if (w->harmful[0]) {
+        run_fail(
+            w->r,
+            "the server's configuration has %s, so it would not roll back what is cut. Remove that option, and run this command again",
+            w->harmful);
+    }
+}
+
+/* A running server holds a lock on at least one of these files. This program keeps the locks until
+ * it ends, so that the server cannot start in the middle. */
+static void rewind_lock(struct rewind *w)
+{
+    LOCAL_STR(innodb) = rewind_path(w, w->innodb_home[0] ? w->innodb_home : ".", "/ibdata1");
+    LOCAL_STR(aria) = rewind_path(w, "aria_log_control", "");
+    const char *paths[] = {innodb, aria};
+    for (size_t i = 0; i < (gtid_set_flavour(w->r->work.held) == FLAVOUR_MARIADB ? 2u : 1u); i++) {
+        struct flock lock = {.l_type = F_WRLCK};
+        int fd = open(paths[i], O_RDWR | O_CLOEXEC);
+        if (rewind_io(w, fd >= 0, "open", paths[i]) && fcntl(fd, F_SETLK, &lock)) {
+            w->running = true;
+        }
+    }
+}
+
+/* ---- the binlog ---- */
+
+static void rewind_find_index(struct rewind *w)
+{
+    char *name = w->log_bin_index[0] ? w->log_bin_index : w->log_bin;
+    char *dot = strrchr(name, '.');
+    bool has_ending = dot && dot > name_of_path(name);
+    if (name[0]) {
+        if (has_ending && name == w->log_bin) {
+            *dot = 0; /* the server drops it, too */
+        }
+        w->index_path = rewind_path(w, name, has_ending && name != w->log_bin ? "" : ".index");
+        return;
+    }
+    /* The server chooses the name. The cluster knows it, because its copies have the same one. */
+    for (size_t i = 0; i < w->r->changes.nrows; i++) {
+        LOCAL_STR(base) = mem_str(cli_cell(&w->r->changes, i, "File"));
+        if ((dot = strrchr(base, '.'))) {
+            *dot = 0;
+            mem_free(w->index_path);
+            w->index_path = rewind_path(w, base, ".index");
+            if (!access(w->index_path, F_OK)) {
+                return;
+            }
+        }
+    }
+}
+
+static bool rewind_read_index(struct rewind *w)
+{
+    rewind_find_index(w);
+    if (!w->index_path || !read_text_file(w->index_path, &w->index)) {
+        return run_fail(
+            w->r,
+            "cannot read the binlog's index %s. If log_bin was changed in the server's configuration, change it back: the server has to find this binlog at its next start",
+            w->index_path ? w->index_path : "");
+    }
+    LOCAL_STR(lines) = mem_str(buf_cstr(&w->index));
+    for (char *rest = lines, *line; (line = strsep(&rest, "\n")) && line[0];) {
+        w->files = mem_grow(w->files, w->n_files + 1, sizeof *w->files);
+        w->files[w->n_files++] = (struct binlog_file){.path = rewind_path(w, line, ""),
+                                                      .index_end = rest ? (size_t)(rest - lines)
+                                                                        : w->index.len};
+    }
+    return w->n_files || run_fail(w->r, "%s lists no binlog file", w->index_path);
+}
+
+static bool rewind_map(struct rewind *w, struct binlog_file *f)
+{
+    struct stat st;
+    if (f->bytes) {
+        return true;
+    }
+    int fd = open(f->path, O_RDONLY | O_CLOEXEC);
+    void *bytes = fd < 0 || fstat(fd, &st)
+                      ? MAP_FAILED
+                      : mmap(NULL, (size_t)st.st_size + 1, PROT_READ, MAP_SHARED, fd, 0);
+    if (rewind_io(w, bytes != MAP_FAILED, "read", f->path)) {
+        f->bytes = bytes;
+        f->n = (size_t)st.st_size;
+    }
+    return fd >= 0 && !close(fd) && f->bytes;
+}
+
+/* Finds the change in which this server ceased to be the master. */
+static bool rewind_find_change(struct rewind *w)
+{
+    struct binlog_file *last = &w->files[w->n_files - 1];
+    struct event_header h;
+    struct errmsg em;
+    if (!rewind_map(w, last)) {
+        return false;
+    }
+    if (tail_read_head(last->bytes, last->n, &h, &em)) {
+        return run_fail(w->r, "cannot rewind %s: %s." REBUILD, last->path, em.text);
+    }
+    if (h.server_id == strtoul(run_status(w->r, "source_server_id"), NULL, 10)) {
+        return run_fail(
+            w->r,
+            "this server is still the master: no other one was promoted. If it is down, just start it; the cluster then takes its last transactions and acknowledges them");
+    }
+    if (!run_find_change(w->r, h.server_id, &w->change)) {
+        return run_fail(
+            w->r,
+            "this cluster has not promoted another server in place of this one (server_id %" PRIu32
+            "). Is it the right cluster? holdfast source changes lists what it knows",
+            h.server_id);
+    }
+    if (w->running) {
+        return run_fail(
+            w->r,
+            "a server is running on %s. If it is an old master whose commits hang, end it with SIGKILL: SIGTERM would commit them. If it has been restarted, try: holdfast source rejoin HOST",
+            w->dir);
+    }
+    return !change_value(w, "Doubt")[0] ||
+           run_fail(
+               w->r,
+               "cannot rewind, because the server may have committed what the cluster lacks: %s." REBUILD,
+               change_value(w, "Doubt"));
+}
+
+/* Does the server's file have the same bytes as the cluster's, up to the end of the era? */
+static bool rewind_compare_end(struct rewind *w)
+{
+    const char *name = change_value(w, "File");
+    uint64_t end = change_number(w, "Position");
+    while (w->first < w->n_files && strcmp(name_of_path(w->files[w->first].path), name) != 0) {
+        w->first++;
+    }
+    struct binlog_file *f = &w->files[w->first];
+    if (w->first == w->n_files || !rewind_map(w, f) || f->n < end) {
+        return run_fail(
+            w->r,
+            "cannot rewind: the server holds less than the cluster, whose copy ends at %s:%" PRIu64
+            ". Its disk has lost data, so rebuild it from a copy of another server",
+            name, end);
+    }
+    uint32_t crc = crc32c_of(0, f->bytes, end > FLAGS_OFFSET ? FLAGS_OFFSET : end);
+    if (end > FLAGS_OFFSET) { /* the cluster's copy never has the in-use bit */
+        uint8_t flags = f->bytes[FLAGS_OFFSET] & (uint8_t)~EVENT_FLAG_IN_USE;
+        crc = crc32c_of(crc32c_of(crc, &flags, 1), f->bytes + FLAGS_OFFSET + 1,
+                        end - FLAGS_OFFSET - 1);
+    }
+    return crc == change_number(w, "Checksum") ||
+           run_fail(
+               w->r,
+               "cannot rewind: %s differs from the cluster's copy. It is damaged, or this server belongs to another cluster." REBUILD,
+               f->path);
+}
+
+static void rewind_list_event(void *arg, const struct event_format *f, const uint8_t *event,
+                              uint64_t offset)
+{
+    struct rewind *w = arg;
+    LOCAL_BUF(info, TEXT_MAX);
+    time_t seconds = le_u32(event);
+    struct tm tm;
+    char when[24];
+    if (!w->listed++) {
+        run_say(w->r, "These events were never acknowledged:");
+        run_say(w->r, "%12s  %-20s  %-16s  INFO", "POS", "TIME", "EVENT TYPE");
+    }
+    if (w->listed <= EVENTS_LISTED) {
+        strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm));
+        event_info(f, event, event_size(event), &info);
+        run_say(w->r, "%12" PRIu64 "  %s  %-16s  %.*s", offset, when, event_type_name(event[4]),
+                INFO_MAX, buf_cstr(&info));
+    } else if (w->listed == EVENTS_LISTED + 1) {
+        run_say(w->r, "  ... and more");
+    }
+}
+
+static bool rewind_read_tail(struct rewind *w)
+{
+    struct errmsg em;
+    int rv = 0;
+    w->tail.list = rewind_list_event;
+    w->tail.list_arg = w;
+    for (size_t i = w->first; !rv && i < w->n_files && rewind_map(w, &w->files[i]); i++) {
+        rv = tail_read_file(&w->tail, w->files[i].bytes, w->files[i].n,
+                            i == w->first ? change_number(w, "Position") : EVENT_MAGIC_SIZE, &em);
+    }
+    if (rv || tail_end(&w->tail, &em)) {
+        return run_fail(w->r, "cannot rewind: %s." REBUILD, em.text);
+    }
+    /* Nobody knows for how long the server has lived without the cluster. */
+    if (w->tail.found && (uint64_t)time(NULL) >= change_number(w, "Fenced_until")) {
+        run_fail(
+            w->r,
+            "cannot rewind: the cluster has not seen the server for longer than its semi-sync timeout, so these commits may have returned without an ACK." REBUILD);
+    }
+    return run_ok(w->r);
+}
+
+/* ---- cutting ---- */
+
+static void rewind_rename(struct rewind *w, const char *from, const char *to)
+{
+    LOCAL_STR(dir) = mem_printf("%.*s", (int)(name_of_path(to) - to), to);
+    if (run_ok(w->r) && rewind_io(w, !rename(from, to), "rename", from)) {
+        int fd = open(dir, O_RDONLY | O_CLOEXEC);
+        rewind_io(w, fd >= 0 && !fsync(fd) && !close(fd), "sync", dir);
+    }
+}
+
+/* Puts a whole file in place, or none. It gets the owner and the mode of the index. */
+static void rewind_write(struct rewind *w, const char *path, struct buf *content)
+{
+    LOCAL_STR(temporary) = mem_printf("%s.new", path);
+    struct stat like;
+    if (!run_ok(w->r)) {
+        return;
+    }
+    (void)unlink(temporary); /* from a run that was interrupted */
+    int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    rewind_io(w,
+              fd >= 0 && !stat(w->index_path, &like) && !fchown(fd, like.st_uid, like.st_gid) &&
+                  !fchmod(fd, like.st_mode & 0777) && !out_write(fd, content, NULL) && !fsync(fd) &&
+                  !close(fd),
+              "write", temporary);
+    rewind_rename(w, temporary, path);
+}
+
+/* Makes a file the last one of a crashed server, with this size. Without the in-use bit the server
+ * would not look for transactions to roll back. */
+static void rewind_end_file(struct rewind *w, const struct binlog_file *f, uint64_t size)
+{
+    uint8_t flags = f->bytes[FLAGS_OFFSET] | EVENT_FLAG_IN_USE;
+    if (run_ok(w->r)) {
+        int fd = open(f->path, O_WRONLY | O_CLOEXEC);
+        rewind_io(w,
+                  fd >= 0 && pwrite(fd, &flags, 1, FLAGS_OFFSET) == 1 &&
+                      !ftruncate(fd, (off_t)size) && !fsync(fd) && !close(fd),
+                  "change", f->path);
+    }
+}
+
+/* A path beside `path`, whose name the server does not take for one of its own files. */
+static char *rewind_kept_path(const struct rewind *w, const char *path, const char *ending)
+{
+    return mem_printf("%.*scut-%" PRIu64 "-%s%s", (int)(name_of_path(path) - path), path,
+                      change_number(w, "Number"), name_of_path(path), ending);
+}
+
+/* Saves the end of the file as a binlog of its own, and a note that says what it is. */
+static void rewind_save(struct rewind *w, const struct binlog_file *f, const char *gtids)
+{
+    LOCAL_STR(path) = rewind_kept_path(w, f->path, "");
+    LOCAL_STR(note) = rewind_kept_path(w, f->path, ".txt");
+    LOCAL_BUF(content, SIZE_MAX);
+    buf_bytes(&content, f->bytes, EVENT_MAGIC_SIZE + event_size(f->bytes + EVENT_MAGIC_SIZE));
+    buf_bytes(&content, f->bytes + w->tail.offset, f->n - w->tail.offset);
+    rewind_write(w, path, &content);
+    buf_reset(&content);
+    buf_printf(
+        &content,
+        "holdfast source rewind has cut %s at position %" PRIu64 ", and saved the rest in %s.\n"
+        "Its transactions were never acknowledged: %s\n"
+        "It may contain commits that returned OK, if somebody used KILL or SIGTERM on the server.\n",
+        name_of_path(f->path), w->tail.offset, name_of_path(path), gtids);
+    rewind_write(w, note, &content);
+    run_say(w->r, "They are saved in %s, which mysqlbinlog can read.", path);
+    run_say(
+        w->r,
+        "Only if somebody used KILL or SIGTERM on the server, the file may contain commits that returned OK.");
+}
+
+static void rewind_cut(struct rewind *w)
+{
+    size_t at = w->first + w->tail.file;
+    LOCAL_STR(identity) = rewind_path(w, "auto.cnf", "");
+    LOCAL_STR(old_identity) = rewind_kept_path(w, identity, "");
+    LOCAL_BUF(gtids, TEXT_MAX);
+    LOCAL_BUF(sql, TEXT_MAX);
+    tail_print_gtids(&w->tail, &gtids);
+    sql_literal(&sql, "CUT ", buf_cstr(&gtids));
+    sql_literal(&sql, " TABLES ", buf_cstr(&w->tail.tables));
+    run_sql(w->r, "ALTER SOURCE CHANGE %" PRIu64 " %s", change_number(w, "Number"), buf_cstr(&sql));
+    rewind_save(w, &w->files[at], buf_cstr(&gtids));
+    /* With its old UUID, MySQL would give the GTIDs of the cut transactions to new ones. */
+    if (!access(identity, F_OK)) {
+        rewind_rename(w, identity, old_identity);
+        run_say(w->r, "auto.cnf was moved away, so the server gets a new server_uuid.");
+    }
+    for (size_t i = w->n_files - 1; i > at; i--) {
+        LOCAL_STR(kept) = rewind_kept_path(w, w->files[i].path, "");
+        LOCAL_BUF(index, TEXT_MAX);
+        buf_bytes(&index, w->index.data, w->files[i - 1].index_end);
+        rewind_end_file(w, &w->files[i - 1], w->files[i - 1].n);
+        rewind_write(w, w->index_path, &index);
+        rewind_rename(w, w->files[i].path, kept);
+        run_say(w->r, "A later file is now %s.", kept);
+    }
+    rewind_end_file(w, &w->files[at], w->tail.offset);
+    run_say(w->r, "Cut %" PRIu64 " transaction%s from %s: %s", w->tail.transactions,
+            w->tail.transactions == 1 ? "" : "s", w->files[at].path, buf_cstr(&gtids));
+}
+
+static void rewind_finish(struct rewind *w)
+{
+    struct run *r = w->r;
+    if (w->tail.found && r->cli->dry_run) {
+        run_done(r, "Transactions that would be cut: %" PRIu64 ". Nothing was changed.",
+                 w->tail.transactions);
+        return;
+    }
+    if (w->tail.found) {
+        rewind_cut(w);
+    } else {
+        run_say(r, "The binlog has nothing that the cluster lacks, so there is nothing to cut.");
+    }
+    run_done(
+        r,
+        "\nStart the server once with these options, which keep clients and replicas out:\n  %s --event-scheduler=OFF\nThen run: holdfast source rejoin %s --target-user USER\nIf replicas were connected to it directly, add them to that command: they may have read what was cut.",
+        gtid_set_flavour(r->work.held) == FLAVOUR_MYSQL
+            ? "--offline-mode=ON --super-read-only=ON"
+            : "--max-user-connections=-1 --read-only=ON",
+        change_value(w, "Old"));
+}
+
+static void rewind_server(struct run *r)
+{
+    struct rewind *w = MEM_NEW(struct rewind, .r = r, .dir = r->cli->data_dir,
+                               .index.max = TEXT_MAX);
+    tail_init(&w->tail, r->work.held);
+    if (!r->changes.nrows) {
+        run_fail(
+            r,
+            "this cluster has not promoted another server. If this one is its master, just start it; the cluster then takes its last transactions and acknowledges them");
+    }
+    rewind_io(w, !access(w->dir, W_OK), "write to", w->dir);
+    rewind_check_options(w);
+    rewind_lock(w);
+    if (run_ok(r) && rewind_read_index(w) && rewind_find_change(w) && rewind_compare_end(w) &&
+        rewind_read_tail(w)) {
+        rewind_finish(w);
+    }
+    for (size_t i = 0; i < w->n_files; i++) { /* the mappings end with the program */
+        mem_free(w->files[i].path);
+    }
+    tail_free(&w->tail);
+    buf_free(&w->index);
+    mem_free(w->files);
+    mem_free(w->index_path);
+    mem_free(w);
+}
+
+int cmd_source_rewind(struct cli *cli)
+{
+    if (!cli->data_dir) {
+        return cli_usage_error(
+            "source rewind: name the database server's data directory with --data-dir DIR");
+    }
+    return run_command(cli, false, rewind_server);
+}
