@@ -64,7 +64,7 @@
     V(damage, "", false, "what is damaged in them") \
     V(acks, "holdfast_acks_total", false, "acknowledgements sent to the source") \
     V(acks_timed, "", false, "those of them that the following times are made of") \
-    V(ack_STAGE_us_p50, "", false, "median and 99th percentile of a stage's time; the stages are receive, wal, peers, ack, and total") \
+    V(ack_STAGE_us_p50, "", false, "median and 99th percentile of each stage: receive, wal, peers, ack, total") \
     V(ack_STAGE_us_p99, "", false, "") \
     V(ack_position, "", false, "end of what was acknowledged") \
     V(received_position, "", false, "end of what was received") \

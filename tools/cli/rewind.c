@@ -448,6 +448,7 @@ static void rewind_save(struct rewind *w, const struct binlog_file *f, const cha
     LOCAL_BUF(content, SIZE_MAX);
     buf_bytes(&content, f->bytes, EVENT_MAGIC_SIZE + event_size(f->bytes + EVENT_MAGIC_SIZE));
     buf_bytes(&content, f->bytes + w->tail.offset, f->n - w->tail.offset);
+    content.data[FLAGS_OFFSET] &= (uint8_t)~EVENT_FLAG_IN_USE; /* nobody writes to the copy */
     rewind_write(w, path, &content);
     buf_reset(&content);
     buf_printf(
@@ -461,6 +462,21 @@ static void rewind_save(struct rewind *w, const struct binlog_file *f, const cha
     run_say(
         w->r,
         "Only if somebody used KILL or SIGTERM on the server, the file may contain commits that returned OK.");
+}
+
+/* A run that was interrupted may have taken a file out of the index without renaming it. */
+static void rewind_rename_unlisted(struct rewind *w)
+{
+    const char *last = w->files[w->n_files - 1].path, *dot = strrchr(last, '.');
+    if (!dot) {
+        return;
+    }
+    LOCAL_STR(next) = mem_printf("%.*s.%06lu", (int)(dot - last), last,
+                                 strtoul(dot + 1, NULL, 10) + 1);
+    LOCAL_STR(kept) = rewind_kept_path(w, next, "");
+    if (!access(next, F_OK)) {
+        rewind_rename(w, next, kept);
+    }
 }
 
 static void rewind_cut(struct rewind *w)
@@ -480,6 +496,7 @@ static void rewind_cut(struct rewind *w)
         rewind_rename(w, identity, old_identity);
         run_say(w->r, "auto.cnf was moved away, so the server gets a new server_uuid.");
     }
+    rewind_rename_unlisted(w);
     for (size_t i = w->n_files - 1; i > at; i--) {
         LOCAL_STR(kept) = rewind_kept_path(w, w->files[i].path, "");
         LOCAL_BUF(index, TEXT_MAX);

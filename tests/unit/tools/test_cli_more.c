@@ -496,6 +496,16 @@ static void member_remove_names_its_replicas(void)
     fake_node_stop(&node);
 }
 
+static void member_lead_asks_again_if_a_third_node_wins(void)
+{
+    START(node, {"ALTER CLUSTER", "ERR 1105 node 2 did not become the leader: node 1 leads now"});
+    struct ran r = cli_run("", "-S", node.socket, "member", "lead", "2", NULL);
+    EXPECT(r, 1, "", "node 1 leads now");
+    cli_expect_log(&node, "SHOW STATUS LIKE 'Holdfast_leader_id'\n"
+                          "ALTER CLUSTER LEADER 2\nALTER CLUSTER LEADER 2\n");
+    fake_node_stop(&node);
+}
+
 /* Replicas that were refused because of errant transactions are not connected. They are listed all
  * the same, until somebody acknowledges the alarm. */
 static void errant_replicas_are_named(void)
@@ -548,4 +558,5 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(the_account_on_the_server_has_a_password),
           UNIT_TEST(a_history_is_put_away_under_a_name),
           UNIT_TEST(a_purge_names_a_file_and_its_era), UNIT_TEST(member_remove_names_its_replicas),
+          UNIT_TEST(member_lead_asks_again_if_a_third_node_wins),
           UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon))
