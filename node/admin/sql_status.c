@@ -269,7 +269,7 @@ static void put_alarms(const struct status_facts *f, struct table *t)
 {
     const struct store_damage *damages;
     size_t n = store_damages(cluster_store(f->control->cluster), &damages);
-    uint64_t open = 0; /* alarms that an operator should look at */
+    uint64_t open = 0; /* alarms that are still active, or not yet acknowledged */
     for (size_t i = 0; i < f->state->n_alarms; i++) {
         open += !f->state->alarms[i].acknowledged || !f->state->alarms[i].until;
     }

@@ -31,7 +31,7 @@ static struct gtid_set *parse_start_gtids(const struct source *s, enum flavour f
 {
     struct gtid_set *set = gtid_set_new(flavour);
     const char *start = s->settings.start;
-    /* `start` is a file name, or a word such as "now" */
+    /* Is `start` a file name or a word such as "now", and not a GTID set? */
     bool is_word = strspn(start, "0123456789") == 0 && !strchr(start, ':');
     if (is_word || gtid_set_parse(set, start, strlen(start), NULL) || gtid_set_is_empty(set)) {
         gtid_set_free(set);

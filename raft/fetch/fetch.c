@@ -125,9 +125,9 @@ struct fetch {
     unsigned next_peer;  /* position of the next member to ask, in the list of reachable ones */
     unsigned wrong_sums; /* how often the current file was fetched with a wrong checksum */
     struct avoided_peer avoided[FETCH_PEERS];
-    /* the measured rate: `bytes` came in `measured` ns; valid until `until` */
+    /* the automatic speed limit: `bytes` came in `measured` ns; valid until `until` */
     struct {
-        uint64_t rate; /* bytes per second; 0: being measured */
+        uint64_t rate; /* the limit in bytes per second; 0: the speed is being measured */
         uint64_t measured_at, measured, bytes, until;
     } pace;
     /* bytes that the rate allows to request now, and when that was computed */
