@@ -7,7 +7,8 @@
  * is freed.
  *
  * Happy path, out: packets are written to `plain`, and wire_output returns that buffer. With TLS,
- * wire_output encrypts `plain` into `sealed`, so that many small packets share TLS records.
+ * wire_output encrypts `plain` into `sealed`, so that many small packets share TLS records. A dump
+ * without TLS and compression sends large bodies from where they are: see wire_gather_to.
  *
  * With compression, incoming bytes wait in `packed_in`. When `in` has no complete packet, wire_next
  * decompresses one more frame into it. So `in` never has more than an incomplete packet and one
@@ -21,6 +22,7 @@
 #include "protocol/wire.h"
 
 #include "protocol/base/check.h"
+#include "protocol/base/env.h"
 #include "protocol/base/mem.h"
 #include "protocol/compress.h"
 #include "protocol/tls.h"
@@ -32,6 +34,9 @@ enum {
     /* bytes that `in` can have besides one packet of the maximum size: the packets after it, and
      * what one more wire_feed or frame adds */
     FEED_SLACK = 1 << 24,
+    /* Bytes; a smaller body is copied, because that is faster than another span in a gathering
+     * write (three times as fast for events of 100 bytes). */
+    GATHER_MIN = 2 << 10,
     /* max bytes of frames that wait to be decompressed */
     PACKED_MAX = COMPRESS_HEAD + COMPRESS_FRAME_MAX + FEED_SLACK
 };
@@ -64,6 +69,8 @@ struct wire {
     size_t open_left;     /* missing bytes of a packet that is put in pieces */
     size_t fragment_left; /* missing bytes of its current fragment */
     bool fragment_full;   /* the fragment has the maximum size, so another one must follow */
+
+    struct env_stream *gather_to; /* see wire_gather_to; NULL: all bodies are copied */
 
     uint8_t seq; /* number of the next packet */
     bool apart;  /* see wire_seq_separate */
@@ -370,16 +377,33 @@ int wire_put2(struct wire *w, const void *head, size_t nhead, const void *body, 
     return 0;
 }
 
+void wire_gather_to(struct wire *w, struct env_stream *stream)
+{
+    w->gather_to = stream && env_stream_can_gather(stream) ? stream : NULL;
+}
+
+/* Returns the size from which a body is sent without a copy. SIZE_MAX: all bodies are copied. */
+static size_t wire_gather_min(const struct wire *w)
+{
+    bool as_it_is = !w->compress && (!w->tls || (w->kernel_encrypts && !w->sealed.len));
+    return w->gather_to && as_it_is ? GATHER_MIN : SIZE_MAX;
+}
+
 int wire_put_many(struct wire *w, const void *head, size_t nhead, const uint8_t *bodies,
                   const uint32_t *sizes, size_t count)
 {
-    size_t all = count * (PACKET_HEADER + nhead);
+    struct span spans[SPANS_MAX];
+    size_t n_spans = 0, gather_min = wire_gather_min(w), all = count * (PACKET_HEADER + nhead);
     for (size_t i = 0; i < count; i++) {
         CHECK(nhead + sizes[i] < PACKET_FRAGMENT);
         all += sizes[i];
     }
-    uint8_t *to = buf_extend(&w->plain, all);
-    for (size_t i = 0; to && i < count; i++) {
+    uint8_t *to = buf_reserve(&w->plain, all);
+    if (!to) {
+        return w->plain.err;
+    }
+    const uint8_t *from = w->plain.data; /* the first byte of the buffer that is in no span */
+    for (size_t i = 0; i < count; bodies += sizes[i++]) {
         wire_put_header(w, to, nhead + sizes[i]);
         if (nhead == 1) { /* the usual case; a call of memcpy would cost as much as the body */
             to[PACKET_HEADER] = *(const uint8_t *)head;
@@ -387,11 +411,21 @@ int wire_put_many(struct wire *w, const void *head, size_t nhead, const uint8_t 
             memcpy(to + PACKET_HEADER, head, nhead);
         }
         to += PACKET_HEADER + nhead;
-        memcpy(to, bodies, sizes[i]);
-        to += sizes[i];
-        bodies += sizes[i];
+        if (sizes[i] >= gather_min && n_spans < SPANS_MAX) {
+            spans[n_spans++] = (struct span){from, (size_t)(to - from)};
+            spans[n_spans++] = (struct span){bodies, sizes[i]};
+            from = to;
+        } else {
+            memcpy(to, bodies, sizes[i]);
+            to += sizes[i];
+        }
     }
-    return w->plain.err;
+    w->plain.len = (size_t)(to - w->plain.data);
+    if (n_spans) {
+        env_stream_gather(w->gather_to, spans, n_spans);
+        buf_consume(&w->plain, (size_t)(from - w->plain.data));
+    }
+    return 0;
 }
 
 int wire_put(struct wire *w, const void *payload, size_t n)
@@ -433,7 +467,13 @@ int wire_more(struct wire *w, const void *bytes, size_t n)
     CHECK(n <= w->open_left);
     while (n && !w->plain.err) {
         size_t part = n < w->fragment_left ? n : w->fragment_left;
-        buf_bytes(&w->plain, from, part);
+        if (part >= wire_gather_min(w)) {
+            const struct span spans[] = {{w->plain.data, w->plain.len}, {from, part}};
+            env_stream_gather(w->gather_to, spans, 2);
+            w->plain.len = 0;
+        } else {
+            buf_bytes(&w->plain, from, part);
+        }
         from += part;
         n -= part;
         w->open_left -= part;

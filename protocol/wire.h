@@ -36,6 +36,7 @@
 
 #include <stdbool.h>
 
+struct env_stream;
 struct tls;
 struct wire;
 
@@ -93,6 +94,12 @@ bool wire_is_open(const struct wire *w); /* wire_more must still be called */
  * content (buf_move, env_stream_write), or sends a part and calls buf_consume. If the buffer's err
  * is set, output was lost: close the connection. */
 struct buf *wire_output(struct wire *w);
+
+/* From now on, wire_put_many and wire_more do not copy a large body. They write it to the stream at
+ * once, together with the output before it. The output after it waits for wire_output as usual.
+ * Bytes that the wire has to compress or encrypt are still copied. Call this with NULL before
+ * the stream is closed. */
+void wire_gather_to(struct wire *w, struct env_stream *stream);
 
 /* Frees the output buffers that are empty. Call it when nothing was sent for a while. */
 void wire_rest(struct wire *w);

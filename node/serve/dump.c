@@ -329,6 +329,7 @@ void dump_begin(struct session *s, const struct packet *packet)
     s->state = SESSION_DUMPING;
     dump_find_unusual(d);
     wire_seq_separate(s->wire, true);
+    wire_gather_to(s->wire, s->stream);
     d->since_wall = env_wall(s->env);
     d->last_sent = env_now(s->env);
     if (d->period) {

@@ -111,6 +111,7 @@ void session_end(struct session *s)
         end_dump(s->dump);
     }
     env_timer_close(&s->timer);
+    wire_gather_to(s->wire, NULL);
     env_stream_close(s->stream);
     s->stream = NULL;
     env_post(s->env, &s->end_msg);

@@ -143,6 +143,7 @@ static const struct env_ops env_uv_ops = {
     .socket_close = socket_close,
     .socket_peer = socket_peer,
     .stream_write = stream_write,
+    .stream_gather = stream_gather,
     .stream_pending = stream_pending,
     .stream_pause = stream_pause,
     .stream_encrypt = stream_encrypt,

@@ -129,6 +129,7 @@ int stream_attach(struct env *env, struct env_socket *socket,
                   const struct env_stream_handler *handler, void *owner,
                   struct env_stream **stream);
 void stream_write(struct env_stream *stream, struct buf *data);
+void stream_gather(struct env_stream *stream, const struct span *spans, size_t count);
 size_t stream_pending(struct env_stream *stream);
 void stream_pause(struct env_stream *stream, bool paused);
 bool stream_encrypt(struct env_stream *stream, const struct env_cipher *cipher);
@@ -233,9 +234,10 @@ struct link *link_new(struct env_stream *stream, bool is_path);
 void link_close(struct link *link); /* closes it at once; the stream gets no more calls from it */
 /* sends the remaining bytes, and closes it when the peer does, or after a second */
 void link_linger(struct link *link);
-/* Takes the content of `data`. *all_left: the kernel has taken all bytes at once. Returns 0 or a
- * code of libuv. */
-int link_write(struct link *link, struct buf *data, bool *all_left);
+/* Both functions return 0 or an error code of libuv. Bytes that the kernel does not take at once
+ * wait in the link's queue. link_write takes the memory of `data` for that; link_gather copies. */
+int link_write(struct link *link, struct buf *data);
+int link_gather(struct link *link, const struct span *spans, size_t count);
 size_t link_pending(const struct link *link);
 int link_fd(const struct link *link);
 int link_read(struct link *link, bool on); /* 0 or a code of libuv */

@@ -191,30 +191,64 @@ static void write_done(uv_write_t *req, int status)
     }
 }
 
-int link_write(struct link *link, struct buf *data, bool *all_sent)
+/* Returns how many bytes the kernel takes at once, or an error code of libuv. */
+static int write_now(struct link *link, const struct span *spans, size_t count)
 {
-    size_t sent = 0;
+    uv_buf_t bufs[SPANS_MAX];
+    CHECK(count <= SPANS_MAX);
     link->wrote = true;
-    if (!link->writing) {
-        uv_buf_t b = uv_buf_init((char *)data->data, 0);
-        b.len = data->len; /* uv_buf_init would cut the length to 32 bits */
-        int rv = uv_try_write(&link->h.stream, &b, 1);
-        if (rv < 0 && rv != UV_EAGAIN) {
-            buf_reset(data);
-            return rv;
-        }
-        sent = rv < 0 ? 0 : (size_t)rv;
-    }
-    *all_sent = sent == data->len;
-    if (*all_sent) {
-        buf_reset(data); /* its memory is used again for the next message */
+    if (link->writing) {
         return 0;
     }
+    for (size_t i = 0; i < count; i++) {
+        bufs[i] = (uv_buf_t){.base = (char *)(uintptr_t)spans[i].data, .len = spans[i].len};
+    }
+    int rv = uv_try_write(&link->h.stream, bufs, (unsigned)count);
+    return rv == UV_EAGAIN ? 0 : rv;
+}
+
+/* Takes the content of `data` and queues it, without its first `sent` bytes. */
+static int write_later(struct link *link, struct buf *data, size_t sent)
+{
     struct chunk *c = MEM_NEW(struct chunk, .at = sent);
     buf_move(&c->data, data);
     link->queued += c->data.len - sent;
     STAILQ_INSERT_TAIL(&link->queue, c, link);
     return link->writing ? 0 : write_next(link);
+}
+
+int link_write(struct link *link, struct buf *data)
+{
+    int sent = write_now(link, &(struct span){data->data, data->len}, 1);
+    if (sent >= 0 && (size_t)sent < data->len) {
+        return write_later(link, data, (size_t)sent);
+    }
+    buf_reset(data); /* its memory is used again for the next message */
+    return sent < 0 ? sent : 0;
+}
+
+int link_gather(struct link *link, const struct span *spans, size_t count)
+{
+    int sent = write_now(link, spans, count);
+    if (sent < 0) {
+        return sent;
+    }
+    size_t skip = (size_t)sent, all = 0;
+    for (size_t i = 0; i < count; i++) {
+        all += spans[i].len;
+    }
+    if (skip == all) {
+        return 0;
+    }
+    LOCAL_BUF(rest, all - skip);
+    (void)buf_reserve(&rest, rest.max);
+    for (size_t i = 0; i < count; i++) {
+        if (skip < spans[i].len) {
+            buf_bytes(&rest, spans[i].data + skip, spans[i].len - skip);
+        }
+        skip -= skip < spans[i].len ? skip : spans[i].len;
+    }
+    return rest.err ? UV_ENOMEM : write_later(link, &rest, 0);
 }
 
 /* ---- the end of a connection ---- */

@@ -181,6 +181,19 @@ int stream_attach(struct env *env, struct env_socket *socket,
     return 0;
 }
 
+/* Arranges the callback that follows a write: closed() after an error, otherwise drained(). */
+static void stream_wrote(struct env_stream *stream, int rv)
+{
+    if (rv < 0) {
+        stream_fail_later(stream, err_errno(&stream->why, -rv, "cannot write"));
+    } else if (stream->handler->drained) {
+        stream->want_drained = true;
+        if (!stream->link->writing) {
+            loop_later(stream->loop, &stream->later, stream_next_turn);
+        }
+    }
+}
+
 void stream_write(struct env_stream *stream, struct buf *data)
 {
     loop_check(stream->loop);
@@ -195,15 +208,15 @@ void stream_write(struct env_stream *stream, struct buf *data)
         buf_reset(data);
         return;
     }
-    bool all_sent = false;
-    int rv = link_write(stream->link, data, &all_sent);
-    if (rv < 0) {
-        stream_fail_later(stream, err_errno(&stream->why, -rv, "cannot write"));
-    } else if (stream->handler->drained) {
-        stream->want_drained = true;
-        if (all_sent) {
-            loop_later(stream->loop, &stream->later, stream_next_turn);
-        }
+    stream_wrote(stream, link_write(stream->link, data));
+}
+
+void stream_gather(struct env_stream *stream, const struct span *spans, size_t count)
+{
+    loop_check(stream->loop);
+    CHECK(stream->state != STREAM_CONNECTING);
+    if (stream->state == STREAM_OPEN) {
+        stream_wrote(stream, link_gather(stream->link, spans, count));
     }
 }
 

@@ -21,6 +21,13 @@ struct buf {
     bool secret; /* when the buffer grows, its old memory is overwritten */
 };
 
+/* Bytes that belong to somebody else. */
+struct span {
+    const uint8_t *data;
+    size_t len;
+};
+enum { SPANS_MAX = 128 }; /* the largest number of spans in one write to a stream */
+
 void buf_init(struct buf *b, size_t max);
 void buf_free(struct buf *b); /* afterwards the buffer is as after buf_init */
 /* Declares a buffer that is freed at the end of its block, however the block is left. */

@@ -30,6 +30,7 @@ struct env_socket;
 struct env_listener;
 struct env_file;
 struct buf;
+struct span;
 
 #define ENV_MS 1000000ull /* a millisecond in nanoseconds; ENV_S: a second */
 #define ENV_S 1000000000ull
@@ -174,6 +175,9 @@ struct env_ops {
     const struct env_peer *(*socket_peer)(struct env_socket *socket);
     /* takes the content; `data` is empty afterwards */
     void (*stream_write)(struct env_stream *stream, struct buf *data);
+    /* Writes up to SPANS_MAX spans with one system call. Copies only the bytes that the kernel does
+     * not take at once. May be NULL. */
+    void (*stream_gather)(struct env_stream *stream, const struct span *spans, size_t count);
     /* number of written bytes that the kernel has not taken yet */
     size_t (*stream_pending)(struct env_stream *stream);
     /* while a stream is paused, readable() is not called */
@@ -343,6 +347,14 @@ static inline const struct env_peer *env_socket_peer(struct env_socket *s)
 static inline void env_stream_write(struct env_stream *s, struct buf *data)
 {
     ENV_OF(s)->ops->stream_write(s, data);
+}
+static inline bool env_stream_can_gather(struct env_stream *s)
+{
+    return ENV_OF(s)->ops->stream_gather;
+}
+static inline void env_stream_gather(struct env_stream *s, const struct span *spans, size_t count)
+{
+    ENV_OF(s)->ops->stream_gather(s, spans, count);
 }
 static inline size_t env_stream_pending(struct env_stream *s)
 {

@@ -2,6 +2,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"
+#include "protocol/wire.h"
 #include "tests/unit/node/uv/env_uv_fixture.h"
 #include "tests/unit/tls_record.h"
 
@@ -352,6 +353,65 @@ static void pause_pushes_back(void)
     }
     UNIT_UINT(d.server.got, BYTES);
     UNIT_UINT(d.server.sum, sum);
+    side_close(&c);
+    side_close(&d.server);
+    door_close(&d);
+    end();
+}
+
+/* Puts small and large bodies, more than one write can gather, and a packet of two fragments. */
+static void put_bodies(struct wire *w, const uint8_t *bytes)
+{
+    enum { BODIES = 3 * SPANS_MAX, PIECE = 1 << 20, PIECES = 17 };
+    uint32_t sizes[BODIES];
+    for (uint32_t i = 0; i < BODIES; i++) {
+        sizes[i] = i % 3 ? 2040 + i : i + 1;
+    }
+    UNIT_INT(wire_put_many(w, "abc", 3, bytes, sizes, BODIES), 0);
+    UNIT_INT(wire_open(w, (size_t)PIECES * PIECE), 0);
+    for (size_t i = 0; i < PIECES; i++) {
+        UNIT_INT(wire_more(w, bytes + i, PIECE), 0);
+    }
+    UNIT_INT(wire_put(w, "end", 3), 0);
+}
+
+/* The peer does not read at first. So the kernel takes all of a write, then a part, then nothing.
+ */
+static void gathered_bytes_equal_copied_ones(void)
+{
+    static uint8_t bytes[2 << 20];
+    struct door d = {.accepted = 0};
+    struct side c = {.drained = 0};
+    struct wire *gathers = wire_new(0), *copies = wire_new(0);
+    begin();
+    pair_open(&d, &c);
+    env_stream_pause(d.server.stream, true);
+    wire_gather_to(gathers, c.stream);
+    for (size_t round = 0; round < 3; round++) {
+        for (size_t i = 0; i < sizeof bytes; i++) { /* changes the bytes of the round before */
+            bytes[i] = (uint8_t)(i * 7 + i / 251 + round);
+        }
+        put_bodies(gathers, bytes);
+        put_bodies(copies, bytes);
+        UNIT_UINT(wire_output(gathers)->len, PACKET_HEADER + 3);
+    }
+    UNIT_TRUE(env_stream_pending(c.stream) > 0);
+    env_stream_write(c.stream, wire_output(gathers));
+    env_stream_pause(d.server.stream, false);
+    const struct buf *wanted = wire_output(copies);
+    WAIT_FOR(d.server.got >= wanted->len && c.drained);
+    UNIT_UINT(d.server.got, wanted->len);
+    UNIT_UINT(d.server.sum, crc32c_of(0, wanted->data, wanted->len));
+
+    /* Compressed packets have to go through the wire's buffer. */
+    struct errmsg em;
+    UNIT_INT(wire_start_compress(gathers, &(struct compress_choice){.kind = COMPRESS_ZLIB}, &em),
+             0);
+    UNIT_INT(wire_put_many(gathers, "a", 1, bytes, (uint32_t[]){9000}, 1), 0);
+    run_for(20 * ENV_MS);
+    UNIT_UINT(d.server.got, wanted->len);
+    wire_free(gathers);
+    wire_free(copies);
     side_close(&c);
     side_close(&d.server);
     door_close(&d);
@@ -750,6 +810,7 @@ static void accepting_rests_without_descriptors(void)
 
 UNIT_MAIN("env_uv_stream", UNIT_TEST(echo_tcp), UNIT_TEST(echo_by_name), UNIT_TEST(echo_ipv6_any),
           UNIT_TEST(echo_local), UNIT_TEST(listens_on_a_name), UNIT_TEST(pause_pushes_back),
+          UNIT_TEST(gathered_bytes_equal_copied_ones),
           UNIT_TEST(drained_comes_for_small_writes_too), UNIT_TEST(close_inside_callbacks),
           UNIT_TEST(connect_fails_with_a_reason), UNIT_TEST(second_address_is_tried),
           UNIT_TEST(close_while_connecting), UNIT_TEST(closed_stream_stays_until_closed_by_owner),
