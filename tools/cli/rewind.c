@@ -33,6 +33,7 @@
 enum {
     TEXT_MAX = 64 << 20,                  /* bytes of an index or a configuration file */
     INCLUDE_DEPTH = 10,                   /* of configuration files */
+    LOCK_WAIT_S = 3,                      /* seconds to wait for the locks of a dying server */
     EVENTS_LISTED = 200,                  /* list at most this many events */
     INFO_MAX = 120,                       /* bytes of an event's content in that list */
     FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17, /* of the in-use bit in a binlog file */
@@ -207,11 +208,15 @@ static void rewind_lock(struct rewind *w)
     LOCAL_STR(innodb) = rewind_path(w, w->innodb_home[0] ? w->innodb_home : ".", "/ibdata1");
     LOCAL_STR(aria) = rewind_path(w, "aria_log_control", "");
     const char *paths[] = {innodb, aria};
+    double deadline = cli_clock_s() + LOCK_WAIT_S;
     for (size_t i = 0; i < (gtid_set_flavour(w->r->work.held) == FLAVOUR_MARIADB ? 2u : 1u); i++) {
         struct flock lock = {.l_type = F_WRLCK};
         int fd = open(paths[i], O_RDWR | O_CLOEXEC);
-        if (rewind_io(w, fd >= 0, "open", paths[i]) && fcntl(fd, F_SETLK, &lock)) {
-            w->running = true;
+        while (rewind_io(w, fd >= 0, "open", paths[i]) && !w->running &&
+               fcntl(fd, F_SETLK, &lock)) {
+            /* A server that was just killed keeps its locks until its memory has been freed. */
+            w->running = cli_clock_s() > deadline;
+            (void)nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL);
         }
     }
 }
@@ -307,7 +312,7 @@ static bool rewind_find_change(struct rewind *w)
     if (w->running) {
         return run_fail(
             w->r,
-            "a server is running on %s. If it is an old master whose commits hang, end it with SIGKILL: SIGTERM would commit them. If it has been restarted, try: holdfast source rejoin HOST",
+            "a server is running on %s. If it is an old master whose commits hang, end it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone. If it has been restarted, try: holdfast source rejoin HOST",
             w->dir);
     }
     return !change_value(w, "Doubt")[0] ||
