@@ -21,7 +21,7 @@ struct certificate {
 /* The files with the certificate and its key. */
 struct certificate_paths {
     char cert[2048], key[2048];
-    bool own; /* no files are configured, so this program makes them */
+    bool own; /* the configuration names no files, so the node makes its own */
 };
 
 void certificate_find_paths(const struct config *config, struct certificate_paths *paths);

@@ -77,7 +77,7 @@ struct daemon {
     uint64_t disk_checked_at, little_left;
     bool view_stale, settings_changed;
     bool leading;
-    bool gtids_off; /* gtids_off in the newest view that the workers got */
+    bool gtids_off; /* the value of view.gtids_off that the workers were last sent */
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;

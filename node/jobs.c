@@ -23,22 +23,22 @@
 #include <unistd.h>
 
 enum {
-    LOOK_MS = 100,     /* time between two looks for work */
-    TELL_LIMIT_S = 30, /* time limit of the operator's command */
+    LOOK_MS = 100,     /* time between two checks for a new job or an ended child */
+    TELL_LIMIT_S = 30, /* time limit of the operator's [failover] command */
     TELL_RETRY_S = 10  /* pause after that command has failed */
 };
 
 extern char **environ;
 
 struct child {
-    pid_t pid;      /* 0: it does not run */
+    pid_t pid;      /* 0: the child is not running */
     int output;     /* a pipe from its standard output and standard error */
     uint64_t since; /* when it was started, ns */
     char line[1024];
     size_t n;        /* bytes in `line` */
-    char last[1024]; /* its last error, or else its last line */
+    char last[1024]; /* the last error that it printed; without one, its last line */
     bool has_error;
-    bool inspects; /* it runs JOB_INSPECT, whose result is logged only when it changes */
+    bool inspects; /* runs JOB_INSPECT: its output is not logged, because that job repeats often */
 };
 
 static struct {
@@ -48,7 +48,7 @@ static struct {
     struct env_timer timer;
     struct child runner, teller;
     uint64_t telling; /* number of the handover for which `teller` was started last */
-    uint64_t tell_at; /* when it may be started again for that handover, ns */
+    uint64_t tell_at; /* earliest time to start `teller` again for that handover, ns */
 } jobs;
 
 /* False: the program could not be started; child->last says why. */
@@ -99,7 +99,7 @@ static void child_log_line(struct child *child)
     child->n = 0;
 }
 
-/* Logs what the child has written. True: it has ended, and *ok says how. */
+/* Logs the child's new output. True: the child has ended; *ok is true if its exit status was 0. */
 static bool child_has_ended(struct child *child, bool *ok)
 {
     char bytes[16384];
@@ -161,7 +161,8 @@ static void tend_runner(void)
         failover_job_ended(failover, ok, jobs.runner.last);
     }
     if (jobs.runner.pid && jobs.runner.inspects && failover_is_silent(failover)) {
-        (void)kill(-jobs.runner.pid, SIGKILL); /* it may be waiting for the dead master */
+        /* The inspection may hang on the dead master, and no promotion can start while it runs. */
+        (void)kill(-jobs.runner.pid, SIGKILL);
     }
     enum failover_job job = failover_take_job(failover);
     if (job && !start_runner(job)) {
@@ -235,7 +236,7 @@ void jobs_stop(void)
         env_timer_close(&jobs.timer);
         jobs.loop = NULL;
     }
-    /* the next leader takes up their work */
+    /* Kill both children: the next leader does their work again. */
     if (jobs.runner.pid) {
         (void)kill(-jobs.runner.pid, SIGKILL);
     }

@@ -32,20 +32,24 @@ enum {
     /* bytes of the salt in the first and in the second part of the greeting */
     SALT_HEAD = 8,
     SALT_TAIL = AUTH_SALT - SALT_HEAD,
-    MORE_FAST_OK = 3,   /* byte of caching_sha2_password: the scramble is right */
-    MORE_FULL = 4,      /* byte of caching_sha2_password: the server needs the password itself */
+    MORE_FAST_OK = 3, /* a caching_sha2_password server sends this byte if the scramble is right */
+    /* a caching_sha2_password server sends this byte to ask for the password itself */
+    MORE_FULL = 4,
     ASK_KEY = 2,        /* byte that asks for the RSA key in caching_sha2_password */
-    ASK_KEY_SHA256 = 1, /* the same in sha256_password */
+    ASK_KEY_SHA256 = 1, /* byte that asks for the RSA key in sha256_password */
     RSA_OUT_MAX = 2048,
     ATTRS_MAX = 65536,
 };
 
 struct client_auth {
-    struct client_auth_opts opts; /* with its own texts; the attributes are in `attrs` */
-    struct buf attrs;             /* encoded as they are sent, without the length in front */
+    /* a copy, with copies of the texts; the attributes are in `attrs` */
+    struct client_auth_opts opts;
+    /* the connection attributes, encoded for sending, without their total length */
+    struct buf attrs;
     enum state state;
     struct client_auth_result result;
-    uint8_t salt[ED25519_NONCE]; /* all bytes for ed25519; the other plugins use AUTH_SALT bytes */
+    /* the server's salt; ed25519 uses all bytes, the other plugins only the first AUTH_SALT */
+    uint8_t salt[ED25519_NONCE];
     bool switched;
 };
 
@@ -102,7 +106,7 @@ static void set_server_version(struct client_auth *a, const char *text, size_t n
         text += skip;
         n -= skip;
     }
-    /* the version appears in logs and in our own greeting */
+    /* replace unprintable characters: the version appears in logs and in our own greeting */
     text_copy(r->version, sizeof(r->version), text, n, true);
 }
 
@@ -121,7 +125,7 @@ static int read_greeting(struct client_auth *a, const struct packet *p, uint32_t
     cur_skip(&c, 1);
     *caps = cur_u16(&c);
     a->result.charset = cur_u8(&c);
-    cur_skip(&c, 2); /* status */
+    cur_skip(&c, 2); /* the server's status flags */
     *caps |= (uint32_t)cur_u16(&c) << 16;
     size_t nsalt = cur_u8(&c);
     cur_skip(&c, 10);
@@ -158,7 +162,7 @@ static size_t scramble(const struct client_auth *a, uint8_t out[SHA2_SIZE])
 
 static void put_response_head(const struct client_auth *a, struct buf *b)
 {
-    /* Bit 0 is always set, because without it a MariaDB server expects other fields. */
+    /* Always send CAP_LONG_PASSWORD: without it, a MariaDB server expects other fields. */
     buf_u32(b, a->result.caps | CAP_LONG_PASSWORD);
     buf_u32(b, a->opts.max_packet);
     buf_u8(b, a->opts.charset);

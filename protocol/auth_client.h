@@ -46,19 +46,22 @@ struct client_auth_opts {
     const char *user;
     const char *password; /* NULL or "": no password */
     const char *db;       /* NULL: no database */
-    uint32_t caps;   /* 0: CAPS_CLIENT. The bits for TLS, db and compression are added if needed. */
-    uint8_t charset; /* 0: utf8mb4_general_ci, which all servers know */
-    uint32_t max_packet; /* bytes; 0: 1 GiB */
+    /* Capabilities to ask for; 0: use CAPS_CLIENT. The bits for TLS, db and compression are added
+     * if needed. */
+    uint32_t caps;
+    uint8_t charset;     /* 0: use utf8mb4_general_ci, which all servers know */
+    uint32_t max_packet; /* max bytes of a packet, as told to the server; 0: 1 GiB */
     const struct client_auth_attr *attrs;
     size_t nattrs;
     enum tls_mode tls_mode;
-    /* NULL: TLS cannot be used; an error if the mode is REQUIRED or higher */
+    /* NULL: TLS cannot be used, so the login fails if tls_mode is REQUIRED or stricter */
     struct tls_ctx *tls;
-    const char *server_name; /* for the mode VERIFY_IDENTITY, and for SNI */
+    /* the server's host name: sent to it in TLS (SNI), and checked in the mode VERIFY_IDENTITY */
+    const char *server_name;
     /* The connection is a local socket. So the mode PREFERRED does not use TLS, and full
      * authentication of caching_sha2_password sends the password in clear. */
     bool local;
-    struct compress_choice compress; /* not used if the server does not offer it */
+    struct compress_choice compress; /* the compression to use, if the server offers it */
     /* On an unencrypted connection, do not send the password even if it is encrypted with the RSA
      * key that the server sends: the key may come from an impostor. */
     bool no_rsa;
@@ -69,9 +72,9 @@ struct client_auth_result {
     bool is_mariadb;
     uint32_t thread_id;
     uint32_t caps;   /* capabilities that both sides have; needed for commands and results */
-    uint8_t charset; /* the server's default */
+    uint8_t charset; /* the server's default character set */
     bool tls;
-    enum compress_kind compress; /* the kind that is in use */
+    enum compress_kind compress; /* the compression that both sides have agreed on */
     enum auth_plugin plugin;     /* the plugin that was used last */
     unsigned code;               /* error number of the server, if it refused the login */
     char sqlstate[6];

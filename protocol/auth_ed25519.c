@@ -21,7 +21,8 @@
 
 #include <string.h>
 
-enum { BYTES = 32 /* of a number or a point */, DIGEST = 64 /* bytes of a SHA-512 digest */ };
+/* size of an encoded number or point */
+enum { BYTES = 32, DIGEST = 64 /* bytes of a SHA-512 digest */ };
 
 static const char PRIME[] = "7FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFED";
 static const char ORDER[] = "1000000000000000000000000000000014DEF9DEA2F79CD65812631A5CF5D3ED";
@@ -77,7 +78,7 @@ static void times_base(struct curve *c, const uint8_t scalar[BYTES], uint8_t out
     }
 }
 
-/* The SHA512 of three byte ranges, as a number modulo the order. */
+/* The SHA-512 of three byte ranges, as a number modulo the order of the curve's group. */
 static BIGNUM *hash_number(struct curve *c, const void *a, size_t na, const void *b, size_t nb,
                            const void *m, size_t nm)
 {

@@ -57,7 +57,7 @@ static void scheme_hash(const struct scheme *s, const void *data, size_t n, uint
     CHECK(EVP_Digest(data, n, out, NULL, s->hash(), NULL) == 1);
 }
 
-/* Adds the mask to a scramble, or removes it: both is an XOR. `kept` is the verifier. */
+/* Adds the mask to a scramble or removes it; the same XOR does both. `kept` is the verifier. */
 static void scheme_mask(const struct scheme *s, const uint8_t *kept, const uint8_t salt[AUTH_SALT],
                         uint8_t *scramble)
 {

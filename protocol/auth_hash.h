@@ -16,12 +16,13 @@
 /* sizes in bytes, except SHA2_STORED_THOUSANDS */
 enum {
     AUTH_SALT = 20,
-    NATIVE_SIZE = 20,        /* of a scramble or verifier of mysql_native_password */
-    SHA2_SIZE = 32,          /* the same for caching_sha2_password */
-    AUTH_PASSWORD_MAX = 256, /* the limit of MySQL's SHA-256 plugins */
+    NATIVE_SIZE = 20,        /* bytes of a scramble or verifier of mysql_native_password */
+    SHA2_SIZE = 32,          /* bytes of a scramble or verifier of caching_sha2_password */
+    AUTH_PASSWORD_MAX = 256, /* max bytes of a password, as in MySQL's SHA-256 plugins */
     SHA2_STORED_SALT = 20,
     SHA2_STORED_DIGEST = 43,
-    SHA2_STORED_THOUSANDS = 5, /* rounds / 1000 of a new stored form */
+    /* a new struct sha2_stored is hashed with this many thousand rounds */
+    SHA2_STORED_THOUSANDS = 5,
     ED25519_NONCE = 32,
     ED25519_SIZE = 64,
 };
@@ -53,9 +54,10 @@ static inline bool auth_plugin_served(enum auth_plugin plugin)
 /* The form in which MySQL stores a password for caching_sha2_password in mysql.user.
  * It can only be compared with the password itself. */
 struct sha2_stored {
-    uint16_t thousands; /* rounds / 1000; 0: there is no stored form, and no password matches */
+    /* hash rounds, in thousands; 0: no hash is stored, so no password matches */
+    uint16_t thousands;
     uint8_t salt[SHA2_STORED_SALT];
-    char digest[SHA2_STORED_DIGEST]; /* without a NUL */
+    char digest[SHA2_STORED_DIGEST]; /* the password's hash as text, without a NUL */
 };
 
 /* What we store for one account: a verifier for each of our server's two plugins, so that every
@@ -70,11 +72,11 @@ struct account_secret {
     uint8_t native[NATIVE_SIZE]; /* SHA1(SHA1(password)) */
     uint8_t sha2[SHA2_SIZE];     /* SHA256(SHA256(password)) */
     bool empty;                  /* the account has no password */
-    bool cold;                   /* only `stored` is valid */
-    bool native_only;            /* `sha2` is all zeros */
-    bool sha2_only;              /* `native` is all zeros */
-    struct sha2_stored stored;   /* for cold accounts, and for SHOW CREATE USER */
-    struct seal seal;            /* set while `native` and `sha2` are encrypted; covers both */
+    bool cold;        /* `native` and `sha2` are unusable; only `stored` can check a password */
+    bool native_only; /* only mysql_native_password is allowed; `sha2` is all zeros */
+    bool sha2_only;   /* only caching_sha2_password is allowed; `native` is all zeros */
+    struct sha2_stored stored; /* for cold accounts, and for SHOW CREATE USER */
+    struct seal seal; /* needed to decrypt `native` and `sha2`; set only while they are encrypted */
 };
 
 void account_secret_set(struct account_secret *secret, const char *password, size_t n);
@@ -122,7 +124,8 @@ int sha2_rsa_encrypt(const char *password, size_t npassword, const uint8_t salt[
 
 /* ---- stored form of caching_sha2_password: "$A$005$" salt digest ---- */
 
-int sha2_stored_parse(const void *text, size_t n, struct sha2_stored *stored); /* 0, E_MALFORMED */
+/* Returns 0, or E_MALFORMED if the text is not such a stored form. */
+int sha2_stored_parse(const void *text, size_t n, struct sha2_stored *stored);
 /* Makes the stored form of a password. n must be at most AUTH_PASSWORD_MAX. */
 void sha2_stored_set(struct sha2_stored *stored, const char *password, size_t n,
                      const uint8_t salt[SHA2_STORED_SALT]);
@@ -150,9 +153,10 @@ enum { AUTH_RSA_BITS = 2048, AUTH_RSA_OUT_MAX = 1024 };
 int auth_rsa_make(struct buf *pem, struct errmsg *em);
 /* Reads a private key. Returns NULL if the text is not an RSA key of 2048 to 8192 bits. */
 struct auth_rsa *auth_rsa_new(const char *pem, struct errmsg *em);
-struct auth_rsa *auth_rsa_ref(struct auth_rsa *rsa);     /* NULL is allowed */
-void auth_rsa_free(struct auth_rsa *rsa);                /* drops one reference; NULL is allowed */
-const char *auth_rsa_public(const struct auth_rsa *rsa); /* PEM, as sent to clients */
+struct auth_rsa *auth_rsa_ref(struct auth_rsa *rsa); /* NULL is allowed */
+void auth_rsa_free(struct auth_rsa *rsa);            /* drops one reference; NULL is allowed */
+/* the public key as PEM text, which is sent to clients */
+const char *auth_rsa_public(const struct auth_rsa *rsa);
 /* Decrypts what sha2_rsa_encrypt has made. *nout is the length of the password without its NUL.
  * Returns 0 or E_MALFORMED. There is no message, so that the peer cannot learn why it failed. */
 int auth_rsa_decrypt(const struct auth_rsa *rsa, const uint8_t *data, size_t n,

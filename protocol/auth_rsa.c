@@ -21,7 +21,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
-/* RSA_SECRET_MAX: bytes; more than the largest RSA keys in use can encrypt */
+/* RSA_SECRET_MAX: max bytes of a password to encrypt; more than common RSA keys can take */
 enum { BITS_MAX = 8192, PEM_TEXT_MAX = 65536, RSA_SECRET_MAX = 1024 };
 
 struct auth_rsa {

@@ -42,7 +42,7 @@ struct server_auth {
     enum state state;
     struct server_auth_result result;
     bool key_sent;
-    struct compress_choice compress; /* begins after the OK packet */
+    struct compress_choice compress; /* the agreed compression, which begins after the OK packet */
     bool user_cut;                   /* the user's name was cut: it is too long for any account */
 };
 
@@ -257,7 +257,7 @@ static int send_key(struct server_auth *a, struct wire *w, struct errmsg *em)
     return rc ? err_set(em, rc, "%s", err_text(rc)) : SERVER_AUTH_MORE;
 }
 
-/* Handles the client's answer to 01 04, which asks for the password itself. */
+/* Handles the client's answer to our request for the password itself (the bytes 01 04). */
 static int on_password(struct server_auth *a, struct wire *w, const struct packet *p,
                        struct errmsg *em)
 {
@@ -346,7 +346,7 @@ static void read_compression(struct server_auth *a, struct cur *c)
     }
 }
 
-/* Reads the response after its fixed head. */
+/* Reads the client's answer to the greeting, from after its fixed-size fields on. */
 static void read_response(struct server_auth *a, struct cur *c, struct response *r)
 {
     uint32_t caps = a->result.caps;

@@ -43,25 +43,30 @@ enum { SERVER_AUTH_MORE = 0, SERVER_AUTH_DONE = 1 };
 
 enum { AUTH_USER_MAX = 96, AUTH_DB_MAX = 256, AUTH_PROGRAM_MAX = 64 };
 
-/* Texts are copied. `tls` and `rsa` get a reference. */
+/* server_auth_new copies the texts, and takes its own references to `tls` and `rsa`. */
 struct server_auth_opts {
     /* Replicas choose their dialect by the version, such as "9.7.4-holdfast" or
      * "10.11.19-MariaDB-holdfast". */
     const char *version;
     uint32_t thread_id;
-    uint8_t salt[AUTH_SALT]; /* random bytes; server_auth_new calls auth_salt_fit */
-    enum auth_plugin plugin; /* the plugin in the greeting; AUTH_OTHER: caching_sha2_password */
-    struct tls_ctx *tls;     /* NULL: TLS is not offered */
-    bool require_tls;        /* refuse logins over unencrypted connections, except local ones */
-    uint32_t caps;           /* 0: CAPS_SERVER. CAP_SSL is set if there is `tls`. */
-    uint8_t charset;         /* 0: 255 for MySQL 8 and later, otherwise 45 */
-    const char *peer_host;   /* "10.0.0.7" or "localhost", for the text of error 1045 */
-    bool is_local;           /* the connection is a local socket */
+    /* random bytes; server_auth_new changes those that are invalid in a salt */
+    uint8_t salt[AUTH_SALT];
+    /* the plugin that the greeting names; AUTH_OTHER: use caching_sha2_password */
+    enum auth_plugin plugin;
+    struct tls_ctx *tls; /* NULL: TLS is not offered */
+    bool require_tls;    /* refuse logins over unencrypted connections, except local ones */
+    /* capabilities to offer; 0: use CAPS_SERVER. CAP_SSL is added if `tls` is set. */
+    uint32_t caps;
+    /* character set in the greeting; 0: use 255 if `version` is MySQL 8 or later, otherwise 45 */
+    uint8_t charset;
+    const char *peer_host; /* "10.0.0.7" or "localhost", for the text of error 1045 */
+    bool is_local;         /* the connection is a local socket */
     /* The peer's process runs as root or as the daemon's own user. On a local socket, the account
      * "root" then needs no password. */
     bool admit_root;
 
-    /* for full authentication on unencrypted connections; NULL: it fails there */
+    /* The key with which clients encrypt their password on a connection without TLS. NULL: such
+     * clients cannot send the password itself. */
     struct auth_rsa *rsa;
     /* True: clients whose scramble does not match are asked for the password itself. Set this if
      * any account lacks a verifier. If only the clients of such accounts were asked, the dialogue
@@ -88,8 +93,8 @@ struct server_auth_result {
     /* the client's attribute program_name, otherwise _client_name; "" if it has neither */
     char program_name[AUTH_PROGRAM_MAX + 1];
     uint32_t caps;       /* capabilities that both sides have */
-    uint32_t max_packet; /* as the client sent it */
-    uint8_t charset;     /* as the client sent it; may be 0 */
+    uint32_t max_packet; /* max bytes of a packet, as the client has announced */
+    uint8_t charset;     /* the character set that the client asks for; may be 0 */
     bool tls;
     bool by_socket; /* root on the local socket: has all privileges and needs no account */
     enum auth_plugin plugin;

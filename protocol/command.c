@@ -62,7 +62,8 @@ int command_query(const struct packet *p, uint32_t caps, const char **text, size
 
 int command_put_query(struct wire *w, uint32_t caps, const char *text, size_t n)
 {
-    static const uint8_t head[] = {COM_QUERY, 0, 1}; /* no attributes */
+    /* the bytes 0, 1 say: no query attributes, one parameter set */
+    static const uint8_t head[] = {COM_QUERY, 0, 1};
     wire_seq_reset(w);
     return wire_put2(w, head, caps & CAP_QUERY_ATTRIBUTES ? 3 : 1, text, n);
 }

@@ -95,11 +95,11 @@ struct binlog_dump {
     uint32_t server_id;
     uint64_t pos;
     char file[DUMP_FILE_MAX + 1]; /* "" if the client named no file */
-    const uint8_t *gtids;         /* by_gtid: the encoded GTID set; see protocol/gtid.h */
+    const uint8_t *gtids; /* only with by_gtid: the replica's GTID set, encoded (protocol/gtid.h) */
     size_t ngtids;
 };
 
-/* Reads both commands. */
+/* Reads COM_BINLOG_DUMP or COM_BINLOG_DUMP_GTID. */
 int command_binlog_dump(const struct packet *p, struct binlog_dump *d, struct errmsg *em);
 
 /* Builds the command that by_gtid selects. E_INVALID: a position above 4 GiB without by_gtid. */
@@ -138,7 +138,7 @@ int stream_put_event(struct wire *w, bool semisync, bool ask, const void *event,
  * ask for an ACK. */
 int stream_open_event(struct wire *w, bool semisync, size_t n);
 
-/* The replica's ACK packet. It has sequence number 0. */
+/* Puts a replica's semi-sync ACK for this file and position. The packet has sequence number 0. */
 int semisync_ack_put(struct wire *w, const char *file, uint64_t pos);
 
 #endif

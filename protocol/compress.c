@@ -18,8 +18,9 @@
 #include <strings.h>
 
 enum {
-    PIECE = 1 << 20, /* bytes of output in one frame; limits the memory for its compressed form */
-    /* bytes; shorter pieces are not worth compressing (MySQL has the same limit) */
+    /* max bytes that we put into one frame; limits the memory for compressing them */
+    PIECE = 1 << 20,
+    /* pieces with fewer bytes are not worth compressing (MySQL has the same limit) */
     SHORT_BELOW = 50,
 };
 
@@ -125,7 +126,8 @@ int compress_pack(struct compress *c, const void *data, size_t n, uint8_t *seq, 
         if (!to) {
             break;
         }
-        /* the room is one byte less than the piece, so that the result must be smaller */
+        /* allow one byte less than the piece has, so that compression fails unless it saves
+         * space */
         size_t took = piece < SHORT_BELOW
                           ? 0
                           : compress_piece(c, p, piece, to + COMPRESS_HEAD, piece - 1);

@@ -26,7 +26,7 @@ enum compress_kind {
 enum {
     COMPRESS_HEAD = 7,             /* bytes of a frame's header */
     COMPRESS_FRAME_MAX = 0xffffff, /* max bytes of a frame's content */
-    COMPRESS_ZSTD_LEVEL = 3,       /* default */
+    COMPRESS_ZSTD_LEVEL = 3,       /* compression level of zstd if none is given */
     COMPRESS_ZSTD_LEVEL_MAX = 22
 };
 
@@ -42,7 +42,7 @@ int compress_parse(const char *text, struct compress_choice *choice);
 
 struct compress;
 
-/* The kind must not be NONE. */
+/* choice->kind must not be COMPRESS_NONE. */
 struct compress *compress_new(const struct compress_choice *choice);
 void compress_free(struct compress *c); /* NULL is allowed */
 

@@ -22,7 +22,8 @@ enum {
     SIZE_OFFSET = 9,
     LOG_POS_OFFSET = 13,
     FLAGS_OFFSET = 17,
-    CREATED_OFFSET = EVENT_HEADER_SIZE + 2 + 50, /* in an FDE */
+    /* offset of `created` in a format description event (FDE) */
+    CREATED_OFFSET = EVENT_HEADER_SIZE + 2 + 50,
     BINLOG_VERSION = 4,
     VERSION_FIELD = 50, /* bytes of the server version in an FDE */
     FDE_FIXED = 57,     /* bytes of an FDE's body before the post header lengths */
@@ -218,7 +219,7 @@ int event_rotate_read(const struct event_format *f, const uint8_t *event, size_t
     return rc || (cur_done(&c) && r->name[0]) ? rc : event_malformed(event, n, em);
 }
 
-/* `c` is the body or the beginning of it. */
+/* `c` is a cursor over the event's body, or over only the first part of the body. */
 static int read_query_body(const struct event_format *f, const uint8_t *event, size_t n,
                            struct cur c, struct event_query *q, struct errmsg *em)
 {

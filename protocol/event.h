@@ -92,7 +92,7 @@ enum {
     EVENT_FLAG_IN_USE = 0x0001,
     EVENT_FLAG_ARTIFICIAL = 0x0020, /* the source made the event for the stream only */
     EVENT_FLAG_IGNORABLE = 0x0080,  /* a reader that does not know the type may skip the event */
-    EVENT_FLAG_SKIP = 0x8000        /* MariaDB: skip_replication */
+    EVENT_FLAG_SKIP = 0x8000        /* MariaDB: the event was logged with @@skip_replication on */
 };
 
 /* ---- header and format ---- */
@@ -125,11 +125,14 @@ enum event_checksum { CHECKSUM_NONE = 0, CHECKSUM_CRC32 = 1 };
 /* The content of the current file's format description. It may be copied freely. */
 struct event_format {
     enum flavour flavour;
-    char version[EVENT_VERSION_SIZE]; /* of the server, such as "9.7.4-2" */
-    uint32_t created; /* when the server started, if its start began this file; otherwise 0 */
+    char version[EVENT_VERSION_SIZE]; /* version of the server, such as "9.7.4-2" */
+    /* the server's start time (seconds since 1970) in its first file after a start; 0 in later
+     * files */
+    uint32_t created;
     uint8_t checksum; /* enum event_checksum */
     uint8_t post_header_count;
-    /* length of the post header of each type; 0 for types after post_header_count */
+    /* For each event type, the bytes of its post header (the fixed fields after the common header).
+     * 0 for types above post_header_count. */
     uint8_t post_header[256];
 };
 
@@ -161,7 +164,7 @@ int event_body(const struct event_format *f, const uint8_t *event, size_t n, str
 /* ---- readers ---- */
 
 enum {
-    /* flags2 of MariaDB's GTID event */
+    /* bits in the flags byte of MariaDB's GTID event (MariaDB calls it flags2) */
     GTID_STANDALONE = 0x01,
     GTID_GROUP_COMMIT_ID = 0x02,
     GTID_TRANSACTIONAL = 0x04,
@@ -172,9 +175,11 @@ enum {
 };
 
 struct event_gtid {
-    struct gtid gtid;   /* FLAVOUR_NONE for ANONYMOUS_GTID */
-    uint8_t flags;      /* MySQL: bit 0 = may contain statements; MariaDB: flags2, see above */
-    uint64_t commit_id; /* MariaDB, with GTID_GROUP_COMMIT_ID */
+    struct gtid gtid; /* FLAVOUR_NONE for ANONYMOUS_GTID */
+    /* MySQL: bit 0 says that the transaction may be logged as statements. MariaDB: the GTID_...
+     * bits above. */
+    uint8_t flags;
+    uint64_t commit_id; /* MariaDB: id of the group commit; set only with GTID_GROUP_COMMIT_ID */
     uint64_t transaction_length; /* MySQL: bytes of the whole transaction; 0 = unknown */
 };
 

@@ -10,10 +10,10 @@
 
 enum {
     QUERY_SUPPRESS_USE = 0x8, /* flag in the header: the statement needs no USE before it */
-    ROWS_STMT_END = 1,        /* this flag and the next one: in the body of an event with rows */
+    ROWS_STMT_END = 1,        /* the two ROWS_... flags are in the body of a rows event */
     ROWS_SQL_FOREIGN_KEY = 0x10,
     XA_PART_MAX = 64,  /* max bytes of each of the two parts of an XA name */
-    TEXT_MAX = 1 << 20 /* bytes; longer texts lose their end */
+    TEXT_MAX = 1 << 20 /* texts are cut after this many bytes */
 };
 
 static void info_put_text(struct buf *out, struct cur text)
@@ -62,10 +62,12 @@ enum {
     STATUS_INVOKER = 11,
     STATUS_DB_NAMES = 12,
     STATUS_DDL_XID = 17,
-    DB_NAMES_OVER = 254 /* instead of a number of names: there were too many, and none is written */
+    /* as the number of database names, this means: too many, so the event lists none */
+    DB_NAMES_OVER = 254
 };
 
-/* Returns false for an unknown variable: nothing after it can be found. */
+/* Skips one status variable of a QUERY event. Returns false if the variable is unknown: its length
+ * is unknown too, so the later ones cannot be found. */
 static bool skip_status(struct cur *c, uint8_t code)
 {
     size_t n;
@@ -267,7 +269,8 @@ static void put_user_var(struct cur *body, struct buf *out)
     }
 }
 
-/* Describes the types with a simple body. Returns false if the body is malformed. */
+/* Appends the Info text for event types with a simple body. Returns false if the body is
+ * malformed. */
 static bool info_put_body(const struct event_format *f, uint8_t type, struct cur *body,
                           struct buf *out)
 {

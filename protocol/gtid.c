@@ -499,7 +499,8 @@ struct gtid_set *gtid_lacking(const struct gtid_set *held, const struct gtid_set
     struct gtid_set *lacking = gtid_set_copy(held);
     struct gtid pair;
     size_t at = 0;
-    (void)gtid_set_subtract(lacking, has); /* if the flavours differ, all of it is missing */
+    /* if the flavours differ, this fails and all of `held` counts as missing */
+    (void)gtid_set_subtract(lacking, has);
     if (gtid_set_flavour(held) != FLAVOUR_MARIADB || !applied) {
         return lacking;
     }

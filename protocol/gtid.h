@@ -68,7 +68,7 @@ int uuid_parse(uint8_t uuid[16], const char *text);
 
 /* ---- sets ---- */
 
-/* Max intervals (MariaDB: pairs) in a set. */
+/* A set has at most this many intervals; for MariaDB, this many (domain, server) pairs. */
 enum { GTID_SET_MAX = 4 * 1024 * 1024 };
 
 struct gtid_set;

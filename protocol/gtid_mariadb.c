@@ -350,7 +350,8 @@ static void state_from_list(struct gtid_set *set, struct listed_pair *list, size
         }
         if (!i || pair->domain != list[i - 1].pair.domain || list[i].place > newest_place) {
             newest_place = list[i].place;
-            /* The domains come in ascending order, so this appends one or changes the last. */
+            /* The domains come in ascending order, so this appends a domain or updates the last
+             * one. */
             domain_set_newest(set, pair->domain, pair->server);
         }
     }
@@ -460,7 +461,7 @@ static void add_mark(struct gtid_set **marks, uint32_t domain, uint64_t number)
 {
     struct gtid mark = {.flavour = FLAVOUR_MARIADB, .domain = domain, .gno = number};
     *marks = *marks ? *marks : gtid_set_new(FLAVOUR_MARIADB);
-    /* cannot be too many: there is at most one for each domain of an existing set */
+    /* cannot fail: there is at most one mark for each domain of an existing set */
     (void)gtid_set_add(*marks, &mark);
 }
 

@@ -224,7 +224,7 @@ static int mysql_add(struct gtid_set *set, const struct gtid *gtid)
 
 uint64_t gtid_set_gap(const struct gtid_set *set, const struct gtid *gtid)
 {
-    struct gtid_sid key; /* it has no intervals */
+    struct gtid_sid key; /* has no intervals, so it also serves as the empty sid if none is found */
     bool found;
     sid_init(&key, gtid->uuid, gtid->tag);
     size_t place = sid_place(set, &key, &found);
@@ -294,7 +294,7 @@ static bool sid_append(struct gtid_set *set, struct gtid_sid *sid, const struct 
 static int mysql_unite(struct gtid_set *to, const struct gtid_set *other)
 {
     if (other->total > GTID_SET_MAX - to->total) {
-        return E_TOOBIG; /* intervals that overlap count twice here */
+        return E_TOOBIG; /* a cautious check: an interval that is in both sets counts twice */
     }
     if (other->total == 1) {
         bool found;

@@ -29,7 +29,8 @@ struct gtid_pair {
 
 struct gtid_domain {
     uint32_t domain;
-    uint32_t newest; /* the server that wrote last; it has a pair in this domain */
+    /* id of the server that wrote last in this domain; the set has a pair for it */
+    uint32_t newest;
 };
 
 struct gtid_set {
@@ -57,7 +58,7 @@ struct gtid_set_ops {
     void (*keep)(struct gtid_set *to, const struct gtid_set *other, enum gtid_keep what);
     bool (*subset)(const struct gtid_set *a, const struct gtid_set *b);
     int (*parse)(struct gtid_set *set, struct cur *c, struct errmsg *em);
-    /* newest_only: see gtid_set_print_position */
+    /* With newest_only, a MariaDB state prints only the newest GTID of each domain. */
     void (*print)(const struct gtid_set *set, bool newest_only, struct buf *out);
     void (*encode)(const struct gtid_set *set, struct buf *out);
     int (*decode)(struct gtid_set *set, struct cur *c, struct errmsg *em);
@@ -84,7 +85,7 @@ bool gtid_read_uuid(struct cur *c, uint8_t uuid[16]);
 /* Reads a tag and converts it to lower case. */
 bool gtid_read_tag(struct cur *c, char tag[GTID_TAG_MAX + 1]);
 bool gtid_tag_ok(const char *tag); /* Is the tag valid, and in lower case? */
-/* domain-server-seq */
+/* Reads a MariaDB GTID: "domain-server-sequence". */
 bool gtid_read_mariadb(struct cur *c, struct gtid_pair *pair);
 
 /* ---- the varint of MySQL's serialization ---- */

@@ -93,7 +93,7 @@ enum packet_type {
     TYPE_TIMESTAMP2 = 17,
     TYPE_DATETIME2 = 18,
     TYPE_TIME2 = 19,
-    TYPE_BLOB_COMPRESSED = 140, /* this one and the next: MariaDB */
+    TYPE_BLOB_COMPRESSED = 140, /* only MariaDB has the two ..._COMPRESSED types */
     TYPE_VARCHAR_COMPRESSED = 141,
     TYPE_VECTOR = 242,
     TYPE_JSON = 245,

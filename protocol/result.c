@@ -188,7 +188,7 @@ void rowset_null(struct rowset *rs)
     if (!rs->binary) {
         buf_u8(b, 0xfb);
     } else if (!b->err) {
-        size_t bit = rs->at - 1 + 2; /* the first two bits are not used */
+        size_t bit = rs->at - 1 + 2; /* the first two bits of the NULL bitmap are not used */
         b->data[rs->nulls + bit / 8] |= (uint8_t)(1u << bit % 8);
     }
 }

@@ -18,17 +18,18 @@ struct wire;
 
 /* ---- writing: single packets ---- */
 
-enum { ERR_TEXT_MAX = 511 }; /* bytes; MySQL cuts there too */
+enum { ERR_TEXT_MAX = 511 }; /* max bytes of an error text, as in MySQL */
 
 struct ok_info {
     uint64_t affected;
     uint64_t insert_id;
     uint16_t status; /* bits of enum packet_status */
     uint16_t warnings;
-    const char *info; /* NULL: none */
+    const char *info; /* a message for the client; NULL: none */
 };
 
-int put_ok(struct wire *w, uint32_t caps); /* 7 bytes, without counts or a text */
+/* puts a plain OK packet, without row counts or a text */
+int put_ok(struct wire *w, uint32_t caps);
 int put_ok_info(struct wire *w, uint32_t caps, const struct ok_info *info);
 
 /* If `sqlstate` is NULL, it is derived from `code`. The text is cut at ERR_TEXT_MAX bytes, but
@@ -46,10 +47,10 @@ struct column {
     const char *name;
     uint8_t type;     /* enum packet_type */
     uint32_t length;  /* max bytes of a value as text */
-    uint16_t charset; /* 0: utf8mb4 for texts, binary for numbers */
+    uint16_t charset; /* 0: use utf8mb4 for a text column, binary for a number */
     uint16_t flags;
-    uint8_t decimals;  /* 31 for texts in MySQL */
-    const char *table; /* NULL: "" */
+    uint8_t decimals;  /* digits after the point; MySQL sends 31 for text columns */
+    const char *table; /* name of the column's table; NULL is sent as "" */
 };
 
 int put_column(struct wire *w, const struct column *column); /* puts one column definition */
@@ -79,9 +80,10 @@ struct rowset {
     bool in_row;
     uint64_t nrows;
     struct buf *row; /* the packet that is being built */
-    /* binary rows, for a prepared statement: set it after rowset_begin; see rowset_fixed */
+    /* Write rows in the binary format of prepared statements. The caller sets this after
+     * rowset_begin. */
     bool binary;
-    size_t nulls; /* offset of the row's NULL bits */
+    size_t nulls; /* binary rows: offset in `row` of the bitmap that marks NULL values */
 };
 
 void rowset_begin(struct rowset *rs, struct wire *w, uint32_t caps, const struct column *columns,
@@ -128,7 +130,7 @@ struct result {
 };
 
 void result_init(struct result *r, size_t max);
-void result_reset(struct result *r); /* for the next answer */
+void result_reset(struct result *r); /* empties the result, so that it can take the next answer */
 void result_free(struct result *r);
 
 /* Takes the next packet. Returns RESULT_MORE or RESULT_DONE. E_PEER, E_DENIED: an error of the

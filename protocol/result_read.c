@@ -25,7 +25,8 @@ struct result_cell {
     bool null;
 };
 
-enum { EOF_MAX = 8 /* bytes; a longer packet that begins with fe is a row */ };
+/* max bytes of an EOF packet; a longer packet that begins with 0xfe is a row */
+enum { EOF_MAX = 8 };
 
 void result_init(struct result *r, size_t max)
 {

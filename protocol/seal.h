@@ -17,7 +17,7 @@ struct seal_key {
     uint8_t bytes[SEAL_KEY];
 };
 
-/* Stored beside an encrypted text. */
+/* Stored beside an encrypted text: all that is needed to decrypt it, except the key itself. */
 struct seal {
     uint32_t key; /* id of the key; 0: the text is not encrypted */
     uint8_t nonce[SEAL_NONCE], tag[SEAL_TAG];
@@ -35,7 +35,7 @@ void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t non
 bool seal_open(struct seal *seal, const struct seal_key *key, void *text, size_t n);
 
 void seal_put(struct buf *b, const struct seal *seal);
-/* reads the seal of an encrypted text; key 0 is an error */
+/* Reads the seal of an encrypted text. The cursor becomes bad if the key id is 0. */
 void seal_get(struct cur *c, struct seal *seal);
 
 #endif

@@ -199,7 +199,7 @@ void statement_value_put(struct buf *b, const struct statement_value *v)
         buf_str(b, "NULL");
         return;
     }
-    if (v->is_given) { /* long data has any length, whatever the type */
+    if (v->is_given) { /* a value from COM_STMT_SEND_LONG_DATA has any length, whatever its type */
         put_quoted_text(b, v->data, v->n);
         return;
     }

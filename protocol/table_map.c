@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* the optional fields */
+/* types of the optional metadata fields at the end of a TABLE_MAP event */
 enum {
     FIELD_SIGNS = 1,           /* which numbers are unsigned */
     FIELD_USUAL_COLLATION = 2, /* collation of most texts, followed by the exceptions */
@@ -24,11 +24,11 @@ enum {
     FIELD_ENUMS = 6,
     FIELD_GEOMETRIES = 7,
     FIELD_KEY = 8,
-    FIELD_KEY_PARTS = 9,                /* primary key that has only the beginning of some column */
-    FIELD_CHOICES_USUAL_COLLATION = 10, /* this one and the next: for ENUM and SET columns */
+    FIELD_KEY_PARTS = 9, /* primary key in which a column is indexed only by a prefix */
+    FIELD_CHOICES_USUAL_COLLATION = 10, /* FIELD_CHOICES_...: for ENUM and SET columns */
     FIELD_CHOICES_COLLATIONS = 11,
-    FIELD_DIMENSIONS = 13, /* of vectors */
-    COLUMNS_MAX = 4096     /* columns; the servers have the same limit */
+    FIELD_DIMENSIONS = 13, /* dimensions of VECTOR columns */
+    COLUMNS_MAX = 4096     /* max columns of a table, as in MySQL and MariaDB */
 };
 
 /* Classes of types. TEXT_OF_MARIADB: a type that only MariaDB counts as a text. */
@@ -407,7 +407,7 @@ void table_map_type(const struct table_map *map, const struct table_map_column *
 
 enum { NOPAD_FIRST = 1024, UCA1400_FIRST = 2048, UCA1400_CHARSETS = 5 };
 
-/* Collations from number 1 on. "-" means that there is none. */
+/* Names of the collations, in the order of their numbers from 1 on. "-": the number is unused. */
 static const char single[] =
     "big5_chinese_ci latin2_czech_cs dec8_swedish_ci cp850_general_ci latin1_german1_ci hp8_english_ci koi8r_general_ci "
     "latin1_swedish_ci latin2_general_ci swe7_swedish_ci ascii_general_ci ujis_japanese_ci sjis_japanese_ci cp1251_bulgarian_ci "

@@ -8,13 +8,14 @@
 
 #include "protocol/event.h"
 
-/* bytes of a column's name: 64 characters and a NUL */
+/* Sizes in bytes. A column's name has up to 64 characters of 4 bytes, and a NUL. */
 enum { TABLE_MAP_NAME_SIZE = 257, COLLATION_NAME_SIZE = 64 };
 
 struct table_map_column {
     char name[TABLE_MAP_NAME_SIZE];
-    char collation[COLLATION_NAME_SIZE]; /* "" if there is none, or if it is binary */
-    bool is_nullable, is_key;            /* is_key: part of the primary key */
+    /* "" if the column has no collation, or the collation "binary" */
+    char collation[COLLATION_NAME_SIZE];
+    bool is_nullable, is_key; /* is_key: part of the primary key */
 
     /* used by table_map_type */
     uint8_t type; /* enum packet_type */

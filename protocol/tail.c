@@ -1,10 +1,10 @@
 /* tail.c: see tail.h.
  *
  * Happy path: each client of the dead master has left at most one transaction, which changes rows
- * and ends with an XID event. The last one may be incomplete.
+ * and ends with an XID event. The last transaction of the tail may be incomplete.
  *
- * Failure modes: the tail must not be cut if a transaction in it has been committed, or is of a
- * kind that is not rolled back. Each error below names one sign of that. */
+ * Failure modes: the tail must not be cut if the server has committed one of its transactions, or
+ * would not roll one of them back. Each error below names one sign of these two cases. */
 #include "protocol/tail.h"
 
 #include "protocol/table_map.h"
@@ -12,7 +12,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { LIST_MAX = 1 << 20, UNPACKED_MAX = 1 << 30 }; /* bytes */
+/* max bytes of the list of tables or sessions, and of a decompressed transaction */
+enum { LIST_MAX = 1 << 20, UNPACKED_MAX = 1 << 30 };
 
 void tail_init(struct tail *t, const struct gtid_set *held)
 {
@@ -94,8 +95,9 @@ static int tail_take_gtid(struct tail *t, const uint8_t *event, const struct eve
     return gtid_set_add(t->last, &g.gtid) ? event_malformed(event, h->size, em) : 0;
 }
 
-/* A client can begin its second transaction only when its first commit has returned. Only MySQL
- * writes the session into each transaction. */
+/* Notes the session of a transaction, and fails if that session has an earlier transaction in the
+ * tail. A client begins its second transaction only after its first commit has returned, so the
+ * server has committed without an ACK. Only MySQL writes the session into each transaction. */
 static int tail_take_session(struct tail *t, uint32_t session, struct errmsg *em)
 {
     if (t->session_known || t->format.flavour != FLAVOUR_MYSQL) {
@@ -168,7 +170,7 @@ static int tail_take_content(struct tail *t, const struct event_format *f, const
     return t->found && h->type == EVENT_TABLE_MAP ? tail_take_table(t, f, event, h->size, em) : 0;
 }
 
-/* Takes the next event. NULL: no complete one is left. */
+/* Returns the next event and moves the cursor past it. NULL: no complete event is left. */
 static const uint8_t *tail_next_event(struct cur *c, struct event_header *h)
 {
     return event_peek(c->p, cur_left(c), h, NULL) || h->size > cur_left(c) ? NULL

@@ -29,7 +29,7 @@ struct tls_ctx {
     BIO_METHOD *method;
     enum tls_mode mode;
     atomic_uint refs;
-    uint8_t psk[TLS_PSK_BYTES]; /* only for tls_psk_ctx */
+    uint8_t psk[TLS_PSK_BYTES]; /* the shared key; set only by tls_psk_ctx */
     /* name that each peer's certificate must have (tls_ctx_require_peer), or NULL */
     char *peer_name;
 };
@@ -371,7 +371,7 @@ static void count_record(int sent, int version, int type, const void *data, size
     struct tls *tls = SSL_get_app_data(ssl);
     tls->records += sent && type == SSL3_RT_HEADER;
     if (sent && type == SSL3_RT_HANDSHAKE && n && *(const uint8_t *)data == SSL3_MT_KEY_UPDATE) {
-        tls->secret_size = 0; /* from now on the key is another one */
+        tls->secret_size = 0; /* the key changes now, so the saved secret is no longer valid */
     }
 }
 

@@ -24,8 +24,8 @@ struct tls_ctx;
     X(DISABLED, "disabled")               /* never use TLS */ \
     X(PREFERRED, "preferred")             /* use TLS if the server offers it */ \
     X(REQUIRED, "required")               /* refuse to connect without TLS */ \
-    X(VERIFY_CA, "verify_ca")             /* also: the certificate is signed by a trusted CA */ \
-    X(VERIFY_IDENTITY, "verify_identity") /* also: it has the server's name */
+    X(VERIFY_CA, "verify_ca")             /* REQUIRED, and a trusted CA signed the certificate */ \
+    X(VERIFY_IDENTITY, "verify_identity") /* VERIFY_CA, and the server's name matches */
 
 enum tls_mode {
 #define TLS_MODE_ENUM(name, text) TLS_##name,

@@ -57,7 +57,8 @@ static bool add_names(X509 *cert, const char *const *names, size_t n)
 static bool set_subject(X509 *cert, const char *name)
 {
     X509_NAME *subject = X509_get_subject_name(cert);
-    size_t len = strnlen(name, NAME_MAX_LEN); /* the alternative names have the whole name */
+    /* cutting is harmless: the certificate's alternative names contain the whole name */
+    size_t len = strnlen(name, NAME_MAX_LEN);
     return X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8, (const unsigned char *)name,
                                       (int)len, -1, 0) == 1 &&
            X509_set_issuer_name(cert, subject) == 1;

@@ -21,16 +21,16 @@ enum kind {
     KIND_IGNORABLE,
     KIND_GTID,
     KIND_LOAD_QUERY,
-    KIND_PRELUDE, /* comes before the statement that uses it */
+    KIND_PRELUDE, /* an event that prepares the next statement, such as INTVAR or USER_VAR */
     KIND_ROWS,    /* only possible inside a transaction */
     KIND_XID,
     KIND_XA_PREPARE,
     KIND_PAYLOAD,
     KIND_INCIDENT,
     KIND_QUERY, /* also QUERY_COMPRESSED; only the text of a QUERY is read */
-    /* a QUERY with these statements */
+    /* the next four kinds are QUERY events with the statement that the name says */
     KIND_BEGIN,
-    KIND_COMMIT, /* or ROLLBACK */
+    KIND_COMMIT, /* COMMIT or ROLLBACK */
     KIND_XA_START,
     KIND_XA_FINISH /* XA COMMIT, XA ROLLBACK */
 };

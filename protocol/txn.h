@@ -48,7 +48,7 @@ struct txn {
     enum txn_state state;
     struct gtid gtid; /* FLAVOUR_NONE if anonymous */
     uint64_t size;    /* bytes of all its events so far, including the GTID event */
-    uint64_t length;  /* bytes that it will have, as its GTID event says; 0: unknown */
+    uint64_t length;  /* bytes of the whole transaction, as its GTID event says; 0: unknown */
 };
 
 /* Sets the state to TXN_IDLE. Also call it after a torn transaction was cut off. */
@@ -72,7 +72,7 @@ bool txn_is_open(const struct txn *t);
 /* Does each transaction in files of this format begin with a GTID event? (An INCIDENT may still
  * come without one.) */
 bool txn_always_has_gtid(const struct event_format *f);
-/* Events of this type never belong to a transaction. */
+/* For each event type: true if such events never belong to a transaction. */
 extern const bool TXN_BETWEEN_TYPES[256];
 static inline bool txn_is_between(uint8_t type)
 {

@@ -30,7 +30,7 @@
 #include <string.h>
 
 enum {
-    KEEP = 1 << 20, /* bytes; an idle buffer larger than this is freed */
+    KEEP = 1 << 20, /* an idle buffer with room for more bytes than this is freed */
     /* bytes that `in` can have besides one packet of the maximum size: the packets after it, and
      * what one more wire_feed or frame adds */
     FEED_SLACK = 1 << 24,
@@ -43,14 +43,14 @@ enum {
 
 struct wire {
     struct tls *tls;
-    bool kernel_encrypts; /* outgoing bytes; see wire_leave_encryption */
+    bool kernel_encrypts; /* the kernel encrypts outgoing bytes; see wire_leave_encryption */
     size_t max_packet;
     int failed; /* the error that ended the input */
     struct errmsg why;
 
     struct buf in;
     size_t at; /* offset of the next header, or of the packet whose fragments are being joined */
-    size_t joined; /* payload bytes of that packet so far */
+    size_t joined; /* payload bytes of the fragments that were joined so far */
     size_t from;   /* offset of the next fragment's header, while joining */
     bool joining;
     uint8_t first_seq;    /* sequence number of the first fragment */
@@ -67,14 +67,15 @@ struct wire {
     size_t start;         /* offset of the packet that is being built */
     bool building;        /* between wire_begin and wire_end */
     size_t open_left;     /* missing bytes of a packet that is put in pieces */
-    size_t fragment_left; /* missing bytes of its current fragment */
+    size_t fragment_left; /* missing bytes of that packet's current fragment */
     bool fragment_full;   /* the fragment has the maximum size, so another one must follow */
 
-    struct env_stream *gather_to; /* see wire_gather_to; NULL: all bodies are copied */
+    /* the stream that gets large bodies without a copy (wire_gather_to); NULL: all are copied */
+    struct env_stream *gather_to;
 
     uint8_t seq; /* number of the next packet */
-    bool apart;  /* see wire_seq_separate */
-    bool check;  /* see wire_seq_check */
+    bool apart;  /* incoming and outgoing packets are numbered separately (wire_seq_separate) */
+    bool check;  /* a wrong sequence number of an incoming packet is an error */
 };
 
 static size_t input_max(size_t max_packet)
@@ -567,7 +568,9 @@ struct buf *wire_output(struct wire *w)
         from = &w->packed;
     }
     if (w->kernel_encrypts && w->sealed.len) {
-        from->err = E_TLS; /* OpenSSL wants to send an alert or a new key, and the kernel cannot */
+        /* OpenSSL has an alert or a key update to send, which is impossible once the kernel
+         * encrypts */
+        from->err = E_TLS;
     }
     if (!w->tls || w->kernel_encrypts) {
         return from;

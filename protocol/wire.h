@@ -46,7 +46,7 @@ struct wire;
 
 struct wire *wire_new(size_t max_packet); /* max_packet: max bytes of an incoming logical packet */
 void wire_free(struct wire *w);           /* frees its TLS session too; NULL is allowed */
-/* use a small limit before the login and a larger one after it */
+/* Sets the max bytes of an incoming packet. Keep the limit small until the peer has logged in. */
 void wire_set_max_packet(struct wire *w, size_t max_packet);
 
 /* ---- in ---- */
@@ -88,7 +88,8 @@ int wire_end(struct wire *w);
  * are there. Until then, nothing else can be put, but wire_output already returns the pieces. */
 int wire_open(struct wire *w, size_t n);
 int wire_more(struct wire *w, const void *bytes, size_t n);
-bool wire_is_open(const struct wire *w); /* wire_more must still be called */
+/* true while a packet begun with wire_open still lacks bytes */
+bool wire_is_open(const struct wire *w);
 
 /* The bytes to send, encrypted if TLS is on. Never NULL, but may be empty. The caller takes the
  * content (buf_move, env_stream_write), or sends a part and calls buf_consume. If the buffer's err
@@ -106,10 +107,11 @@ void wire_rest(struct wire *w);
 
 /* ---- sequence ---- */
 
-void wire_seq_reset(struct wire *w); /* the next number is 0, and both directions share it again */
-void wire_seq_set(struct wire *w, uint8_t seq); /* sets the next number */
+/* Sets the next sequence number to 0. Both directions share one counter again. */
+void wire_seq_reset(struct wire *w);
+void wire_seq_set(struct wire *w, uint8_t seq); /* sets the sequence number of the next packet */
 void wire_seq_separate(struct wire *w, bool apart);
-/* whether a wrong sequence number of an incoming packet is an error; it is by default */
+/* Sets whether an incoming packet with a wrong sequence number is an error. Default: true. */
 void wire_seq_check(struct wire *w, bool check);
 
 /* ---- TLS ---- */

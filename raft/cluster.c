@@ -21,8 +21,10 @@
 
 enum {
     PATH_BYTES = 4096,
-    OFTEN_MS = 3, /* if less time passes between two commits, one message tells of both */
-    TELL_MS = 2   /* wait this long for an entry that tells the followers of a commit */
+    /* if a commit comes sooner than this after the last one, telling the followers of it is
+     * delayed */
+    OFTEN_MS = 3,
+    TELL_MS = 2 /* max time of that delay; a new entry may tell the followers meanwhile */
 };
 
 /* ---- reacting to libraft ---- */
@@ -425,7 +427,7 @@ static int cluster_open_formation(struct cluster *c, const struct cluster_option
     return rv ? rv : cluster_check_formation(c, o, em);
 }
 
-/* Opens what needs timers or the network. */
+/* Opens the cluster's timers and its connections to the other members. */
 static int cluster_open_net(struct cluster *c, const struct cluster_options *o, struct errmsg *em)
 {
     struct env_addr listen = o->listen;

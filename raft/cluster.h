@@ -23,14 +23,14 @@ enum cluster_role {
     CLUSTER_VOTER,
     CLUSTER_STANDBY,
     CLUSTER_SPARE,
-    CLUSTER_INVITED /* an operator has added it, but it has not joined yet */
+    CLUSTER_INVITED /* an operator has added the member, but the node has not joined yet */
 };
 
 /* The oldest binlog file that the replicas of a member need. */
 struct cluster_need {
-    uint64_t era; /* 0: they need no file */
+    uint64_t era; /* era of the file; 0: the replicas need no file */
     char name[FILE_NAME_SIZE];
-    char who[176]; /* name of the replica that needs it */
+    char who[176]; /* name of the replica that needs the file */
 };
 /* Can a member reach the source? UNKNOWN: there is no result yet, or the member does not try, for
  * example because no source is followed. NO: it cannot log in. SILENT: it has not even had an error
@@ -52,9 +52,9 @@ struct cluster_member_info {
     enum cluster_role role;
     bool self, leader;
     bool up;           /* reachable from this node */
-    char trouble[512]; /* why it is not reachable */
-    /* a report has come, or the member is this node: the fields up to `incarnation` are filled
-     * in */
+    char trouble[512]; /* why the member is not reachable */
+    /* The member has sent a report, or is this node. Only then are the fields from `age` to
+     * `incarnation` filled in. */
     bool reported;
     uint64_t age; /* how old the report is, in ns */
     char version[64];
@@ -67,11 +67,11 @@ struct cluster_member_info {
      * (raft/cluster_report.c). `round` is the newest number that the member has sent us. `answered`
      * is the newest one of our numbers that its report answers. */
     uint64_t round, answered;
-    bool polled; /* its report was made after the last call of cluster_poll or cluster_read */
+    bool polled; /* the member made its report after our last cluster_poll or cluster_read */
     enum cluster_reach reach;
     uint64_t at;           /* when the report came, in ns of the loop's clock */
     uint64_t incarnation;  /* of the data directory that sent the report */
-    enum member_goal goal; /* what it has to become; 0: nothing is planned */
+    enum member_goal goal; /* the goal of the plan for this member; 0: there is no plan */
     char wait[256];        /* what the plan for the member waits for; "": nothing */
 };
 
@@ -81,8 +81,9 @@ struct cluster_options {
     uint64_t id;
     uint64_t incarnation; /* random part of this data directory's incarnation; 0 only in tests */
     const char *version;  /* version of this program, for the reports to the other members */
-    uint32_t level;       /* feature level of this program; 0: MESSAGE_LEVEL */
-    /* for the other members; port 0: the address that `initial` has for this node */
+    uint32_t level;       /* feature level of this program; 0: use MESSAGE_LEVEL */
+    /* Where this node listens for the other members. With port 0, it listens at its own address in
+     * `initial`. */
     struct env_addr listen;
     const char *advertise; /* where the others reach this node; NULL or "": where it listens */
     struct peers_tls tls;
@@ -94,12 +95,14 @@ struct cluster_options {
      * in. A node has either these or `initial`. */
     const char *join[CLUSTER_MEMBERS_MAX];
     size_t n_join;
-    uint64_t snapshot_bytes; /* log bytes between two snapshots; 0: the default */
+    /* take a snapshot when the log has grown by this many bytes; 0: use the default */
+    uint64_t snapshot_bytes;
     /* For tests: do not open the file that remembers how far the other members' logs go
      * (raft/core/known_logs.h). Opening it would change the order of the simulator's random
      * numbers. */
     bool forgets;
-    uint64_t keep_bytes; /* log bytes kept at most for a slow member; 0: the default */
+    /* max bytes of the log that are kept for a slow member; 0: use the default */
+    uint64_t keep_bytes;
 };
 
 /* Callbacks on the loop env. They may call cluster_propose. The entry is given to libraft after
@@ -153,7 +156,7 @@ size_t cluster_voters(const struct cluster *cluster);
 /* The cluster's id as text; "" while it has none. */
 const char *cluster_name(const struct cluster *cluster);
 bool cluster_formed(const struct cluster *cluster);
-/* This node is not a member yet, and asks to join. */
+/* True while this node is not a member yet and asks to join. */
 bool cluster_joining(const struct cluster *cluster);
 
 /* Begins to hand the lead to voter `to`, or to one that libraft chooses (to = 0). The lead has

@@ -17,7 +17,7 @@
 
 enum {
     CLAIM_S = 10,  /* a node that has asked to join counts as present for this long */
-    REMEMBER_S = 5 /* between two writes of how far the other members' logs reach */
+    REMEMBER_S = 5 /* time between two writes of how far the other members' logs reach */
 };
 
 /* ---- refusals ---- */
@@ -69,7 +69,7 @@ static bool admit_still_has_log(const struct cluster *c, const struct message_he
 {
     struct known_log log = admit_known_log(c, s);
     const struct known_logs *known = rio_known_logs(c->rio);
-    /* what we knew of it before our last start */
+    /* what we knew of the member's log before our last start */
     const struct known_log *before = known ? known_logs_of(known, h->from, h->incarnation) : NULL;
     if (before && !MUTATED(MEMORY)) {
         log.held = before->held > log.held ? before->held : log.held;
@@ -250,7 +250,8 @@ static void admit_list_for_joiner(const struct cluster *c, struct message_join_a
     struct formation_member *m = a->members;
     for (size_t i = 0; a->n < MESSAGE_MEMBERS_MAX && cluster_member_at(c, i, m); i++) {
         if (m->incarnation) {
-            /* a member proves its identity with its incarnation, so only members are told */
+            /* an incarnation proves a member's identity, so only an accepted node is told the
+             * incarnations */
             m->incarnation = a->verdict == JOIN_YES ? m->incarnation : 0;
             m = &a->members[++a->n];
         }

@@ -12,10 +12,11 @@
 #include <string.h>
 
 enum {
-    ASK_S = 60,        /* time for the leader to answer */
-    ASK_NODE_S = 2,    /* time for a certain member to answer */
-    LEADER_WAIT_S = 3, /* time until a leader is known and reachable */
-    ASK_LOOK_MS = 20,  /* between two looks at the open questions */
+    ASK_S = 60,     /* time limit for the leader's answer */
+    ASK_NODE_S = 2, /* time limit for the answer to a question for one specific member */
+    /* a question waits at most this long until its receiver is known and reachable */
+    LEADER_WAIT_S = 3,
+    ASK_LOOK_MS = 20, /* time between two checks of the open questions */
     FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX,
     ASK_MAX = 4 << 20 /* maximum bytes of a question or an answer */
 };
@@ -23,7 +24,7 @@ enum {
 struct question {
     struct question *next;
     uint64_t ticket;
-    uint64_t node;   /* only this member can answer; 0: the leader */
+    uint64_t node;   /* id of the member to ask; 0: ask whichever node leads */
     uint64_t leader; /* the node to which the question was sent; 0: not sent yet */
     uint64_t until;
     struct buf frame; /* the whole message; it is sent again if the asked node does not lead */

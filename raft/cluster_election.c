@@ -13,10 +13,10 @@
 #include "protocol/base/check.h"
 
 enum {
-    STEP_MS = 100, /* each voter asks for votes this much later than the one before it */
-    BUSY_MS = 2,   /* if entries are being written, try again after this */
+    STEP_MS = 100, /* voters ask for votes in the order of their ids, this long after each other */
+    BUSY_MS = 2,   /* if an election cannot begin now, try again after this time */
     TRIES = 100,
-    /* a node that notices the silence waits this long, so that the others notice it, too */
+    /* a node that finds the leader silent waits this long, so that the others notice it too */
     SILENCE_SPREAD_MS = 50,
     /* If this node did not check for the leader's silence for this long, it was itself stopped or
      * busy. Messages of the leader may then be waiting to be read, so the leader does not count as

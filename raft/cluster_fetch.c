@@ -124,7 +124,7 @@ int cluster_fetch_open(struct cluster *c, const char *data_dir, struct errmsg *e
 void cluster_fetch_restored(struct cluster *c)
 {
     if (c->fetch && fetch_progress(c->fetch).active) {
-        /* otherwise libraft has restored our own snapshot, at the start */
+        /* only after a fetch; without one, libraft has restored our own snapshot at the start */
         env_post_once(c->loop, &c->installing.restored, cluster_fetch_on_restored);
     }
 }
@@ -145,7 +145,7 @@ static void cluster_fetch_take_offer(struct cluster *c, uint64_t from, struct cu
         raft_configuration_close(&m.install_snapshot.conf);
         return;
     }
-    if (held) { /* libraft answers the leader, which may not know that we have these entries */
+    if (held) { /* nothing to fetch: let libraft tell the leader that we have these entries */
         LOCAL_STR(address) = mem_str(cluster_fetch_address_of(c, from));
         m.server_id = from;
         m.server_address = address;

@@ -11,10 +11,11 @@
 #include "raft/peers/join.h"
 #include "raft/peers/peers.h"
 
-/* An empty node that has asked to join, and for whose data directory a plan waits. */
+/* A request to join from an empty node. A plan waits for a new data directory with this id. */
 struct member_claim {
     uint64_t id, random;
-    /* counter in the plan at that time; if the plan was replaced since, the claim does not count */
+    /* The plan's incarnation counter when the node asked. If the plan has another counter by now,
+     * the claim is invalid. */
     uint64_t counter;
     uint64_t at;
 };
@@ -29,18 +30,22 @@ struct proposals {
     struct proposal_queue queued, flying;
     unsigned n_flying;
     uint64_t seq;
-    struct cluster_times times; /* of our last proposal that was applied */
+    struct cluster_times times; /* timestamps of our last proposal that was applied */
 };
 
 enum { KEEP_MARKS = 64 }; /* length of `marks` in struct snapshots */
 
 struct snapshots {
-    uint64_t every, keep; /* log bytes between two snapshots, and kept for slow members */
-    uint64_t bytes_since, entries_since; /* of the log, since the last snapshot */
+    /* `every`: take a snapshot when the log has grown by this many bytes. `keep`: max bytes of the
+     * log that are kept for slow members. */
+    uint64_t every, keep;
+    /* bytes and entries that were applied since the last snapshot */
+    uint64_t bytes_since, entries_since;
     /* the manifest in the last snapshot names bytes that were cut or purged later */
     bool manifest_old;
     uint64_t renewed_at;
-    struct { /* a ring: the applied index, and bytes_total, at each of the last snapshots */
+    /* a ring buffer with the applied index and bytes_total at each of the last snapshots */
+    struct {
         uint64_t index, bytes;
     } marks[KEEP_MARKS];
     size_t n_marks;
@@ -49,12 +54,12 @@ struct snapshots {
 
 struct questions {
     struct question *open;
-    uint64_t ticket;        /* of the newest question */
-    struct env_timer timer; /* for the next look at the open questions */
+    uint64_t ticket;        /* number of the newest question; its answer repeats the number */
+    struct env_timer timer; /* fires when the open questions are to be sent or timed out */
 };
 
 struct election {
-    struct env_timer timer; /* for the next time that this node asks for votes */
+    struct env_timer timer; /* fires when this node is to ask for votes */
     uint64_t gone_leader, gone_at;
     unsigned tries;
     /* `looked_at`: when this node last checked whether the leader is silent. `looks_since`: since
@@ -79,13 +84,14 @@ struct addresses {
 };
 
 struct members {
-    /* indexes of the configurations (committed, uncommitted) that net.c was last told */
+    /* log indexes of the committed and the uncommitted configuration when net.c was last told who
+     * the members are */
     uint64_t seen_index, seen_uncommitted;
-    /* net.c has to be told again, for example because of a new plan */
+    /* net.c has to be told again who the members are, for example because of a new plan */
     bool changed;
     /* on the leader: runs while there is a plan to carry out, or a feature level to raise */
     struct env_timer timer;
-    bool looks;    /* `timer` runs */
+    bool looks;    /* true while `timer` is running */
     bool settling; /* a MEMBER_DONE or MEMBER_LEVEL entry of ours is not applied yet */
     /* Last index of the log when `timer` last expired, and when it expired the time before. A
      * standby whose log reaches level_index may become a voter. */
@@ -94,13 +100,14 @@ struct members {
 
 struct admission {
     struct member_claim claims[CLUSTER_MEMBERS_MAX];
-    struct env_timer remember; /* every few seconds: stores how far the other members' logs reach */
+    /* fires every few seconds, to store how far the other members' logs reach */
+    struct env_timer remember;
 };
 
 struct joining {
     struct join *join; /* NULL: this node is not asking to join */
     struct tls_ctx *tls;
-    /* nodes that this one can ask to take it in */
+    /* addresses of the nodes to which this node can send its request to join */
     char ask[CLUSTER_MEMBERS_MAX][MESSAGE_ADDRESS_SIZE];
     size_t n_ask;
     struct env_msg invited;
@@ -142,9 +149,10 @@ struct cluster {
      * commit. */
     uint64_t commit, commit_at;
     uint64_t busy_at; /* while this node leads: when a proposal was last queued or in flight */
-    /* tells the followers of `commit`, unless the next entry has told them before */
+    /* When this timer fires, the followers are told the index `commit`, unless a new entry has told
+     * them already. */
     struct env_timer tell;
-    bool tells_later; /* `tell` is running */
+    bool tells_later; /* the timer `tell` is running */
     bool leading;
     bool closing;
     uint64_t led_by;
@@ -179,18 +187,19 @@ void cluster_refused(struct cluster *c, const char *text);
 void cluster_propose_setting(struct cluster *c, const char *name, const char *value,
                              void (*done)(void *cluster, int status));
 
-/* Soon, on the loop: reacts to what has changed in libraft, and proposes queued entries. */
+/* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
 void cluster_pump_later(struct cluster *c);
 
 /* cluster_propose.c */
 void cluster_propose_noop(struct cluster *c);   /* puts a NOOP before everything that is queued */
 void cluster_propose_queued(struct cluster *c); /* gives queued entries to libraft */
-/* ends the queued proposals, which libraft never got */
+/* Fails the queued proposals, which libraft never got. */
 void cluster_fail_queued(struct cluster *c);
-void cluster_fail_in_flight(struct cluster *c); /* ends those in flight; their outcome is unknown */
+/* Fails the proposals that libraft has got and not applied yet. Their outcome is unknown. */
+void cluster_fail_in_flight(struct cluster *c);
 bool cluster_proposals_queued(const struct cluster *c);
 bool cluster_proposals_in_flight(const struct cluster *c);
-/* Notes when proposals were stored, for those that are on this node's disk by now. */
+/* Sets the time `stored` of each proposal in flight that has reached this node's disk. */
 void cluster_proposals_stored(struct cluster *c);
 /* An entry was applied. True: this node had proposed it in this term, and its proposer has been
  * told. */
@@ -217,7 +226,8 @@ void cluster_members_tell_network(struct cluster *c);
 /* On the leader: begins the next change of members, if possible. True: nothing else may be proposed
  * now, because a change is under way, or may have to begin as soon as nothing is in flight. */
 bool cluster_members_come_first(struct cluster *c);
-void cluster_members_wake(struct cluster *c); /* soon looks whether a change can begin */
+/* Schedules a check whether a change of members can begin. */
+void cluster_members_wake(struct cluster *c);
 /* net.c has to be told again who the members are, and at which addresses. */
 void cluster_members_changed(struct cluster *c);
 
@@ -263,7 +273,7 @@ void cluster_address_heard(struct cluster *c, const struct formation_member *kno
 /* Notes the nodes to ask if this one has to join an existing cluster: the addresses in `join`, or
  * the other nodes in initial_cluster. */
 void cluster_join_open(struct cluster *c, const struct cluster_options *o);
-void cluster_join_begin(struct cluster *c); /* begins to ask to be taken in */
+void cluster_join_begin(struct cluster *c); /* begins to send requests to join the cluster */
 /* The cluster exists already, so this empty node asks to join it, and does not form a new one.
  * `address` is one more member that it can ask; "": none. */
 void cluster_join_invited(struct cluster *c, const char *address);
@@ -275,9 +285,10 @@ int cluster_fetch_resume(struct cluster *c, const char *data_dir, struct errmsg 
 int cluster_fetch_open(struct cluster *c, const char *data_dir, struct errmsg *em);
 void cluster_fetch_heard(struct cluster *c, uint64_t from, enum message_kind kind,
                          struct cur *body);
-/* libraft has just restored the state machine from a snapshot, and is the caller */
+/* Called from inside libraft, when it has restored the state machine from a snapshot. */
 void cluster_fetch_restored(struct cluster *c);
-/* While files are fetched: writes how far that is, unless `text` says something already. */
+/* While files are being fetched, writes the progress to `text`, unless `text` is filled in
+ * already. */
 void cluster_fetch_note(const struct cluster *c, char *text, size_t size);
 
 /* cluster_info.c */
@@ -318,9 +329,10 @@ uint64_t cluster_reported_leader(const struct cluster *c);
  * more. */
 uint64_t cluster_applied_by_all(const struct cluster *c);
 void cluster_poll_look(struct env_timer *timer);
-/* call it when a report came or an entry was applied */
+/* Checks the waiting calls of cluster_read. Call it when a report came or an entry was applied. */
 void cluster_read_look(struct env_timer *timer);
-void cluster_poll_close(struct cluster *c); /* ends all polls and reads */
+/* ends all waiting calls of cluster_poll and cluster_read */
+void cluster_poll_close(struct cluster *c);
 
 /* cluster_ask.c */
 /* sends questions that wait for a receiver, and ends overdue ones */
@@ -339,7 +351,8 @@ void cluster_election_look(struct cluster *c);
 /* net.c: the connections to the other members */
 int net_open(struct cluster *c, const struct env_addr *listen, const struct peers_tls *tls,
              struct errmsg *em);
-/* this node has the first entry in its log: stores that, and tells the others */
+/* Call this when this node's log has its first entry. Stores that the cluster is formed, and tells
+ * the other nodes. */
 void net_formed(struct cluster *c);
 /* Sets the members to which this node connects. An incarnation of 0 is that of a planned member
  * whose data directory is not known yet. */

@@ -13,8 +13,8 @@
 #include <string.h>
 
 enum {
-    ASK_MS = 300,       /* between two requests to join, until the node is taken in */
-    ASK_AGAIN_MS = 3000 /* between two requests of a node that was taken in, but has no log yet */
+    ASK_MS = 300,       /* time between two requests to join, until the node is accepted */
+    ASK_AGAIN_MS = 3000 /* time between two requests of an accepted node that has no log yet */
 };
 
 static void cluster_join_as_told(struct cluster *c, struct message_join_answer *a)

@@ -28,7 +28,7 @@
 #include <stdio.h>
 
 enum {
-    LOOK_MS = 100 /* between two looks for the next step of a plan */
+    LOOK_MS = 100 /* time between two checks whether the next step of a plan can begin */
 };
 
 /* ---- telling the network who the members are ---- */

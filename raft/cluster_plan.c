@@ -139,10 +139,10 @@ static void plan_keep_address(const struct cluster *c, struct entry_member *plan
     }
 }
 
-/* The operator gives up a planned member that has not come yet: ends the plan. */
+/* Cancels the plan for a member that has not joined yet, at the operator's request. */
 static void plan_cancel_plan(const struct member_plan *p, struct entry_member *plan)
 {
-    if (p->again) { /* the id was a member's before, so it is retired */
+    if (p->again) { /* a member had this id before: plan its removal, which retires the id */
         *plan = (struct entry_member){
             .verb = MEMBER_PLAN, .id = p->id, .goal = MEMBER_GONE, .again = true};
     } else {

@@ -13,9 +13,10 @@
 
 #include <string.h>
 
-enum { FLYING_MAX = CORE_PROPOSALS / 2 }; /* the most entries of ours that are in flight */
+/* max proposals that libraft has got and not applied yet */
+enum { FLYING_MAX = CORE_PROPOSALS / 2 };
 
-/* An entry that was given to cluster_propose, and who waits for its outcome. */
+/* An entry that was given to cluster_propose, and the callback for its outcome. */
 struct proposal {
     struct proposal *next;
     struct buf entry;

@@ -78,7 +78,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     struct cluster_member_info r;
     struct formation_member self;
     cluster_own_report(c, &r);
-    /* the number that the other member has to answer; 0: nobody waits for reports */
+    /* the round of reports that the other member has to answer; 0: nobody waits for reports */
     r.round = c->polls.first || c->reads.first ? c->round : 0;
     r.answered = theirs ? theirs->round : 0;
     if (c->handler->need) {
@@ -185,8 +185,9 @@ struct waiter { /* a caller that waits for new reports of the other members */
     uint64_t round; /* the caller needs reports that answer this round or a later one */
     /* ---- of a read ---- */
     uint64_t index; /* this node has to apply the log up to here; 0: not known yet */
-    bool draining;  /* that is done, and storage is writing the binlog files */
-    bool over;      /* the caller was answered before storage had written the files */
+    /* the log is applied up to `index`; now waiting for storage to write the files */
+    bool draining;
+    bool over; /* the caller was answered before storage had written the files */
 };
 
 static struct waiter *waiter_new(struct cluster *c, uint64_t ns, void *arg)

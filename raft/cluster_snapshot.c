@@ -13,11 +13,11 @@
 
 enum { WAL_BLOCK = 4096 };
 
-#define SNAPSHOT_BYTES (16ull << 20) /* log bytes between two snapshots */
+#define SNAPSHOT_BYTES (16ull << 20) /* default for the log bytes between two snapshots */
 /* The most log bytes that are kept for a slow member. They are in memory, too. A member that lacks
  * more fetches files. */
 #define KEEP_BYTES (64ull << 20)
-#define RENEW_MS 1000 /* between two attempts to get a new manifest */
+#define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
 
 void cluster_snapshot_open(struct cluster *c, const struct cluster_options *o)
 {

@@ -20,8 +20,8 @@
 #include <string.h>
 
 enum {
-    FORM_MS = 200,    /* between two formation messages to the same node */
-    REPORT_MS = 1000, /* between two reports to the same member */
+    FORM_MS = 200,    /* time between two formation messages to the same node */
+    REPORT_MS = 1000, /* time between two reports to the same member */
     FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX
 };
 
@@ -294,7 +294,8 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
     struct cluster *c = owner;
     (void)id;
     switch (why->why) {
-    /* The sender has the removal committed (raft/cluster_admit.c), so it is final. */
+    /* The refusing node knows that our removal is committed (raft/cluster_admit.c), so the removal
+     * is final. */
     case REFUSAL_REMOVED:
         if (net_is_formed(c) && !strcmp(why->cluster, c->formation.cluster)) {
             formation_removed(&c->formation, why->text);

@@ -91,7 +91,7 @@ static int recover_check(const struct recover *r, struct errmsg *em)
         return 0;
     }
     if (f->phase == FORMATION_REMOVED) {
-        /* its data may be very old, because the other members went on without it */
+        /* a removed node's data may be very old, because the other members went on without it */
         return err_set(em, E_INVALID, "%s", f->removed);
     }
     if (!formation_is_member(f)) {

@@ -24,9 +24,9 @@ struct recover {
     struct env *loop;
     struct rio *rio;
     struct formation formation;
-    struct state *state;                     /* after all entries of the log were applied */
+    struct state *state; /* the replicated state after applying all entries of the log */
     struct raft_configuration configuration; /* the last configuration in the log */
-    uint64_t last_index, last_term;          /* of the log */
+    uint64_t last_index, last_term;          /* index and term of the last entry of the log */
 };
 
 /* Reads the data directory of node `id`. A torn tail is cut, as at each start. E_INVALID: this node

@@ -65,7 +65,7 @@ struct catalog {
     /* counts how often fetched files have replaced the files of this node */
     unsigned generation;
     struct filelist *files; /* all files, in packed form */
-    /* The last file but one, and the last file. Unused entries are empty. */
+    /* [0] is the second newest file, [1] the newest. An entry is empty if there is no such file. */
     struct catalog_entry newest[2];
     char *binlog_dir;
 };

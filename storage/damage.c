@@ -42,11 +42,11 @@ void store_add_damage(struct store *store, const struct store_damage *damage)
     }
 }
 
-/* Is the damaged file older than that file? */
+/* Is the damaged file older than the file `name` of `era`? */
 static bool damage_is_before(const struct store_damage *d, uint64_t era, const char *name)
 {
-    size_t a = strlen(d->name),
-           b = strlen(name); /* after mysql-bin.999999 comes mysql-bin.1000000 */
+    /* a longer name is newer: mysql-bin.1000000 follows mysql-bin.999999 */
+    size_t a = strlen(d->name), b = strlen(name);
     return d->era < era || (d->era == era && (a == b ? strcmp(d->name, name) < 0 : a < b));
 }
 

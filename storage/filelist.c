@@ -38,7 +38,7 @@ struct part {
     _Atomic unsigned refs;
     size_t first, n; /* number of the first file, and how many there are */
     uint64_t era;
-    bool counts; /* each name is the one before, counted up by one */
+    bool counts; /* the file names in this part are numbered consecutively */
     size_t n_bytes;
     uint8_t bytes[];
 };
@@ -178,7 +178,7 @@ static bool count_up(char name[FILELIST_NAME_SIZE])
     return true;
 }
 
-/* Replaces the name of the file before by that of the record. */
+/* `name` has the name of the previous file. Replaces it by the name of this record's file. */
 static bool update_name(const struct record *r, char name[FILELIST_NAME_SIZE])
 {
     if (r->flags & NEXT_NAME) {

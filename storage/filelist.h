@@ -62,7 +62,7 @@ size_t filelist_count(const struct filelist *list);
 struct filelist_file {
     size_t at; /* number of the file, counted from 0 */
     uint64_t era;
-    bool follows_era; /* the first file of its era, but not of the history */
+    bool follows_era; /* this file begins an era, and an earlier era came before it */
     char name[FILELIST_NAME_SIZE];
     uint64_t size; /* bytes; 0 for the newest file */
     uint32_t sum;  /* CRC32C of the whole file; 0: unknown */

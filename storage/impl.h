@@ -30,11 +30,12 @@ enum {
      * the ordinal of the file: enough for 4 million files during the life of a process. */
     WATERMARK_OFFSET_BITS = 42,
     STORE_WALK_MAX = 4 << 20, /* default of walk_max in struct store_options */
-    REBUILD_STEP = 1 << 20,   /* bytes of a file to read for its new index between two jobs */
-    DAMAGED_MAX = 64,         /* remember at most this many files whose index cannot be made */
-    DAMAGES_MAX = 16,         /* the status lists at most this many damaged files */
-    PURGE_STEP = 4,           /* files to unlink between two jobs */
-    OLDER_MAX = 64            /* max files that one store_find_older looks at */
+    /* a rebuild of an index reads this many bytes of the binlog file, then lets other jobs run */
+    REBUILD_STEP = 1 << 20,
+    DAMAGED_MAX = 64, /* remember at most this many files whose index cannot be made */
+    DAMAGES_MAX = 16, /* the status lists at most this many damaged files */
+    PURGE_STEP = 4,   /* a purge unlinks this many files, then lets other jobs run */
+    OLDER_MAX = 64    /* max files that one store_find_older looks at */
 };
 
 enum job_kind {
@@ -55,7 +56,8 @@ enum job_kind {
 struct store_job {
     struct env_msg msg;
     struct store *store;
-    struct store_job *next; /* in the list of waiting jobs: store.held, later writer.waiting */
+    /* link in a list of waiting jobs: first store.held, later writer.waiting */
+    struct store_job *next;
     enum job_kind kind;
     uint64_t index;
     uint64_t offset, boundary;
@@ -103,12 +105,12 @@ struct purge {
     struct filelist *old; /* the list from before the purge; NULL: all purged files are unlinked */
     uint64_t list;        /* number N of that list's file, files.N */
     size_t next, n;       /* the files [next, n) of `old` are still to be unlinked */
-    bool newest_era_ends; /* no file of the newest era of `old` stays */
+    bool newest_era_ends; /* the purge removes even the newest era of `old` completely */
 };
 
 /* The part of a store that only the storage thread changes. */
 struct writer {
-    struct env *env;  /* the storage thread; the loop while the store opens */
+    struct env *env;  /* the env of the storage thread; while the store opens, that of the loop */
     struct errmsg em; /* why a call failed; after that the process ends */
     struct store *store;
     char *data_dir, *binlog_dir;
@@ -117,24 +119,26 @@ struct writer {
     uint64_t end;      /* end of the newest file, including the bytes that are still in `run` */
     uint64_t boundary; /* end of the last transaction in the newest file */
     struct writer_index index;
-    /* Each `..._tail` points to the end of its list. It is valid only while the list has an
-     * item. */
-    struct rebuild *rebuilds, **rebuilds_tail; /* the first one is in progress */
-    struct purge *purging;                     /* NULL: no purge; otherwise its message is posted */
+    /* The queue of indexes to rebuild; the first one is in progress. Each `..._tail` in this struct
+     * points to the end of its list, and is valid only while the list has an item. */
+    struct rebuild *rebuilds, **rebuilds_tail;
+    /* the purge in progress, whose next step is already posted; NULL: none */
+    struct purge *purging;
     bool closing;
     bool dirty; /* the newest file has bytes that are not synced */
     /* Adjacent bytes that are not written yet: [end - run_len, end) of the newest file. */
     uint8_t *run;
     size_t run_len;
-    /* the writes that go back to the loop, as done, when `run` is written */
+    /* Write jobs whose bytes are still in `run`. They go back to the loop when `run` is written. */
     struct store_job *waiting, **waiting_tail;
     /* Raft index of the checkpoint that was found at the start. The files already have the jobs up
      * to it, so those are skipped. */
     uint64_t opened_index;
-    uint64_t last_index;                          /* raft index of the last job */
-    uint64_t checkpoint_index;                    /* raft index of the last checkpoint */
-    uint64_t checkpoint_ordinal, checkpoint_size; /* ordinal and size of its newest file */
-    uint64_t list;                                /* number N of the current list file, files.N */
+    uint64_t last_index;       /* raft index of the last job */
+    uint64_t checkpoint_index; /* raft index of the last checkpoint */
+    /* ordinal and size of the newest file in the last checkpoint */
+    uint64_t checkpoint_ordinal, checkpoint_size;
+    uint64_t list; /* number N of the current list file, files.N */
     struct store_sub *subs;
 };
 
@@ -168,7 +172,8 @@ struct store {
     _Atomic uint64_t watermark;
     /* ordinals of files whose index cannot be made; see storage/rebuild.c */
     _Atomic uint64_t damaged[DAMAGED_MAX];
-    _Atomic unsigned damage_reports; /* reports of damage on their way to the loop */
+    /* number of damage reports that were posted to the loop and have not arrived yet */
+    _Atomic unsigned damage_reports;
     /* The next members are used on the storage thread only. */
     struct writer writer;
     unsigned next_damaged;

@@ -93,7 +93,8 @@ struct index_builder *index_builder_load(const void *data, size_t n, uint64_t er
 uint64_t index_builder_at(const struct index_builder *b); /* offset of the next byte to be given */
 /* place of the last entry; 4 if there is none */
 uint64_t index_builder_place(const struct index_builder *b);
-uint32_t index_builder_tail(const struct index_builder *b); /* `tail` of that entry */
+/* Returns the `tail` of the last entry: the CRC32C of the bytes before its place. */
+uint32_t index_builder_tail(const struct index_builder *b);
 
 /* Takes the next bytes of the file; the first ones have offset 0. Then give the transaction ends in
  * these bytes, and call index_builder_settle. The bytes must stay valid until then. */
@@ -129,7 +130,8 @@ struct index_walk {
     uint64_t place;  /* place of the last entry that was read */
     uint64_t hashes; /* number of HASH records so far */
     unsigned in_group;
-    bool vague; /* a record had flag 1, so all sets from there on are empty */
+    /* a record had flag 1: from there on GTIDs cannot locate a place, so all sets are empty */
+    bool vague;
     bool sealed;
 };
 
@@ -158,7 +160,7 @@ int index_check_sealed(const void *data, size_t n, uint64_t era, const char *nam
                        struct errmsg *em);
 
 struct index_place {
-    uint64_t offset; /* 0: there is no place */
+    uint64_t offset; /* offset in the binlog file; 0: no place was found */
     uint32_t tail;
 };
 

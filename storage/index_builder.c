@@ -33,7 +33,7 @@ struct index_builder {
         uint32_t crc;
         uint64_t total, hashes;
     } firm;
-    /* about the bytes of the file that were given */
+    /* The next fields describe the bytes of the binlog file that the builder has got. */
     uint64_t at;
     const uint8_t *last; /* the bytes given last: [at - last_n, at) */
     size_t last_n;
@@ -45,7 +45,7 @@ struct index_builder {
     uint8_t *full;      /* hashes of full blocks that are not written yet */
     size_t n_full, cap_full;
     uint64_t hashes_put;
-    /* about the transactions that were given */
+    /* The next fields describe the transactions that the builder has got. */
     uint64_t end;   /* the last transaction end that was given */
     uint64_t place; /* place of the last entry */
     uint32_t place_tail;

@@ -40,7 +40,7 @@ struct install_context {
     const char *data_dir;
     const struct filelist *files;       /* the list of the files to install; NULL: no file */
     size_t from;                        /* ignore the files of the list before this number */
-    const char *binlog_dir, *index_dir; /* the files and their indexes are moved to these */
+    const char *binlog_dir, *index_dir; /* where the files and their indexes are moved to */
 };
 
 /* Calls each() for the eras that have a directory in fetch/, with its path. */

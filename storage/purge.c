@@ -129,7 +129,7 @@ void purge_finish(struct writer *w)
     if (w->purging && w->purging->old) {
         purge_step_or_die(w->purging, SIZE_MAX);
     }
-    w->purging = NULL; /* the purge has a posted message, which frees it */
+    w->purging = NULL; /* the purge's message is still posted; its handler frees the purge */
 }
 
 void purge_make_way(struct writer *w, const struct catalog_file *file)
@@ -219,7 +219,7 @@ int purge_resume(struct writer *w, uint64_t list, const struct filelist *files, 
 {
     struct filelist *old;
     size_t first = 0;
-    /* the next list exists if the node stopped before a checkpoint named it */
+    /* remove the next list file: it exists if the node stopped before a checkpoint named it */
     int rv = dirs_unlink(w->env, checkpoint_list_path(w->binlog_dir, list + 1), em);
     rv = rv || list == CHECKPOINT_FIRST_LIST
              ? rv

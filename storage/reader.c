@@ -106,7 +106,7 @@ static int reader_load_held(struct reader *r, struct catalog_file *file, struct 
     if (filelist_find_era(files, file->era, &at)) {
         return filelist_before(files, at, &r->held, em);
     }
-    /* the file was removed while it was being read */
+    /* the file's era was removed from the list while the file was being read */
     r->held = file->state_before ? gtid_set_copy(file->state_before) : NULL;
     return 0;
 }
@@ -141,7 +141,7 @@ int reader_open_file(struct reader *r, struct catalog_file *file, struct errmsg 
 static int reader_enter_file(struct reader *r, struct catalog_file *next, struct errmsg *em)
 {
     if (!r->by_gtid && next->era != r->file->era) {
-        /* a reader that came here from an older era ends here too */
+        /* a reader by position stops at the end of every era, even if it came from an older one */
         return err_set(em, READER_ERA_END, "%s is the last file of era %llu", r->file->path,
                        (unsigned long long)r->file->era);
     }

@@ -27,7 +27,8 @@ enum {
     /* The index of a file is being made again. Try again at the next changed(). A reader that is
      * already open stays usable. */
     READER_INDEXING = E_BUSY,
-    READER_ERA_END = E_CLOSED, /* by position: the era ends here, and a newer one follows */
+    /* a reader by position has come to the end of its era, and a newer era follows */
+    READER_ERA_END = E_CLOSED,
     /* MariaDB: the replica's GTID is not in the log, which has higher numbers of its domain. See
      * reader_missing_gtid. */
     READER_DIVERGED = E_CONTRADICTION,

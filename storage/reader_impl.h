@@ -40,10 +40,10 @@ struct reader {
     struct event_format format;
     struct buf fde; /* the format description event; empty: not read yet */
     struct txn txn;
-    bool shown; /* an event of this file was returned */
+    bool shown; /* the reader has returned at least one event of the current file */
     /* for leaving out transactions that the replica has */
     bool by_gtid;
-    bool leaving_out; /* the open transaction is left out */
+    bool leaving_out; /* the reader is skipping the current transaction */
     bool crossed;     /* this is a reader by position that came from an older era */
     /* The GTIDs that the cluster had before the era of the file. NULL in the first era, and for
      * MySQL readers by GTID. */
@@ -67,7 +67,7 @@ struct reader {
     struct gtid_set *jump_state; /* MariaDB: the GTIDs of the file before that place */
     bool landed;                 /* the next event is the first one after a jump */
     /* for returning large events in pieces */
-    size_t cut_size; /* larger events are returned in pieces; 0: never */
+    size_t cut_size; /* events with more bytes than this are returned in pieces; 0: never */
     struct {
         uint64_t at;
         size_t left;
@@ -84,9 +84,10 @@ struct reader {
         bool known;
         uint8_t *hash;
         size_t n;
-        uint64_t size;     /* end of the last block that has a hash */
-        uint64_t block;    /* bytes of a block */
-        uint64_t from, to; /* these bytes have been compared with their hashes */
+        uint64_t size;  /* end of the last block that has a hash */
+        uint64_t block; /* bytes of a block */
+        /* the bytes between these offsets have been checked against their hashes */
+        uint64_t from, to;
     } hashes;
     bool skipped;
     char skipped_file[STORE_NAME_SIZE];
@@ -113,7 +114,7 @@ bool reader_replica_has(struct reader *r, const struct gtid *gtid);
 /* Looks in the index for the last place before which the replica has everything, and sets r->jump.
  * Returns 0 or READER_INDEXING. */
 int reader_find_jump(struct reader *r);
-/* the same for the last place at or before the position */
+/* Like reader_find_jump, but looks for the last place at or before `position`. */
 int reader_find_position(struct reader *r, uint64_t position);
 /* Continues at r->jump. */
 void reader_jump(struct reader *r);

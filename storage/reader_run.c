@@ -100,7 +100,7 @@ static int part_of_events(struct reader *r, struct part **part, struct errmsg *e
     return rv;
 }
 
-/* Finds a kept part that has offset `at`. */
+/* Finds a cached part of the file that contains offset `at`. */
 static struct part *part_find(const struct reader *r, uint64_t at, bool block)
 {
     for (size_t i = 0; i < SUB_PARTS; i++) {
@@ -114,7 +114,7 @@ static struct part *part_find(const struct reader *r, uint64_t at, bool block)
     return NULL;
 }
 
-/* Gives a kept part, or reads a new one if there is none. With `again`, always reads a new one. */
+/* Gives the cached part at `at`, or reads it if there is none. With `again`, always reads it. */
 static int part_get(struct reader *r, uint64_t at, bool block, bool again, struct part **part,
                     struct errmsg *em)
 {

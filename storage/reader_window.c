@@ -92,7 +92,8 @@ static int reader_load_hashes(struct reader *r, struct errmsg *em)
     const struct catalog_entry *end;
     uint64_t size;
     bool bare = r->format.checksum == CHECKSUM_NONE;
-    if (!store_sub_visible_end(r->sub, &end, &size)) { /* a reset has put all files away */
+    /* no file is visible, because a reset has moved them all away */
+    if (!store_sub_visible_end(r->sub, &end, &size)) {
         return err_set(em, READER_PURGED, "%s was put away", r->file->path);
     }
     bool sealed = end->file->ordinal != r->file->ordinal;

@@ -38,7 +38,7 @@ static void rebuild_free(struct rebuild *job)
 
 void rebuild_drop_all(struct writer *w)
 {
-    /* The first job has a posted message. When that arrives, rebuild_step frees the job. */
+    /* The first job is not freed here: its message is posted, and rebuild_step will free it. */
     struct rebuild *job = w->rebuilds ? w->rebuilds->next : NULL;
     while (job) {
         struct rebuild *next = job->next;

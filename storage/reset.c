@@ -77,7 +77,7 @@ static int decode_note(const struct buf *b, struct reset_note *note)
                                        : E_CORRUPT;
 }
 
-/* E_NOTFOUND: there is no note. */
+/* Reads binlog/reset, the note that a reset is in progress. E_NOTFOUND: there is no such file. */
 static int read_note(struct writer *w, struct reset_note *note, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/reset", w->binlog_dir);
@@ -107,7 +107,7 @@ static int reset_move_era(struct writer *w, const char *to, uint64_t era, struct
         env_log(w->env, ENV_INFO, "moved the files of an old era era=%llu path=%s",
                 (unsigned long long)era, there);
     }
-    return rv == E_NOTFOUND ? 0 : rv; /* not found: it was moved before a crash */
+    return rv == E_NOTFOUND ? 0 : rv; /* not found: the era was moved before a crash */
 }
 
 static int reset_move_all(struct writer *w, const struct filelist *old, const char *keep,

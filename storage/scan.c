@@ -319,7 +319,8 @@ static void scan_give(struct scan *s, uint64_t at, const uint8_t *bytes, size_t 
     struct buf *w = &s->window.bytes;
     size_t used = (size_t)(s->at - s->window.at);
     if (used > w->len / 2) {
-        /* Remove the used bytes only if fewer bytes have to be moved for that. */
+        /* Removing the scanned bytes moves the rest, so do it only when the rest is the smaller
+         * part. */
         buf_consume(w, used);
         s->window.at = s->at;
     }

@@ -127,7 +127,9 @@ void store_install(struct store *store, const struct install *install, void (*do
  * that store_keep_ok accepts. The next file must have a higher era. A reader of one of the old
  * files can read it to its end. After that it gets READER_PURGED, as soon as a new file exists. */
 enum { STORE_KEEP_SIZE = 64 };
-bool store_keep_ok(const char *name); /* letters and digits; after the first character also "-_." */
+/* Is this a valid name for `keep`? It may have letters and digits, and after the first character
+ * also "-", "_" and ".". */
+bool store_keep_ok(const char *name);
 void store_reset(struct store *store, uint64_t index, const char *keep);
 
 /* Syncs what the earlier jobs wrote, writes a durable checkpoint, then calls done(arg). The
@@ -151,7 +153,7 @@ struct store_age_search {
     uint64_t era;
     char name[256];
     bool more;
-    struct errmsg em; /* not empty: an error ended the search at the file `name` */
+    struct errmsg em; /* if not empty, this error has ended the search at the file `name` */
 };
 void store_find_older(struct store *store, struct store_age_search *older, void (*done)(void *arg),
                       void *arg);

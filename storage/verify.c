@@ -61,7 +61,7 @@ struct verify {
     struct env_timer pause;
     struct file_check check;
     size_t at;
-    uint64_t bytes_before; /* bytes of the files that are done */
+    uint64_t bytes_before; /* total bytes of the files that are already checked */
     uint64_t began;
     bool over;
     unsigned sent;

@@ -19,23 +19,23 @@ struct verify_file {
      * written already (see store_drain). */
     uint64_t size;
     bool sealed;  /* nothing will be added to the file */
-    uint32_t sum; /* CRC32C of all its bytes; 0: unknown */
+    uint32_t sum; /* the expected CRC32C of the whole file; 0: unknown */
 };
 
 enum verify_verdict {
     VERIFY_SOUND,
     VERIFY_DAMAGED,       /* the file does not hold what was written */
     VERIFY_INDEX_DAMAGED, /* the file is sound, but its index is missing or damaged */
-    /* its index was missing or damaged, and was made again (only with `rebuild`) */
+    /* the file's index was missing or damaged, and was made again (only with `rebuild`) */
     VERIFY_INDEX_MADE,
-    VERIFY_UNREADABLE /* a call failed, so nothing can be said */
+    VERIFY_UNREADABLE /* a file operation failed, so it is unknown whether the file is sound */
 };
 
 struct verify_result {
     const struct verify_file *file; /* valid during the callback */
     uint64_t events;
     enum verify_verdict verdict;
-    const char *text; /* what is wrong, with the file; "" if nothing is */
+    const char *text; /* what is wrong, including the file's name; "" if nothing is */
 };
 
 struct verify_handler {

@@ -81,7 +81,7 @@ void writer_publish(struct writer *w)
     struct catalog_file *file = writer_newest_file(w);
     uint64_t watermark = file ? watermark_of(file->ordinal, w->boundary) : 0;
     uint64_t before = atomic_exchange(&w->store->watermark, watermark);
-    /* while there are files, it never goes back, because readers may have read up to `before` */
+    /* while there are files, the watermark never goes back: readers may have read up to `before` */
     CHECK(watermark >= before || !file);
     if (watermark != before) {
         catalog_wake(w);
@@ -312,7 +312,7 @@ void writer_close(struct writer *w)
     writer_close_files(w);
     w->closing = true;
     rebuild_drop_all(w);
-    w->purging = NULL; /* the purge has a posted message, which frees it */
+    w->purging = NULL; /* the purge's message is still posted; its handler frees the purge */
     catalog_unref(w->catalog);
     w->catalog = NULL;
     mem_free(w->run);

@@ -20,7 +20,7 @@
 
 #include <stdio.h>
 
-/* log a scan that has to read more bytes than this */
+/* if resuming the index has to read more bytes than this, a line is logged */
 enum { LONG_LOOK = 256 << 20 };
 
 void writer_index_close(struct writer *w)

@@ -11,7 +11,7 @@ struct config {
     char data_dir[1024];
     struct env_addr mysql_listen;
     bool has_mysql_listen;
-    struct env_addr mysql_advertise; /* port 0: not given */
+    struct env_addr mysql_advertise; /* address that replicas are told; port 0: not configured */
     char socket[108];
     char mysql_ssl_ca[1024], mysql_ssl_cert[1024], mysql_ssl_key[1024];
     struct env_addr raft_listen;
@@ -27,7 +27,7 @@ struct config {
     size_t n_join;
     struct env_addr http_listen;
     bool has_http_listen;
-    char alarm_command[1024]; /* path; "": none */
+    char alarm_command[1024]; /* path of the program that is run for each alarm; "": none */
     /* an administrator's account on the database servers, for changes of the master; "": none */
     char failover_user[97], failover_password_file[1024], failover_ssl_ca[1024];
     char failover_command[1024]; /* path of the program that announces a new master; "": none */

@@ -32,7 +32,7 @@ struct control {
      * is accepted */
     struct source_tables *tables;
     struct lag *lag;
-    uint64_t started_wall;   /* start of this process, microseconds */
+    uint64_t started_wall;   /* start of this process, microseconds since 1970 */
     const char *server_uuid; /* of this node */
     uint32_t server_id;
     /* when the certificates for clients and for the other members expire, in seconds since 1970; 0:
@@ -48,12 +48,13 @@ struct control {
     _Atomic bool closing; /* the node is closing; `thread` reads this, too */
     /* control_change.c: changes whose work runs on `thread`, or waits for it */
     struct control_change *working;
-    struct env *thread;               /* control_change.c: for slow work; NULL until it is needed */
-    bool sealing;                     /* passwords.c: old passwords are being encrypted */
-    struct verify_run *verifying;     /* sql_check.c: the CHECK BINARY LOGS that runs */
-    struct purge_find *purges;        /* sql_purge.c: PURGE statements that wait */
-    struct sql_waiting *waiting;      /* sql_run.c: statements that wait */
-    struct judge_run *judging;        /* errant.c: verdicts that wait for their alarm */
+    struct env *thread;           /* control_change.c: for slow work; NULL until it is needed */
+    bool sealing;                 /* passwords.c: old passwords are being encrypted */
+    struct verify_run *verifying; /* sql_check.c: the CHECK BINARY LOGS that runs */
+    struct purge_find *purges;    /* sql_purge.c: PURGE statements that wait */
+    /* sql_run.c: statements that wait for a GTID or until a certain time */
+    struct sql_waiting *waiting;
+    struct judge_run *judging; /* errant.c: verdicts that wait until their alarm is committed */
     struct trial_login *trial_logins; /* sql_source.c: trial logins at the source */
     /* errant.c: judges replicas that have more than this node; NULL in some tests: nobody judges
      * them */
@@ -91,7 +92,8 @@ void control_close(struct control *control);
 /* Sends request->reply to the worker that the request came from. Call it on the loop, once, when
  * the reply is complete. */
 void control_reply(struct sql_request *request);
-/* Replies that the node is closing. `unknown`: the statement may have taken effect. */
+/* Replies with the error "Server shutdown in progress". `unknown`: the error also says that the
+ * statement may have taken effect. */
 void control_reply_closing(struct sql_request *request, bool unknown);
 
 /* Changes the replicated state.

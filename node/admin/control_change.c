@@ -196,7 +196,7 @@ static void change_work_done(struct env_msg *msg)
     change->next = NULL;
     if (change->request) {
         queue_change(change);
-    } else { /* control_close has sent the reply */
+    } else { /* the node is closing, and the client already has its reply */
         free_change(change);
     }
 }

@@ -204,7 +204,8 @@ static void propose_end(struct judge_run *c, const struct alarm *before)
              "it no longer has errant transactions; it had %.400s", before->from);
     env_log(c->control->loop, ENV_INFO, "alarm: kind=%s ends replica=%s",
             alarm_kind_text(e.alarm.kind), c->what.name);
-    propose_alarm_entry(c, &e, NULL); /* the second proposal reports the result */
+    /* no callback: the acknowledgement below reports the result */
+    propose_alarm_entry(c, &e, NULL);
     e.verb = ALARM_ACKNOWLEDGE;
     propose_alarm(c, &e);
 }
@@ -385,7 +386,7 @@ enum {
     LOOK_S = 1,        /* seconds between two comparisons with what this node holds */
     HOLD_S = 5,        /* seconds after which a replica is served although it could not be judged */
     AGAIN_S = 2,       /* seconds after which the leader is asked again if it gave no verdict */
-    AGAIN_FINE_S = 30, /* the same if it found no errant transactions */
+    AGAIN_FINE_S = 30, /* seconds until the leader is asked again if it found nothing errant */
     NAMED_MAX = 2000   /* maximum length of the GTIDs in a log line, bytes */
 };
 

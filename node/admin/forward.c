@@ -95,7 +95,8 @@ static void forward_timer_fired(struct env_timer *timer)
 
 void forward_applied(struct forward *f)
 {
-    if (f->requests) { /* The state machine is running now. Reply later, from a message. */
+    /* This call comes from inside the state machine, so send the replies later, from a message. */
+    if (f->requests) {
         post_due_replies(f);
     }
 }

@@ -256,7 +256,7 @@ struct retention {
     struct store_age_search older;
     /* busy: a search, a question to the members or a proposal is under way */
     bool leading, busy, stopped;
-    struct filelist_file stays;     /* the oldest file that is not due */
+    struct filelist_file stays;     /* the oldest file that age and total size allow to stay */
     char warned_of[FILE_NAME_SIZE]; /* the last warning was about this file */
 };
 

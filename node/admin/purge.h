@@ -11,9 +11,10 @@
 
 /* the result of purge_plan; files are counted from the oldest one */
 struct purge_plan {
-    size_t wanted;             /* files that are due: [0, wanted) */
-    size_t n;                  /* files that may be removed: [0, n) */
-    char file[FILE_NAME_SIZE]; /* if n < wanted: the first due file that stays, and the reason */
+    size_t wanted; /* number of files that the caller wants to remove */
+    size_t n;      /* how many of those may be removed now */
+    /* if n < wanted: the oldest file that must stay; `why` has the reason */
+    char file[FILE_NAME_SIZE];
     char why[400];
     char replica[176]; /* the replica that needs the file; "": there is another reason */
 };
@@ -30,11 +31,11 @@ void purge_plan(const struct control *control, size_t wanted, bool force, struct
 bool purge_alarm(const struct control *control, const struct purge_plan *plan,
                  struct entry_alarm *e);
 
-/* Puts the log entry that removes the first n files; n > 0. */
+/* Appends to `entry` the log entry that removes the oldest n files; n > 0. */
 void purge_entry(const struct state *state, size_t n, struct buf *entry);
 
-/* Writes to *need the oldest file that replicas of this node need. era 0: none that could be
- * purged. The other members get it in this node's report. */
+/* Writes to *need the oldest file that replicas of this node need. need->era is 0 if they need no
+ * file that could be purged. This node's report passes *need on to the other members. */
 void purge_own_need(const struct control *control, struct cluster_need *need);
 
 /* ---- removing files automatically ---- */

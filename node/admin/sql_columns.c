@@ -269,7 +269,7 @@ static void put_column_fact(const struct columns_question *q, const struct table
         break;
     case COLUMN_DEFAULT: table_text(q->answer, NULL); break;
     case COLUMN_KEY: table_text(q->answer, column->is_key ? "PRI" : ""); break;
-    default: table_text(q->answer, ""); break; /* no event contains the other values */
+    default: table_text(q->answer, ""); break; /* binlog events do not have the other facts */
     }
 }
 

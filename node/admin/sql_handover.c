@@ -10,10 +10,12 @@
 #include <stdio.h>
 #include <strings.h>
 
-/* The error of a step that the record does not allow. Trying it again does not help. */
+/* MySQL error number for a step that the handover's record does not allow. A retry does not
+ * help. */
 enum { STEP_REFUSED = 1210 };
 
-/* False: the statement has failed, or runs again when this node is up to date. */
+/* True: a majority has confirmed that this node is up to date. False: the handler must return; the
+ * statement has failed, or will run again when the confirmation has come. */
 static bool majority_confirms(struct sql_call *call)
 {
     sql_wants_current(call);
@@ -23,7 +25,8 @@ static bool majority_confirms(struct sql_call *call)
     return call->request->current > 0;
 }
 
-/* Why may the old master's binlog not be cut at the end of its era? "": it may. */
+/* Returns the reason why the old master's binlog must not be cut at the end of its era. "": cutting
+ * is safe. */
 static const char *doubt_about_end(const struct cluster *cluster, const struct era_end *end)
 {
     const struct state *state = cluster_state(cluster);
@@ -65,7 +68,8 @@ void sql_show_handovers(struct sql_call *call)
     reply_rows(call->reply, table);
 }
 
-/* SHOW SOURCE: where should clients write? There is no row between two masters. */
+/* SHOW SOURCE: the address at which clients should write. There is no row during a handover, from
+ * the end of the old master's era until the new master is writable. */
 void sql_show_master(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
@@ -119,7 +123,7 @@ static bool build_handover(struct control *control, const void *what, struct rep
     return true;
 }
 
-/* Takes one of these words, and returns its place in the list. */
+/* Reads one of `words`, and returns its index. Any other token is a syntax error. */
 static size_t read_one_of(struct sql_call *call, const char *const *words, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
@@ -140,7 +144,8 @@ static bool read_server_address(struct sql_call *call, struct env_addr *addr)
             sql_error(call, STEP_REFUSED, "HY000", "invalid address '%.64s'", text));
 }
 
-/* The master may have changed while the runner made its checks, for example by a failover. */
+/* Refuses a promotion while the cluster receives a master's binlog. The runner has checked that
+ * too, but the master may have changed since then, for example by a failover. */
 static void refuse_if_master_answers(struct sql_call *call)
 {
     struct source_status link;

@@ -68,7 +68,8 @@ static inline void sql_wants_current(const struct sql_call *call)
 #define SQL_HELD "held" /* the GTIDs that this node holds now, even if other nodes hold more */
 /* where the newest binlog file ends: "FILE:POSITION", a blank, and MariaDB's GTID position there */
 #define SQL_LOG_END "log end"
-/* no value; only makes sure that this node has everything that was committed before */
+/* Has no value. Asking for it makes the statement wait until this node has everything that was
+ * committed before the statement came. */
 #define SQL_CURRENT "current"
 /* Asks for a value that only the loop knows. Returns NULL if the loop has not sent it yet. Then the
  * handler must return. The statement runs again from its beginning when the loop has sent the value
@@ -110,7 +111,8 @@ bool sql_columns_of_binlog(struct sql_call *call);
 
 /* ---- helpers of several handlers ---- */
 
-/* For a handler of several statements: is this word among the first words of the one that runs? */
+/* For a handler that serves several statements: does `word` occur in the keywords that the running
+ * statement begins with (sql_row.words)? */
 static inline bool sql_row_has(const struct sql_call *call, const char *word)
 {
     return strstr(call->row->words, word) != NULL;
@@ -122,7 +124,7 @@ const char *sql_needed(uint32_t roles);
 bool sql_require_role(struct sql_call *call, uint32_t roles);
 /* Changes the replicated state, and replies when the change is committed: see control_change. */
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n);
-/* Takes a string. If it does not fit, the error names `option`. */
+/* Reads the next token, a string, into `to`. If it is too long, the error names `option`. */
 bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t size);
 /* Logs in to a server with the cluster's account, and replies whether that has worked. */
 void sql_try_login_at(struct sql_call *call, const struct env_addr *addr);

@@ -158,7 +158,8 @@ static int list_events(struct event_listing *l, struct errmsg *em)
         }
         l->way += ev.n;
         if (is_too_early(l, &ev)) {
-            /* Show this event, because the client can continue at its end. */
+            /* The search has read too much. Show this event although it is too early, so that the
+             * client can continue at its end. */
             if (l->way > EVENTS_WAY) {
                 put_event(l, &ev);
                 reply_note(

@@ -20,8 +20,10 @@ enum { REPLICAS_MAX = 200 };
 struct metric_rows;
 
 struct metric {
-    const char *variable; /* of SHOW STATUS; NULL: make() puts the rows */
-    /* with a label, if several variables share the metric; "": there is no metric */
+    /* the variable of SHOW STATUS that has the value; NULL: make() adds the rows */
+    const char *variable;
+    /* The metric's name, with a label if several variables share the metric. "": the variable has
+     * no metric. */
     const char *name;
     const char *help;
     bool at_leader; /* only the leader knows the value */

@@ -240,14 +240,15 @@ bool sql_prepare(struct sql_session *session, const char *text, size_t n, struct
 
 enum {
     WAITERS_MAX = 1024,           /* maximum number of statements that wait at the same time */
-    WAITERS_OF_ACCOUNT_MAX = 256, /* the same for one account */
+    WAITERS_OF_ACCOUNT_MAX = 256, /* maximum number of waiting statements of one account */
     SOON_MS = 1, /* milliseconds from applying a log entry to checking the waiting statements */
     LOOK_S = 1   /* seconds between two checks if no log entry is applied */
 };
 
 struct waiter {
     struct sql_request *request;
-    struct gtid gtid; /* the statement waits for it; no flavour: it only waits until `until` */
+    /* the GTID that the statement waits for; unset (no flavour): it only waits until `until` */
+    struct gtid gtid;
     uint64_t until;
 };
 

@@ -70,7 +70,7 @@ struct trial_login {
     struct control *control;
     struct sql_request *request;
     struct client *client;
-    control_build *build; /* NULL: only the login is wanted */
+    control_build *build; /* makes the change after a successful login; NULL: only test the login */
     void *what;
     size_t n;
 };

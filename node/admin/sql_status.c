@@ -217,7 +217,9 @@ static void put_source(const struct status_facts *f, struct table *t)
 
 static void put_newest_handover(const struct status_facts *f, struct table *t)
 {
-    enum { TELL_S = 60 }; /* the operator's command should have succeeded after this time */
+    /* seconds after the start of a handover; then status warns if the [failover] command has not
+     * succeeded */
+    enum { TELL_S = 60 };
     const struct handover *h = handover_newest(f->state), *untold = handover_untold(f->state);
     const struct control *control = f->control;
     char text[1024] = "", since[SQL_TIME_SIZE];

@@ -342,7 +342,8 @@ static bool is_about_server(const struct sql_token *from)
     return innodb || (t->kind == TOKEN_MARK && strcmp(t->text, "=") == 0);
 }
 
-/* Monitoring tools ask such questions. The answer is an empty table, without asking the source. */
+/* Answers a SELECT about the server itself (is_about_server), as monitoring tools send it, with an
+ * empty table. The source is not asked. False: this function does not answer the statement. */
 static bool answer_about_server(struct sql_call *call)
 {
     const struct sql_token *t = sql_peek(call), *from = t;

@@ -10,7 +10,9 @@ static void budget_add(struct budget *b, const struct budget_part *part, size_t 
 
 bool budget_take(struct budget *b, struct budget_part *part, size_t bytes)
 {
-    size_t more = bytes - part->bytes; /* less than before: it wraps around, and so do the sums */
+    /* If the session shrinks, `more` wraps around. Adding it to the unsigned sums then
+     * subtracts. */
+    size_t more = bytes - part->bytes;
     budget_add(b, part, more);
     if (bytes > part->bytes && bytes > BUDGET_SMALL &&
         (b->all > BUDGET_ALL || b->of_account[part->account] > BUDGET_EACH)) {

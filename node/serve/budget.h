@@ -33,7 +33,7 @@ struct budget_part {
 /* Sets the memory that the session holds to `bytes`. False: that is too much, and nothing changes.
  * Less than before is always accepted. */
 bool budget_take(struct budget *budget, struct budget_part *part, size_t bytes);
-/* The session belongs to another account from now on. */
+/* From now on, counts the session's memory against this account. */
 void budget_name(struct budget *budget, struct budget_part *part, const char *account);
 
 #endif

@@ -378,7 +378,9 @@ void dump_held(struct dump *d, const struct gtid_set *held)
 void dump_current(struct dump *d, int status)
 {
     struct errmsg em;
-    if (status) { /* No error packet: the client would conclude that its position does not exist. */
+    /* Send no error packet: it would make the client conclude that the requested position does
+     * not exist. */
+    if (status) {
         (void)err_set(&em, status, "timed out: this node does not reach a majority of the cluster");
         dump_drop(d, status, &em);
     } else {

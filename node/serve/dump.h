@@ -36,6 +36,6 @@ void dump_current(struct dump *dump, int status);
  * SERVE_ERRANT, those that no other server has. The dump may be over afterwards. */
 void dump_judged(struct dump *dump, enum serve_verdict verdict, const struct gtid_set *gtids);
 
-struct dump *dump_next(struct dump *dump); /* in the list of dumps that the worker keeps */
+struct dump *dump_next(struct dump *dump); /* returns the next dump in the worker's list */
 
 #endif

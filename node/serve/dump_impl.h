@@ -11,7 +11,7 @@ enum {
     DUMP_EVENT = 12 << 10, /* bytes; larger events are sent in pieces */
     /* bytes that may always wait for a replica, however many replicas there are */
     DUMP_QUEUE_MIN = 16 << 10,
-    /* bytes of an event that the node makes itself; a GTID_LIST can be large */
+    /* maximum bytes of an event that the node makes itself; a GTID_LIST can be large */
     DUMP_ARTIFICIAL_MAX = 64 << 20
 };
 
@@ -45,9 +45,10 @@ struct dump {
 
     /* what the replica asked for */
     enum dump_mode mode;
-    enum flavour gtid_flavour;    /* flavour of `have`; NONE for a dump by position */
-    struct gtid_set *have;        /* the transactions that the replica has */
-    char file[DUMP_FILE_MAX + 1]; /* "": none was named, or the name is invalid (bad_name) */
+    enum flavour gtid_flavour; /* flavour of `have`; NONE for a dump by position */
+    struct gtid_set *have;     /* the transactions that the replica has */
+    /* the file to begin with; "": the replica named none, or an invalid one (bad_name) */
+    char file[DUMP_FILE_MAX + 1];
     bool bad_name;
     uint64_t position;
     /* Set if the reader is the leader of another Holdfast cluster: it reads this era, and no later
@@ -57,7 +58,7 @@ struct dump {
      * with the same separator. 0: it gave no era. */
     uint64_t named_era;
     char separator;
-    char name[STORE_NAME_SIZE + 24]; /* buffer for a file name in that form */
+    char name[STORE_NAME_SIZE + 24]; /* buffer for a file name with its era: ERA/FILE or ERA.FILE */
     uint32_t server_id;
     char uuid[UUID_TEXT_SIZE];
     uint64_t period;     /* heartbeat interval, ns; 0: no heartbeats */
@@ -92,7 +93,7 @@ struct dump {
     /* The replica has been told where the reader begins. So `new_file` of the reader's first event
      * is ignored. */
     bool announced;
-    bool old_format; /* the last format description does not know HEARTBEAT_V2 */
+    bool old_format; /* the server that wrote the current file does not know HEARTBEAT_V2 events */
     /* Format descriptions are sent with the field `created` set to 0. Otherwise they would tell the
      * replica that the source was restarted. */
     bool created_0;
@@ -120,8 +121,8 @@ struct dump {
     bool ends;              /* the event that is sent in pieces ends a transaction */
     bool inside;            /* the replica has received only a part of a transaction */
     bool last;              /* the node is ending: stop after this transaction */
-    bool level;             /* everything up to the watermark was sent */
-    bool moved;             /* the position has changed since the loop was told */
+    bool level;             /* the replica is up to date: everything up to the watermark was sent */
+    bool moved;             /* the position has changed since it was last reported to the loop */
     struct env_timer timer; /* for heartbeats */
     uint64_t last_sent;
     uint64_t events;

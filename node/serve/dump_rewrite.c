@@ -86,7 +86,7 @@ static bool make_dummy(uint8_t *event, size_t n, uint8_t type)
         event[TYPE_AT] = EVENT_USER_VAR;
         body[0] = (uint8_t)len;
         memcpy(body + 4, name, len); /* at most 9 letters */
-        body[4 + len] = 1;           /* NULL */
+        body[4 + len] = 1;           /* the variable's value is NULL */
     } else {
         char text[80];
         size_t room = n - QUERY_HEADER - 1;

@@ -123,7 +123,7 @@ void dump_put_format(struct dump *d, const struct event_format *format, const ui
     }
     if (d->created_0) {
         how |= EVENT_FDE_CREATED_0;
-        /* MariaDB: only in the first format description */
+        /* MariaDB clears `created` only in the first format description, MySQL in all of them. */
         d->created_0 = d->gtid_flavour == FLAVOUR_MYSQL;
     }
     buf_reset(&d->scratch);
@@ -265,7 +265,7 @@ void dump_put_event(struct dump *d, const struct reader_event *ev)
     const uint8_t *fde;
     size_t n;
     const struct event_format *format = reader_format(d->reader, &fde, &n);
-    CHECK(format); /* the reader returns no event before it */
+    CHECK(format); /* the reader returns no event before it has a format description */
     if (ev->skipped) {
         dump_take_skipped(d, ev->skipped_file, ev->skipped_end);
     }

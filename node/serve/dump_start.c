@@ -436,7 +436,9 @@ struct dump *dump_new(struct session *s, const struct packet *p)
         dump_free(d);
         return NULL;
     }
-    if (!d->non_block) { /* at its end the kernel could still hold back a part of the last record */
+    /* No kernel TLS for a non-blocking dump: when that dump ends, the kernel could still hold back
+     * a part of the last TLS record. */
+    if (!d->non_block) {
         use_kernel_tls(s);
     }
     return d;

@@ -33,7 +33,7 @@ enum {
     /* connections above the limit that may get error 1040 at the same time; more are just closed */
     SESSIONS_REFUSED = 256,
     DESCRIPTORS_RESERVED = 128, /* file descriptors for files, readers and the source */
-    /* return_free_memory does nothing while sessions_peak is lower than this */
+    /* free memory is returned to the system only after a peak of at least this many sessions */
     CROWD = 64,
     /* milliseconds; a client that has not logged in after this time may be dropped to make room for
      * a new one */
@@ -65,7 +65,7 @@ struct session_slot {
 
 struct connected_replica {
     struct serve_replica replica;
-    bool ending; /* it was told to end, because a newer dump of the same replica has begun */
+    bool ending; /* the session was told to end, because its replica has begun a newer dump */
     struct connected_replica *next;
 };
 

@@ -24,14 +24,14 @@ struct serve_replica {
     char peer[300];
     char host[64]; /* the host that it registered with (report_host) */
     uint16_t port;
-    bool gtid;       /* it has sent the GTIDs that it has */
+    bool gtid;       /* the replica has sent its GTID set with the dump request */
     bool registered; /* it has sent COM_REGISTER_SLAVE */
-    uint64_t era;    /* era of the file; 0: it is not known yet where the replica will read */
-    /* It waits for a file or a position that does not exist yet, so it needs none of the existing
-     * files. */
+    uint64_t era;    /* era of `file`; 0: it is not known yet where the replica will read */
+    /* The replica waits for a file or a position that does not exist yet, so it needs none of the
+     * existing files. */
     bool waits;
     char file[FILE_NAME_SIZE];
-    /* offset in `file` up to which events were sent, or at which it wants to begin */
+    /* offset in `file` up to which events were sent, or at which the replica wants to begin */
     uint64_t position;
     bool level; /* everything up to the watermark was sent */
     uint64_t since_wall;
@@ -49,7 +49,7 @@ enum serve_verdict {
 /* Counted on all workers, read on any thread. */
 struct serve_counters {
     _Atomic uint64_t logins_failed;  /* refused: unknown account or wrong password */
-    _Atomic uint64_t logins_delayed; /* of these, logins whose refusal was delayed */
+    _Atomic uint64_t logins_delayed; /* failed logins whose refusal was delayed (throttle.h) */
     _Atomic uint64_t questions;      /* statements from clients */
 };
 
@@ -144,7 +144,7 @@ struct serve_session {
 /* Calls each() for all such connections, in no particular order. */
 void serve_each_session(struct serve *serve,
                         void (*each)(void *arg, const struct serve_session *session), void *arg);
-/* all connections, also those of replicas */
+/* Returns the number of all connections, including those of replicas. */
 size_t serve_sessions(const struct serve *serve);
 /* Ends listeners, sessions and workers, then calls closed(arg). */
 void serve_close(struct serve *serve, void (*closed)(void *arg), void *arg);

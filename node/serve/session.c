@@ -505,7 +505,7 @@ static void session_take_packet(struct session *s, const struct packet *p)
     case SESSION_DUMPING:
         if (p->len == 1 && packet_kind(p) == COM_QUIT) {
             session_end(s);
-        } /* else it is an ACK; this node never asked for one */
+        } /* any other packet is ignored, such as a semi-sync ACK */
         break;
     case SESSION_WAITING:
     case SESSION_RESTING:

@@ -49,12 +49,13 @@ struct session {
     struct wire *wire;
     enum session_state state;
     bool paused; /* the socket is not read */
-    /* What waits for `timer` during the login. The socket is not read meanwhile. */
+    /* Which packet of the login is held back until `timer` fires, to slow down password guessing
+     * (throttle.h). The socket is not read meanwhile. */
     enum {
         HELD_NOT,
-        HELD_REFUSED, /* the refusal */
-        HELD_RIGHT,   /* the answer to a right password */
-        HELD_TURN     /* the question for the password itself */
+        HELD_REFUSED, /* the error for a failed login */
+        HELD_RIGHT,   /* the OK for a correct password */
+        HELD_TURN     /* the request to send the full password */
     } held;
     bool is_local, admit_root; /* see struct server_auth_opts */
     uint32_t caps;
@@ -62,7 +63,7 @@ struct session {
     struct session_batch batch;
     struct prepared *prepared; /* the newest is first */
     size_t n_prepared, prepared_bytes;
-    uint32_t prepared_id; /* the last id that was given; the next one is higher */
+    uint32_t prepared_id; /* id of the newest prepared statement; the next id is higher */
     /* A client may execute statement 0xffffffff: the one that it prepared last. This is its id; 0:
      * preparing it failed. */
     uint32_t last_prepared;
@@ -74,7 +75,7 @@ struct session {
     struct register_slave *registered; /* NULL: the client did not register as a replica */
     char program[32];                  /* the name that the client program gives itself; "": none */
     struct dump *dump;
-    size_t gtid_bytes; /* memory of the GTIDs that a replica has sent */
+    size_t gtid_bytes; /* bytes of memory for the GTID set that the replica has sent */
     struct budget_part memory;
     struct env_msg end_msg; /* posted by session_end; frees the session */
 };
@@ -108,7 +109,8 @@ bool session_count_memory(struct session *session, size_t more);
 bool session_may_use(struct session *session, size_t more);
 /* gives the wire's output to the stream; may end the session */
 void session_flush(struct session *session);
-void session_end(struct session *session); /* what was flushed is still sent */
+/* closes the connection; output that was already flushed is still sent */
+void session_end(struct session *session);
 void session_send_and_end(struct session *session);
 /* Cleans a name that a client gives itself, because operators read and copy it. Letters, digits and
  * . - : _ stay; others become ?. */

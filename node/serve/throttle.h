@@ -64,7 +64,7 @@ struct refused {
 };
 
 void refused_add(struct refused *r, const char *user, const char *host, uint64_t now);
-/* the client has logged in */
+/* Removes the client from the list, because it has logged in. */
 void refused_passed(struct refused *r, const char *user, const char *host);
 /* Returns the next client; NULL at the end. Begin with *at = 0. */
 const struct refused_client *refused_next(const struct refused *r, size_t *at, uint64_t now);

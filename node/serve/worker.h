@@ -71,7 +71,7 @@ enum session_end_reason {
     END_KILLED,
     END_DUPLICATE, /* the same replica has begun another dump */
     END_SHUTDOWN,
-    END_NOT_LOGGED_IN /* it took too long to log in; has no effect if it has logged in meanwhile */
+    END_NOT_LOGGED_IN /* the login took too long; ignored if the client has logged in meanwhile */
 };
 
 enum { ACCEPT_SERVE, ACCEPT_REFUSE /* answer with error 1040 */ };
@@ -80,7 +80,7 @@ enum { ACCEPT_SERVE, ACCEPT_REFUSE /* answer with error 1040 */ };
 enum order_kind {
     ORDER_ACCEPT,      /* a new connection: `socket`; `how` is ACCEPT_... */
     ORDER_VIEW,        /* `view`: a new one, with a reference for the worker */
-    ORDER_END_SESSION, /* `why` */
+    ORDER_END_SESSION, /* end the session, for the reason in `why` */
     ORDER_ANSWER,      /* `reply` to a statement that ran on the loop */
     ORDER_CURRENT,     /* the answer to NOTE_DUMP_WAITS; `how` is 0 or an error */
     ORDER_HELD,        /* the answer to NOTE_DUMP_ASKS: `gtids` */
@@ -92,7 +92,7 @@ struct order {
     struct env_msg msg;
     struct worker *worker;
     enum order_kind kind;
-    uint32_t connection_id; /* 0: it concerns the whole worker */
+    uint32_t connection_id; /* 0: the order is for the whole worker, not for one session */
     int how;
     struct env_socket *socket;
     struct view *view;
@@ -135,7 +135,7 @@ struct serve_note {
     struct serve *serve;
     enum serve_note_kind kind;
     struct serve_replica replica; /* connection_id is always set */
-    struct gtid_set *ahead;       /* NOTE_DUMP_AHEAD: the receiver owns it */
+    struct gtid_set *ahead;       /* only for NOTE_DUMP_AHEAD; the loop frees the set */
 };
 
 /* ---- for sessions, on the worker ---- */

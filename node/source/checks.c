@@ -31,8 +31,8 @@ struct check_row {
      * has the first value of the answer. */
     void (*judge)(struct checks *c, const struct check_row *row, const struct result *r,
                   struct check_result *out);
-    bool optional;  /* error 1193 gives no result */
-    bool instead;   /* only used if the row before gave no result */
+    bool optional;  /* the row is left out if the server does not know the variable (error 1193) */
+    bool instead;   /* a fallback: used only if the optional row before it was left out */
     bool semi_sync; /* left out if the server has no semi-sync plugin */
 };
 
@@ -96,7 +96,7 @@ static void judge_count(struct checks *c, const struct check_row *row, const str
     const char *v = result_value(r, 0, 0, NULL);
     (void)row;
     c->acks_wanted = v ? strtoull(v, NULL, 10) : 1;
-    out->state = CHECK_OK; /* the row "other_clients" judges it */
+    out->state = CHECK_OK; /* the check "other_clients" judges this count */
 }
 
 static void judge_clients(struct checks *c, const struct check_row *row, const struct result *r,

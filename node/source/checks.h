@@ -15,7 +15,7 @@ enum check_state {
     CHECK_UNKNOWN,
     CHECK_OK,
     CHECK_WARN,
-    CHECK_CRITICAL /* the promise does not hold */
+    CHECK_CRITICAL /* commits are not protected: one that has returned may be lost */
 };
 
 const char *check_state_text(enum check_state state);
@@ -25,8 +25,9 @@ struct check_result {
     enum check_state state;
     char value[160];
     const char *wanted;
-    const char *why;     /* why the wanted value matters */
-    char statement[640]; /* "": none is needed, or no statement can correct it */
+    const char *why; /* why the wanted value matters */
+    /* SQL that corrects the value; "": none is needed, or none can correct it */
+    char statement[640];
     /* Where to run the statement, or what to do instead of one; "": nothing. */
     const char *where;
 };
@@ -55,8 +56,9 @@ struct checks {
 
     /* the rest is for checks.c only */
     size_t at; /* the next row of the table in checks.c */
-    /* tried_both: both dialects of MySQL. no_plugin: the server has no semi-sync. skipped: the row
-     * before gave no result. */
+    /* tried_both: both of MySQL's names for the semi-sync variables were tried. no_plugin: the
+     * server has no semi-sync. skipped: the previous row was optional, and the server lacks its
+     * variable. */
     bool tried_both, no_plugin, skipped;
     uint64_t acks_wanted; /* the source's wait_for_replica_count */
     char query[256];
@@ -75,9 +77,10 @@ size_t checks_count(const struct checks *c, enum check_state state);
 
 /* The source's own semi-sync counters (SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%'). */
 struct source_counters {
-    bool known;  /* the server has semi-sync */
-    bool on;     /* commits wait for ACKs */
-    bool master; /* its variables are called rpl_semi_sync_master_..., not ..._source_... */
+    bool known; /* the server has semi-sync */
+    bool on;    /* commits wait for ACKs */
+    /* the server's variables are rpl_semi_sync_master_..., not ..._source_... */
+    bool master;
     uint64_t clients, yes_tx, no_tx; /* yes_tx, no_tx: commits with and without an ACK */
     uint64_t waiting;                /* sessions whose commit waits for an ACK */
 };

@@ -122,7 +122,8 @@ static void client_destroy(struct client *c)
 static void client_leave_callback(struct client *c)
 {
     c->inside--;
-    if (c->freed && !c->inside && !c->reading) { /* client_files_read() is still to come */
+    /* While `reading` is set, client_files_read() will still be called, so the client must stay. */
+    if (c->freed && !c->inside && !c->reading) {
         client_destroy(c);
     }
 }
@@ -326,7 +327,8 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
     static const struct tls_files none = {0};
     struct client *c = MEM_NEW(struct client, .loop = loop, .key = key, .addr = *addr,
                                .handler = handler, .owner = owner);
-    c->settings = *settings; /* not above: that would leave a copy of the password on the stack */
+    /* Not in the initializer above, which would leave a copy of the password on the stack. */
+    c->settings = *settings;
     c->link.wire = wire_new(ANSWER_MAX);
     result_init(&c->result, ANSWER_MAX);
     env_timer_open(loop, &c->timer, client_timer_fired);

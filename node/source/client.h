@@ -41,9 +41,11 @@ void client_free(struct client **client);
 /* Like client_free, but it may block. For the end of the process. */
 void client_end(struct client **client);
 
-/* When did the last bytes come from the server, whatever they were? ns; 0: none came. */
+/* Returns when the last bytes of any kind came from the server, by the loop's clock in ns. 0:
+ * nothing has come yet. */
 uint64_t client_heard_at(const struct client *client);
-/* False if the client failed before it could call the server: for example, its name is unknown. */
+/* False if the client failed before it could try to connect: for example, the server's host name
+ * does not resolve. */
 bool client_has_tried(const struct client *client);
 
 bool client_idle(const struct client *client); /* logged in, and no statement is under way */

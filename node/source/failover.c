@@ -25,12 +25,12 @@
 
 enum {
     TICK_MS = 500,
-    ANSWER_S = 10,           /* time limit of the short question */
-    REPORT_AGE_MAX_S = 3,    /* an older report of a member does not count */
+    ANSWER_S = 10,           /* time limit of the query that tests whether the master answers */
+    REPORT_AGE_MAX_S = 3,    /* a member's report that is older than this is ignored */
     RUNNER_SILENT_S = 5,     /* a runner that gives no sign of life for this long is gone */
     JOB_RETRY_S = 3,         /* pause after a job that failed */
     ATTEMPT_PAUSE_S = 30,    /* pause after a failover that was undone */
-    INSPECT_S = 20,          /* time between two looks at the candidates */
+    INSPECT_S = 20,          /* time between two checks of the candidates (JOB_INSPECT) */
     FENCE_RENEW_S = 3600,    /* the fence record is written at least this often */
     NEVER_GIVES_UP = 4294967 /* seconds; the longest semi-sync timeout that MySQL accepts */
 };
@@ -43,18 +43,19 @@ struct failover {
     struct env_timer tick;
     bool has_account, ticking, proposing;
 
-    struct client *probe; /* the connection for the short question */
+    struct client *probe; /* the connection that tests whether the master answers */
     struct env_addr master;
     /* when the master last answered, and when `probe` was opened, ns */
     uint64_t heard_at, opened_at;
     uint64_t fence_seen; /* when the fence was last seen to hold, seconds since 1970 */
 
-    uint64_t runner_at; /* the runner's last sign of life, ns */
+    uint64_t runner_at; /* when the handover's runner last gave a sign of life, ns */
     enum failover_job running, drill;
     uint64_t retry_at, inspect_at;
     char finding[512]; /* the problem that the last JOB_INSPECT has found */
-    /* The link's since_wall when JOB_RESUME last looked at the master. The link connects anew after
-     * each restart of the master. */
+    /* source_status.since_wall when JOB_RESUME was last started to check for a restart of the
+     * master. A different value means that the link has reconnected, so the master may have
+     * restarted. */
     uint64_t link_seen;
     char refusal[512]; /* why the last JOB_PROMOTE failed */
     char obstacle[400], logged[1024], drill_text[600];
@@ -72,8 +73,8 @@ static const char FENCE_SETTING[] = "source_fence";
 struct fence {
     uint64_t era;
     char cluster[UUID_TEXT_SIZE];
-    uint64_t seen;    /* when this was written, seconds since 1970 */
-    uint64_t timeout; /* of the master's semi-sync, seconds */
+    uint64_t seen;    /* when the master was seen in this state, seconds since 1970 */
+    uint64_t timeout; /* the master's semi-sync timeout, seconds */
     /* CHECK_CRITICAL: commits may return without our ACK. CHECK_WARN: they wait, but a crash may
      * leave the master's tables and its binlog in different states. */
     unsigned level;
@@ -91,7 +92,8 @@ static struct fence fence_read(const struct failover *f)
     return r;
 }
 
-/* Fills in timeout, level and why. False: the monitor does not know enough yet. */
+/* Fills in r->timeout, r->level and r->why from the monitor's checks of the master. False: the
+ * monitor does not know enough yet. */
 static bool fence_from_checks(const struct monitor_report *report, struct fence *r)
 {
     bool known = report->checks->n && report->counters.known;
@@ -135,7 +137,8 @@ static void fence_renew(struct failover *f)
         handover_owns_source(state) || f->proposing || !fence_from_checks(&report, &now)) {
         return;
     }
-    /* The monitor's counters stay valid for some seconds after the master has fallen silent. */
+    /* Use the time when the master last sent something, not the present time: the monitor's
+     * counters stay valid for some seconds after the master has fallen silent. */
     f->fence_seen = now.seen - (env_now(f->loop) - link.heard_at) / ENV_S - 1;
     if (old.era == state_era(state)->id && !strcmp(old.cluster, cluster_name(f->cluster)) &&
         old.timeout == now.timeout && !strcmp(old.why, now.why) &&
@@ -152,7 +155,8 @@ static void fence_renew(struct failover *f)
     cluster_propose(f->cluster, &entry, fence_stored, f);
 }
 
-/* Returns the record, with a worse level if the record cannot be trusted. */
+/* Returns the fence record. Its level is raised to CHECK_CRITICAL if the record is missing or
+ * outdated, or if something else shows that commits may have been unprotected. */
 static struct fence fence_judge(const struct failover *f)
 {
     const struct state *state = cluster_state(f->cluster);
@@ -232,12 +236,13 @@ static void probe_close(struct failover *f)
 
 static void probe_logged_in(void *owner)
 {
-    (void)owner; /* the next tick asks the question */
+    (void)owner; /* the next tick sends the query */
 }
 
 static void probe_answered(void *owner, int status, const struct result *result)
 {
-    (void)owner, (void)status, (void)result; /* only the time counts: see client_heard_at */
+    /* only the time of the answer matters: see client_heard_at */
+    (void)owner, (void)status, (void)result;
 }
 
 static void probe_failed(void *owner, uint16_t code, const char *why)
@@ -255,7 +260,8 @@ static void probe_master(struct failover *f)
     static const struct client_handler handler = {.ready = probe_logged_in, .failed = probe_failed};
     uint64_t now = env_now(f->loop), patience = failover_after_ns(f) / 3;
     bool quiet = now - probe_heard_at(f) >= patience, old = now - f->opened_at >= patience;
-    /* One connection may hang on a server that lives, so try a new one before the time is over. */
+    /* A single connection may hang although the master is alive. So try a new connection before
+     * failover_after is over. */
     if (f->probe && quiet && old && !failover_is_silent(f)) {
         probe_close(f);
     }
@@ -268,7 +274,7 @@ static void probe_master(struct failover *f)
     }
 }
 
-/* Counts the voters that report this about the master. */
+/* Counts the voters whose recent report about the master equals `reach`. */
 static size_t count_voters_that(const struct failover *f, enum cluster_reach reach)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
@@ -281,7 +287,8 @@ static size_t count_voters_that(const struct failover *f, enum cluster_reach rea
     return count;
 }
 
-/* A voter that still reaches the master gets the lead instead: see source_ready.c. */
+/* True if the master is silent for a majority of the voters, and no voter reaches it. If a voter
+ * does reach it, that voter becomes the leader instead: see source_ready.c. */
 static bool majority_hears_nothing(const struct failover *f)
 {
     return count_voters_that(f, CLUSTER_REACH_SILENT) > cluster_voters(f->cluster) / 2 &&
@@ -408,8 +415,8 @@ enum failover_job failover_take_job(struct failover *f)
     if (f->drill) {
         f->running = f->drill;
     } else if (handover_unfinished(cluster_state(f->cluster))) {
-        /* A second later than a person may act. Otherwise a job that fails again and again would
-         * keep that person out. */
+        /* Wait one second longer than a person has to before taking the handover over. Otherwise a
+         * job that fails again and again would keep the person from ever taking it. */
         bool gone = env_now(f->loop) - f->runner_at >= (RUNNER_SILENT_S + 1) * ENV_S;
         f->running = gone ? JOB_RESUME : JOB_NONE;
     } else if (failover_is_due(f)) {
@@ -457,7 +464,7 @@ const char *failover_drill_text(const struct failover *f)
     return f->drill_text;
 }
 
-/* ---- life ---- */
+/* ---- start, stop and settings ---- */
 
 void failover_settings_changed(struct failover *f)
 {
@@ -484,7 +491,9 @@ void failover_leading(struct failover *f)
 {
     f->heard_at = f->runner_at = env_now(f->loop);
     f->fence_seen = 0;
-    if (f->drill != f->running) { /* a drill must not start at some later time */
+    /* Drop a drill that was requested but has not started. Otherwise it would start unexpectedly
+     * when this node leads again. */
+    if (f->drill != f->running) {
         f->drill = JOB_NONE;
         f->drill_text[0] = 0;
     }

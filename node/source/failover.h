@@ -17,7 +17,7 @@ enum failover_job {
     JOB_NONE,
     JOB_PROMOTE,
     JOB_RESUME, /* finish or undo a handover, or make a restarted master writable */
-    JOB_DRILL,  /* switch to the best candidate */
+    JOB_DRILL,  /* rehearse a failover: really switch to the best candidate */
     JOB_DRY_DRILL,
     JOB_INSPECT /* look for a problem with the candidates; changes nothing */
 };
@@ -25,9 +25,10 @@ enum failover_job {
 /* has_account: this node's configuration has an administrator's account on the servers. */
 struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
                               struct monitor *monitor, bool has_account);
-void failover_stop(struct failover *f);    /* free it with mem_free when cluster_close is done */
+void failover_stop(struct failover *f); /* then free `f` with mem_free when cluster_close is done */
 void failover_leading(struct failover *f); /* this node has begun or ceased to lead */
-void failover_settings_changed(struct failover *f); /* those of the cluster or of the source */
+/* call it when a cluster setting or a source setting has changed */
+void failover_settings_changed(struct failover *f);
 
 /* Has this node had no answer from the master for failover_after seconds? */
 bool failover_is_silent(const struct failover *f);
@@ -45,13 +46,15 @@ bool failover_runner_is_gone(const struct failover *f);
 
 /* Why could the master commit without the cluster? NULL: it cannot. Valid until the next call. */
 const char *failover_fence_fault(struct failover *f);
-/* Fills in cluster, doubt and fenced_until for an era that is closed now. */
+/* Call it when the master's era is closed. Fills in end->cluster, end->doubt and end->fenced_until,
+ * which later decide whether that master may be rewound. */
 void failover_judge_end(const struct failover *f, struct era_end *end);
 
 /* Returns the job to start now. No other job is returned until failover_job_ended. */
 enum failover_job failover_take_job(struct failover *f);
 void failover_job_ended(struct failover *f, bool ok, const char *last_line);
-bool failover_ask_drill(struct failover *f, bool dry); /* false: another drill has not ended */
+/* requests a drill; false: one is pending or running */
+bool failover_ask_drill(struct failover *f, bool dry);
 /* "" before the first drill on this node, then "running", "passed: ..." or "failed: ...". */
 const char *failover_drill_text(const struct failover *f);
 

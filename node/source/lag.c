@@ -30,7 +30,7 @@ struct lag {
     struct env *loop;
     const struct cluster *cluster;
     struct env_timer timer;
-    uint64_t total; /* bytes committed since the start */
+    uint64_t total; /* bytes committed since this node was started */
     /* the end of the log when bytes were counted last: era, file and position */
     uint64_t era, position;
     char file[FILE_NAME_SIZE];

@@ -14,8 +14,8 @@ void lag_free(struct lag *lag); /* call it before the cluster is closed; NULL is
 /* Bytes from this position to the committed end. UINT64_MAX: this node does not have the file. */
 uint64_t lag_bytes(const struct state *state, uint64_t era, const char *file, uint64_t position);
 
-/* For how many seconds a replica has been behind that lacks the last `bytes` bytes of the log. The
- * time before this node was started is unknown and does not count. */
+/* Returns the lag in seconds of a replica that lacks the last `bytes` bytes of the log. The time
+ * before this node was started is unknown and does not count. */
 uint64_t lag_seconds(const struct lag *lag, uint64_t bytes);
 
 #endif

@@ -21,7 +21,8 @@
 enum { LOSS_GRACE_S = 5 };
 
 struct loss {
-    bool protected_once;    /* protection has begun; the numbers below count from then on */
+    /* commits have been protected at least once; the counters below count from then on */
+    bool protected_once;
     uint64_t yes_tx, no_tx; /* commits with and without an ACK, at the last sample */
     /* Commits without an ACK since the open window began. */
     uint64_t lost;

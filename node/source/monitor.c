@@ -50,7 +50,8 @@ enum {
 
 /* Replicated settings. The counters are those that the next leader needs: see loss_write. */
 static const char COUNTERS_SETTING[] = "source_counters";
-/* the run of the server that was protected last: see node/source/protect.h */
+/* identifies the start of the server for which semi-sync was last switched on: see
+ * node/source/protect.h */
 static const char RUN_SETTING[] = "protected_run";
 
 /* REQUEST_SENT: the statement, or the check, that answers the request is under way. REQUEST_ANY:
@@ -115,7 +116,8 @@ struct monitor {
     uint64_t behind, behind_at;
     double rate; /* bytes per second by which the link catches up */
 
-    bool judged, protected; /* judged: this node has made a verdict. protected: the last one. */
+    /* judged: this node has made a verdict. protected: the result of the last verdict. */
+    bool judged, protected;
     uint64_t judged_since;
 };
 
@@ -183,7 +185,7 @@ void monitor_ask(struct monitor *m, enum monitor_question question, monitor_done
 {
     m->requests = MEM_NEW(struct monitor_request, .next = m->requests, .question = question,
                           .state = REQUEST_WAITS, .done = done, .arg = arg);
-    if (question != MONITOR_GTIDS) {  /* GTIDs are asked in place of the next sample */
+    if (question != MONITOR_GTIDS) {  /* MONITOR_GTIDS waits for the next regular tick */
         env_timer_start(&m->tick, 0); /* `done` must not be called inside this call */
     }
 }
@@ -193,7 +195,7 @@ void monitor_ask(struct monitor *m, enum monitor_question question, monitor_done
 static void monitor_proposal_done(void *arg, int status)
 {
     struct monitor *m = arg;
-    (void)status; /* if it was lost with the leadership, the next leader will find the same */
+    (void)status; /* if the entry was lost, the next leader finds the same facts and proposes it */
     m->proposals--;
 }
 
@@ -676,7 +678,9 @@ static void gtid_request_answered(void *owner, int status, const struct result *
         answer_requests(m, MONITOR_GTIDS, REQUEST_SENT,
                         &(struct monitor_answer){.has = has, .applied = mariadb ? more : NULL});
     }
-    if (m->client && client_idle(m->client)) { /* it was sent in place of this second's sample */
+    /* The GTID query took the place of this second's query for the counters, so send that one
+     * now. */
+    if (m->client && client_idle(m->client)) {
         monitor_query(m, COUNTERS_QUERY, counters_answered);
     }
 }
@@ -755,7 +759,8 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
     snprintf(m->error, sizeof m->error, "%.500s", why);
     env_log(m->loop, ENV_INFO, "source: second connection: %s code=%u", why, (unsigned)code);
     monitor_drop_client(m);
-    if (answering) { /* this statement has no answer; the next ones may get one */
+    /* Only this statement of the check counts as unanswered. Continue with the next one. */
+    if (answering) {
         checks_answer(&m->running, E_TIMEOUT, NULL);
         monitor_next_step(m);
         return;
@@ -923,7 +928,8 @@ bool monitor_verdict(struct monitor *m, char *reason, size_t size, uint64_t *sin
                                   .source = &link,
                                   .report = &report};
     bool protected = verdict(&facts, reason, size);
-    /* only the leader knows since when; this node begins anew when it leads */
+    /* Only the leader knows since when the verdict holds. This node starts counting again when it
+     * leads. */
     if (facts.leader && facts.leader != facts.self) {
         m->judged = false;
         *since = 0;

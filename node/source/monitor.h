@@ -18,14 +18,14 @@ struct monitor;
 struct monitor_report {
     /* results of the last check of this source; checks->n is 0 before the first one */
     const struct checks *checks;
-    uint64_t checked_wall;           /* when the last check ended, microseconds */
+    uint64_t checked_wall;           /* when the last check ended, microseconds since 1970 */
     struct source_counters counters; /* `known` is false while there are no recent counters */
     /* seconds until the link has caught up, estimated; 0: unknown */
     uint64_t catch_up_s;
     /* Seconds for which commits have been waiting at the source while no semi-sync replica is
-     * registered. 0: they do not, or only since a moment ago. */
+     * registered. 0: no commit waits, or the wait has only just begun. */
     uint64_t hanging_s;
-    char error[512]; /* why there is no second connection; "": no error */
+    char error[512]; /* why the monitor is not connected to the source; "": no error */
     /* why semi-sync could not be switched on after the source's restart; "": no error */
     const char *protect_error;
 };

@@ -37,13 +37,14 @@ struct protect {
 struct protect_facts {
     bool ready;           /* the link streams, has caught up, and is registered for semi-sync */
     uint64_t give_up_s;   /* seconds after which a commit goes on without an ACK; 0: never */
-    const char *done_run; /* the run that was protected last; NULL: none */
+    const char *done_run; /* the protect.run for which semi-sync was last switched on; NULL: none */
     const struct source_counters *counters;
 };
 
 /* Call it every second with new counters. Returns the next statement, or NULL. */
 const char *protect_next(struct protect *p, const struct protect_facts *f);
-/* True: this run of the server is protected now. The caller stores p->run for the next leader. */
+/* Takes the answer to the statement from protect_next. True: the server is now protected until its
+ * next restart. The caller then stores p->run for the next leader. */
 bool protect_answer(struct protect *p, const struct protect_facts *f, int status,
                     const struct result *r);
 

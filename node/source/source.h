@@ -49,7 +49,7 @@ struct source_status {
      * link has worked since */
     char error[1024];
     uint16_t error_code;       /* MySQL's error number, if the server sent one */
-    uint64_t error_wall;       /* microseconds */
+    uint64_t error_wall;       /* time of `error`, microseconds since 1970 */
     char file[FILE_NAME_SIZE]; /* the file being received, or else the newest one that we hold */
     uint64_t received;         /* offset up to which `file` was received */
     /* the last ACK: file and position */
@@ -68,10 +68,12 @@ struct source_status {
     /* The link is far behind and therefore runs without semi-sync, so that commits do not wait
      * until the old events have been copied. */
     bool catching_up;
-    /* Bytes that were missing when this connection began, minus the bytes received since. */
+    /* Bytes of the source's binlog that we still lack: those that were missing when this connection
+     * began, minus those received since. */
     uint64_t behind;
-    uint64_t since_wall; /* when this phase began, microseconds */
-    /* For how long entries have been waiting without any being committed, ns. 0: none waits. */
+    uint64_t since_wall; /* when this phase began, microseconds since 1970 */
+    /* For how long proposed log entries have been waiting without any being committed, ns. 0: no
+     * entry is waiting. */
     uint64_t stalled;
     uint64_t heard_at; /* when the last bytes came from a source, ns */
 };

@@ -104,7 +104,8 @@ static bool must_probe_before(const struct source *s)
  * connection makes the dump. */
 static void choose_before_file(struct source *s, size_t found)
 {
-    /* goes back over files of at least this many bytes together, and over one file at least */
+    /* Go back file by file until the files have this many bytes together, or no older file is
+     * left. */
     enum { LOOK_BYTES = 16 << 20 };
     uint64_t bytes = 0;
     size_t row = found;

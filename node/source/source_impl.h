@@ -32,8 +32,8 @@ enum {
     SOURCE_LOOK_AGAIN_S = 5,
     /* If our newest event is younger than this (seconds), we are not far behind. */
     SOURCE_RECENT_S = 60,
-    SOURCE_RESULT_MAX = 64 << 20,              /* bytes of the answer to a query */
-    SOURCE_EVENT_MAX = (1 << 30) + (64 << 20), /* bytes of one event */
+    SOURCE_RESULT_MAX = 64 << 20,              /* maximum bytes of the answer to a query */
+    SOURCE_EVENT_MAX = (1 << 30) + (64 << 20), /* maximum bytes of one event */
     /* Bytes that wait to be written to the binlog files. Above this, the source's socket is not
      * read. */
     SOURCE_STORE_MAX = 64 << 20,
@@ -59,7 +59,8 @@ enum source_probe {
     /* In which file must the dump begin, given a GTID set? The set is the setting `start`, or, if
      * the source is another server than before, everything that we hold. */
     PROBE_FIND,
-    /* MySQL only: do the files before that one contain a transaction that we lack? */
+    /* MySQL only: do the files before the one that PROBE_FIND found contain a transaction that we
+     * lack? */
     PROBE_BEFORE,
 };
 
@@ -74,7 +75,7 @@ struct source_peer {
     bool own;        /* the source is a member of this cluster */
     enum event_checksum checksum;
     bool semi_sync;        /* we ask for semi-sync: event packets have the semi-sync header */
-    bool semi_sync_on;     /* it is switched on at the source, as far as we know */
+    bool semi_sync_on;     /* semi-sync is switched on at the source, as far as we know */
     bool binlog_in_engine; /* MariaDB 12.3 and later: a storage engine keeps the binlog */
     bool encrypted;        /* MySQL: the source encrypts its binlog files */
     char start_file[FILE_NAME_SIZE]; /* file in which a first dump begins; "": the oldest */
@@ -86,7 +87,7 @@ struct source_peer {
      * unknown. */
     char end_file[FILE_NAME_SIZE];
     uint64_t end_position;
-    uint64_t behind; /* bytes from our end to that end */
+    uint64_t behind; /* bytes from the end of our copy to end_file:end_position */
     /* The rest is only asked if the source is another server than before. */
     char gtid_mode[32]; /* MySQL; "" if the server has none */
     /* the GTIDs that the source has executed; MariaDB: its gtid_binlog_state */
@@ -114,7 +115,7 @@ struct source_batch {
 struct source_nudge {
     struct client *client; /* NULL: early ACKs are not needed */
     bool ready;            /* logged in and prepared to ask for a short dump */
-    uint64_t begun;        /* when the real dump began; 0: none has */
+    uint64_t begun;        /* when the real dump began; 0: it has not begun */
     /* before this time the source possibly does not read the ACKs on the real dump's connection */
     uint64_t until;
     struct env_timer timer;
@@ -131,9 +132,10 @@ struct source {
     bool leading;
     struct source_settings settings; /* of the current connection */
     size_t candidate;                /* number of the address in settings.host, from 0 */
-    uint64_t refused;                /* One bit for each address that the follow rule forbids. */
-    /* Those of them that are refused only for now, because they lack transactions which we hold, or
-     * are read-only, for example. They are tried again. */
+    /* Bit i is set if address i of settings.host must not be followed (source_follow_rule). */
+    uint64_t refused;
+    /* The bits of `refused` whose servers are refused only for now, for example because they lack
+     * transactions which we hold, or are read-only. These addresses are tried again. */
     uint64_t lacking;
     struct env_timer timer; /* next attempt; time limits of queries, short dumps and silence */
     /* the silence limit has passed once; the socket is checked a last time */
@@ -145,7 +147,8 @@ struct source {
     struct source_ready *ready;
     struct env_timer reach_timer;
     enum cluster_reach reach; /* see source_reachable */
-    /* since when another voter reaches the source and this leader does not; 0: not so */
+    /* since when another voter can reach the source while this leader cannot, ns; 0: this is not
+     * the case */
     uint64_t other_reaches_since;
     struct client *client; /* connects and logs in; NULL before and after that */
     struct client_link link;
@@ -166,7 +169,7 @@ struct source {
     bool looked_before;              /* PROBE_BEFORE is done, or not needed */
     bool takes_over; /* the server is the new master of a handover, and has exactly what we hold */
     struct entry_origin found_at; /* the server on which found_file was found */
-    /* The source cannot read this file to its end: see source_stream.c. */
+    /* A file that the source cannot read to its end ("torn"): see source_stream.c. "": none. */
     char torn_file[FILE_NAME_SIZE];
     uint32_t probe_crc;
     uint64_t probe_got; /* bytes compared so far */
@@ -184,7 +187,9 @@ struct source {
     struct source_batch batch;
     uint64_t in_flight; /* bytes proposed and not yet applied */
     unsigned flights;   /* entries proposed and not yet applied */
-    uint64_t moved_at;  /* when an entry was applied last, or when the first one was proposed */
+    /* time of the last progress: an entry was applied, or one was proposed while none was in
+     * flight */
+    uint64_t moved_at;
     bool paused;
     bool draining; /* waits until the storage thread has written everything that it was given */
 };
@@ -262,7 +267,8 @@ bool source_permanent(const struct stream_packet *error);
 struct gtid_set *source_probe_set(const struct source *s, enum flavour flavour);
 
 /* source_nudge.c */
-void source_nudge_begin(struct source *s, uint32_t server_id); /* the real dump begins */
+/* call it when the real dump begins */
+void source_nudge_begin(struct source *s, uint32_t server_id);
 /* Call it after each ACK on the real dump's connection. If the source possibly does not read that
  * connection yet, the same position is also acknowledged early, with a short dump. */
 void source_nudge_ack(struct source *s, const char *file, uint64_t position);
@@ -297,7 +303,8 @@ bool source_ready_look(struct source_ready *ready);
  * caller owns it. NULL: there is none. */
 struct client *source_ready_take(struct source_ready *ready, const struct source_settings *settings,
                                  size_t candidate);
-/* The address that the connections lead to, as a number in settings.host. 0 if there are none. */
+/* Returns the index in settings.host of the address that the connections go to. 0 if there are no
+ * connections. */
 size_t source_ready_candidate(const struct source_ready *ready);
 
 /* From now on finds out whether this node can reach the source, and moves the leadership to another

@@ -161,7 +161,7 @@ static void retry_after_delay(struct source *s, bool full_round)
     env_random(s->loop, &jitter, sizeof jitter);
     uint64_t ms = limit / 2 + jitter % (limit / 2 + 1);
     if (full_round) {
-        s->refused &= ~s->lacking; /* they may have received what they lacked */
+        s->refused &= ~s->lacking; /* retry the servers that were refused only for now */
         s->backoff_ms = s->backoff_ms * 2 > SOURCE_BACKOFF_MAX_MS ? SOURCE_BACKOFF_MAX_MS
                                                                   : s->backoff_ms * 2;
     }

@@ -383,7 +383,7 @@ static void take_start_encryption(struct source *s, const struct event_header *h
 {
     s->status.encrypted = true;
     if (!h->log_pos) {
-        return; /* a copy, because the dump began in the middle of the file */
+        return; /* not part of the file: the source repeats the event if a dump begins mid-file */
     }
     if (!(h->flags & EVENT_FLAG_IGNORABLE)) {
         source_failed(

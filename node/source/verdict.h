@@ -14,7 +14,7 @@ struct monitor_report;
 
 struct verdict_facts {
     size_t voters;
-    uint64_t self, leader; /* leader 0: none is known */
+    uint64_t self, leader; /* ids of this node and of the leader; leader 0: none is known */
     const char *quorum;    /* why there is no leader, in words; NULL: unknown */
     const struct state *state;
     /* this node's link, which follows the source while this node leads */

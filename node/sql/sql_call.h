@@ -84,7 +84,7 @@ bool sql_read_number(struct sql_call *call, uint64_t *number);
 const char *sql_take_either(struct sql_call *call, enum sql_token_kind a, enum sql_token_kind b);
 /* Takes a string. NULL and error 1064 if something else comes next. */
 const char *sql_take_string(struct sql_call *call);
-const char *sql_take_name(struct sql_call *call); /* the same for an identifier */
+const char *sql_take_name(struct sql_call *call); /* like sql_take_string, for an identifier */
 
 /* Takes the next tokens if they match `words`, such as "SHOW [GLOBAL|SESSION] STATUS": | separates
  * alternatives, and a word in brackets may be missing. Otherwise takes none and returns false. */

@@ -57,8 +57,8 @@ struct sql_session {
     uint32_t roles;           /* ROLE_* bits; root on the local socket has all of them */
     struct reply_note *notes; /* notes of the last statement, for SHOW WARNINGS; NULL: none */
     size_t n_notes;
-    /* the database in use; the one that USE has named, until the source has confirmed that it
-     * exists */
+    /* db: the database in use. wanted_db: the database that a running USE names; it becomes `db` if
+     * the USE succeeds. */
     char db[65], wanted_db[65];
     const char *tls_version; /* NULL: the connection is not encrypted */
     const char *tls_cipher;
@@ -99,8 +99,8 @@ struct sql_statement {
     /* The names of the values that the worker needs from the loop. If this is set, the loop does
      * not run the statement, but sends these values back. */
     struct sql_vars *asks;
-    /* The loop sends the values when this node holds this GTID, or at session.wait_until. No
-     * flavour: the loop sends them at once. */
+    /* The loop sends the values when this node holds this GTID, or at session.wait_until. If the
+     * GTID is unset (it has no flavour), the loop sends them at once. */
     struct gtid awaited;
 };
 
@@ -126,7 +126,8 @@ struct sql_request {
     /* the reply must contain everything that was committed before the statement came: see
      * sql_wants_current */
     bool wants_current;
-    /* 0: not asked yet; 1: this node has everything; E_...: it did not get everything in time */
+    /* Result of the wait for wants_current. 0: no result yet; 1: this node is up to date; E_...: it
+     * did not catch up in time. */
     int current;
     /* for ALTER CLUSTER LEADER, see node/admin/sql_cluster.c: the old leader, and the time
      * limit; both 0 at first */

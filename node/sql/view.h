@@ -26,7 +26,8 @@ struct view {
     /* cluster-wide settings; also the source's variables, see node/source/source_variables.h */
     struct entry_setting *settings;
     size_t n_settings;
-    char *cuts;          /* GTIDs that were cut from old masters (gtid_find_cut); NULL: none */
+    /* GTIDs that rewinds have cut from old masters, as text for gtid_find_cut; NULL: none */
+    char *cuts;
     struct tls_ctx *tls; /* holds a reference; NULL: TLS is not offered */
     /* holds a reference; NULL: clients cannot send a password over an unencrypted connection */
     struct auth_rsa *rsa;

@@ -22,7 +22,8 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { LOG_LINE_BYTES = 4096 /* a pipe that is ready for writing takes at least that much */ };
+/* longest log line; a writable pipe takes this much without blocking */
+enum { LOG_LINE_BYTES = 4096 };
 
 static uint64_t clock_now(struct env *env)
 {

@@ -135,7 +135,7 @@ int file_pread(struct env_file *file, void *data, size_t n, uint64_t at, size_t 
         }
         done += (size_t)rv;
         if (rv == 0 || (file->direct && done % ENV_BLOCK != 0)) {
-            /* the end of the file, in the middle of a block */
+            /* the end of the file; with O_DIRECT, a partial block also means the end */
             break;
         }
     }

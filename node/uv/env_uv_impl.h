@@ -108,7 +108,7 @@ void loop_post_lazily(struct env *to, struct env_msg *msg);
 void loop_background(struct env *child);
 /* Returns 0 or an errno. */
 int loop_init(struct loop *l, const struct env_ops *ops, const char *name, enum env_level level);
-/* the calling thread will run this loop */
+/* Makes the calling thread the owner of this loop (see loop_check). */
 void loop_bind_thread(struct loop *l);
 /* A socket has woken the loop: threads that post need not wake it any more. */
 void loop_awake(struct loop *l);
@@ -194,8 +194,8 @@ struct link {
     uv_timer_t timer; /* time limit of a connect, later of lingering */
     uv_connect_t connect;
     uv_write_t write;
-    struct chunk_list flying; /* being written by `write` */
-    struct chunk_list queue;  /* to be written after that */
+    struct chunk_list flying; /* chunks that libuv is writing (the request `write`) */
+    struct chunk_list queue;  /* chunks to write after those in `flying` */
     size_t queued;            /* bytes in `queue` */
     struct loop *loop;
     struct env_stream *stream; /* NULL: the link lingers or closes */

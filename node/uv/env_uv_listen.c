@@ -50,7 +50,7 @@ struct env_listener {
     uv_timer_t pause;
     size_t handles; /* number of handles that libuv has not closed yet */
     bool closed;
-    dev_t dev; /* identify the local socket's file */
+    dev_t dev; /* dev and ino identify the local socket's file */
     ino_t ino;
 };
 

@@ -240,7 +240,7 @@ void stream_pause(struct env_stream *stream, bool paused)
 
 bool stream_encrypt(struct env_stream *stream, const struct env_cipher *cipher)
 {
-    enum { SALT = 4 }; /* the kernel wants the first bytes of the IV apart */
+    enum { SALT = 4 }; /* bytes at the start of the IV that the kernel wants in a separate field */
     const uint16_t kind[] = {TLS_1_3_VERSION, cipher->key_size == TLS_CIPHER_AES_GCM_128_KEY_SIZE
                                                   ? TLS_CIPHER_AES_GCM_128
                                                   : TLS_CIPHER_AES_GCM_256};

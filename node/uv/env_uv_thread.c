@@ -35,7 +35,7 @@ enum {
     /* most calls of run_inbox in one turn, before the sockets are served again */
     ROUNDS = 16,
     TURN_NS = 50000,      /* nanoseconds after which a turn does not call run_inbox again */
-    BACKGROUND_NICE = 10, /* added to the nice value of the other threads */
+    BACKGROUND_NICE = 10, /* added to the nice value of a background thread (env_background) */
     NICE_MAX = 19
 };
 

@@ -155,7 +155,7 @@ static void append_le(struct buf *b, uint64_t v, size_t width)
     }
 }
 
-/* The functions buf_u8 to buf_u64. */
+/* Defines one of the functions buf_u8 to buf_u64. */
 #define BUF_INTEGER(name, type, width) \
     void name(struct buf *b, type v) \
     { \

@@ -18,10 +18,10 @@ struct buf {
     size_t cap;
     size_t max;
     int err;
-    bool secret; /* when the buffer grows, its old memory is overwritten */
+    bool secret; /* holds a secret: when the buffer grows, its old memory is wiped */
 };
 
-/* Bytes that belong to somebody else. */
+/* A range of bytes. The span does not own them. */
 struct span {
     const uint8_t *data;
     size_t len;

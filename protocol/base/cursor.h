@@ -91,8 +91,10 @@ static inline uint64_t cur_u64(struct cur *c)
 
 uint32_t cur_u24(struct cur *c);
 uint64_t cur_le(struct cur *c, size_t width); /* `width` is 1 to 8 bytes */
-uint64_t cur_lenenc(struct cur *c);       /* a length-encoded integer; NULL (0xfb) is an error */
-uint8_t cur_peek_u8(const struct cur *c); /* 0 at the end; does not set bad */
+/* Reads a length-encoded integer. The code for SQL NULL (0xfb) makes the cursor bad. */
+uint64_t cur_lenenc(struct cur *c);
+/* Returns the next byte without skipping it. At the end, returns 0 and does not set `bad`. */
+uint8_t cur_peek_u8(const struct cur *c);
 
 void cur_skip(struct cur *c, uint64_t n);
 void cur_copy(struct cur *c, void *to, size_t n); /* writes zeros if fewer bytes are left */

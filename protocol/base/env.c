@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* LINE_MAX_BYTES: a log line that is longer loses its end. */
+/* A log line is cut after LINE_MAX_BYTES. */
 enum { LINE_MAX_BYTES = 2048, PATH_MAX_BYTES = 4096 };
 
 static int parse_port(const char *text, uint16_t *port)
@@ -52,7 +52,7 @@ int env_addr_parse(const char *text, uint16_t default_port, struct env_addr *add
     memcpy(addr->host, host, host_len);
     addr->host[host_len] = 0;
     if (!addr->is_path && strpbrk(addr->host, "[]/")) {
-        /* env_addr_format would print a different address */
+        /* with these characters in the host, env_addr_format would print a different address */
         return err_set(em, E_INVALID, "address '%s': expected HOST:PORT", text);
     }
     if (port && parse_port(port, &addr->port)) {

@@ -42,8 +42,8 @@ struct span;
  * again before its run() was called. Messages from one env to another arrive in order. */
 struct env_msg {
     void (*run)(struct env_msg *msg);
-    struct env_msg *next; /* used by the table's implementation */
-    const char *from;     /* the function that posted it; logged if run() takes long */
+    struct env_msg *next; /* link in the queue of messages; only the env uses it */
+    const char *from; /* name of the function that posted the message; logged if run() is slow */
 };
 
 /* ---- timers ---- */
@@ -54,7 +54,7 @@ struct env_timer {
     struct env *env;
     void (*fired)(struct env_timer *timer);
     void *impl;
-    const char *from; /* the function that opened it; logged if fired() takes long */
+    const char *from; /* name of the function that opened the timer; logged if fired() is slow */
 };
 
 /* ---- streams ---- */
@@ -69,7 +69,7 @@ struct env_addr {
 int env_addr_parse(const char *text, uint16_t default_port, struct env_addr *addr,
                    struct errmsg *em);
 bool env_host_is_loopback(const char *host);
-/* "host:port", "[v6]:port" or "/path". */
+/* Writes the address as "host:port", "[v6]:port" or "/path". */
 void env_addr_format(const struct env_addr *addr, char *text, size_t size);
 
 struct env_peer {
@@ -83,9 +83,10 @@ struct env_peer {
  * owner must call env_stream_close exactly once, also after closed(), inside or outside a callback.
  * The stream is valid until then. */
 struct env_stream_handler {
-    /* only for streams of env_connect: they are connected, and the owner may write now */
+    /* A stream made by env_connect is now connected, so the owner may write. */
     void (*connected)(void *owner);
-    void (*readable)(void *owner, const uint8_t *data, size_t n); /* n > 0 */
+    /* n bytes have arrived; n is never 0 */
+    void (*readable)(void *owner, const uint8_t *data, size_t n);
     /* The kernel has taken all bytes that the owner has written. Called once after one or more
      * writes, even if the kernel took the bytes at once. May be NULL. */
     void (*drained)(void *owner);
@@ -136,7 +137,8 @@ struct env_ops {
      * returns. */
     void (*fatal)(struct env *env, const char *line);
 
-    uint64_t (*longest_turn)(struct env *env); /* see env_longest_turn; may be NULL */
+    /* the longest recent time, in ns, in which the env did not check its sockets; may be NULL */
+    uint64_t (*longest_turn)(struct env *env);
 
     /* Starts a new env, in production with its own thread. The calling env is its parent. */
     int (*spawn)(struct env *env, const char *name, struct env **child);
@@ -144,7 +146,8 @@ struct env_ops {
      * streams and timers must be closed. Then its thread ends, and the child is freed. */
     void (*join)(struct env *child);
     void (*post)(struct env *to, struct env_msg *msg);
-    void (*post_lazily)(struct env *to, struct env_msg *msg); /* NULL: post is used */
+    /* like post, but does not wake the env; may be NULL, then post is used instead */
+    void (*post_lazily)(struct env *to, struct env_msg *msg);
     /* Called by the parent. Gives the child's thread a lower priority. May be NULL. */
     void (*background)(struct env *child);
 
@@ -163,7 +166,7 @@ struct env_ops {
                   void (*accepted)(void *owner, struct env_socket *socket), void *owner,
                   struct env_listener **listener, struct errmsg *em);
     void (*listener_close)(struct env_listener *listener);
-    /* the address, with the port that was really bound */
+    /* Fills in the listener's address, with the port that was really bound. */
     void (*listener_addr)(struct env_listener *listener, struct env_addr *addr);
     /* Makes a stream of an accepted connection. `env` may be another one than the listener's. The
      * socket is used up, even if attach fails. */
@@ -173,7 +176,7 @@ struct env_ops {
     /* closes an accepted connection that was not attached */
     void (*socket_close)(struct env_socket *socket);
     const struct env_peer *(*socket_peer)(struct env_socket *socket);
-    /* takes the content; `data` is empty afterwards */
+    /* Sends the bytes in `data`. The stream takes them over, so `data` is empty afterwards. */
     void (*stream_write)(struct env_stream *stream, struct buf *data);
     /* Writes up to SPANS_MAX spans with one system call. Copies only the bytes that the kernel does
      * not take at once. May be NULL. */
@@ -209,7 +212,7 @@ struct env_ops {
     void (*close)(struct env_file *file);
     int (*rename)(struct env *env, const char *from, const char *to, struct errmsg *em);
     int (*unlink)(struct env *env, const char *path, struct errmsg *em);
-    /* mode 0700; E_EXISTS if the directory exists */
+    /* Creates a directory with mode 0700. Returns E_EXISTS if it exists already. */
     int (*mkdir)(struct env *env, const char *path, struct errmsg *em);
     /* returns when the names in the directory are on stable storage */
     int (*sync_dir)(struct env *env, const char *path, struct errmsg *em);
@@ -381,7 +384,7 @@ static inline void env_stream_close(struct env_stream *s)
 static inline int env_open(struct env *env, const char *path, int flags, struct env_file **file,
                            struct errmsg *em)
 {
-    *file = NULL; /* after an error too */
+    *file = NULL; /* so that *file is NULL if opening fails */
     return env->ops->open(env, path, flags, file, em);
 }
 static inline int env_pread(struct env_file *f, void *data, size_t n, uint64_t at, size_t *got,

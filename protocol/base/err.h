@@ -10,7 +10,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 
-/* name, value, general meaning */
+/* Columns: the error's name without E_, its code, and the text that err_text returns. */
 #define ERR_TABLE(X) \
     X(NOMEM, -1, "out of memory") \
     X(IO, -2, "input/output error") \

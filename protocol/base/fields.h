@@ -32,7 +32,7 @@ struct field {
     { \
         FIELD_##type, offsetof(record, member), sizeof((record *)0)->member \
     }
-/* the last two arguments of the functions below */
+/* Expands to an array of fields and its length: the last two arguments of the functions below. */
 #define FIELDS(list) list, sizeof list / sizeof *list
 
 void fields_put(struct buf *b, const void *record, const struct field *fields, size_t n);

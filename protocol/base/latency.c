@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-/* UNIT_BITS: a unit has 2^7 ns. STEPS: buckets for each power of two. */
+/* Durations are counted in units of 2^UNIT_BITS ns. Each power of two has STEPS buckets. */
 enum { UNIT_BITS = 7, STEP_BITS = 3, STEPS = 1 << STEP_BITS };
 
 static size_t bucket_of(uint64_t ns)

@@ -11,7 +11,7 @@
 
 enum {
     CONFIGURATION_MAX = 16,
-    CONFIGURATION_ADDRESS = 336 /* host:port/incarnation, with its NUL */
+    CONFIGURATION_ADDRESS = 336 /* max bytes of "host:port/incarnation", with its NUL */
 };
 
 /* Adds a member. E_MALFORMED: id, role or address is invalid, or another member has the id or the

@@ -13,15 +13,16 @@
 
 struct core;
 
-/* proposals use this many request structs in turn, so fewer may be in flight */
+/* Number of libraft request structs that proposals use in turn. Fewer proposals than this may be in
+ * flight. */
 enum { CORE_PROPOSALS = 32 };
 
 enum {
-    /* Between two heartbeats of the leader, and between two ticks. A tick lets libraft look at its
-     * timers. */
+    /* Time between two heartbeats of the leader, and between two ticks. A tick lets libraft check
+     * its timers. */
     HEARTBEAT_MS = 20,
-    CALM_MS = 300,        /* between two heartbeats while there is nothing to commit */
-    CALM_TICK_MS = 100,   /* between two ticks while nothing is written to the log */
+    CALM_MS = 300,        /* time between two heartbeats while there is nothing to commit */
+    CALM_TICK_MS = 100,   /* time between two ticks while nothing is written to the log */
     CALM_AFTER_MS = 2000, /* CALM_MS and CALM_TICK_MS apply after this long without a new entry */
     ELECTION_MS = 1000,   /* libraft's election timeout */
     /* libraft makes a standby a voter only if no round of its catching up takes longer than this */
@@ -47,7 +48,7 @@ void core_set_heartbeat(struct core *core, unsigned ms);
 
 /* ---- reading libraft's state ---- */
 
-int core_state(const struct core *core); /* RAFT_LEADER, ... */
+int core_state(const struct core *core); /* this node's Raft state, such as RAFT_LEADER */
 bool core_leads(const struct core *core);
 uint64_t core_id(const struct core *core);
 uint64_t core_term(const struct core *core);
@@ -58,11 +59,12 @@ unsigned core_election_ms(const struct core *core);
 /* Index of the last committed configuration, and of an uncommitted one (0: none). */
 uint64_t core_committed_change(const struct core *core);
 uint64_t core_uncommitted_change(const struct core *core);
-bool core_is_promoting(const struct core *core);    /* a standby catches up to become a voter */
+/* true while a standby catches up to become a voter */
+bool core_is_promoting(const struct core *core);
 bool core_is_transferring(const struct core *core); /* the lead is being handed to another node */
 bool core_takes_snapshot(const struct core *core);
 bool core_installs(const struct core *core);   /* a leader's snapshot is being installed */
-uint64_t core_leader(const struct core *core); /* 0: none is known */
+uint64_t core_leader(const struct core *core); /* the leader's id; 0: no leader is known */
 uint64_t core_last(const struct core *core);   /* index of the last entry of the log */
 uint64_t core_applied(const struct core *core);
 

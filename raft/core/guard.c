@@ -9,7 +9,8 @@
 #include <string.h>
 
 enum {
-    REFUSE_MS = 500 /* during a fetch, the leader gets one true refusal in this time */
+    /* during a fetch, at most one refusal of an append is passed on to the leader in this time */
+    REFUSE_MS = 500
 };
 
 /* Puts our term into the refusal of a pre-vote whose term is older. libraft repeats the candidate's
@@ -165,7 +166,7 @@ static void guard_skip_committed(struct guard *g, struct raft_message *m)
 static void guard_settle_change(const struct guard *g, const struct raft_append_entries *a)
 {
     uint64_t open = core_uncommitted_change(g->core);
-    /* a change is always the first entry: see guard_cut_before_change */
+    /* a change of members is always the first entry of a message: see guard_cut_before_change */
     bool changes = a->n_entries && a->entries[0].type == RAFT_CHANGE;
     if (changes && open && open <= a->prev_log_index && a->term >= core_term(g->core) &&
         g->term_at(g->log, a->prev_log_index) == a->prev_log_term && !MUTATED(CHANGE_OPEN)) {

@@ -26,21 +26,22 @@
 enum { GUARD_PEERS = 16, GUARD_ADDRESS = 320 };
 
 struct guard_held {
-    uint64_t id; /* 0: this place is free */
+    uint64_t id; /* id of the member whose answer is held back; 0: this slot is unused */
     char address[GUARD_ADDRESS];
     struct raft_append_entries_result result;
 };
 
 struct guard {
     struct core *core;
-    /* the term of entry `index`; its first argument is `log`, below */
+    /* Returns the term of entry `index`. Pass the field `log` as the first argument. */
     uint64_t (*term_at)(const void *log, uint64_t index);
     const void *log;
     struct guard_held held[GUARD_PEERS];
     /* The leader whose snapshot this node is fetching, and the leader's term. 0: it fetches none.
      */
     uint64_t fetch_leader, fetch_term;
-    uint64_t refused_at; /* when that leader last got a true refusal; libraft's clock, ms */
+    /* when a refusal of an append was last passed on to fetch_leader; libraft's clock, in ms */
+    uint64_t refused_at;
 };
 
 /* Changes a message from another member before libraft gets it. */

@@ -93,7 +93,8 @@ static void rio_send_to_member(struct rio *rio, const struct raft_message *m)
     struct rio_matched *place = rio_find_matched(rio, m->server_id, m->server_address);
     if (place && m->type == RAFT_APPEND_ENTRIES && rio->matched_term == m->append_entries.term) {
         uint64_t commit = m->append_entries.leader_commit;
-        /* the member commits only entries that it has; of the rest it must be told again */
+        /* A member commits only entries that it has. Count only those as told, so that it is told
+         * again when it has the rest. */
         place->told = commit < place->index ? commit : place->index;
     }
     rio->handler->send(rio->owner, m);
@@ -177,7 +178,7 @@ static void rio_note_matched(struct rio *rio, const struct raft_message *m)
     }
 }
 
-/* An append shows that the leader has stored everything up to its commit index: notes that. */
+/* Notes that the leader has stored everything up to the commit index in its append. */
 static void rio_note_leader(struct rio *rio, const struct raft_message *m)
 {
     const struct core *core = core_of(&rio->io);
@@ -273,7 +274,7 @@ void rio_written(struct rio *rio)
 {
     struct raft_message held;
     while (guard_release(&rio->guard, &held)) {
-        /* answers of other members that waited for our own disk */
+        /* give libraft the members' answers that were held back until our own write was done */
         rio->recv(&rio->io, &held);
     }
     rio_note_held(rio);
@@ -310,7 +311,7 @@ void rio_receive(struct rio *rio, struct raft_message *m)
         return;
     }
     if (m->type == RAFT_TIMEOUT_NOW && rio->leaving) {
-        /* this node is about to end, so it would lead for a moment only */
+        /* ignore the request to take the lead: this node is about to end */
         return;
     }
     /* Only a candidate may see the answer to a pre-vote: for others libraft reads a wrong member of
@@ -700,7 +701,7 @@ static void rio_close_wal(struct env_msg *msg)
 void rio_free(struct rio *rio)
 {
     env_timer_close(&rio->ticker);
-    if (rio->spare_env) { /* joined first, so that the wal env still gets its last message */
+    if (rio->spare_env) { /* end spare_env first: it may still post a message to the wal env */
         env_join(rio->spare_env);
     }
     known_logs_close(rio->known_logs);

@@ -42,7 +42,8 @@ bool rio_is_empty(const struct rio *rio);
 uint64_t rio_last_index(const struct rio *rio);
 uint64_t rio_snapshot_index(const struct rio *rio); /* index of the snapshot on disk; 0: none */
 uint64_t rio_first_index(const struct rio *rio);    /* index of the first entry of the log */
-/* The store writes its checkpoint before a snapshot is stored. NULL: the store is closing. */
+/* Sets the store that must write a checkpoint before each snapshot is stored. Pass NULL when the
+ * store is closing. */
 void rio_set_store(struct rio *rio, struct store *store);
 uint64_t rio_term(const struct rio *rio); /* the term that is stored on disk */
 

@@ -59,11 +59,12 @@ struct rio_change { /* a change of members: the bytes of its entry */
 };
 
 struct rio_matched { /* what is known of a member's log */
-    uint64_t id;     /* 0: this place is free */
-    /* its log equals ours up to here; counts only in the term `matched_term`, in which we lead */
+    uint64_t id;     /* id of the member; 0: this slot is unused */
+    /* The member's log equals ours up to this index. Valid only while we lead in the term
+     * rio.matched_term. */
     uint64_t index;
-    uint64_t held; /* it has the committed entries up to here, in whatever term */
-    uint64_t told; /* the last commit index that we have told it, in that same term */
+    uint64_t held; /* the member has all committed entries up to this index; valid in any term */
+    uint64_t told; /* the commit index that we last told the member in rio.matched_term */
     char address[GUARD_ADDRESS];
 };
 
@@ -71,7 +72,7 @@ struct rio {
     struct raft_io io;
     struct env *loop;
     struct env *wal_env;
-    /* zeroes files for later segments, so that the wal env does not have to */
+    /* this env zeroes files for later segments of the log, so that the wal env does not have to */
     struct env *spare_env;
     char *dir;
     const struct rio_handler *handler;
@@ -97,18 +98,20 @@ struct rio {
     struct env_msg closed_msg, wal_close_msg;
     bool closing, finished;
     struct guard guard;
-    /* libraft's clock is ahead of the loop's by this much, so that elections begin early; it only
-     * grows */
+    /* libraft's clock is ahead of the loop's by this many ms. We advance it to make libraft begin
+     * an election early. The value only grows. */
     uint64_t hastened_ms;
     uint64_t heard;
     uint64_t stored_at; /* when the last write to the log was done */
     struct latency writes;
     bool leader_gone, leaving;
-    /* a TimeoutNow that waits until this node can take the lead; type 0: there is none */
+    /* The leader's request that this node take over the lead (TimeoutNow), kept until this node can
+     * do so. Type 0: no request is waiting. */
     struct raft_message timeout_now;
-    /* requests of libraft (to send a message, to get a snapshot) that are not answered yet */
+    /* number of libraft's requests (to send a message, to get a snapshot) that are not answered
+     * yet */
     uint64_t sends;
-    struct rio_term *terms; /* of the entries in the log; kept by io_log_terms.c */
+    struct rio_term *terms; /* the terms of the entries in the log; maintained by io_log_terms.c */
     struct rio_change *changes;
     uint64_t first_index; /* index of the first entry of the log */
     size_t n_terms, n_changes;
@@ -144,7 +147,8 @@ void rio_log_append(struct rio *rio, uint64_t index, uint64_t term, unsigned sho
 void rio_log_truncate(struct rio *rio, uint64_t index);
 void rio_log_covered(struct rio *rio, uint64_t index); /* a snapshot covers the log up to `index` */
 void rio_log_free(struct rio *rio);
-bool rio_leads_alone(const struct rio *rio); /* by the log, this node is the only voter */
+/* True if this node is the only voter in the newest configuration of the log. */
+bool rio_leads_alone(const struct rio *rio);
 /* Call this before libraft gets an append. If the append contradicts an entry that is committed
  * here, ends the process. If it contradicts an uncommitted one, makes sure that libraft does not
  * apply that. */

@@ -28,7 +28,7 @@ static void snapshot_put_finished(struct env_msg *msg)
     put->install = NULL;
     if (put->replaces_log && !put->status) {
         rio_log_free(rio);
-        /* the next append of a leader names this term */
+        /* remember the term of the snapshot's last entry: the leader's next append refers to it */
         rio_log_append(rio, rio->snapshot.index, rio->snapshot.term, RAFT_COMMAND, NULL, 0);
         rio->first_index = rio->snapshot.index + 1;
     } else if (!put->replaces_log) {

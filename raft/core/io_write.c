@@ -142,7 +142,7 @@ int rio_truncate(struct raft_io *io, raft_index index)
 {
     struct rio *rio = rio_of(io);
     if (index < rio->next_index) {
-        /* libraft calls this before each append; mostly there is nothing to cut */
+        /* libraft calls rio_truncate before each append, mostly with nothing to cut */
         rio->next_index = index;
         rio_log_truncate(rio, index);
         rio_queue_item(rio, (struct item){.kind = ITEM_TRUNCATE, .index = index});

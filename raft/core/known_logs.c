@@ -22,7 +22,7 @@ enum { KNOWN_LOGS_VERSION = 1, SLOTS = 2, PATH_BYTES = 4096 };
 struct known_logs {
     struct env *loop, *writer;
     struct env_file *file; /* once known_logs_open is done, only the writer env uses it */
-    uint64_t number;       /* of the last write */
+    uint64_t number;       /* sequence number of the last write to the file */
     struct known_log rows[KNOWN_LOGS_MAX];
     size_t n;
     bool changed;

@@ -17,7 +17,7 @@ enum { KNOWN_LOGS_MAX = 16 };
 
 struct known_log {
     uint64_t id, incarnation;
-    uint64_t held; /* the member has the committed entries up to here */
+    uint64_t held; /* the member has all committed entries up to this index */
     uint64_t term; /* the member has been in this term, or in a later one */
 };
 
@@ -37,7 +37,7 @@ void known_logs_take(struct known_logs *known, const struct known_log *rows, siz
  * write fails, the process ends. */
 void known_logs_store(struct known_logs *known);
 
-/* what this data directory is known to have; NULL: nothing is known of it */
+/* Returns how far the log of this member's data directory is known to reach; NULL: unknown. */
 const struct known_log *known_logs_of(const struct known_logs *known, uint64_t id,
                                       uint64_t incarnation);
 

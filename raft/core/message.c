@@ -135,12 +135,12 @@ static const struct raft_kind {
     const struct field *fields;
     size_t n;
 } raft_kinds[] = {
-    {RAFT_APPEND_ENTRIES, MESSAGE_APPEND, FIELDS(append_fields)}, /* the entries follow */
+    {RAFT_APPEND_ENTRIES, MESSAGE_APPEND, FIELDS(append_fields)}, /* entries follow the fields */
     {RAFT_APPEND_ENTRIES_RESULT, MESSAGE_APPEND_RESULT, FIELDS(append_result_fields)},
     {RAFT_REQUEST_VOTE, MESSAGE_VOTE, FIELDS(vote_fields)},
     {RAFT_REQUEST_VOTE_RESULT, MESSAGE_VOTE_RESULT, FIELDS(vote_result_fields)},
     {RAFT_TIMEOUT_NOW, MESSAGE_TIMEOUT_NOW, FIELDS(timeout_now_fields)},
-    {RAFT_INSTALL_SNAPSHOT, MESSAGE_OFFER, FIELDS(offer_fields)}, /* the members follow */
+    {RAFT_INSTALL_SNAPSHOT, MESSAGE_OFFER, FIELDS(offer_fields)}, /* members follow the fields */
 };
 /* clang-format on */
 

@@ -35,7 +35,7 @@ enum {
      * be in one cluster with nodes of version 2. */
     MESSAGE_VERSION = 2,
     MESSAGE_HEAD = 24,
-    MESSAGE_MAX = 9 << 20, /* bytes of a body: one entry (ENTRY_MAX) always fits */
+    MESSAGE_MAX = 9 << 20, /* max bytes of a frame's body; one entry (ENTRY_MAX) always fits */
     /* maximum bytes of entries in one message; a single entry may be larger */
     MESSAGE_APPEND_MAX = 2 << 20,
     MESSAGE_ENTRIES_MAX = 65536,
@@ -72,18 +72,19 @@ enum message_kind {
     MESSAGE_FETCH,    /* asks for bytes of a manifest or of a binlog file */
     MESSAGE_PIECE,    /* the answer to FETCH */
     MESSAGE_ASK_NODE, /* like ASK, but for the member that gets it, whether it leads or not */
-    MESSAGE_KINDS,    /* how many there are; not a kind itself */
+    MESSAGE_KINDS,    /* one more than the highest kind; not a kind itself */
 };
 
 enum { MESSAGE_MEMBERS_MAX = 16, MESSAGE_ADDRESS_SIZE = 300 };
 
 struct message_hello {
     uint32_t level;
-    uint64_t from, to;            /* ids of the sender and of the receiver */
-    uint64_t incarnation;         /* of `from` */
-    uint64_t to_incarnation;      /* of `to`, as the sender knows it; 0: unknown */
-    char cluster[UUID_TEXT_SIZE]; /* "" while there is no cluster */
-    uint64_t list;                /* checksum of initial_cluster, for the formation */
+    uint64_t from, to;       /* ids of the sender and of the receiver */
+    uint64_t incarnation;    /* the sender's incarnation */
+    uint64_t to_incarnation; /* the receiver's incarnation, as the sender knows it; 0: unknown */
+    char cluster[UUID_TEXT_SIZE]; /* name of the sender's cluster; "" until it is formed */
+    /* checksum of the sender's initial_cluster; nodes that form a cluster must have the same */
+    uint64_t list;
     uint64_t term;
     uint64_t last_stored;
     /* The address that the cluster has for `from`; "" while it is unknown. */
@@ -105,7 +106,7 @@ enum refusal {
     /* The sender was removed, or its data directory was replaced. This is committed, and
      * final. */
     REFUSAL_REMOVED,
-    REFUSAL_LOST,    /* the sender has less than it once acknowledged */
+    REFUSAL_LOST,    /* the sender's log lacks entries that it once acknowledged */
     REFUSAL_LEVEL,   /* the sender's feature level is below the cluster's */
     REFUSAL_UNHEARD, /* the log of this node does not say yet that the sender is a member */
 };
@@ -144,9 +145,10 @@ int message_refusal_get(struct cur *body, struct message_refusal *r);
 struct message_join {
     uint32_t level;
     uint64_t id;
-    /* of the data directory (raft/peers/formation.h); the counter is 0 until a cluster gives one */
+    /* Incarnation of the sender's data directory (raft/peers/formation.h). Its counter is 0 until a
+     * cluster assigns one. */
     uint64_t incarnation;
-    char cluster[UUID_TEXT_SIZE]; /* "" while the node does not know its name */
+    char cluster[UUID_TEXT_SIZE]; /* name of the cluster; "" while the sender does not know it */
 };
 
 enum join_verdict { JOIN_WAIT = 1 /* ask again later */, JOIN_YES, JOIN_NO /* never ask again */ };
@@ -200,7 +202,8 @@ int message_offer_get(struct cur *body, struct raft_message *m, uint32_t *sum);
 
 struct message_fetch {
     uint64_t ticket;
-    /* index of the snapshot whose manifest is wanted; 0: a binlog file is wanted, as follows */
+    /* Index of the snapshot whose manifest is wanted. 0: the binlog file `name` of `era` is wanted
+     * instead. */
     uint64_t manifest;
     uint64_t era;
     char name[256];

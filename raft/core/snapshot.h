@@ -18,14 +18,14 @@ struct snapshot {
     uint64_t index;
     uint64_t term;
     uint64_t configuration_index;
-    bool replaces_log; /* it came from a leader and replaces this node's own log */
+    bool replaces_log; /* the snapshot came from a leader and replaces this node's own log */
     struct raft_configuration members;
     struct buf data;
 };
 
 void snapshot_free(struct snapshot *s);
 int snapshot_write(struct env *env, const char *dir, const struct snapshot *s, struct errmsg *em);
-/* E_NOTFOUND: there is none */
+/* Returns E_NOTFOUND if `dir` has no snapshot. */
 int snapshot_read(struct env *env, const char *dir, struct snapshot *s, struct errmsg *em);
 
 #endif

@@ -22,7 +22,7 @@ enum { VOTE_VERSION = 1, SLOT_BYTES = 40, SLOTS = 2, PATH_BYTES = 4096 };
 struct vote {
     struct env_file *file;
     uint8_t *block;
-    uint64_t number; /* of the last change */
+    uint64_t number; /* sequence number of the last change of term or vote */
     uint64_t term;
     uint64_t voted_for;
 };

@@ -16,9 +16,10 @@ struct vote;
 int vote_open(struct env *env, const char *dir, struct vote **vote, struct errmsg *em);
 void vote_close(struct vote *vote);
 uint64_t vote_term(const struct vote *vote);
-uint64_t vote_for(const struct vote *vote); /* 0: nobody */
+/* id of the node that got our vote in this term; 0: we have not voted */
+uint64_t vote_for(const struct vote *vote);
 
-/* A new term clears the vote. Setting the stored term again keeps it. */
+/* A new term clears the vote. Setting the same term again keeps the vote. */
 int vote_set_term(struct vote *vote, uint64_t term, struct errmsg *em);
 int vote_set(struct vote *vote, uint64_t id, struct errmsg *em);
 

@@ -31,7 +31,7 @@
 #include <string.h>
 
 enum {
-    WINDOW = 24, /* the most pieces that are requested at a time */
+    WINDOW = 24, /* max pieces that are requested at a time */
     TICK_MS = 50,
     PATIENCE_S = 20, /* after this long, a piece is requested again in any case */
     /* Files that an earlier fetch left are deleted this long after the start, if no fetch has begun
@@ -41,12 +41,12 @@ enum {
     /* after this long without progress, pieces are requested again, or a newer offer is taken */
     STALL_S = 5,
     RATE_MEASURE_MS = 300,        /* measure the rate over at least this time */
-    RATE_MEASURE_BYTES = 8 << 20, /* and over at least this many bytes */
+    RATE_MEASURE_BYTES = 8 << 20, /* measure the rate over at least this many bytes */
     /* A longer gap between two pieces counts as this much: a member that does not answer says
      * nothing about the rate. */
     RATE_GAP_MS = 100,
     RATE_VALID_FACTOR = 10, /* a measured rate is valid for 10x the time it took to measure */
-    RATE_VALID_MAX_S = 10,  /* but at most this long */
+    RATE_VALID_MAX_S = 10,  /* a measured rate is never valid for longer than this */
     /* the most pieces that are read or sent for other members at a time; further requests are
      * ignored */
     ANSWERS_MAX = 64,
@@ -61,7 +61,7 @@ enum phase {
     PHASE_FINISH,   /* the disk compares the file's checksum and syncs the file */
     PHASE_INDEX,    /* the index of the newest file is being completed */
     PHASE_MARK,     /* fetch/ is being marked as complete */
-    PHASE_WHOLE,    /* everything is here and waits for the owner */
+    PHASE_WHOLE,    /* all files are here; waiting for the owner to call fetch_take */
     PHASE_TAKEN     /* storage is putting the files in place */
 };
 
@@ -86,7 +86,7 @@ struct avoided_peer { /* a member that is not asked for a while */
     uint64_t id, until;
 };
 
-/* a piece for another member that waits until the member's connection takes it */
+/* a piece that another member has requested; it waits until the connection has room for it */
 struct queued_answer {
     struct queued_answer *next;
     uint64_t peer;
@@ -111,33 +111,36 @@ struct fetch {
     /* The last file in the manifest that was fetched whole and will not grow. The files before it
      * in the manifest, from position `from` on, were fetched too. */
     struct {
-        uint64_t era; /* 0: none */
+        uint64_t era; /* 0: no file has been fetched whole yet */
         char name[FILELIST_NAME_SIZE];
     } whole_file;
     size_t from;
     uint64_t end;  /* size of the manifest or file that is being fetched */
     uint64_t next; /* offset of the next piece to request */
     struct piece_request requests[WINDOW];
-    unsigned head, n_requests; /* `requests` is a ring */
+    /* `requests` is a ring buffer: its first used slot, and the number of used slots */
+    unsigned head, n_requests;
     struct fetch_piece *spare;
-    unsigned pieces_in_use; /* pieces that the disk or the index works on */
+    unsigned pieces_in_use; /* number of pieces that are being written to disk or indexed */
     uint64_t ticket;
     unsigned next_peer;  /* position of the next member to ask, in the list of reachable ones */
     unsigned wrong_sums; /* how often the current file was fetched with a wrong checksum */
     struct avoided_peer avoided[FETCH_PEERS];
-    /* the automatic speed limit: `bytes` came in `measured` ns; valid until `until` */
+    /* The automatic speed limit. It is computed from `bytes` that came in `measured` ns, and is
+     * valid until the time `until`. */
     struct {
         uint64_t rate; /* the limit in bytes per second; 0: the speed is being measured */
         uint64_t measured_at, measured, bytes, until;
     } pace;
     /* bytes that the rate allows to request now, and when that was computed */
     uint64_t allowance, allowed_at;
-    uint64_t progress_at; /* when a piece last came, or we last requested none on purpose */
-    uint64_t arrived_at;  /* when a piece last came, or a file was begun */
+    /* when a piece last came, or when we last held back requests on purpose */
+    uint64_t progress_at;
+    uint64_t arrived_at; /* when a piece last came, or a file was begun */
     /* bytes fetched so far; bytes in total; bytes in the files before this one */
     uint64_t done, of, before;
-    bool gone;              /* a member has said that it does not have what the manifest names */
-    unsigned stale_answers; /* answers that the disk still owes to a dropped fetch */
+    bool gone; /* a member has answered that it does not have a piece that we requested */
+    unsigned stale_answers; /* number of disk answers still to come for a fetch that was dropped */
     unsigned n_reading;
     /* `answers_tail` is valid only while `answers` is not NULL */
     struct queued_answer *answers, **answers_tail;
@@ -281,10 +284,11 @@ static void fetch_measure_rate(struct fetch *f, size_t n)
     uint64_t now = env_now(f->loop), gap = now - f->pace.measured_at;
     f->pace.measured_at = now;
     if (f->pace.rate || n < MESSAGE_PIECE_MAX) {
-        /* small files and the ends of files come slowly, but cost little */
+        /* Do not measure while a rate is valid. Do not count short pieces (small files, ends of
+         * files) either: they come slowly, but cost little. */
         return;
     }
-    if (f->pace.bytes) { /* the time before the first piece says nothing */
+    if (f->pace.bytes) { /* the wait for the first piece says nothing about the rate */
         f->pace.measured += gap < RATE_GAP_MS * ENV_MS ? gap : RATE_GAP_MS * ENV_MS;
     }
     f->pace.bytes += n;
@@ -651,7 +655,7 @@ static void fetch_on_tick(struct env_timer *timer)
 {
     struct fetch *f = CONTAINER_OF(timer, struct fetch, tick);
     if (f->phase == PHASE_IDLE) {
-        fetch_drop_files(f); /* LEFTOVER_S have passed without a fetch */
+        fetch_drop_files(f); /* no fetch has needed the files in fetch/ for LEFTOVER_S seconds */
         return;
     }
     env_timer_start(timer, TICK_MS * ENV_MS);
@@ -820,7 +824,7 @@ void fetch_on_request(struct fetch *f, uint64_t peer, const struct message_fetch
 {
     struct message_piece p = {.ticket = q->ticket, .status = PIECE_LATER};
     if (f->n_answers + f->n_reading >= ANSWERS_MAX) {
-        return; /* there is too much to do; the member asks again */
+        return; /* too many answers are pending; the member will ask again */
     }
     if (q->manifest) {
         fetch_answer_manifest(f, peer, q);

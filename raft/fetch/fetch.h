@@ -23,7 +23,8 @@ struct fetch;
 
 /* All are called on the loop env. They must not close the fetch. */
 struct fetch_handler {
-    bool (*send)(void *owner, uint64_t peer, struct buf *frame); /* false: not possible now */
+    /* Sends a frame to a member. Returns false if it cannot be sent now. */
+    bool (*send)(void *owner, uint64_t peer, struct buf *frame);
     /* Fills in the ids of the members that can be asked now. */
     size_t (*peers)(void *owner, uint64_t *ids, size_t max);
     /* The replicated state as this node has applied it. Storage may still be writing the end of
@@ -40,7 +41,7 @@ struct fetch_handler {
 
 struct fetch_progress {
     bool active;
-    uint64_t index;    /* of the snapshot */
+    uint64_t index;    /* log index of the snapshot that is being fetched */
     uint64_t done, of; /* bytes: fetched so far, and in total */
 };
 
@@ -61,7 +62,8 @@ void fetch_on_piece(struct fetch *fetch, uint64_t peer, const struct message_pie
  * fetch_installed. */
 bool fetch_take(struct fetch *fetch, uint64_t term, struct raft_message *m,
                 const struct install **install);
-/* the files are in place, or the snapshot was not needed any more */
+/* Call this after fetch_take, when the files are in place or the snapshot is not needed any
+ * more. */
 void fetch_installed(struct fetch *fetch);
 
 struct fetch_progress fetch_progress(const struct fetch *fetch);

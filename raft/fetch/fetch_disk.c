@@ -24,7 +24,7 @@
 enum {
     BLOCK = 1 << 20,       /* bytes that are read at a time */
     SYNC_BYTES = 32 << 20, /* sync after this many bytes, so that little is left for the end */
-    /* greatest distance between two reads from which the next one is guessed */
+    /* read ahead for another member only if its requests are at most this many bytes apart */
     STRIDE_MAX = 4 << 20
 };
 
@@ -42,14 +42,14 @@ struct fetch_disk {
     char *path;
     uint64_t at, unsynced;
     uint32_t sum;
-    struct errmsg em; /* of the last failure */
+    struct errmsg em; /* message of the last failure */
     /* the last checksum was wrong: use no bytes of the file that are on this disk already */
     bool distrust;
     bool right; /* a manifest has confirmed the checksum of all bytes written so far */
     uint8_t *block;
     struct env_file *serving; /* the last file that was read for another member */
     char *serving_path;
-    uint64_t served_at; /* offset of the last read from it */
+    uint64_t served_at; /* offset of the last read from `serving` */
 };
 
 struct fetch_piece *fetch_piece_new(void)
@@ -186,7 +186,7 @@ static bool fetch_disk_can_continue(struct fetch_disk *d, const struct fetch_fil
         }
         d->at = f->safe;
         d->sum = f->safe_sum;
-        /* forces a sync: the cut, too, must be on disk before fetch/ is marked as complete */
+        /* force a sync: the truncation must be on disk before fetch/ is marked as complete */
         d->unsynced++;
     }
     return d->at <= f->size;
@@ -223,7 +223,7 @@ static void fetch_disk_sync_file(struct fetch_disk *d)
 static void fetch_disk_write_piece(struct fetch_disk *d, const struct fetch_task *t)
 {
     if (!d->handle && atomic_load(&d->stop)) {
-        /* closing: the task that opens the file was stopped */
+        /* the node is closing, so the task that should open the file was stopped */
         return;
     }
     CHECK(d->handle);
@@ -233,7 +233,7 @@ static void fetch_disk_write_piece(struct fetch_disk *d, const struct fetch_task
     d->at += t->piece->n;
     d->right = false;
     d->unsynced += t->piece->n;
-    if (d->unsynced >= SYNC_BYTES) { /* do not leave everything for the end */
+    if (d->unsynced >= SYNC_BYTES) { /* sync now, so that the final sync is short */
         fetch_disk_sync_file(d);
     }
 }
@@ -405,7 +405,7 @@ int fetch_disk_open(struct env *loop, const char *data_dir,
         fetch_disk_free(d);
         return rv;
     }
-    env_background(d->env); /* commits have priority */
+    env_background(d->env); /* lower the thread's priority, so that commits are not delayed */
     *out = d;
     return 0;
 }
@@ -417,7 +417,7 @@ void fetch_disk_close(struct fetch_disk *d)
     atomic_store(&d->stop, true);
     env_post(d->env, &t->msg);
     env_join(d->env);
-    if (!d->tasks) { /* otherwise the last answer in the loop's queue frees it */
+    if (!d->tasks) { /* otherwise the last answer in the loop's queue frees `d` */
         fetch_disk_free(d);
     }
 }

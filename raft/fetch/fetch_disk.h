@@ -32,9 +32,10 @@ struct fetch_file {
     uint64_t era;
     char name[256];
     uint64_t size;
-    uint32_t sum;  /* CRC32C of the whole file; 0: unknown */
-    bool newest;   /* the newest file: it will grow */
-    uint64_t keep; /* this many bytes of the file in binlog/ can be used; 0: none */
+    uint32_t sum; /* CRC32C of the whole file; 0: unknown */
+    bool newest;  /* this is the cluster's newest file, which may still grow */
+    /* this many bytes at the start of our own copy in binlog/ can be reused; 0: none */
+    uint64_t keep;
     uint32_t keep_sum;
     /* fetch/ has bytes of the file that were fetched for an earlier manifest. Only those before
      * this offset are certainly right, because the cluster may have cut the rest since. 0: all are
@@ -50,9 +51,10 @@ enum fetch_task_kind {
     /* Compares the file's checksum and syncs the file. E_CORRUPT: the checksum was wrong, and the
      * file was removed. Prepare it again. */
     FETCH_FINISH,
-    FETCH_INDEX, /* writes `data` as the index of `file`; without data it gets none */
-    FETCH_MARK,  /* makes fetch/ durable and marks it as complete for the snapshot of `index` */
-    FETCH_DROP,  /* removes everything in fetch/ */
+    /* writes `data` as the index of `file`; if `data` is empty, the file gets no index */
+    FETCH_INDEX,
+    FETCH_MARK, /* makes fetch/ durable and marks it as complete for the snapshot of `index` */
+    FETCH_DROP, /* removes everything in fetch/ */
     /* For another member: reads `wanted` in binlog/, or less at the file's end. The answer's `data`
      * is a message with the piece. If it is empty, `status` says why (E_NOTFOUND: there is no such
      * file). */
@@ -82,7 +84,7 @@ int fetch_disk_open(struct env *loop, const char *data_dir,
                     void (*answer)(void *owner, struct fetch_task *task), void *owner,
                     struct fetch_disk **disk);
 void fetch_disk_close(struct fetch_disk *disk); /* waits for all tasks */
-/* takes the content of the task */
+/* Queues a copy of the task. The copy takes over the task's piece, data and list of files. */
 void fetch_disk_do(struct fetch_disk *disk, const struct fetch_task *task);
 
 #endif

@@ -17,7 +17,7 @@
 #include <string.h>
 
 enum {
-    /* bytes that are read through before looking whether the index is still wanted */
+    /* after indexing this many bytes, check whether the index is still wanted */
     STEP = 1 << 20
 };
 
@@ -42,13 +42,13 @@ struct fetch_index {
     void *owner;
     char *data_dir;
     uint64_t tasks;  /* used on the loop: how many tasks are not answered yet */
-    unsigned begins; /* used on the loop: how many of them are BEGIN tasks */
+    unsigned begins; /* used on the loop: how many BEGIN tasks are not answered yet */
     bool closed;     /* used on the loop */
-    /* fetch_index_drop raises it; tasks of an earlier generation are not carried out */
+    /* incremented by fetch_index_drop; tasks of an earlier generation are not carried out */
     atomic_uint generation;
     /* ---- used on the index env ---- */
     struct fetch_file file;
-    struct errmsg em;          /* of the last failure */
+    struct errmsg em;          /* message of the last failure */
     struct index_ahead *ahead; /* NULL: no index is being built, or the file cannot have one */
 };
 
@@ -195,7 +195,7 @@ void fetch_index_close(struct fetch_index *x)
     x->closed = true;
     fetch_index_drop(x);
     env_join(x->env);
-    if (!x->tasks) { /* otherwise the last answer in the loop's queue frees it */
+    if (!x->tasks) { /* otherwise the last answer in the loop's queue frees `x` */
         fetch_index_free(x);
     }
 }

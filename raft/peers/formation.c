@@ -285,7 +285,7 @@ int formation_heard(struct formation *f, uint64_t from, struct cur *body, struct
 {
     struct formation told = {0};
     if (formation_get_state(body, &told) || !cur_done(body) || told.phase >= FORMATION_ALONE) {
-        /* no member sends such a phase */
+        /* the message is malformed, or has a phase (ALONE or later) that is never sent */
         return E_MALFORMED;
     }
     if (f->phase > FORMATION_PREPARED) {

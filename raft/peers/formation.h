@@ -51,7 +51,9 @@ enum formation_phase {
     /* The node alone is a new cluster, with a new name. This is decided, but the log may not say so
      * yet (raft/recover.h). */
     FORMATION_ALONE,
-    FORMATION_REMOVED, /* only in the file: no longer a member, for good */
+    /* the node was removed for good; a running node never enters this phase, it is only stored in
+     * the file */
+    FORMATION_REMOVED,
 };
 
 struct formation {
@@ -60,13 +62,13 @@ struct formation {
     uint64_t self;
     uint64_t list; /* checksum of the ids and addresses in initial_cluster */
     enum formation_phase phase;
-    char cluster[UUID_TEXT_SIZE];                           /* "" while EMPTY or JOINING */
+    char cluster[UUID_TEXT_SIZE]; /* name of the cluster; "" in the phases EMPTY and JOINING */
     struct formation_member members[FORMATION_MEMBERS_MAX]; /* sorted by id */
     size_t n;
     /* The reason why this node is no longer a member, and what to do; "": it was not removed. */
     char removed[FORMATION_REASON];
     struct {                        /* what the other nodes said last, in the order of `members` */
-        enum formation_phase phase; /* 0: nothing yet */
+        enum formation_phase phase; /* 0: that node has sent nothing yet */
         uint64_t incarnation;
         char cluster[UUID_TEXT_SIZE];
     } heard[FORMATION_MEMBERS_MAX];
@@ -100,12 +102,14 @@ bool formation_says_formed(struct cur body);
 bool formation_step(struct formation *f);
 void formation_formed(struct formation *f);
 
-static inline bool formation_is_member(const struct formation *f) /* of an existing cluster */
+/* True if this node is a member of an existing cluster. */
+static inline bool formation_is_member(const struct formation *f)
 {
     return f->phase == FORMATION_FORMED || f->phase == FORMATION_JOINED;
 }
 
-uint64_t formation_incarnation(const struct formation *f); /* this node's, as far as it is known */
+/* Returns this node's incarnation, as far as it is known yet. */
+uint64_t formation_incarnation(const struct formation *f);
 
 /* This node, with this incarnation, has to be taken in by a cluster that exists. */
 void formation_join(struct formation *f, uint64_t incarnation);
@@ -123,7 +127,7 @@ void formation_removed(struct formation *f, const char *why);
 
 /* Converts between a member and the address that libraft has for it: "host:port/incarnation". */
 void formation_address(const struct formation_member *m, char *text, size_t size);
-/* E_INVALID. The id is not changed. */
+/* Reads such an address into *m, and leaves m->id unchanged. E_INVALID: the text is malformed. */
 int formation_address_parse(const char *text, struct formation_member *m);
 
 #endif

@@ -14,20 +14,20 @@
 
 enum {
     ATTEMPT_S = 2, /* time limit for one attempt */
-    LOG_S = 60,    /* until the same reason is logged again */
+    LOG_S = 60,    /* min time before the same reason for a failed attempt is logged again */
     INPUT_MAX = 64 << 10,
     WIRE_MAX = 1 << 20
 };
 
 struct join {
-    struct join_options options; /* its addresses are copied to `addresses` */
+    struct join_options options; /* a copy; the texts of its addresses are in `addresses` below */
     char addresses[JOIN_ADDRESSES_MAX][MESSAGE_ADDRESS_SIZE];
     size_t n, next;
     join_answered *answered;
     void *owner;
     struct env_timer timer; /* ends an attempt, or begins the next one */
     struct env_addr addr;
-    struct env_stream *stream; /* of the current attempt */
+    struct env_stream *stream; /* connection of the current attempt */
     struct tls *tls;
     struct buf input, wire;
     bool over; /* the attempt has ended: the timer cleans up */

@@ -18,11 +18,12 @@ struct join;
 
 struct join_options {
     struct env *loop;
-    struct tls_ctx *tls; /* for a client; NULL: no encryption. join_open takes its own reference */
+    /* A TLS client context; NULL: no encryption. join_open takes its own reference. */
+    struct tls_ctx *tls;
     struct message_join request;
     const char *addresses[JOIN_ADDRESSES_MAX]; /* host:port; copied */
     size_t n;
-    unsigned pause_ms; /* between two attempts */
+    unsigned pause_ms; /* pause between two attempts to join */
 };
 
 /* Called on the loop env with each answer. It may call join_close. */

@@ -22,11 +22,12 @@ enum {
     HELLO_S = 1,     /* time limit for the hello on a connection from an unknown address */
     NEIGHBOUR_S = 5, /* time limit for the hello on a connection from a member's address */
     SILENCE_S = 3,   /* time limit for the answer to a report */
-    /* the most connections without a hello from members' addresses, and the same from others */
+    /* Max incoming connections that have not said hello yet. Those from members' addresses and
+     * those from other addresses are counted separately. */
     STRANGERS_MAX = 32,
     STRANGER_LOG_S = 10, /* at most one stranger is logged in this time */
-    PAUSE_MIN_MS = 20,   /* after the first failure to connect; it doubles with each further one */
-    PAUSE_MAX_MS = 500,  /* and does not grow beyond this */
+    PAUSE_MIN_MS = 20, /* pause after the first failure to connect; doubles with each further one */
+    PAUSE_MAX_MS = 500, /* longest pause between two attempts to connect */
     INPUT_MAX = MESSAGE_HEAD + MESSAGE_MAX + (64 << 10),
     OUTPUT_MAX = 64 << 20,
 };
@@ -34,14 +35,14 @@ enum {
 struct conn {
     struct peers *peers;
     struct peer *peer; /* NULL: the other side has not said hello yet */
-    struct conn *next; /* in the list of incoming, or of dead connections */
+    struct conn *next; /* link in the list of incoming connections, or in that of dead ones */
     struct env_stream *stream;
     struct tls *tls;
     struct env_timer timer; /* ends the connection if the peer does not answer */
     struct buf input, wire;
     bool outgoing, dead;
     bool up;        /* hello and welcome were exchanged */
-    bool neighbour; /* it comes from a member's address */
+    bool neighbour; /* the connection comes from a member's address */
     char from[300];
 };
 

@@ -31,7 +31,7 @@ struct peers_handler {
      * follows. */
     bool (*welcomed)(void *owner, uint64_t id, const struct message_hello *hello,
                      struct message_refusal *why);
-    void (*up)(void *owner, uint64_t id); /* messages can be sent to it now */
+    void (*up)(void *owner, uint64_t id); /* messages can be sent to peer `id` now */
     /* May be NULL. An empty node asks to join: append a whole frame as the answer. */
     void (*join)(void *owner, struct cur *body, struct buf *answer);
     void (*refused)(void *owner, uint64_t id, const struct message_refusal *why);
@@ -41,7 +41,7 @@ struct peers_handler {
     void (*gone)(void *owner, uint64_t id);
 };
 
-/* Both are NULL: no encryption. peers_open takes its own references. */
+/* If both contexts are NULL, connections are not encrypted. peers_open takes its own references. */
 struct peers_tls {
     struct tls_ctx *server, *client;
 };
@@ -59,9 +59,9 @@ void peers_remove(struct peers *peers, uint64_t id);
 bool peers_up(const struct peers *peers, uint64_t id);
 /* Bytes in flight to this peer; PEERS_PENDING_MAX if its connection is not up. */
 size_t peers_pending(const struct peers *peers, uint64_t id);
-/* Takes the buffer's content. False: it was dropped. */
+/* Sends the frames to a peer, and takes the buffer's content. False: the frames were dropped. */
 bool peers_send(struct peers *peers, uint64_t id, struct buf *frames);
-/* why its connection is not up; "" when it is */
+/* Returns why the connection to this peer is down; "" if it is up. */
 const char *peers_trouble(const struct peers *peers, uint64_t id);
 
 #endif

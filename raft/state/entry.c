@@ -31,7 +31,7 @@ enum {
 enum { ACCOUNT_LOCKED = 1, ACCOUNT_TLS = 2, ACCOUNT_BITS = 3 };
 
 enum {
-    PACK_LEAST = 512,   /* bytes of events; fewer are not packed */
+    PACK_LEAST = 512,   /* entries with fewer bytes of events are not compressed */
     LZ4_RATIO_MAX = 255 /* lz4 makes data at most this many times smaller */
 };
 
@@ -206,7 +206,7 @@ void entry_put_events(struct buf *b, const struct entry_events *e, const struct 
 {
     entry_begin(b, ENTRY_EVENTS);
     fields_put(b, e, FIELDS(events_fields));
-    buf_u8(b, ENTRY_PLAIN); /* see entry_pack */
+    buf_u8(b, ENTRY_PLAIN); /* not compressed; entry_pack may change this later */
     buf_lenenc_bytes(b, txns->data, txns->len);
     buf_lenenc_bytes(b, bytes, n);
     if (txns->err && !b->err) {
@@ -611,7 +611,7 @@ bool entry_pack(struct buf *entry)
     size_t room = e.n - e.n / 8, n_txns = cur_left(&e.txns);
     LOCAL_STR(to) = mem_new(room);
     int n = LZ4_compress_default((const char *)e.bytes, to, (int)e.n, (int)room);
-    if (n <= 0) { /* it would not save an eighth */
+    if (n <= 0) { /* compression would save less than an eighth */
         return false;
     }
     buf_bytes(&packed, entry->data, e.how_at);

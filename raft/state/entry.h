@@ -19,18 +19,20 @@ enum {
     /* Version of a new entry. Before it is proposed it gets the cluster's feature level instead. */
     ENTRY_VERSION = 1,
     ENTRY_HEAD = 32,
-    ENTRY_EVENTS_TARGET = 1 << 20, /* bytes of events in one entry under load */
-    ENTRY_MAX = 7 << 20,           /* maximum bytes of a whole entry; less than WAL_WRITE_MAX */
-    FILE_NAME_SIZE = 256,          /* bytes of a file name, with its NUL */
+    /* under load, an entry is filled with about this many bytes of events */
+    ENTRY_EVENTS_TARGET = 1 << 20,
+    ENTRY_MAX = 7 << 20,  /* maximum bytes of a whole entry; less than WAL_WRITE_MAX */
+    FILE_NAME_SIZE = 256, /* bytes of a file name, with its NUL */
 };
 
 enum entry_kind {
-    ENTRY_NOOP = 1, /* a barrier; cuts an unfinished transaction at the end of the newest file */
+    /* each leader's first entry; cuts an unfinished transaction from the end of the newest file */
+    ENTRY_NOOP = 1,
     ENTRY_FILE,     /* a new binlog file begins */
     ENTRY_EVENTS,   /* bytes for the newest file */
     ENTRY_SOURCE,   /* all settings of the source to follow */
     ENTRY_USER,     /* accounts, each with all its fields, or their removal */
-    ENTRY_SETTING,  /* name and value */
+    ENTRY_SETTING,  /* sets a cluster setting: its name and value */
     ENTRY_ALARM,    /* an alarm begins, ends, or is acknowledged by an operator */
     ENTRY_PURGE,    /* all files before a certain one are removed */
     ENTRY_MEMBER,   /* a plan for a member begins or ends, or the feature level rises */
@@ -49,7 +51,7 @@ struct entry_head {
 struct entry_origin {
     enum flavour flavour;
     uint32_t server_id;
-    char uuid[UUID_TEXT_SIZE]; /* "" for MariaDB */
+    char uuid[UUID_TEXT_SIZE]; /* the server's server_uuid; "" for MariaDB, which has none */
     char version[64];
 };
 
@@ -70,18 +72,20 @@ enum { ENTRY_PLAIN, ENTRY_LZ4 };
  * passes it on. */
 struct entry_events {
     uint64_t era;
-    uint64_t offset; /* of bytes[0] in the file */
+    uint64_t offset; /* offset in the binlog file at which `bytes` belongs */
     /* size of the file without an unfinished transaction at its end; at most offset + n */
     uint64_t boundary;
     /* end position to acknowledge to the source; 0: the source did not ask for an ACK */
     uint64_t ack;
-    uint32_t timestamp; /* of the last event, by the source's clock; 0: unknown */
+    /* time of the last event, by the source's clock, in seconds since 1970; 0: unknown */
+    uint32_t timestamp;
     char name[FILE_NAME_SIZE];
     struct cur txns;
     const uint8_t *bytes;
     size_t n;
-    uint8_t *unpacked; /* mem block; NULL: the bytes are in the entry */
-    size_t packed; /* size of the events in the entry if they are packed there; 0: they are not */
+    /* allocated block with the decompressed events; NULL: they are not compressed */
+    uint8_t *unpacked;
+    size_t packed; /* compressed size of the events in bytes; 0: they are not compressed */
     size_t how_at; /* offset in the entry of the byte that says how the events are stored */
 };
 
@@ -91,12 +95,13 @@ struct source_settings {
     char host[256];
     uint16_t port;
     char user[97];
-    char password[SOURCE_PASSWORD_SIZE]; /* read it with source_password */
-    struct seal seal; /* covers all bytes of `password`; key 0: the password is not encrypted */
+    char password[SOURCE_PASSWORD_SIZE]; /* may be encrypted, so read it with source_password */
+    struct seal seal; /* needed to decrypt `password`; seal.key 0: the password is not encrypted */
     char ssl_mode[24];
     char ssl_ca[512], ssl_cert[512], ssl_key[512]; /* PEM files on each node; "" for none */
     char compression[16];                          /* none | zlib | zstd[:level] */
-    char start[FILE_NAME_SIZE];                    /* oldest | now | FILE | GTID set */
+    /* where to begin in the source's binlog: "oldest", "now", a file name or a GTID set */
+    char start[FILE_NAME_SIZE];
     bool running;
     /* Without TLS: the password may be encrypted with the key that the server offers, which nobody
      * has checked. */
@@ -122,7 +127,7 @@ struct user_account {
     uint32_t roles;
     /* the only plugin for this account; AUTH_OTHER: any that the client supports */
     enum auth_plugin plugin;
-    bool locked; /* nobody can log in */
+    bool locked; /* nobody can log in with this account */
     bool require_tls;
     struct account_secret secret;
 };
@@ -176,8 +181,8 @@ const char *alarm_kind_text(enum alarm_kind kind);
 struct alarm {
     uint64_t id; /* given when the entry that begins the alarm is applied; never used again */
     enum alarm_kind kind;
-    uint64_t since; /* wall clock of the leader, microseconds */
-    uint64_t until; /* 0: the alarm is not over */
+    uint64_t since; /* when the alarm began: the leader's wall clock, in microseconds */
+    uint64_t until; /* when the alarm ended, by the same clock; 0: it is not over */
     bool acknowledged;
     /* host:port of the source, or the name of the replica that the alarm is about */
     char source[300];
@@ -193,7 +198,7 @@ struct alarm {
 #define ALARM_NONE_LEFT "none"
 
 enum alarm_verb {
-    ALARM_BEGIN = 1, /* without effect while an alarm of this kind is not over */
+    ALARM_BEGIN = 1, /* has no effect if an alarm of this kind is still open */
     ALARM_END,       /* sets until, to and text; an operator has to acknowledge the alarm again */
     ALARM_ACKNOWLEDGE,
 };
@@ -203,7 +208,7 @@ struct entry_alarm {
     struct alarm alarm; /* END and ACKNOWLEDGE: alarm.id says which alarm */
 };
 
-enum { MEMBER_ADDRESS_SIZE = 300 }; /* host:port, with its NUL */
+enum { MEMBER_ADDRESS_SIZE = 300 }; /* max bytes of "host:port", with its NUL */
 
 /* The goal of a plan for a member. */
 enum member_goal { MEMBER_VOTER = 1, MEMBER_STANDBY, MEMBER_GONE };
@@ -221,8 +226,8 @@ struct entry_member {
     uint64_t id;
     enum member_goal goal;
     bool fresh;       /* PLAN: the member gets a new data directory */
-    bool again;       /* PLAN: the id is, or was, a member's */
-    uint64_t counter; /* DONE: the counter in the plan */
+    bool again;       /* PLAN: a current or former member has this id */
+    uint64_t counter; /* DONE: the incarnation counter of the plan that ends */
     uint32_t level;
     char address[MEMBER_ADDRESS_SIZE]; /* host:port; only in a PLAN with `fresh` */
 };
@@ -243,7 +248,8 @@ void entry_put_file(struct buf *b, const struct entry_file *f);
 void entry_put_events(struct buf *b, const struct entry_events *e, const struct buf *txns,
                       const void *bytes, size_t n);
 void entry_put_source(struct buf *b, const struct source_settings *s);
-void entry_put_users(struct buf *b, const struct entry_user *users, size_t n); /* n > 0 */
+/* n must be at least 1 */
+void entry_put_users(struct buf *b, const struct entry_user *users, size_t n);
 void entry_put_setting(struct buf *b, const char *name, const char *value);
 void entry_put_alarm(struct buf *b, const struct entry_alarm *a);
 void entry_put_purge(struct buf *b, const struct entry_purge *p);
@@ -266,7 +272,7 @@ bool entry_txn_next(struct cur *txns, struct store_txn *last);
 /* ---- reading: E_MALFORMED, E_VERSION ---- */
 int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *body);
 int entry_read_file(struct cur *body, struct entry_file *f); /* f->before belongs to the caller */
-/* Also E_TOOBIG, E_CORRUPT: the packed bytes are invalid. */
+/* Can also return E_TOOBIG or E_CORRUPT, if the compressed events are invalid. */
 int entry_read_events(struct cur *body, struct entry_events *e);
 int entry_read_source(struct cur *body, struct source_settings *s);
 /* Reads the next account. More follow while bytes are left. */

@@ -20,7 +20,7 @@ const char *const HANDOVER_KIND_NAMES[HANDOVER_KINDS] = {"switch", "promote", "a
 const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS] = {
     "begun", "closed", "following", "final", "writable", "done", "undoing", "undone"};
 
-/* For each step, the steps that may follow it, as bits. */
+/* For each step, a bit mask of the steps that may follow it. 0: the handover has ended. */
 static const unsigned next_steps[HANDOVER_STEPS] = {
     [HANDOVER_BEGUN] = 1u << HANDOVER_CLOSED | 1u << HANDOVER_UNDOING,
     [HANDOVER_CLOSED] = 1u << HANDOVER_FOLLOWING | 1u << HANDOVER_UNDOING,
@@ -71,7 +71,9 @@ int entry_read_handover(struct cur *body, struct entry_handover *e)
 static struct handover *handover_add(struct state *s)
 {
     if (s->n_handovers == HANDOVERS_MAX) {
-        /* Drop a failed attempt first, so that many of them do not push out the cut GTIDs. */
+        /* Make room: drop the first undone handover in the older half of the list, otherwise the
+         * oldest handover. So many failed attempts do not push out the records of GTIDs that a
+         * rewind has cut. */
         size_t at = 0;
         while (at < HANDOVERS_MAX / 2 && s->handovers[at].step != HANDOVER_UNDONE) {
             at++;
@@ -177,8 +179,8 @@ static const char *handover_begin_obstacle(const struct state *s, const struct h
     if (with->number != (last ? last->number : 0) + 1) {
         return "somebody else has begun a change of the master meanwhile";
     }
-    /* A handover that is decided cannot finish if the chosen master has died. A person may then
-     * promote another server. */
+    /* A handover that has reached FINAL cannot finish if its new master has died. So an operator
+     * may promote another server although such a handover is unfinished. */
     if (handover_owns_source(s) || (handover_unfinished(s) && with->kind != HANDOVER_PROMOTE)) {
         return "another change of the master is not finished; see holdfast source changes";
     }
@@ -281,7 +283,8 @@ void handover_apply(struct state *s, const struct entry_handover *e)
     case HANDOVER_TAKE: h->runner = e->with.runner; break;
     case HANDOVER_TOLD: h->told = true; break;
     case HANDOVER_CUT:
-        /* A rewind that was interrupted finds less to cut the second time. */
+        /* Keep the first record of the cut: a rewind that is repeated after an interruption finds
+         * less to cut. An entry without GTIDs says that the tables were compared. */
         if (!h->cut[0]) {
             memcpy(h->cut, e->with.cut, sizeof h->cut);
             memcpy(h->tables, e->with.tables, sizeof h->tables);

@@ -13,7 +13,7 @@ enum setting_kind {
     SETTING_NUMBER,
     SETTING_BYTES, /* K, M or G may follow the number */
     SETTING_CHOICE,
-    SETTING_TEXT /* `choices` describes the text */
+    SETTING_TEXT /* free text; `choices` shows its format, such as "HOST:PORT,..." */
 };
 
 /* Columns: name, kind, least and greatest value (of numbers and bytes), choices, default, help. */
@@ -79,7 +79,8 @@ struct setting {
     const char *name;
     enum setting_kind kind;
     uint64_t min, max;
-    const char *choices; /* joined by |; NULL for numbers */
+    /* the valid values, joined by |; SETTING_TEXT: the format; NULL for numbers */
+    const char *choices;
     const char *standard;
     const char *help;
 };

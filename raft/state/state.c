@@ -240,7 +240,7 @@ static void state_take_head(struct state *s, bool new_era, bool marked, struct g
     gtid_set_free(s->head);
     s->head = before;
     if (before && !marked && (!s->executed || gtid_set_equal(before, s->executed))) {
-        /* the same as file.before: not kept twice */
+        /* the head's state equals file.before, so no second copy is kept */
         gtid_set_free(before);
         s->head = NULL;
     }

@@ -33,10 +33,11 @@ struct state_proof {
     /* size and checksum of the file's format description, which is at offset 4; 0: it has not come
      * yet */
     uint32_t head_len, head_crc;
-    /* Offsets between which the file's last transaction is; 0: it has none. */
+    /* Offsets of the start and the end of the file's last transaction; 0: the file has none. */
     uint64_t last_start, last_end;
     uint32_t last_crc;
-    /* the `boundary` in struct state, and the checksum of the bytes after it */
+    /* Where an unfinished transaction at the end of the file begins (equal to state.boundary), and
+     * the checksum of the bytes from there on. */
     uint64_t open_start;
     uint32_t open_crc;
     /* checksum of the whole file, and of its bytes up to `boundary` */
@@ -47,14 +48,15 @@ struct state {
     uint64_t index; /* index of the last entry that was applied */
     struct state_era *eras;
     size_t n_eras;
-    /* eras up to here were moved away (RESET); their numbers are not used again */
+    /* A RESET has moved away all eras up to this number. Their numbers are not used again. */
     uint64_t era_floor;
     /* All files, oldest first, packed (storage/filelist.h). The last one is being written. */
     struct filelist *files;
     struct state_file file; /* the newest file; read it with state_file() */
     /* Size of the newest file without an unfinished transaction at its end. */
     uint64_t boundary;
-    uint32_t last_timestamp; /* of the newest event, by the source's clock */
+    /* time of the newest event, by the source's clock, in seconds since 1970 */
+    uint32_t last_timestamp;
     struct state_proof proof;
     /* all GTIDs that are held, in all eras; NULL before the first file */
     struct gtid_set *executed;
@@ -75,8 +77,8 @@ struct state {
     size_t n_settings;
     struct alarm *alarms; /* oldest first, at most STATE_ALARMS_MAX */
     size_t n_alarms;
-    uint64_t last_alarm; /* id of the newest one */
-    /* alarms that were dropped to make room, although they were not over or not acknowledged */
+    uint64_t last_alarm; /* id of the newest alarm */
+    /* number of alarms that were dropped to make room while still open or unacknowledged */
     uint64_t dropped_alarms;
     struct state_members members;
     struct handover *handovers; /* changes of the master, oldest first */
@@ -92,14 +94,16 @@ struct state_effect {
     bool cut; /* the newest file is cut to cut_to */
     uint64_t cut_to;
     const struct state_file *new_file;
-    uint32_t sealed_sum; /* checksum of the whole file before the new one */
+    uint32_t sealed_sum; /* with new_file: checksum of the previous file, which is complete now */
     bool purge;          /* the files before purge_to are removed */
     struct entry_purge purge_to;
     bool reset; /* all files are moved away, to reset_to */
     struct entry_reset reset_to;
-    bool stepped;               /* the newest handover has begun, or has reached its next step */
-    bool redirected;            /* that step has changed which server is followed */
-    struct entry_events events; /* n > 0: bytes to write; events.unpacked belongs to the caller */
+    bool stepped; /* the newest handover has begun, or has reached its next step */
+    /* that step of the handover has stopped following the source, or has chosen another source */
+    bool redirected;
+    /* The bytes to write, if events.n > 0. The caller must free events.unpacked. */
+    struct entry_events events;
 };
 
 struct state *state_new(void);
@@ -124,7 +128,7 @@ const struct gtid_set *state_head(const struct state *s);
 const struct gtid_set *state_logged(const struct state *s);
 const struct user_account *state_user(const struct state *s, const char *name, const char *host);
 const char *state_setting(const struct state *s, const char *name); /* NULL when not set */
-/* NULL: there is none */
+/* Returns the alarm with this id, or NULL. */
 const struct alarm *state_alarm(const struct state *s, uint64_t id);
 /* The alarm of this kind that is not over; NULL: there is none. */
 const struct alarm *state_alarm_open(const struct state *s, enum alarm_kind kind);

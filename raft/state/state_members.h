@@ -13,16 +13,17 @@ enum { MEMBER_PLANS_MAX = 16 };
 struct member_plan {
     uint64_t id;
     enum member_goal goal;
-    /* counter of the new data directory that has to become the member; 0: the current one stays */
+    /* Incarnation counter for the member's new data directory. 0: the member keeps its current
+     * directory. */
     uint64_t counter;
-    bool again; /* the id is, or was, a member's */
-    /* host:port of the new data directory; only set if `counter` is */
+    bool again; /* a current or former member has this id */
+    /* host:port of the node with the new data directory; set only if `counter` is not 0 */
     char address[MEMBER_ADDRESS_SIZE];
 };
 
 struct state_members {
     uint32_t level;    /* feature level that entries may have */
-    uint64_t counter;  /* the last counter that a data directory was given; none is given twice */
+    uint64_t counter;  /* the last incarnation counter that was assigned; none is assigned twice */
     uint64_t *retired; /* ids of removed members, which are never used again */
     size_t n_retired;
     struct member_plan plans[MEMBER_PLANS_MAX];
@@ -35,7 +36,7 @@ int state_members_apply(struct state_members *m, struct cur *body, int *status);
 void state_members_encode(const struct state_members *m, struct buf *b);
 void state_members_decode(struct cur *c, struct state_members *m);
 
-/* NULL: there is none */
+/* Returns the plan for this member, or NULL. */
 const struct member_plan *state_members_plan(const struct state_members *m, uint64_t id);
 bool state_members_retired(const struct state_members *m, uint64_t id);
 /* E_TOOBIG: all counters are used, so no data directory can be added. */

@@ -74,7 +74,7 @@ void wal_spare_take(struct wal *wal, struct wal_spare *spare)
     wal->spare_begun = false;
     wal->spare_failed = spare->rv != 0;
     if (!spare->rv) {
-        CHECK(wal->n_spares < WAL_SPARES_MAX); /* wal_retire_oldest leaves room for it */
+        CHECK(wal->n_spares < WAL_SPARES_MAX); /* wal_retire_oldest leaves room for this file */
         snprintf(wal->spares[wal->n_spares++], WAL_NAME_MAX, "%s", strrchr(spare->path, '/') + 1);
     }
 }
@@ -122,7 +122,7 @@ static int wal_roll(struct wal *wal, struct errmsg *em)
     wal_segment_path(wal, epoch, to, sizeof to);
     rv = rv ? rv : env_rename(wal->env, from, to, em);
     rv = rv ? rv : env_sync_dir(wal->env, wal->dir, em);
-    /* open it by its new name, which errors of later writes have to show */
+    /* reopen the file by its new name, so that errors of later writes show that name */
     rv = rv ? rv : wal_open_file(wal, to, em);
     if (rv) {
         return rv;

@@ -35,7 +35,7 @@ struct wal_record {
 /* The records that wal_open has read. Their data belongs to the caller, one mem block each (NULL
  * when empty). Free it with wal_found_free. */
 struct wal_found {
-    uint64_t first; /* index of records[0]; counts only if there are records */
+    uint64_t first; /* log index of records[0]; valid only if n > 0 */
     struct wal_record *records;
     size_t n;
     bool torn; /* an unfinished last write was cut */
@@ -64,13 +64,14 @@ int wal_compact(struct wal *wal, uint64_t index, struct errmsg *em);
  * is made at a time. wal_spare_begin and wal_spare_take are called on the env that appends.
  * wal_spare_make is called between them, on another env. */
 struct wal_spare {
-    struct env *env; /* on which wal_spare_make runs */
+    struct env *env; /* the env on which wal_spare_make runs */
     char path[WAL_PATH_MAX];
     int rv;
     struct errmsg em;
 };
 
-bool wal_spare_begin(struct wal *wal, struct wal_spare *spare); /* false: no file is needed */
+/* returns false if no spare file is needed now */
+bool wal_spare_begin(struct wal *wal, struct wal_spare *spare);
 /* Blocks while it writes a whole segment. */
 void wal_spare_make(struct wal_spare *spare);
 /* After a failure (spare->rv) no file is made ahead until the next segment begins. An append that

@@ -80,7 +80,7 @@ struct wal_header { /* a segment's header, decoded */
     uint64_t epoch;
     uint64_t write_no; /* number of the first write in the segment */
     uint32_t prev;     /* checksum of the last record in the segment before it */
-    uint32_t crc;      /* the first record has it as `prev` */
+    uint32_t crc;      /* checksum of this header; the segment's first record has it as `prev` */
 };
 
 /* Returns the header's checksum, which the first record has as `prev`. */

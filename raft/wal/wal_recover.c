@@ -24,7 +24,7 @@ struct wal_listing {
     size_t n;
 };
 
-/* Takes the name of a file, if this program would give exactly that name to a segment. */
+/* Adds the file to the list of segments if its name has exactly the form of a segment's name. */
 static void wal_list_segment(void *arg, const char *name)
 {
     struct wal_listing *l = arg;
@@ -49,7 +49,8 @@ static void wal_check_spare(void *arg, const char *name)
     if (strncmp(name, "spare-", 6) != 0 || strlen(name) >= WAL_NAME_MAX) {
         return;
     }
-    uint64_t number = strtoull(name + 6, NULL, 10); /* the next file gets a higher one */
+    /* the next spare file must get a higher number */
+    uint64_t number = strtoull(name + 6, NULL, 10);
     wal->next_spare = number >= wal->next_spare ? number + 1 : wal->next_spare;
     wal_path(wal, name, path, sizeof path);
     if (!env_open(wal->env, path, ENV_READ, &file, &em)) {

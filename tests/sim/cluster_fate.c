@@ -469,8 +469,7 @@ static void try_switchover(struct world *w)
          moved = false;
     w->moved_to = (size_t)rng_below(w->rng, w->n_nodes);
     w->switchovers++;
-    snprintf(w->move, sizeof w->move, "ALTER CLUSTER LEADER %" PRIu64,
-             w->nodes[w->moved_to].id);
+    snprintf(w->move, sizeof w->move, "ALTER CLUSTER LEADER %" PRIu64, w->nodes[w->moved_to].id);
     for (unsigned i = 0; planned && i < SWITCHOVER_TRIES && !moved; i++) {
         request_switchover(w);
         moved = world_until(w, target_leads, SWITCHOVER_SECONDS * ENV_S);

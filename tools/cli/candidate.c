@@ -18,7 +18,7 @@
 
 enum {
     LONG_STATEMENT_S = 2,
-    NAMED_MAX = 200, /* bytes of GTIDs in a message */
+    NAMED_MAX = 200, /* max bytes of GTIDs in a message */
     DRILL_S = 120
 };
 
@@ -62,14 +62,16 @@ static bool has_privilege(const struct result *grants, const char *name)
     return false;
 }
 
-/* A privilege that is missed in the middle of a change could leave the clients without a master. */
+/* Checks the privileges of --target-user in advance. A statement that is denied in the middle of a
+ * handover could leave the clients without a master. */
 static void check_privileges(struct run *r, struct target *t, enum purpose purpose,
                              struct buf *against)
 {
     bool mysql = t->flavour == FLAVOUR_MYSQL, planned = purpose != FOR_PROMOTE,
          keeps = t->persists &&
                  (r->cli->automatic || status_yes(run_setting(r, "start_read_only")));
-    /* to enable an event for another account, which may be root */
+    /* Enabling a scheduled event whose definer is another account, maybe root, needs more
+     * privileges. */
     bool events = t->persists && planned &&
                   server_value(r, t, "SELECT 1 FROM information_schema.EVENTS")[0];
     if (!server_ask(r, t, "SHOW GRANTS") || has_privilege(&r->rows, "ALL PRIVILEGES")) {
@@ -137,9 +139,9 @@ static void check_binlog(struct run *r, struct target *t, struct buf *against)
     }
 }
 
-/* Returns the transactions that only this server has, without those of the master. A direct replica
- * may have read some that were never acknowledged. They do no harm if it is promoted: then every
- * server gets them. */
+/* Returns the transactions that this server has and the cluster lacks, except those that came from
+ * the master. A direct replica of the master may have read transactions that were never
+ * acknowledged. They do no harm if it is promoted: then every server gets them. */
 static struct gtid_set *own_transactions(struct run *r, const struct target *t)
 {
     struct gtid_set *own = gtid_lacking(t->has, r->work.held, NULL);
@@ -161,7 +163,7 @@ static struct gtid_set *own_transactions(struct run *r, const struct target *t)
 }
 
 /* Has a person accepted these transactions with `source prepare`? On MariaDB only a person can tell
- * the load of a dump from a later local write. */
+ * the import of an SQL dump from a later local write. */
 static bool is_accepted(const struct run *r, const struct gtid_set *own)
 {
     const char *text = run_setting(r, "candidates_own");
@@ -180,8 +182,9 @@ static int64_t check_transactions(struct run *r, struct target *t, enum purpose 
     cut = cut ? cut : run_find_cut(r, t->received);
     int64_t rank = (int64_t)d.n_lacking -
                    (int64_t)(d.n_errant - gtid_lacking_count(own, r->work.held));
-    /* Transactions that other servers would get. The old master lacks them, so a switch could not
-     * be undone. MariaDB passes on only what comes after the last replicated transaction. */
+    /* spreads: if this server became the master, its own transactions would reach the other
+     * servers. The old master lacks them, so a switch could not be undone. MariaDB passes on only
+     * those that come after the last replicated transaction. */
     bool spreads = t->flavour == FLAVOUR_MYSQL && !gtid_set_is_empty(own), newest;
     struct gtid gtid;
     for (size_t at = 0;
@@ -217,7 +220,8 @@ static int64_t check_transactions(struct run *r, struct target *t, enum purpose 
 static int64_t check_candidate(struct run *r, struct target *t, enum purpose purpose)
 {
     LOCAL_BUF(against, RUN_TEXT_MAX);
-    if (!run_look_at_status(r)) { /* after the server was asked, or it would seem to be ahead */
+    /* Read the cluster's GTIDs after the server's. Otherwise the server would seem to be ahead. */
+    if (!run_look_at_status(r)) {
         return 0;
     }
     if (!strcmp(t->name, run_status(r, "source")) || (server_is_source(r, t) && !t->channels)) {
@@ -379,8 +383,9 @@ static void prepare_check(struct run *r, const char *address, void *arg)
     }
 }
 
-/* Only MySQL 8 and later can be told by a statement how to start. MariaDB says whether a value
- * comes from its configuration, until somebody sets the variable. */
+/* Makes sure that the server will start read-only. On MySQL 8 and later a statement arranges that.
+ * MariaDB shows whether read_only comes from its configuration, unless somebody has set the
+ * variable since. In all other cases, asks the operator. */
 static void prepare_confirm_start(struct run *r, struct target *t)
 {
     if (t->persists ||
@@ -449,7 +454,9 @@ static void prepare_servers(struct run *r)
     }
     prepare_remember_own(r);
     run_set(r, "candidates", buf_cstr(&list));
-    if (automatic) { /* first, so that somebody makes the master writable after a restart */
+    /* Set this before the servers are changed, so that the leader makes a restarted master writable
+     * again. */
+    if (automatic) {
         run_set(r, "start_read_only", "on");
     }
     for (size_t i = 0; i < w->n && run_ok(r); i++) {
@@ -467,7 +474,8 @@ static void prepare_servers(struct run *r)
                                  : "");
 }
 
-/* An old master that starts writable takes commits that no other server gets. */
+/* Fails if a candidate other than the master is writable. For example, an old master that starts
+ * writable takes commits that no other server gets. */
 static void inspect_read_only(struct run *r, const char *address, void *arg)
 {
     LOCAL_TARGET(t);
@@ -482,7 +490,8 @@ static void inspect_read_only(struct run *r, const char *address, void *arg)
     }
 }
 
-/* With failover=auto the leader runs this all the time, and shows the error in its status. */
+/* `source prepare` without arguments: checks the candidates, and changes nothing. With
+ * failover=auto the leader runs this periodically, and shows the error in its status. */
 static void inspect_candidates(struct run *r)
 {
     LOCAL_TARGET(best);

@@ -68,7 +68,8 @@ struct cli {
      * protect and source release */
     const char *target_user, *target_password_file, *target_ssl_ca, *via;
     struct tls_choice target_tls;
-    /* also an option of log purge and of member add, replace, remove, promote and demote */
+    /* --dry-run: an option of the commands above, of log purge, and of member add, replace, remove,
+     * promote and demote */
     bool dry_run;
     /* value of --wait in seconds; 0: not given. Also an option of the member commands above. */
     unsigned wait;
@@ -80,7 +81,7 @@ struct cli {
     unsigned long give_up_after;
     /* options of the commands that change the master (handover.h) */
     bool best, automatic, no_checksum, accept_own;
-    bool unattended; /* a node has started this program */
+    bool unattended; /* a node has started this program, not a person */
     const char *server_config;
     bool help, version;
 
@@ -133,7 +134,7 @@ void help_group(struct buf *b, const char *word);
 /* ---- args.c ---- */
 
 struct option_row {
-    char letter;       /* 0: none */
+    char letter;       /* the short option, such as 'h' for -h; 0: none */
     const char *name;  /* without the dashes */
     const char *value; /* what the help calls its value; NULL: the option takes none */
     const char *help;

@@ -404,7 +404,7 @@ static size_t command_edit_distance(const char *a, const char *b)
 const char *command_guess(const char *typed)
 {
     const char *best = NULL;
-    size_t least = 3; /* up to two typing errors */
+    size_t least = 3; /* smallest edit distance so far; 3 allows up to two typing errors */
     for (size_t i = 0; i < COMMANDS_COUNT; i++) {
         const char *name = COMMANDS_TABLE[i].name;
         size_t d = command_edit_distance(typed, name);

@@ -29,7 +29,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* Both in bytes. */
+/* Bytes: the largest packet that is accepted, and the size of one read from the socket. */
 enum { PACKET_MAX = 64 << 20, READ_SIZE = 65536 };
 
 struct conn {

@@ -3,11 +3,11 @@
  * Happy path; the cluster records the step on the left when the work on the right is done:
  *
  *     begun      everything was checked
- *     closed     switch only: the old master is read-only, and the cluster has all its commits
+ *     closed     the old master's era has ended; in a switch, the cluster has all its commits
  *     following  the new master has applied the whole era, and waits for ACKs
  *     final      the cluster acknowledges the new master; from here on there is no way back
  *     writable   clients can write on the new master
- *     done       switch only: the old master is a replica
+ *     done       nothing is left to do; after a switch, the old master is a replica
  *
  * Failure modes: before "final", an error or a signal undoes the change. After it, the change can
  * only be finished. If this program dies, `source resume` does the one or the other; a leader with
@@ -22,17 +22,23 @@
 #include <string.h>
 
 enum {
-    LEVEL_S = 5,     /* switch: time for the new master to get close, before anything is changed */
-    LAST_BIT_S = 3,  /* switch: time for its last transactions, while clients cannot write */
-    CATCH_UP_S = 600 /* promote: time for all that it lacks */
+    /* switch: seconds for the new master to nearly catch up, before anything is changed */
+    LEVEL_S = 5,
+    /* switch: seconds for the new master to apply the last transactions, while clients cannot
+     * write */
+    LAST_BIT_S = 3,
+    CATCH_UP_S = 600 /* promote: seconds for the new master to apply all that it lacks */
 };
 
 struct handover_run {
     struct run *r;
     struct target old, new;
-    char from[300], to[300];  /* their addresses */
-    bool planned, scheduler;  /* it is a switch; the old master's event scheduler was on */
-    double stopped_at, pause; /* when the writes were stopped, and for how many seconds */
+    char from[300], to[300]; /* addresses of the old and the new master */
+    /* planned: this is a switch, not a promotion. scheduler: the old master's event scheduler was
+     * on. */
+    bool planned, scheduler;
+    /* when the writes were stopped (cli_clock_s), and for how many seconds */
+    double stopped_at, pause;
 };
 
 static bool step_is(const struct handover_run *h, const char *step)
@@ -40,7 +46,8 @@ static bool step_is(const struct handover_run *h, const char *step)
     return !strcmp(h->r->step, step);
 }
 
-/* Connects to a server unless it is connected, and shuts other programs out. */
+/* Connects to a server unless it is connected, and takes its role lock from any other holdfast
+ * process (server_claim). */
 static bool handover_reach(struct run *r, struct target *t, const char *address)
 {
     return (t->conn || server_open(r, t, address)) && server_claim(r, t, true);
@@ -95,8 +102,8 @@ static void handover_decide(struct handover_run *h)
     run_record(r, "final");
 }
 
-/* A MariaDB server that was rewound would give the numbers of the cut transactions to new ones. A
- * replica that had read the old ones could then not be told from a good one. */
+/* Moves a rewound MariaDB server's GTID sequence past the cut transactions. Otherwise it would
+ * reuse their GTIDs, and a replica that has the cut transactions would look like a correct one. */
 static void handover_skip_cut_numbers(struct run *r, struct target *t)
 {
     struct gtid first, newest;
@@ -122,7 +129,8 @@ static void handover_open(struct run *r, struct target *t)
         server_change(r, t, "STOP %s", target_replica_word(t));
         server_change(r, t, "RESET %s ALL", target_replica_word(t));
     }
-    /* Replicas often do not sync. The new master gets the same durability as the old one had. */
+    /* Replicas often do not sync at each commit. Make the new master sync, unless the
+     * old master's durability was in doubt too. */
     if (!cli_cell(&r->changes, 0, "Doubt")[0] &&
         !status_yes(server_value(
             r, t, "SELECT @@sync_binlog = 1 AND @@innodb_flush_log_at_trx_commit = 1"))) {
@@ -135,8 +143,8 @@ static void handover_open(struct run *r, struct target *t)
     server_allow_writes(r, t);
 }
 
-/* A replica has the master's scheduled events, but they are disabled there. Only a master that
- * lives can say which of them should run. */
+/* Enables scheduled events on the new master: a replica has them, but disabled. Only the old master
+ * knows which of them should run. So after a promotion this function only prints the statements. */
 static void handover_move_events(struct handover_run *h)
 {
     struct run *r = h->r;
@@ -171,8 +179,8 @@ static void handover_move_events(struct handover_run *h)
     }
 }
 
-/* Ends the sessions on a MariaDB server. Those of administrators wait for our lock, and would write
- * as soon as it is released. */
+/* Kills the client sessions on a MariaDB server. read_only does not stop administrators: their
+ * writes wait for our FLUSH TABLES WITH READ LOCK, and would run as soon as it is released. */
 static void handover_end_sessions(struct run *r, struct target *t)
 {
     LOCAL_STR(ids) = mem_str(server_value(
@@ -210,8 +218,9 @@ static void handover_demote_old(struct handover_run *h)
     }
 }
 
-/* Clients write already, so an error on a server is only a warning. Returns true if the old master
- * is a replica now. */
+/* The last step: moves the scheduled events, and after a switch makes the old master a replica.
+ * Clients are writing already, so an error on a server is only a warning. Returns true if the old
+ * master is a replica now. */
 static bool handover_tidy_up(struct handover_run *h)
 {
     struct run *r = h->r;
@@ -271,11 +280,11 @@ static void handover_undo(struct handover_run *h)
     run_say(r, "Undo the change:");
     run_record(r, "undoing");
     run_look(r);
-    /* New connections: the old ones may be broken. The old master comes first, since clients wait.
-     */
+    /* Open new connections, because the existing ones may be broken. Restore the old master first,
+     * because clients are waiting for it. */
     if (status_yes(cli_cell(&r->changes, 0, "Stops_old")) && server_open(r, &h->old, h->from) &&
         server_claim(r, &h->old, true)) {
-        if (!h->planned) { /* an earlier change had not finished its work on that server */
+        if (!h->planned) { /* an earlier, unfinished handover left it read-only */
             handover_open(r, &h->old);
         } else if (server_await_followed(r, &h->old)) {
             server_allow_writes(r, &h->old);
@@ -351,7 +360,8 @@ static void handover_drive(struct handover_run *h)
 
 /* ---- the commands ---- */
 
-/* Clients will wait while the new master applies what it lacks. So that has to be little. */
+/* Waits until the new master has nearly caught up. During the switch, clients cannot write while it
+ * applies the rest. */
 static void handover_await_level(struct run *r, struct target *t)
 {
     const double CLOSE_S = 0.2;
@@ -522,7 +532,7 @@ int cmd_source_resume(struct cli *cli)
 
 int cmd_source_changes(struct cli *cli)
 {
-    enum { FOR_PEOPLE = 9 }; /* the columns after these are for the commands */
+    enum { FOR_PEOPLE = 9 }; /* columns in the table for people; the later ones are for programs */
     LOCAL_RESULT(r);
     int rv = cli_query(cli, "SHOW SOURCE CHANGES", &r);
     if (!rv && r.nrows && !cli->json) {

@@ -48,7 +48,7 @@ void run_say(const struct run *r, const char *fmt, ...)
     BUF_FORMAT(&text, fmt);
     if (run_ok(r) && !r->cli->json) {
         out_text(&line, "", buf_cstr(&text), "\n");
-        (void)out_write(STDOUT_FILENO, &line, NULL); /* the work goes on without a reader */
+        (void)out_write(STDOUT_FILENO, &line, NULL); /* a closed pipe must not stop a handover */
     }
 }
 
@@ -149,7 +149,9 @@ bool run_look_at_status(struct run *r)
 
 bool run_look(struct run *r)
 {
-    run_query(r, "SHOW SOURCE CHANGES", &r->changes); /* first: it brings the node up to date */
+    /* Ask this first: it waits until the node is up to date, so the next answers are current
+     * too. */
+    run_query(r, "SHOW SOURCE CHANGES", &r->changes);
     run_query(r, "SHOW SETTINGS", &r->settings);
     return run_look_at_status(r);
 }
@@ -178,7 +180,8 @@ struct gtid_set *run_find_cut(const struct run *r, const struct gtid_set *has)
 {
     for (size_t i = 0; has && i < r->changes.nrows; i++) {
         LOCAL_GTIDS(cut) = gtid_find_cut(cli_cell(&r->changes, i, "Cut"), has);
-        /* On MySQL a person may have committed empty transactions with these GTIDs everywhere. */
+        /* On MySQL, ignore cut GTIDs that the cluster holds: a person may have committed empty
+         * transactions with these GTIDs on all servers. */
         if (cut &&
             (gtid_set_flavour(cut) == FLAVOUR_MARIADB || !gtid_set_subset(cut, r->work.held))) {
             return gtid_set_copy(cut);
@@ -189,7 +192,7 @@ struct gtid_set *run_find_cut(const struct run *r, const struct gtid_set *has)
 
 static bool run_send_step(struct run *r, const char *step)
 {
-    LOCAL_RESULT(answer); /* not r->rows: a server's answer may be arriving there */
+    LOCAL_RESULT(answer); /* r->rows may be in use for a server's unfinished answer */
     char sql[128];
     snprintf(sql, sizeof sql, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " STEP %s",
              r->number, r->runner, step);

@@ -3,7 +3,7 @@
  * Each function can be called again on a server where it has run already, or has run only in part.
  * That is how a second program finishes the work of one that died.
  *
- * Failure modes: the server refuses a statement, or does not answer. After the second, the
+ * Failure modes: the server refuses a statement, or does not answer. If it does not answer, the
  * connection is closed, and every later statement for this server fails. */
 #include "tools/cli/handover.h"
 
@@ -14,12 +14,13 @@
 #include <unistd.h>
 
 enum {
-    LOCK_MS = 200,          /* clients wait at most this long for a lock that we cannot get */
+    /* time limit of one attempt to get a lock; the server's clients wait meanwhile */
+    LOCK_MS = 200,
     LOCK_TRIES = 3,         /* attempts to get such a lock */
-    LOCK_PAUSE_US = 500000, /* pause between them */
-    CANDIDATE_MS = 2000,    /* time to connect to each server when the best one is looked for */
-    FOLLOW_S = 10,          /* time for the cluster to connect to a server */
-    STOP_S = 600            /* STOP REPLICA waits for the transactions that are being applied */
+    LOCK_PAUSE_US = 500000, /* pause between two attempts */
+    CANDIDATE_MS = 2000, /* time limit to connect to a server, with --best or during a handover */
+    FOLLOW_S = 10,       /* time limit for the cluster to begin following a server */
+    STOP_S = 600 /* time limit of STOP REPLICA, which waits for the transactions being applied */
 };
 
 /* ---- statements ---- */
@@ -130,8 +131,8 @@ bool server_open(struct run *r, struct target *t, const char *address)
         return run_fail(r, "%s is a %s server, but the master is not", t->name,
                         flavour_name(t->flavour));
     }
-    /* Clients queue up after a statement of ours that waits for a lock, also if this program has
-     * died. So the server itself has to end that wait soon. */
+    /* While a statement of ours waits for a lock, clients queue up behind it, even if this program
+     * has died. lock_wait_timeout = 1 makes the server itself end that wait. */
     server_ask(
         r, t,
         "SET SESSION lock_wait_timeout = 1, autocommit = 1, sql_mode = '', time_zone = '+00:00'");
@@ -163,7 +164,8 @@ bool server_lock_quickly(struct run *r, struct target *t, const char *sql)
         if (late) {
             server_ask(r, &second, "KILL QUERY %lu", id);
             rv = conn_await(t->conn, &answer, &em);
-            /* a KILL that came too late may hit the next statement: let it be this one */
+            /* A KILL QUERY that came too late may hit the next statement, so send a harmless
+             * one. */
             (void)(rv ? 0 : conn_query(t->conn, "DO 1", &answer, NULL));
         }
         if (!late || rv != E_PEER) {
@@ -177,8 +179,8 @@ bool server_lock_quickly(struct run *r, struct target *t, const char *sql)
         t->name, sql, LOCK_MS, LOCK_TRIES);
 }
 
-/* A program that was only suspended must not go on when another one has taken over. Each program
- * holds a named lock on the server, so its successor can find and end its connection. */
+/* A runner that was only suspended must not continue after another one has taken over. Each runner
+ * holds a named lock on the server, so its successor can find and kill its connection. */
 bool server_claim(struct run *r, struct target *t, bool by_force)
 {
     if (r->cli->dry_run) {
@@ -187,7 +189,8 @@ bool server_claim(struct run *r, struct target *t, bool by_force)
     unsigned long other =
         strtoul(server_value(r, t, "SELECT NULLIF(IS_USED_LOCK('holdfast_role'), CONNECTION_ID())"),
                 NULL, 10);
-    r->recorded_at = 0; /* the next statement first makes sure that the handover is still ours */
+    /* makes run_show_life ask the cluster at once whether the handover is still ours */
+    r->recorded_at = 0;
     if (other && by_force && run_show_life(r) && !server_change(r, t, "KILL %lu", other)) {
         run_recover(r, NULL); /* that connection may have ended by itself */
     }
@@ -235,10 +238,11 @@ bool server_install_plugin(struct run *r, struct target *t)
         return run_ok(r);
     }
     bool super = status_yes(server_value(r, t, "SELECT @@GLOBAL.super_read_only"));
-    if (super) { /* read_only stays on */
+    if (super) { /* INSTALL PLUGIN needs super_read_only off; read_only stays on */
         server_change(r, t, "SET GLOBAL super_read_only = OFF");
     }
-    /* a server that was built from a dump has the plugin's row without the plugin */
+    /* A server that was restored from an SQL dump may have the plugin's row in mysql.plugin without
+     * the plugin. INSTALL PLUGIN would then fail, so delete the row first. */
     server_ask(r, t, "SET SESSION sql_log_bin = OFF");
     server_change(r, t, "DELETE FROM mysql.plugin WHERE name = 'rpl_semi_sync_%s'", role);
     server_change(r, t, "INSTALL PLUGIN rpl_semi_sync_%s SONAME 'semisync_%s.so'", role, role);
@@ -288,7 +292,8 @@ bool server_await_followed(struct run *r, struct target *t)
         if (!strcmp(phase, "not following")) {
             return run_fail(r, "the cluster cannot follow %s: %s", t->name, error);
         }
-        if (strcmp(run_status(r, "source_behind"), "0") != 0) { /* copying may take long */
+        /* still copying: extend the time limit */
+        if (strcmp(run_status(r, "source_behind"), "0") != 0) {
             p.limit = cli_clock_s() - p.began + FOLLOW_S;
         }
         run_wait(r, &p, "the cluster does not follow %s yet (%s)", t->name,
@@ -334,7 +339,7 @@ bool server_was_restarted(struct run *r, struct target *t)
     long long started;
     if (sscanf(run_setting(r, "writable_run"), "%" SCNu32 "@%lld", &id, &started) != 2 ||
         id != t->server_id) {
-        server_start_read_only(r, t); /* it was made the master by hand: count from now on */
+        server_start_read_only(r, t); /* made master by hand: store its start time now */
         return false;
     }
     return llabs(server_started(r, t) - started) > 1 && run_ok(r);
@@ -385,7 +390,7 @@ bool server_find_node(struct run *r, const struct target *t)
  * replica may exist only on the dead master. */
 static bool server_make_account(struct run *r, const char *user, char password[64])
 {
-    enum { PASSWORD_MAX = 32 }; /* characters that a MySQL replica can keep */
+    enum { PASSWORD_MAX = 32 }; /* longest password that a MySQL replica can store */
     run_say(r, "  holdfast> CREATE USER '%s' ..., with the role replica;", user);
     if (password_make(password)) {
         return run_fail(r, "cannot make a password");
@@ -409,8 +414,9 @@ bool server_follow_node(struct run *r, struct target *t)
     server_find_node(r, t);
     server_make_account(r, user, password);
     server_set_read_only(r, t);
-    server_end_semi_sync(r,
-                         t); /* it would wait for an ACK after each transaction that it applies */
+    /* With semi-sync on, the server would wait for an ACK after each transaction that it
+     * applies. */
+    server_end_semi_sync(r, t);
     if (t->locked) {
         t->locked = !server_change(r, t, "UNLOCK TABLES");
     }
@@ -428,7 +434,7 @@ bool server_follow_node(struct run *r, struct target *t)
     } else {
         buf_printf(&sql, ", %s_AUTO_POSITION=1, %s_RETRY_COUNT=1000000", p, p);
     }
-    if (!t->has_ca) { /* nothing could verify a node's certificate */
+    if (!t->has_ca) { /* without a CA, the server cannot verify the node's certificate */
         buf_printf(&sql, ", %s_SSL=1, %s_SSL_VERIFY_SERVER_CERT=0", p, p);
     }
     buf_printf(&sql, ", %s_CONNECT_RETRY=1, %s_USER='%s', %s_PASSWORD=", p, p, user, p);
@@ -442,7 +448,9 @@ bool server_follow_node(struct run *r, struct target *t)
 
 bool server_catch_up(struct run *r, struct target *t, struct patience *p, bool may_point)
 {
-    const double STALL_S = 1; /* its source may be dead although the connection looks good */
+    /* Seconds without progress after which the server's source counts as dead, even if the
+     * connection looks good. */
+    const double STALL_S = 1;
     double moved_at = cli_clock_s();
     uint64_t before = 0;
     while (server_look(r, t)) {

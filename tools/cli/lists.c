@@ -277,7 +277,9 @@ static void lists_print_verdict(struct buf *b, const struct result *r)
  * is slower. */
 static void lists_set_patience(struct cli *cli, uint64_t bytes)
 {
-    enum { SLOW_DISK = 4, LONGEST = 1000000 }; /* SLOW_DISK: MiB per second. LONGEST: seconds. */
+    /* SLOW_DISK: the read rate to expect of a slow disk, MiB per second. LONGEST: upper bound of
+     * the extra time limit, seconds. */
+    enum { SLOW_DISK = 4, LONGEST = 1000000 };
     uint64_t rate = cli->has_rate && cli->rate > 0 && cli->rate < SLOW_DISK ? cli->rate : SLOW_DISK;
     uint64_t seconds = (bytes >> 20) / rate;
     cli->patience = seconds < LONGEST ? (unsigned)seconds : LONGEST;

@@ -17,7 +17,7 @@
 enum {
     CATCH_UP_S = 3600,
     SCAN_S = 86400, /* time limit for reading a whole table */
-    NAMED_MAX = 300 /* bytes of GTIDs in a message */
+    NAMED_MAX = 300 /* max bytes of GTIDs in a message */
 };
 
 static bool rejoin_check_gtids(struct run *r, struct target *t)
@@ -40,8 +40,9 @@ static bool rejoin_check_gtids(struct run *r, struct target *t)
     return run_ok(r);
 }
 
-/* A direct replica connects to the old master again as soon as that one is open. If it had read
- * the cut transactions, it would keep their rows, and no error would say so. */
+/* Stops the replication of a server that has read the cut transactions. A direct replica reconnects
+ * as soon as the old master admits clients. It would keep the rows of the cut transactions, and no
+ * error would say so. */
 static void rejoin_check_replica(struct run *r, const char *address, void *arg)
 {
     const struct target *old = arg;
@@ -103,8 +104,9 @@ static char *rejoin_sum_table(struct run *r, struct target *t, const struct tabl
     return mem_str(sum);
 }
 
-/* Begins a snapshot on the master, and sets work.held to the transactions that the table has in
- * it. Writes to this table wait for two short statements meanwhile. */
+/* Begins a consistent snapshot on the master, and sets work.held to the master's GTIDs at that
+ * moment. The table is locked meanwhile, so that its content matches these GTIDs; writes to it wait
+ * briefly. */
 static void rejoin_take_snapshot(struct run *r, struct target *master,
                                  const struct table_name *name)
 {
@@ -179,7 +181,8 @@ static void rejoin_compare_tables(struct run *r, struct target *t, const char *t
 
 /* ---- the command ---- */
 
-/* Ends what the options do that `source rewind` names for the first start. */
+/* Admits clients again. `source rewind` has told the operator to start the server with offline_mode
+ * (MySQL) or max_user_connections=-1 (MariaDB); this resets them. */
 static void rejoin_admit_clients(struct run *r, struct target *t)
 {
     if (t->flavour == FLAVOUR_MYSQL &&
@@ -191,7 +194,8 @@ static void rejoin_admit_clients(struct run *r, struct target *t)
     }
 }
 
-/* MariaDB's read_only does not stop an event whose definer is an administrator. */
+/* Disables the scheduled events of an old MariaDB master: read_only does not stop an event whose
+ * definer is an administrator. */
 static void rejoin_disable_events(struct run *r, struct target *t)
 {
     if (!t->channels &&

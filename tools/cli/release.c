@@ -123,8 +123,8 @@ static int release_is_source(struct work *w, bool no_leader)
     return rv;
 }
 
-/* Commits on an old master wait on purpose: released, they would succeed beside those of the new
- * master. So ask a majority whether the master has changed. */
+/* Commits on an old master wait on purpose: with semi-sync switched off, they would succeed
+ * although another server is the master now. So ask a majority whether the master has changed. */
 static int release_no_other_master(struct cli *cli)
 {
     LOCAL_RESULT(r);

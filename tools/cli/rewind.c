@@ -31,12 +31,12 @@
 #include <unistd.h>
 
 enum {
-    TEXT_MAX = 64 << 20,                  /* bytes of an index or a configuration file */
-    INCLUDE_DEPTH = 10,                   /* of configuration files */
+    TEXT_MAX = 64 << 20,                  /* max bytes of a binlog index or a configuration file */
+    INCLUDE_DEPTH = 10,                   /* max nesting of !include in configuration files */
     LOCK_WAIT_S = 3,                      /* seconds to wait for the locks of a dying server */
     EVENTS_LISTED = 200,                  /* list at most this many events */
-    INFO_MAX = 120,                       /* bytes of an event's content in that list */
-    FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17, /* of the in-use bit in a binlog file */
+    INFO_MAX = 120,                       /* max bytes of an event's content in that list */
+    FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17, /* offset of the byte with a binlog's in-use bit */
 };
 
 #define REBUILD \
@@ -45,22 +45,22 @@ enum {
 struct binlog_file {
     char *path;
     size_t index_end; /* bytes of the index up to the end of this file's line */
-    uint8_t *bytes;   /* NULL: not mapped */
+    uint8_t *bytes;   /* the file's content (mmap); NULL: not mapped yet */
     size_t n;
 };
 
 struct rewind {
     struct run *r;
     const char *dir;
-    bool running; /* a server uses that directory */
+    bool running; /* a database server is running on `dir` */
     /* from the server's configuration; "": not set there */
     char datadir[PATH_MAX], log_bin[PATH_MAX], log_bin_index[PATH_MAX], innodb_home[PATH_MAX];
-    char harmful[100]; /* an option with which the server would not roll back */
+    char harmful[100]; /* name of a configured option that would prevent the rollback; "": none */
     char *index_path;
     struct buf index;
     struct binlog_file *files;
-    size_t n_files, first; /* `first`: the file in which the era ends */
-    size_t change;         /* row in r->changes */
+    size_t n_files, first; /* `first`: index of the file in which the era ends */
+    size_t change;         /* the row of r->changes in which this server ceased to be the master */
     struct tail tail;
     unsigned listed;
 };
@@ -143,7 +143,7 @@ static void rewind_take_option(struct rewind *w, char *line)
 
 static void rewind_read_options(struct rewind *w, const char *path, unsigned depth)
 {
-    LOCAL_SECRET(text, TEXT_MAX); /* it may have passwords */
+    LOCAL_SECRET(text, TEXT_MAX); /* the file may contain passwords */
     bool for_server = false;
     if (depth > INCLUDE_DEPTH || !rewind_io(w, read_text_file(path, &text), "read", path) ||
         !buf_cstr(&text)[0]) {
@@ -230,12 +230,13 @@ static void rewind_find_index(struct rewind *w)
     bool has_ending = dot && dot > name_of_path(name);
     if (name[0]) {
         if (has_ending && name == w->log_bin) {
-            *dot = 0; /* the server drops it, too */
+            *dot = 0; /* the server also ignores an extension in log_bin */
         }
         w->index_path = rewind_path(w, name, has_ending && name != w->log_bin ? "" : ".index");
         return;
     }
-    /* The server chooses the name. The cluster knows it, because its copies have the same one. */
+    /* The configuration gives no name, so the server has chosen one. Take it from the file names in
+     * the cluster's record of handovers. */
     for (size_t i = 0; i < w->r->changes.nrows; i++) {
         LOCAL_STR(base) = mem_str(cli_cell(&w->r->changes, i, "File"));
         if ((dot = strrchr(base, '.'))) {
@@ -386,7 +387,8 @@ static bool rewind_read_tail(struct rewind *w)
     if (rv || tail_end(&w->tail, &em)) {
         return run_fail(w->r, "cannot rewind: %s." REBUILD, em.text);
     }
-    /* Nobody knows for how long the server has lived without the cluster. */
+    /* The server may have kept running after the cluster last saw it. If its semi-sync timeout can
+     * have passed since then, the waiting commits may have returned to their clients. */
     if (w->tail.found && (uint64_t)time(NULL) >= change_number(w, "Fenced_until")) {
         run_fail(
             w->r,
@@ -406,7 +408,7 @@ static void rewind_rename(struct rewind *w, const char *from, const char *to)
     }
 }
 
-/* Puts a whole file in place, or none. It gets the owner and the mode of the index. */
+/* Writes a file atomically. It gets the owner and the mode of the binlog index. */
 static void rewind_write(struct rewind *w, const char *path, struct buf *content)
 {
     LOCAL_STR(temporary) = mem_printf("%s.new", path);
@@ -424,8 +426,8 @@ static void rewind_write(struct rewind *w, const char *path, struct buf *content
     rewind_rename(w, temporary, path);
 }
 
-/* Makes a file the last one of a crashed server, with this size. Without the in-use bit the server
- * would not look for transactions to roll back. */
+/* Truncates a binlog file to `size` and sets its in-use bit, so that it looks like the last file of
+ * a crashed server. Without that bit the server would not look for transactions to roll back. */
 static void rewind_end_file(struct rewind *w, const struct binlog_file *f, uint64_t size)
 {
     uint8_t flags = f->bytes[FLAGS_OFFSET] | EVENT_FLAG_IN_USE;
@@ -438,7 +440,8 @@ static void rewind_end_file(struct rewind *w, const struct binlog_file *f, uint6
     }
 }
 
-/* A path beside `path`, whose name the server does not take for one of its own files. */
+/* Returns "cut-NUMBER-NAME" plus `ending` in the directory of `path`. The server does not mistake
+ * such a file for one of its own. */
 static char *rewind_kept_path(const struct rewind *w, const char *path, const char *ending)
 {
     return mem_printf("%.*scut-%" PRIu64 "-%s%s", (int)(name_of_path(path) - path), path,
@@ -453,7 +456,8 @@ static void rewind_save(struct rewind *w, const struct binlog_file *f, const cha
     LOCAL_BUF(content, SIZE_MAX);
     buf_bytes(&content, f->bytes, EVENT_MAGIC_SIZE + event_size(f->bytes + EVENT_MAGIC_SIZE));
     buf_bytes(&content, f->bytes + w->tail.offset, f->n - w->tail.offset);
-    content.data[FLAGS_OFFSET] &= (uint8_t)~EVENT_FLAG_IN_USE; /* nobody writes to the copy */
+    /* the copy is a closed binlog file */
+    content.data[FLAGS_OFFSET] &= (uint8_t)~EVENT_FLAG_IN_USE;
     rewind_write(w, path, &content);
     buf_reset(&content);
     buf_printf(
@@ -469,7 +473,8 @@ static void rewind_save(struct rewind *w, const struct binlog_file *f, const cha
         "Only if somebody used KILL or SIGTERM on the server, the file may contain commits that returned OK.");
 }
 
-/* A run that was interrupted may have taken a file out of the index without renaming it. */
+/* An interrupted rewind may have removed a file from the index without renaming it. Renames that
+ * file now. */
 static void rewind_rename_unlisted(struct rewind *w)
 {
     const char *last = w->files[w->n_files - 1].path, *dot = strrchr(last, '.');
@@ -555,7 +560,7 @@ static void rewind_server(struct run *r)
         rewind_read_tail(w)) {
         rewind_finish(w);
     }
-    for (size_t i = 0; i < w->n_files; i++) { /* the mappings end with the program */
+    for (size_t i = 0; i < w->n_files; i++) { /* no munmap: the program is about to end */
         mem_free(w->files[i].path);
     }
     tail_free(&w->tail);

@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* All in bytes. */
+/* Maximum bytes of a statement's result, of the file of --ssl-ca, and of error messages. */
 enum { RESULT_MAX = 64 << 20, CA_MAX = 1 << 20, MESSAGES_MAX = 64 << 10 };
 
 int cli_fail(int code, const char *fmt, ...)

@@ -252,7 +252,8 @@ static void status_find_alarms(const struct result *status, struct alarms *alarm
     bool streaming = strcasecmp(phase, "streaming") == 0;
     if (strcasecmp(phase, "off") == 0) {
         if (strcmp(status_get_text(status, "node_id"), status_get_text(status, "leader_id")) == 0) {
-            /* the other nodes never follow the source, so it is always off there */
+            /* Only on the leader does "off" mean stopped: the other nodes never follow the
+             * source. */
             status_add_alarm(
                 alarms,
                 "%s is not followed: it was stopped. To protect it: holdfast source protect %s. To only follow it: holdfast source start",

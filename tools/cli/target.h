@@ -15,19 +15,19 @@ struct target {
     char name[300]; /* host:port */
     struct conn *conn;
     enum flavour flavour;
-    unsigned version;   /* 80023 is 8.0.23 */
+    unsigned version;   /* the server's version as a number: 80023 is 8.0.23 */
     bool replica_words; /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
     bool persists;      /* knows SET PERSIST (MySQL since 8.0) */
     bool read_only;
     struct gtid_set *has;     /* executed GTIDs; MariaDB: the state of the binlog */
     struct gtid_set *applied; /* MariaDB: gtid_slave_pos. MySQL: NULL */
     /* its state as a replica */
-    size_t channels; /* 0: it is not a replica */
+    size_t channels; /* number of replication channels; 0: the server is not a replica */
     char source[300];
     char io_error[500]; /* the last error of its connection to its source */
     /* the error that stopped its replication, which does not continue by itself */
     char stop_error[500];
-    struct gtid_set *received; /* from its source, whether applied or not; may be NULL */
+    struct gtid_set *received; /* GTIDs received from its source, applied or not; may be NULL */
     bool by_gtid;
     unsigned long delay; /* it applies transactions this many seconds late, on purpose */
     bool running;        /* it is connected to its source, and applies what it gets */
@@ -47,7 +47,7 @@ int target_open(struct target *t, const struct conn_opts *opts, bool *refused, s
 int target_try(const struct target *t, const char *sql, struct result *r, struct errmsg *em);
 /* Like target_try, and prints the reason of a failure. */
 int target_ask(const struct target *t, const char *sql, struct result *r);
-void target_close(struct target *t); /* allowed if it was never opened */
+void target_close(struct target *t); /* also accepts a target that was never opened */
 /* Asks the server which GTIDs it has, and what it says of its own replication. E_UNSUPPORTED: GTIDs
  * are off there. */
 int target_look(struct target *t, struct errmsg *em);
@@ -132,7 +132,7 @@ struct work {
     struct env_addr addrs[TARGETS_MAX];
     size_t n;
     char password[PASSWORD_SIZE];
-    struct buf ca;         /* the file of --target-ssl-ca */
+    struct buf ca;         /* content of the file that --target-ssl-ca names */
     struct gtid_set *held; /* the transactions that the cluster holds */
     struct env_addr via;   /* the member that the server will read from */
 };
@@ -140,12 +140,14 @@ struct work {
 /* A server compared with the cluster. */
 struct difference {
     struct target *t;
-    /* lacking: the server lacks them, and the cluster has them. errant: the other way round. */
+    /* lacking: transactions that the cluster has and the server lacks. errant: transactions that
+     * the server has and the cluster lacks. */
     struct gtid_set *lacking, *errant;
     struct gtid_set *common; /* transactions that both have */
     uint64_t n_lacking, n_errant;
-    /* Replicas of this server would get some of its errant transactions. If it is false and there
-     * are errant ones, they are only the load of a dump, which replicas skip (MariaDB). */
+    /* Replicas of this server would get some of its errant transactions. On MariaDB this can be
+     * false although there are errant ones: replicas skip those that are older than the last
+     * replicated transaction, such as the import of an SQL dump. */
     bool diverges;
 };
 
@@ -166,7 +168,7 @@ struct difference work_compare(const struct work *w, struct target *t);
 void difference_free(struct difference *d);
 void work_say_difference(struct buf *b, const struct work *w, const struct difference *d);
 void work_json_difference(struct json *j, const struct work *w, const struct difference *d);
-/* `sql`: statements, each with a line end. */
+/* Both print the statements in `sql`, where each statement ends with a newline. */
 void work_print_statements(struct buf *out, const char *title, struct buf *sql);
 void work_json_statements(struct json *j, const char *key, struct buf *sql);
 /* Opens another connection to the first server. */

@@ -104,7 +104,7 @@ static void take_alarm(struct watch *watch, bool tell, const char *kind, const c
      */
     if (tell && !place->told && watch->look - place->first <= 1) {
         place->told = start_command(watch, place, "begins");
-        place->first = watch->look; /* if it failed, the next look tries again */
+        place->first = watch->look; /* if the command did not start, the next look tries again */
     }
 }
 

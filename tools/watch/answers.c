@@ -81,7 +81,7 @@ static int answer_source(struct watch *watch, struct buf *text)
 bool watch_names_source(const struct buf *source, const char *name)
 {
     const uint8_t *colon = memrchr(source->data, ':', source->len);
-    size_t n = strlen(name); /* of HOST:PORT, or of HOST alone */
+    size_t n = strlen(name); /* `name` may be HOST:PORT, or HOST alone */
     return colon && (n == source->len - 1 || n == (size_t)(colon - source->data)) &&
            !memcmp(source->data, name, n);
 }
@@ -134,7 +134,7 @@ static int answer_metrics(struct watch *watch, struct buf *text)
     read_oldest_file(watch, oldest, sizeof oldest);
     for (size_t i = 0; i < r.nrows; i++) {
         const char *metric = cli_cell(&r, i, "Metric"), *value = cli_cell(&r, i, "Value");
-        /* the node leaves out only this value: when the oldest binlog file was begun */
+        /* The node leaves only one value empty: the time when the oldest binlog file was begun. */
         value = value[0] ? value : oldest;
         if (!value[0]) {
             continue;

@@ -204,7 +204,8 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
             "there are: / /status.json /metrics /protected /livez /readyz /leader /source\n");
     }
     struct answer *a = &server.answers[path - PATHS];
-    /* clients wait until their load balancer has heard of a new master */
+    /* Seconds for which an answer is cached. Very short for /source: after a handover, clients
+     * cannot write until their load balancer has learned of the new master. */
     double valid_s = strcmp(url, "/source") ? 1 : 0.02;
     if (a->made_at <= 0 || cli_clock_s() - a->made_at >= valid_s) {
         buf_reset(&a->text);

@@ -35,7 +35,7 @@ struct sample {
 enum { ALARMS_SEEN = 128, RUNNING_MAX = 16 };
 
 struct alarm_seen {
-    char kind[64]; /* "": this place is free */
+    char kind[64]; /* "": this slot of the array is free */
     char where[300], text[1200];
     /* numbers of the first and of the last look at the node that found this alarm */
     unsigned first, look;
@@ -43,7 +43,7 @@ struct alarm_seen {
 };
 
 struct alarm_run { /* a command that was started for an alarm */
-    pid_t pid;     /* 0: this place is free */
+    pid_t pid;     /* 0: this slot of the array is free */
     double since;  /* when it was started (cli_clock_s()) */
 };
 
@@ -51,11 +51,11 @@ struct watch {
     struct cli cli;                         /* the connection to the node */
     bool draining;                          /* the node is about to end */
     struct sample history[HISTORY_SAMPLES]; /* a ring of the newest samples */
-    size_t next;                            /* place of the next sample */
+    size_t next;                            /* index in `history` for the next sample */
     const char *alarm_command;              /* path of the command to run for alarms; NULL: none */
-    unsigned look;                          /* number of the newest look for alarms */
+    unsigned look;                          /* how often alarms_look has asked the node */
     unsigned long newest_alarm;             /* number of the newest alarm of the cluster */
-    /* since when commits are not protected (cli_clock_s()); 0: they are */
+    /* since when commits have been unprotected (cli_clock_s()); 0: they are protected */
     double unprotected_since;
     struct alarm_seen alarms[ALARMS_SEEN];
     struct alarm_run running[RUNNING_MAX];
