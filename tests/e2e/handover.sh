@@ -113,7 +113,8 @@ find_master() {
 writers_start() { # CLIENTS PAUSE-US [PORT...]: by default they try one server after the other
     local ports=("${@:3}")
     [ $# -gt 2 ] || ports=("${OWN_PORT[$master]}" "${OWN_PORT[$heir]}" "${OWN_PORT[$third]}")
-    "$BUILD/tests/e2e/writer" $((++loads * 100000000)) "$1" "$2" "${ports[@]}" >>"$SCRATCH/ledger" &
+    loads=$((loads + 1)) # each load has ids of its own; otherwise a later one would write a lost row again
+    "$BUILD/tests/e2e/writer" $((loads * 100000000)) "$1" "$2" "${ports[@]}" >>"$SCRATCH/ledger" &
     track $! writer
     disown $!
     commits_go_on
