@@ -426,7 +426,7 @@ static int examine_refuse_waiting(const struct target *t)
         return rv;
     }
     return cli_server_error(
-        "%lu commit%s on %s wait%s for an acknowledgement that nobody sends, and no other server has %s. Do not switch semi-sync off there: the clients would hear that their commits succeeded. Keep clients away from this server, end it with SIGKILL, start it again, and run this command once more",
+        "%lu commit%s on %s wait%s for an acknowledgement that nobody sends, and no other server has %s. Do not switch semi-sync off there: the clients would hear that their commits succeeded. Keep clients away from this server, and end it with SIGKILL. If holdfast source promote has replaced it, run holdfast source rewind on its machine before it starts. Otherwise start it again, and run this command once more",
         waiting, waiting == 1 ? "" : "s", t->name, waiting == 1 ? "s" : "",
         waiting == 1 ? "it" : "them");
 }

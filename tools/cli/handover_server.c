@@ -234,7 +234,7 @@ bool server_has_no_waiting_commits(struct run *r, struct target *t)
 bool server_install_plugin(struct run *r, struct target *t)
 {
     const char *role = t->version >= 80026 ? "source" : "master";
-    if (t->plugin) {
+    if (t->plugin || !run_ok(r)) {
         return run_ok(r);
     }
     bool super = status_yes(server_value(r, t, "SELECT @@GLOBAL.super_read_only"));

@@ -141,6 +141,25 @@ static void rewind_take_option(struct rewind *w, char *line)
     }
 }
 
+/* True for [mysqld], and for the other sections that a server reads, such as [mariadb-10.11]. False
+ * for those of other programs, such as [mysqldump] or [mariadb-backup]. */
+static bool is_server_section(const char *line)
+{
+    static const char *const sections[] = {"mysqld", "mariadb", "mariadbd", "server",
+                                           "client-server"};
+    for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
+        size_t n = strlen(sections[i]);
+        if (strncasecmp(line + 1, sections[i], n) != 0) {
+            continue;
+        }
+        const char *rest = line + 1 + n;
+        if (rest[0] == ']' || (rest[0] == '-' && rest[1] >= '0' && rest[1] <= '9')) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void rewind_read_options(struct rewind *w, const char *path, unsigned depth)
 {
     LOCAL_SECRET(text, TEXT_MAX); /* the file may contain passwords */
@@ -162,8 +181,7 @@ static void rewind_read_options(struct rewind *w, const char *path, unsigned dep
         } else if (!strncmp(line, "!include", 8)) {
             rewind_read_options(w, trim_option(line + 8), depth + 1);
         } else if (line[0] == '[') {
-            for_server = strstr(line, "[mysqld") || strstr(line, "[mariadb") ||
-                         strstr(line, "server]");
+            for_server = is_server_section(line);
         } else if (for_server) {
             rewind_take_option(w, line);
         }
