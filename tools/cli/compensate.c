@@ -313,6 +313,32 @@ static void compensate_ask_value(const struct target *t, const char *sql, struct
     buf_str(value, text ? text : "");
 }
 
+int work_check_own_id(const struct work *w, const struct target *t, struct errmsg *em)
+{
+    LOCAL_RESULT(r);
+    struct gtid gtid;
+    if (t->flavour != FLAVOUR_MARIADB) { /* MySQL skips them too, but its GTIDs show the gap */
+        return 0;
+    }
+    /* Ask again: a server that is still the master has committed more since t->has was read. */
+    int rv = conn_query(
+        t->conn, "SELECT @@GLOBAL.server_id AS id, @@GLOBAL.gtid_binlog_state AS state", &r, em);
+    const char *state = cli_cell(&r, 0, "state");
+    LOCAL_GTIDS(has) = gtid_set_new(FLAVOUR_MARIADB);
+    rv = rv ? rv : gtid_set_parse(has, state, strlen(state), em);
+    LOCAL_GTIDS(lacking) = gtid_lacking(w->held, has, t->applied);
+    for (size_t at = 0; !rv && gtid_set_next(lacking, &at, &gtid, NULL);) {
+        if (gtid.server == strtoul(cli_cell(&r, 0, "id"), NULL, 10)) {
+            rv = err_set(
+                em, E_INVALID,
+                "%s lacks transactions that have its own server_id %" PRIu32
+                ", and as a replica it would skip them without an error. Was it started with init_rpl_role=SLAVE, or restored from an old backup? Rebuild it from a newer copy, or with another server_id",
+                t->name, gtid.server);
+        }
+    }
+    return rv;
+}
+
 /* Refuses a MySQL server that the cluster could never follow.
  *
  * If this server becomes the master, the cluster reads its binlog from the point where its own copy
@@ -497,7 +523,9 @@ static int compensate_one(struct work *w)
     int rv = t->flavour == FLAVOUR_MYSQL && d.n_errant ? compensate_check_purged(&d) : CLI_OK;
     compensate_warn_unlogged(t);
     if (!rv && lacks) {
-        rv = compensate_check_replica(t);
+        struct errmsg em;
+        rv = work_check_own_id(w, t, &em) ? cli_server_error("%s", em.text)
+                                          : compensate_check_replica(t);
         rv = rv ? rv : compensate_find_member(w);
         if (!rv) {
             target_point(t, w->via.host, w->via.port, &point);

@@ -433,9 +433,13 @@ static int examine_refuse_waiting(const struct target *t)
 
 int examine_server(struct work *w)
 {
+    struct errmsg em;
     int rv = examine_refuse_waiting(&w->targets[0]);
     if (rv) {
         return rv;
+    }
+    if (work_check_own_id(w, &w->targets[0], &em)) {
+        return cli_server_error("%s", em.text);
     }
     struct difference d = work_compare(w, &w->targets[0]);
     LOCAL_BUF(sql, STATEMENTS_MAX);

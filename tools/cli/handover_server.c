@@ -410,6 +410,10 @@ bool server_follow_node(struct run *r, struct target *t)
     bool mariadb = t->flavour == FLAVOUR_MARIADB;
     char user[32], password[64];
     LOCAL_BUF(sql, RUN_TEXT_MAX);
+    struct errmsg em;
+    if (run_ok(r) && t->conn && work_check_own_id(&r->work, t, &em)) {
+        return run_fail(r, "%s", em.text);
+    }
     snprintf(user, sizeof user, "replica_%" PRIu32, t->server_id);
     server_find_node(r, t);
     server_make_account(r, user, password);

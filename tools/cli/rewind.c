@@ -552,12 +552,14 @@ static void rewind_finish(struct rewind *w)
     } else {
         run_say(r, "The binlog has nothing that the cluster lacks, so there is nothing to cut.");
     }
+    /* With init_rpl_role=SLAVE (older versions: with rpl_semi_sync_slave_enabled) MariaDB cuts its
+     * binlog by itself, and cuts acknowledged transactions too. So both are switched off. */
     run_done(
         r,
         "\nStart the server once with these options, which keep clients and replicas out:\n  %s --event-scheduler=OFF\nThen run: holdfast source rejoin %s --target-user USER\nIf replicas were connected to it directly, add them to that command: they may have read what was cut.",
         gtid_set_flavour(r->work.held) == FLAVOUR_MYSQL
             ? "--offline-mode=ON --super-read-only=ON"
-            : "--max-user-connections=-1 --read-only=ON",
+            : "--max-user-connections=-1 --read-only=ON --init-rpl-role=MASTER --rpl-semi-sync-slave-enabled=OFF",
         change_value(w, "Old"));
 }
 

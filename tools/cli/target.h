@@ -166,6 +166,9 @@ struct conn_opts work_conn_options(struct work *w, size_t i); /* for the server 
 
 struct difference work_compare(const struct work *w, struct target *t);
 void difference_free(struct difference *d);
+/* Refuses a MariaDB server that lacks transactions with its own server_id. As a replica it would
+ * skip them without an error, and its GTIDs would then look complete. Returns 0 or an error. */
+int work_check_own_id(const struct work *w, const struct target *t, struct errmsg *em);
 void work_say_difference(struct buf *b, const struct work *w, const struct difference *d);
 void work_json_difference(struct json *j, const struct work *w, const struct difference *d);
 /* Both print the statements in `sql`, where each statement ends with a newline. */
