@@ -1,5 +1,5 @@
-/* cluster_impl.h: the struct of cluster.h, and the functions that the files cluster*.c and net.c
- * share. Owner and thread: see cluster.h. */
+/* cluster_impl.h: the struct of cluster.h, and the functions that the files cluster*.c, net.c and
+ * those in members/ share. Owner and thread: see cluster.h. */
 #ifndef HOLDFAST_RAFT_CLUSTER_IMPL_H
 #define HOLDFAST_RAFT_CLUSTER_IMPL_H
 
@@ -218,7 +218,7 @@ void cluster_snapshot_renew(struct cluster *c);
 int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs);
 int cluster_snapshot_restore(struct raft_fsm *fsm, struct raft_buffer *buf);
 
-/* cluster_members.c */
+/* members/members.c */
 void cluster_members_look_again(struct env_timer *timer);
 /* Tells net.c who the members are, if the configuration or the plans have changed. If this node was
  * removed, tells the owner. */
@@ -231,11 +231,11 @@ void cluster_members_wake(struct cluster *c);
 /* net.c has to be told again who the members are, and at which addresses. */
 void cluster_members_changed(struct cluster *c);
 
-/* cluster_plan.c */
+/* members/plan.c */
 /* Writes what the plan for this member waits for. */
 void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text, size_t size);
 
-/* cluster_admit.c */
+/* members/admit.c */
 void cluster_admit_open(struct cluster *c);
 /* When the cluster is formed: may the sender of this hello speak to us? False: `why` is filled
  * in. */
@@ -254,7 +254,7 @@ bool cluster_refuse_removed(const struct cluster *c, uint64_t id, struct message
 /* Stores how far the other members' logs reach, for the next start (raft/core/known_logs.h). */
 void cluster_remember_logs(struct cluster *c);
 
-/* cluster_address.c */
+/* members/address.c */
 /* Replaces the address in `m` by the current one, if the member has moved since it joined. */
 void cluster_address_update(const struct cluster *c, struct formation_member *m);
 /* Called for each command in the log when that is read at the start: remembers the addresses of
@@ -269,7 +269,7 @@ void cluster_address_own(const struct cluster *c, const struct formation_member 
 void cluster_address_heard(struct cluster *c, const struct formation_member *known,
                            const char *address);
 
-/* cluster_join.c */
+/* members/joining.c */
 /* Notes the nodes to ask if this one has to join an existing cluster: the addresses in `join`, or
  * the other nodes in initial_cluster. */
 void cluster_join_open(struct cluster *c, const struct cluster_options *o);

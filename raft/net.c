@@ -294,7 +294,7 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
     struct cluster *c = owner;
     (void)id;
     switch (why->why) {
-    /* The refusing node knows that our removal is committed (raft/cluster_admit.c), so the removal
+    /* The refusing node knows that our removal is committed (raft/members/admit.c), so the removal
      * is final. */
     case REFUSAL_REMOVED:
         if (net_is_formed(c) && !strcmp(why->cluster, c->formation.cluster)) {

@@ -176,7 +176,7 @@ void sql_switchover(struct sql_call *call)
  *
  * Happy path: the leader checks whether the change is possible, and makes a plan. OK means that the
  * plan is stored in the replicated state. The leader carries it out, step by step, and so does
- * every later leader (raft/cluster_members.c). SHOW CLUSTER MEMBERS shows the progress. DRY RUN
+ * every later leader (raft/members/members.c). SHOW CLUSTER MEMBERS shows the progress. DRY RUN
  * lists the steps and changes nothing.
  *
  * Failure modes: an impossible change is refused with the reason, and nothing is planned. */

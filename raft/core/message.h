@@ -19,7 +19,7 @@
  * and grows with each change of those.
  *
  * Members tell each other their levels. The cluster's own level is in the replicated state. The
- * leader raises it when all members know a higher one (raft/cluster_members.c), and from then on
+ * leader raises it when all members know a higher one (raft/members/members.c), and from then on
  * entries have that level. So a cluster can be upgraded node by node while it runs. There is no way
  * back: the other members refuse a program with a lower level, and such a program refuses to start
  * (level_check in raft/recover.h). */

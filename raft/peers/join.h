@@ -4,7 +4,7 @@
  * The member that is asked need not be the leader: its answer names the leader and the other
  * members. Nothing is stored on disk here.
  *
- * Owner: raft/cluster_join.c; loop env. */
+ * Owner: raft/members/joining.c; loop env. */
 #ifndef HOLDFAST_RAFT_JOIN_H
 #define HOLDFAST_RAFT_JOIN_H
 

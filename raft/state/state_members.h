@@ -1,6 +1,6 @@
 /* state_members.h: the part of the replicated state that says who has to be a member. The current
  * members are in libraft's configuration. Whichever node leads changes that configuration step by
- * step until it matches the plans (raft/cluster_members.c).
+ * step until it matches the plans (raft/members/members.c).
  *
  * Owner: raft/state/state.c. */
 #ifndef HOLDFAST_RAFT_STATE_MEMBERS_H

@@ -1,4 +1,4 @@
-/* cluster_address.c: what happens when a member is started at another address.
+/* address.c: what happens when a member is started at another address.
  *
  * The configuration of the cluster has the address at which a member joined. The member may move
  * later. For example, a first node ran alone on 127.0.0.1, and now others join it.

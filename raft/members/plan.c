@@ -1,5 +1,5 @@
-/* cluster_plan.c: checks whether a change of the members that an operator wants is possible, and
- * says what a plan waits for. raft/cluster_members.c carries the plans out. Failure: an impossible
+/* plan.c: checks whether a change of the members that an operator wants is possible, and
+ * says what a plan waits for. raft/members/members.c carries the plans out. Failure: an impossible
  * change is refused with the reason, and with the command that helps. */
 #include "raft/cluster_impl.h"
 

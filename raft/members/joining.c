@@ -1,4 +1,4 @@
-/* cluster_join.c: an empty node becomes a member of a cluster that exists.
+/* joining.c: an empty node becomes a member of a cluster that exists.
  *
  * Happy path: it asks (raft/peers/join.h) until a member answers that it has been taken in. It
  * stores the cluster's name and members, and starts libraft with an empty log. From then on the

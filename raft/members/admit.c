@@ -1,8 +1,8 @@
-/* cluster_admit.c: which nodes may connect to this one, and which may join the cluster.
+/* admit.c: which nodes may connect to this one, and which may join the cluster.
  *
  * Happy path: a member of the configuration is admitted if it still has the log that it once had.
  * An empty node for which a plan waits is noted when it asks to join; the leader then adds it
- * (raft/cluster_members.c). Failure modes: everybody else is refused, with the command that helps,
+ * (raft/members/members.c). Failure modes: everybody else is refused, with the command that helps,
  * if there is one. */
 #include "raft/cluster_impl.h"
 

@@ -1,4 +1,4 @@
-/* cluster_members.c: who is a member, and how that changes.
+/* members.c: who is a member, and how that changes.
  *
  * What the operator wants is in the replicated state, as plans (raft/state/state_members.h). The
  * current members are in libraft's configuration. The leader changes the configuration until it is
