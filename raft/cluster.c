@@ -119,7 +119,7 @@ static void cluster_pump(void *owner)
                   core_error(c->core));
     }
     cluster_note_leader(c);
-    cluster_read_look(&c->reads.timer);
+    cluster_read_look(c);
     cluster_members_tell_network(c);
     if (role != RAFT_LEADER) {
         cluster_election_look(c);
@@ -169,14 +169,6 @@ static void cluster_begin_leading(struct cluster *c)
         cluster_address_heard(c, &self, address);
     }
     cluster_members_wake(c);
-}
-
-void cluster_propose_setting(struct cluster *c, const char *name, const char *value,
-                             void (*done)(void *, int))
-{
-    LOCAL_BUF(b, ENTRY_MAX);
-    entry_put_setting(&b, name, value);
-    cluster_propose(c, &b, done, c);
 }
 
 static void cluster_on_identity_stored(void *arg, int status)
@@ -369,7 +361,7 @@ static int cluster_start_raft(struct cluster *c, struct errmsg *em)
         return err_set(em, E_CORRUPT, "raft cannot start: %s (%s)", core_error(c->core),
                        raft_strerror(rv));
     }
-    c->addresses.until = rio_last_index(c->rio); /* core_start has read the whole log */
+    cluster_address_all_loaded(c);
     c->started = true;
     cluster_members_tell_network(c);
     cluster_pump_later(c);
@@ -427,7 +419,7 @@ static int cluster_open_formation(struct cluster *c, const struct cluster_option
     return rv ? rv : cluster_check_formation(c, o, em);
 }
 
-/* Opens the cluster's timers and its connections to the other members. */
+/* Opens the parts that deal with other members, and the connections to them. */
 static int cluster_open_net(struct cluster *c, const struct cluster_options *o, struct errmsg *em)
 {
     struct env_addr listen = o->listen;
@@ -436,15 +428,12 @@ static int cluster_open_net(struct cluster *c, const struct cluster_options *o, 
             return E_INVALID;
         }
     }
-    c->addresses.listen = listen;
-    snprintf(c->addresses.advertise, sizeof c->addresses.advertise, "%s",
-             o->advertise ? o->advertise : "");
+    cluster_address_open(c, &listen, o->advertise);
     c->leaderless_since = env_wall(c->loop);
-    env_timer_open(c->loop, &c->election.timer, cluster_election_try);
-    env_timer_open(c->loop, &c->questions.timer, cluster_ask_look);
-    env_timer_open(c->loop, &c->polls.timer, cluster_poll_look);
-    env_timer_open(c->loop, &c->reads.timer, cluster_read_look);
-    env_timer_open(c->loop, &c->members.timer, cluster_members_look_again);
+    cluster_election_open(c);
+    cluster_ask_open(c);
+    cluster_report_open(c);
+    cluster_members_open(c);
     cluster_admit_open(c);
     return net_open(c, &listen, &o->tls, em);
 }
@@ -460,6 +449,7 @@ int cluster_open(const struct cluster_options *o, const struct cluster_handler *
     snprintf(dir, sizeof dir, "%s/raft", o->data_dir);
     /* not in the initializer above: that would leave a copy of the key on the stack */
     c->seal_key = o->seal_key;
+    cluster_propose_open(c);
     cluster_snapshot_open(c, o);
     int rv = cluster_open_parts(c, o, dir, em);
     rv = rv ? rv : cluster_open_formation(c, o, dir, em);
@@ -491,6 +481,12 @@ static void cluster_on_core_closed(void *owner)
     core_free(c->core);
     formation_close(&c->formation);
     state_free(c->state);
+    void *parts[] = {c->proposals, c->snapshots,  c->reports,   c->questions,
+                     c->election,  c->installing, c->addresses, c->members,
+                     c->admission, c->joining,    c->net};
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        mem_free(parts[i]);
+    }
     mem_free(c);
     closed(arg);
 }
@@ -507,15 +503,12 @@ static void cluster_on_store_closed(void *arg)
     fetch_close(c->fetch); /* not earlier: storage may have been installing the fetched files */
     c->fetch = NULL;
     cluster_ask_close(c);
-    cluster_poll_close(c);
-    env_timer_close(&c->election.timer);
-    env_timer_close(&c->members.timer);
-    env_timer_close(&c->admission.remember);
-    cluster_join_end(c);
-    env_timer_close(&c->net.form);
-    env_timer_close(&c->net.report);
-    peers_close(c->net.peers, cluster_on_net_closed, c);
-    c->net.peers = NULL;
+    cluster_report_close(c);
+    cluster_election_close(c);
+    cluster_members_close(c);
+    cluster_admit_close(c);
+    cluster_join_close(c);
+    net_close(c, cluster_on_net_closed);
 }
 
 void cluster_close(struct cluster *c, void (*closed)(void *arg), void *arg)
@@ -542,7 +535,7 @@ int cluster_transfer(struct cluster *c, uint64_t to)
         return E_NOTLEADER;
     }
     if (to && (to == c->id || !cluster_find_member(c, to, &m) || m.role != RAFT_VOTER ||
-               !peers_up(c->net.peers, to))) {
+               !peers_up(c->peers, to))) {
         return E_NOTFOUND;
     }
     if (core_is_transferring(c->core)) {
@@ -574,9 +567,6 @@ GETTER(struct cluster_log_bytes, cluster_log_bytes, c->log_bytes)
 GETTER(const struct state *, cluster_state, c->state)
 GETTER(const struct seal_key *, cluster_seal_key, &c->seal_key)
 GETTER(struct store *, cluster_store, c->store)
-GETTER(struct cluster_times, cluster_times, c->proposals.times)
-GETTER(bool, cluster_proposals_queued, c->proposals.queued.first != NULL)
-GETTER(bool, cluster_proposals_in_flight, c->proposals.flying.first != NULL)
 #undef GETTER
 /* clang-format on */
 

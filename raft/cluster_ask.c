@@ -32,9 +32,16 @@ struct question {
     void *arg;
 };
 
+struct questions {
+    struct cluster *cluster;
+    struct question *open;
+    uint64_t ticket;        /* number of the newest question; its answer repeats the number */
+    struct env_timer timer; /* fires when the open questions are to be sent or timed out */
+};
+
 static void question_finish(struct cluster *c, struct question *q, int status, struct cur *answer)
 {
-    MEM_UNLINK(c->questions.open, q);
+    MEM_UNLINK(c->questions->open, q);
     q->done(q->arg, status, answer);
     if (q->frame.data) {
         explicit_bzero(q->frame.data, q->frame.len); /* it may hold a password */
@@ -47,7 +54,7 @@ static void question_finish(struct cluster *c, struct question *q, int status, s
 static void question_send(struct cluster *c, struct question *q)
 {
     uint64_t leader = q->node ? q->node : cluster_leader(c);
-    if (!leader || leader == c->id || !peers_up(c->net.peers, leader)) {
+    if (!leader || leader == c->id || !peers_up(c->peers, leader)) {
         return;
     }
     LOCAL_BUF(copy, FRAME_MAX);
@@ -66,20 +73,21 @@ static int question_status(const struct cluster *c, const struct question *q)
         return E_TOOBIG;
     }
     if (q->node) {
-        return over ? E_TIMEOUT : !peers_up(c->net.peers, q->node) ? E_RESET : 0;
+        return over ? E_TIMEOUT : !peers_up(c->peers, q->node) ? E_RESET : 0;
     }
     if (!q->leader) {
         return c->leading ? E_AGAIN : over ? E_NOTLEADER : 0;
     }
-    return over                                                                   ? E_TIMEOUT
-           : q->leader != cluster_leader(c) || !peers_up(c->net.peers, q->leader) ? E_RESET
-                                                                                  : 0;
+    return over                                                               ? E_TIMEOUT
+           : q->leader != cluster_leader(c) || !peers_up(c->peers, q->leader) ? E_RESET
+                                                                              : 0;
 }
 
-void cluster_ask_look(struct env_timer *timer)
+/* Sends the questions that wait for a receiver, and ends overdue ones. */
+static void cluster_ask_look(struct env_timer *timer)
 {
-    struct cluster *c = CONTAINER_OF(timer, struct cluster, questions.timer);
-    for (struct question *q = c->questions.open, *next; q; q = next) {
+    struct cluster *c = CONTAINER_OF(timer, struct questions, timer)->cluster;
+    for (struct question *q = c->questions->open, *next; q; q = next) {
         next = q->next;
         if (!q->leader) {
             question_send(c, q);
@@ -89,7 +97,7 @@ void cluster_ask_look(struct env_timer *timer)
             question_finish(c, q, status, NULL);
         }
     }
-    if (c->questions.open) {
+    if (c->questions->open) {
         env_timer_start(timer, ASK_LOOK_MS * ENV_MS);
     }
 }
@@ -97,8 +105,8 @@ void cluster_ask_look(struct env_timer *timer)
 void cluster_ask(struct cluster *c, uint64_t node, struct buf *body,
                  void (*done)(void *arg, int status, struct cur *answer), void *arg)
 {
-    struct question *q = MEM_NEW(struct question, .next = c->questions.open,
-                                 .ticket = ++c->questions.ticket, .node = node,
+    struct question *q = MEM_NEW(struct question, .next = c->questions->open,
+                                 .ticket = ++c->questions->ticket, .node = node,
                                  .until = env_now(c->loop) + LEADER_WAIT_S * ENV_S,
                                  .frame.max = ASK_MAX, .done = done, .arg = arg);
     message_begin(&q->frame, node ? MESSAGE_ASK_NODE : MESSAGE_ASK);
@@ -106,8 +114,8 @@ void cluster_ask(struct cluster *c, uint64_t node, struct buf *body,
     buf_bytes(&q->frame, body->data, body->len);
     q->frame.err = q->frame.err ? q->frame.err : body->err;
     message_end(&q->frame, 0);
-    c->questions.open = q;
-    env_timer_start(&c->questions.timer, 0);
+    c->questions->open = q;
+    env_timer_start(&c->questions->timer, 0);
 }
 
 void cluster_answer(struct cluster *c, uint64_t to, uint64_t ticket, const struct buf *body)
@@ -131,7 +139,7 @@ void cluster_take_answer(struct cluster *c, uint64_t from, struct cur *body)
 {
     uint64_t ticket = cur_u64(body);
     bool leads = cur_u8(body);
-    for (struct question *q = c->questions.open; q && cur_ok(body); q = q->next) {
+    for (struct question *q = c->questions->open; q && cur_ok(body); q = q->next) {
         if (q->ticket != ticket || q->leader != from) {
             continue;
         }
@@ -160,10 +168,16 @@ void cluster_take_question(struct cluster *c, uint64_t from, bool for_leader, st
     }
 }
 
+void cluster_ask_open(struct cluster *c)
+{
+    c->questions = MEM_NEW(struct questions, .cluster = c);
+    env_timer_open(c->loop, &c->questions->timer, cluster_ask_look);
+}
+
 void cluster_ask_close(struct cluster *c)
 {
-    while (c->questions.open) {
-        question_finish(c, c->questions.open, E_CANCELED, NULL);
+    while (c->questions->open) {
+        question_finish(c, c->questions->open, E_CANCELED, NULL);
     }
-    env_timer_close(&c->questions.timer);
+    env_timer_close(&c->questions->timer);
 }

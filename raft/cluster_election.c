@@ -11,6 +11,7 @@
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/check.h"
+#include "protocol/base/mem.h"
 
 enum {
     STEP_MS = 100, /* voters ask for votes in the order of their ids, this long after each other */
@@ -24,6 +25,16 @@ enum {
     LOOKS_MS = 4 * CALM_TICK_MS
 };
 
+struct election {
+    struct cluster *cluster;
+    struct env_timer timer; /* fires when this node is to ask for votes */
+    uint64_t gone_leader, gone_at;
+    unsigned tries;
+    /* `looked_at`: when this node last checked whether the leader is silent. `looks_since`: since
+     * when there has been no long pause between two such checks. */
+    uint64_t looked_at, looks_since;
+};
+
 /* The number of reachable voters with a lower id, without the leader that is gone: they ask for
  * votes before this node. */
 static unsigned election_rank(const struct cluster *c)
@@ -31,16 +42,16 @@ static unsigned election_rank(const struct cluster *c)
     struct formation_member m;
     unsigned before = 0;
     for (size_t i = 0; cluster_member_at(c, i, &m); i++) {
-        before += m.role == RAFT_VOTER && m.id < c->id && m.id != c->election.gone_leader &&
-                  peers_up(c->net.peers, m.id);
+        before += m.role == RAFT_VOTER && m.id < c->id && m.id != c->election->gone_leader &&
+                  peers_up(c->peers, m.id);
     }
     return before;
 }
 
-void cluster_election_try(struct env_timer *timer)
+static void cluster_election_try(struct env_timer *timer)
 {
-    struct cluster *c = CONTAINER_OF(timer, struct cluster, election.timer);
-    struct election *e = &c->election;
+    struct cluster *c = CONTAINER_OF(timer, struct election, timer)->cluster;
+    struct election *e = c->election;
     if (c->closing || !c->started || core_state(c->core) == RAFT_LEADER ||
         rio_heard(c->rio) > e->gone_at || e->tries >= TRIES) {
         e->gone_leader = 0;
@@ -56,17 +67,17 @@ void cluster_election_try(struct env_timer *timer)
 
 static bool election_allowed(struct cluster *c, uint64_t leader)
 {
-    return c->started && leader && leader == c->led_by && c->election.gone_leader != leader &&
+    return c->started && leader && leader == c->led_by && c->election->gone_leader != leader &&
            cluster_self_votes(c) && core_state(c->core) != RAFT_LEADER;
 }
 
 static void election_begin(struct cluster *c, uint64_t leader, uint64_t in_ms)
 {
-    c->election.gone_leader = leader;
-    c->election.gone_at = env_now(c->loop);
-    c->election.tries = 0;
+    c->election->gone_leader = leader;
+    c->election->gone_at = env_now(c->loop);
+    c->election->tries = 0;
     rio_leader_gone(c->rio);
-    env_timer_start(&c->election.timer, (in_ms + election_rank(c) * STEP_MS) * ENV_MS);
+    env_timer_start(&c->election->timer, (in_ms + election_rank(c) * STEP_MS) * ENV_MS);
 }
 
 void cluster_election_process_gone(struct cluster *c, uint64_t id)
@@ -80,13 +91,13 @@ void cluster_election_process_gone(struct cluster *c, uint64_t id)
 
 void cluster_election_look(struct cluster *c)
 {
-    uint64_t now = env_now(c->loop), before = c->election.looked_at;
-    c->election.looked_at = now;
+    uint64_t now = env_now(c->loop), before = c->election->looked_at;
+    c->election->looked_at = now;
     if (now - before > LOOKS_MS * ENV_MS) {
-        c->election.looks_since = now;
+        c->election->looks_since = now;
     }
     bool silent = now - rio_heard(c->rio) >= ELECTION_MS * ENV_MS &&
-                  now - c->election.looks_since >= LOOKS_MS * ENV_MS;
+                  now - c->election->looks_since >= LOOKS_MS * ENV_MS;
     if (silent && c->started && !cluster_self_votes(c)) {
         /* In libraft a standby never gives up its leader, and refuses its vote as long as it has a
          * leader. But this node may have become a voter, and the candidate may know that
@@ -98,4 +109,15 @@ void cluster_election_look(struct cluster *c)
                 (unsigned long long)c->led_by);
         election_begin(c, c->led_by, SILENCE_SPREAD_MS);
     }
+}
+
+void cluster_election_open(struct cluster *c)
+{
+    c->election = MEM_NEW(struct election, .cluster = c);
+    env_timer_open(c->loop, &c->election->timer, cluster_election_try);
+}
+
+void cluster_election_close(struct cluster *c)
+{
+    env_timer_close(&c->election->timer);
 }

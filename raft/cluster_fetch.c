@@ -20,12 +20,19 @@
  * requests for them: heartbeats must not wait behind these. */
 enum { SEND_MAX = 1 << 20 };
 
+struct installing {
+    struct cluster *cluster;
+    bool waits; /* all files were fetched; storage writes a checkpoint before they are installed */
+    uint64_t after; /* the applied index when that checkpoint was begun */
+    struct env_msg restored;
+};
+
 /* ---- what raft/fetch/fetch.c asks for ---- */
 
 static bool cluster_fetch_send(void *owner, uint64_t peer, struct buf *frame)
 {
     struct cluster *c = owner;
-    return !c->closing && peers_pending(c->net.peers, peer) < SEND_MAX &&
+    return !c->closing && peers_pending(c->peers, peer) < SEND_MAX &&
            net_send_frame(c, peer, frame);
 }
 
@@ -66,8 +73,8 @@ static void cluster_fetch_on_checkpoint(void *arg)
     struct cluster *c = arg;
     const struct install *install;
     struct raft_message m;
-    c->installing.waits = false;
-    if (!cluster_fetch_may_install(c) || c->state->index != c->installing.after ||
+    c->installing->waits = false;
+    if (!cluster_fetch_may_install(c) || c->state->index != c->installing->after ||
         !fetch_take(c->fetch, core_term(c->core), &m, &install)) {
         return;
     }
@@ -81,9 +88,9 @@ static void cluster_fetch_on_checkpoint(void *arg)
 static void cluster_fetch_on_whole(void *owner)
 {
     struct cluster *c = owner;
-    if (cluster_fetch_may_install(c) && !c->installing.waits) {
-        c->installing.waits = true;
-        c->installing.after = c->state->index;
+    if (cluster_fetch_may_install(c) && !c->installing->waits) {
+        c->installing->waits = true;
+        c->installing->after = c->state->index;
         store_checkpoint(c->store, c->state->index, cluster_fetch_on_checkpoint, c);
     }
 }
@@ -99,7 +106,7 @@ static const struct fetch_handler fetch_handler = {.send = cluster_fetch_send,
  * members. */
 static void cluster_fetch_on_restored(struct env_msg *msg)
 {
-    struct cluster *c = CONTAINER_OF(msg, struct cluster, installing.restored);
+    struct cluster *c = CONTAINER_OF(msg, struct installing, restored)->cluster;
     msg->run = NULL;
     if (c->closing) {
         return;
@@ -118,6 +125,7 @@ static void cluster_fetch_on_restored(struct env_msg *msg)
 
 int cluster_fetch_open(struct cluster *c, const char *data_dir, struct errmsg *em)
 {
+    c->installing = MEM_NEW(struct installing, .cluster = c);
     return fetch_open(c->loop, data_dir, &fetch_handler, c, &c->fetch, em);
 }
 
@@ -125,7 +133,7 @@ void cluster_fetch_restored(struct cluster *c)
 {
     if (c->fetch && fetch_progress(c->fetch).active) {
         /* only after a fetch; without one, libraft has restored our own snapshot at the start */
-        env_post_once(c->loop, &c->installing.restored, cluster_fetch_on_restored);
+        env_post_once(c->loop, &c->installing->restored, cluster_fetch_on_restored);
     }
 }
 

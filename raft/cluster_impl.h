@@ -8,124 +8,7 @@
 #include "raft/fetch/fetch.h"
 #include "raft/peers/formation.h"
 #include "raft/core/io.h"
-#include "raft/peers/join.h"
 #include "raft/peers/peers.h"
-
-/* A request to join from an empty node. A plan waits for a new data directory with this id. */
-struct member_claim {
-    uint64_t id, random;
-    /* The plan's incarnation counter when the node asked. If the plan has another counter by now,
-     * the claim is invalid. */
-    uint64_t counter;
-    uint64_t at;
-};
-
-struct proposal_queue {
-    struct proposal *first, **tail; /* `tail` is valid only while `first` is not NULL */
-};
-
-struct proposals {
-    /* queued: not given to libraft yet. flying: given to libraft, but not applied yet, in the order
-     * in which they will be applied. */
-    struct proposal_queue queued, flying;
-    unsigned n_flying;
-    uint64_t seq;
-    struct cluster_times times; /* timestamps of our last proposal that was applied */
-};
-
-enum { KEEP_MARKS = 64 }; /* length of `marks` in struct snapshots */
-
-struct snapshots {
-    /* `every`: take a snapshot when the log has grown by this many bytes. `keep`: max bytes of the
-     * log that are kept for slow members. */
-    uint64_t every, keep;
-    /* bytes and entries that were applied since the last snapshot */
-    uint64_t bytes_since, entries_since;
-    /* the manifest in the last snapshot names bytes that were cut or purged later */
-    bool manifest_old;
-    uint64_t renewed_at;
-    /* a ring buffer with the applied index and bytes_total at each of the last snapshots */
-    struct {
-        uint64_t index, bytes;
-    } marks[KEEP_MARKS];
-    size_t n_marks;
-    uint64_t bytes_total;
-};
-
-struct questions {
-    struct question *open;
-    uint64_t ticket;        /* number of the newest question; its answer repeats the number */
-    struct env_timer timer; /* fires when the open questions are to be sent or timed out */
-};
-
-struct election {
-    struct env_timer timer; /* fires when this node is to ask for votes */
-    uint64_t gone_leader, gone_at;
-    unsigned tries;
-    /* `looked_at`: when this node last checked whether the leader is silent. `looks_since`: since
-     * when there has been no long pause between two such checks. */
-    uint64_t looked_at, looks_since;
-};
-
-struct waiters { /* callers that wait for new reports of other members (cluster_report.c) */
-    struct waiter *first;
-    struct env_timer timer;
-};
-
-struct addresses {
-    struct env_addr listen;
-    char advertise[FORMATION_ADDRESS];
-    bool proposed; /* a member's new address is proposed, and not applied yet */
-    /* Settings with members' addresses that were in the log at the start. They are used until this
-     * node has applied that log. */
-    struct entry_setting loaded[CLUSTER_MEMBERS_MAX];
-    size_t n;
-    uint64_t until; /* index of the last entry that was in the log at the start */
-};
-
-struct members {
-    /* log indexes of the committed and the uncommitted configuration when net.c was last told who
-     * the members are */
-    uint64_t seen_index, seen_uncommitted;
-    /* net.c has to be told again who the members are, for example because of a new plan */
-    bool changed;
-    /* on the leader: runs while there is a plan to carry out, or a feature level to raise */
-    struct env_timer timer;
-    bool looks;    /* true while `timer` is running */
-    bool settling; /* a MEMBER_DONE or MEMBER_LEVEL entry of ours is not applied yet */
-    /* Last index of the log when `timer` last expired, and when it expired the time before. A
-     * standby whose log reaches level_index may become a voter. */
-    uint64_t look_index, level_index;
-};
-
-struct admission {
-    struct member_claim claims[CLUSTER_MEMBERS_MAX];
-    /* fires every few seconds, to store how far the other members' logs reach */
-    struct env_timer remember;
-};
-
-struct joining {
-    struct join *join; /* NULL: this node is not asking to join */
-    struct tls_ctx *tls;
-    /* addresses of the nodes to which this node can send its request to join */
-    char ask[CLUSTER_MEMBERS_MAX][MESSAGE_ADDRESS_SIZE];
-    size_t n_ask;
-    struct env_msg invited;
-};
-
-struct installing {
-    bool waits; /* all files were fetched; storage writes a checkpoint before they are installed */
-    uint64_t after; /* the applied index when that checkpoint was begun */
-    struct env_msg restored;
-};
-
-struct net { /* the connections to the other members (raft/net.c) */
-    struct peers *peers;
-    struct formation_member members[FORMATION_MEMBERS_MAX];
-    size_t n;
-    struct env_timer form, report;
-    bool ended; /* this node was refused for good, and takes no part in the cluster any more */
-};
 
 struct cluster {
     struct env *loop;
@@ -138,7 +21,7 @@ struct cluster {
     struct core *core;
     struct raft_fsm fsm;
     struct rio *rio;
-    struct net net;
+    struct peers *peers; /* the connections to the other members; net.c opens and closes them */
     struct formation formation;
     bool started; /* raft_start was called */
     struct store *store;
@@ -158,20 +41,19 @@ struct cluster {
     uint64_t led_by;
     uint64_t leaderless_since;
     struct cluster_log_bytes log_bytes;
-    /* Each member from here to `installing` belongs to one file cluster_*.c, which alone changes it
-     * after the start. */
-    struct proposals proposals;
-    struct snapshots snapshots;
-    struct cluster_member_info reports[CLUSTER_MEMBERS_MAX]; /* the last report of each member */
-    struct questions questions;
-    struct election election;
-    struct waiters polls, reads;
-    uint64_t round; /* number of our newest round of reports (cluster_report.c); 0: none yet */
-    struct addresses addresses;
-    struct members members;
-    struct admission admission;
-    struct joining joining;
-    struct installing installing;
+    /* The parts. Each struct is defined in the file that is named, and that file allocates it. All
+     * are freed with the cluster, because libraft may call back until then. */
+    struct proposals *proposals;   /* cluster_propose.c */
+    struct snapshots *snapshots;   /* cluster_snapshot.c */
+    struct reports *reports;       /* cluster_report.c */
+    struct questions *questions;   /* cluster_ask.c */
+    struct election *election;     /* cluster_election.c */
+    struct installing *installing; /* cluster_fetch.c */
+    struct addresses *addresses;   /* members/address.c */
+    struct members *members;       /* members/members.c */
+    struct admission *admission;   /* members/admit.c */
+    struct joining *joining;       /* members/joining.c */
+    struct net *net;               /* net.c */
     struct fetch *fetch;
     void (*closed)(void *arg);
     void *closed_arg;
@@ -184,13 +66,13 @@ void cluster_on_formed(struct cluster *c);
 /* This node cannot be part of the cluster and has to end. `text` says why. */
 void cluster_refused(struct cluster *c, const char *text);
 
-void cluster_propose_setting(struct cluster *c, const char *name, const char *value,
-                             void (*done)(void *cluster, int status));
-
 /* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
 void cluster_pump_later(struct cluster *c);
 
 /* cluster_propose.c */
+void cluster_propose_open(struct cluster *c);
+void cluster_propose_setting(struct cluster *c, const char *name, const char *value,
+                             void (*done)(void *cluster, int status));
 void cluster_propose_noop(struct cluster *c);   /* puts a NOOP before everything that is queued */
 void cluster_propose_queued(struct cluster *c); /* gives queued entries to libraft */
 /* Fails the queued proposals, which libraft never got. */
@@ -219,7 +101,8 @@ int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsi
 int cluster_snapshot_restore(struct raft_fsm *fsm, struct raft_buffer *buf);
 
 /* members/members.c */
-void cluster_members_look_again(struct env_timer *timer);
+void cluster_members_open(struct cluster *c);
+void cluster_members_close(struct cluster *c);
 /* Tells net.c who the members are, if the configuration or the plans have changed. If this node was
  * removed, tells the owner. */
 void cluster_members_tell_network(struct cluster *c);
@@ -237,6 +120,7 @@ void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text
 
 /* members/admit.c */
 void cluster_admit_open(struct cluster *c);
+void cluster_admit_close(struct cluster *c);
 /* When the cluster is formed: may the sender of this hello speak to us? False: `why` is filled
  * in. */
 bool cluster_admit(const struct cluster *c, const struct message_hello *h,
@@ -246,8 +130,9 @@ bool cluster_admit(const struct cluster *c, const struct message_hello *h,
 void cluster_admit_claimed(struct cluster *c, const struct message_hello *h);
 /* An empty node asks to join: appends the answer. `owner` is the struct cluster. */
 void cluster_admit_join(void *owner, struct cur *body, struct buf *answer);
-/* The empty node with this id that asked to join a moment ago; NULL: none has. */
-const struct member_claim *cluster_find_claim(const struct cluster *c, uint64_t id);
+/* The incarnation for the empty node that this plan waits for, if that node asked to join a moment
+ * ago; 0: it has not. */
+uint64_t cluster_claimed_incarnation(const struct cluster *c, const struct member_plan *p);
 /* Fills in `why`: this member was removed. Call this only when the removal is committed here,
  * because a node that hears of its removal never starts again (raft/peers/formation.h). */
 bool cluster_refuse_removed(const struct cluster *c, uint64_t id, struct message_refusal *why);
@@ -255,11 +140,13 @@ bool cluster_refuse_removed(const struct cluster *c, uint64_t id, struct message
 void cluster_remember_logs(struct cluster *c);
 
 /* members/address.c */
+void cluster_address_open(struct cluster *c, const struct env_addr *listen, const char *advertise);
 /* Replaces the address in `m` by the current one, if the member has moved since it joined. */
 void cluster_address_update(const struct cluster *c, struct formation_member *m);
 /* Called for each command in the log when that is read at the start: remembers the addresses of
  * members. */
 void cluster_address_loaded(void *owner, const void *entry, size_t n);
+void cluster_address_all_loaded(struct cluster *c); /* libraft has read the whole log */
 /* Writes where the others reach this node; "": at the address that they know already. `known`: this
  * node in the list of members; NULL: it is not a member yet. */
 void cluster_address_own(const struct cluster *c, const struct formation_member *known, char *text,
@@ -277,7 +164,8 @@ void cluster_join_begin(struct cluster *c); /* begins to send requests to join t
 /* The cluster exists already, so this empty node asks to join it, and does not form a new one.
  * `address` is one more member that it can ask; "": none. */
 void cluster_join_invited(struct cluster *c, const char *address);
-void cluster_join_end(struct cluster *c);
+void cluster_join_close(struct cluster *c);
+
 /* cluster_fetch.c */
 /* If the process ended while fetched files were being installed, finishes that. Call it before
  * storage is opened. */
@@ -310,6 +198,11 @@ bool cluster_is_up(const struct cluster *c, uint64_t id);
 bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, size_t *voters);
 
 /* cluster_report.c */
+void cluster_report_open(struct cluster *c);
+/* Ends all waiting calls of cluster_poll and cluster_read. */
+void cluster_report_close(struct cluster *c);
+/* Does this report answer our newest round of reports? */
+bool cluster_report_is_polled(const struct cluster *c, const struct cluster_member_info *r);
 /* Appends this node's report for member `to`. */
 void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b);
 void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body);
@@ -328,21 +221,18 @@ uint64_t cluster_reported_leader(const struct cluster *c);
 /* The index up to which all members have applied the log. None of them needs these entries any
  * more. */
 uint64_t cluster_applied_by_all(const struct cluster *c);
-void cluster_poll_look(struct env_timer *timer);
 /* Checks the waiting calls of cluster_read. Call it when a report came or an entry was applied. */
-void cluster_read_look(struct env_timer *timer);
-/* ends all waiting calls of cluster_poll and cluster_read */
-void cluster_poll_close(struct cluster *c);
+void cluster_read_look(struct cluster *c);
 
 /* cluster_ask.c */
-/* sends questions that wait for a receiver, and ends overdue ones */
-void cluster_ask_look(struct env_timer *timer);
+void cluster_ask_open(struct cluster *c);
 void cluster_ask_close(struct cluster *c); /* ends all questions */
 void cluster_take_question(struct cluster *c, uint64_t from, bool for_leader, struct cur *body);
 void cluster_take_answer(struct cluster *c, uint64_t from, struct cur *body);
 
 /* cluster_election.c */
-void cluster_election_try(struct env_timer *timer);
+void cluster_election_open(struct cluster *c);
+void cluster_election_close(struct cluster *c);
 /* A member's process has ended. If it was the leader, begins an election. */
 void cluster_election_process_gone(struct cluster *c, uint64_t id);
 /* Called often while this node does not lead: begins an election if the leader is silent. */
@@ -351,6 +241,7 @@ void cluster_election_look(struct cluster *c);
 /* net.c: the connections to the other members */
 int net_open(struct cluster *c, const struct env_addr *listen, const struct peers_tls *tls,
              struct errmsg *em);
+void net_close(struct cluster *c, void (*closed)(void *cluster));
 /* Call this when this node's log has its first entry. Stores that the cluster is formed, and tells
  * the other nodes. */
 void net_formed(struct cluster *c);

@@ -63,7 +63,7 @@ bool cluster_awaits_directory(const struct member_plan *p, const struct raft_ser
 
 bool cluster_is_up(const struct cluster *c, uint64_t id)
 {
-    return id == c->id || peers_up(c->net.peers, id);
+    return id == c->id || peers_up(c->peers, id);
 }
 
 bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, size_t *voters)
@@ -115,10 +115,10 @@ static void cluster_fill_info(const struct cluster *c, const struct formation_me
     info->up = cluster_is_up(c, m->id);
     info->reported = self || r;
     info->age = info->reported ? env_now(c->loop) - info->at : 0;
-    info->polled = c->round && info->answered == c->round;
+    info->polled = cluster_report_is_polled(c, info);
     snprintf(info->address, sizeof info->address, "%s", m->address);
     if (!self) {
-        snprintf(info->trouble, sizeof info->trouble, "%s", peers_trouble(c->net.peers, m->id));
+        snprintf(info->trouble, sizeof info->trouble, "%s", peers_trouble(c->peers, m->id));
     } else if (!info->address[0]) {
         cluster_address_own(c, NULL, info->address, sizeof info->address);
     }
@@ -141,10 +141,10 @@ static size_t cluster_add_plan_infos(const struct cluster *c, struct cluster_mem
         }
         if (at == n) {
             infos[n] = (struct cluster_member_info){
-                .id = p->id, .role = CLUSTER_INVITED, .up = peers_up(c->net.peers, p->id)};
+                .id = p->id, .role = CLUSTER_INVITED, .up = peers_up(c->peers, p->id)};
             snprintf(infos[n].address, sizeof infos[n].address, "%s", p->address);
             snprintf(infos[n].trouble, sizeof infos[n].trouble, "%s",
-                     peers_trouble(c->net.peers, p->id));
+                     peers_trouble(c->peers, p->id));
             n++;
         }
         infos[at].goal = p->goal;

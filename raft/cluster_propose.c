@@ -26,6 +26,24 @@ struct proposal {
     void *arg;
 };
 
+struct proposal_queue {
+    struct proposal *first, **tail; /* `tail` is valid only while `first` is not NULL */
+};
+
+struct proposals {
+    /* queued: not given to libraft yet. flying: given to libraft, but not applied yet, in the order
+     * in which they will be applied. */
+    struct proposal_queue queued, flying;
+    unsigned n_flying;
+    uint64_t seq;
+    struct cluster_times times; /* timestamps of our last proposal that was applied */
+};
+
+void cluster_propose_open(struct cluster *c)
+{
+    c->proposals = mem_new(sizeof *c->proposals);
+}
+
 static void proposal_finish(struct proposal *p, int status)
 {
     if (p->done) {
@@ -62,13 +80,13 @@ static void proposals_fail(struct proposal_queue *q, int status)
 
 void cluster_fail_queued(struct cluster *c)
 {
-    proposals_fail(&c->proposals.queued, c->closing ? E_CANCELED : E_NOTLEADER);
+    proposals_fail(&c->proposals->queued, c->closing ? E_CANCELED : E_NOTLEADER);
 }
 
 void cluster_fail_in_flight(struct cluster *c)
 {
-    c->proposals.n_flying = 0;
-    proposals_fail(&c->proposals.flying, E_CANCELED);
+    c->proposals->n_flying = 0;
+    proposals_fail(&c->proposals->flying, E_CANCELED);
 }
 
 void cluster_propose(struct cluster *c, struct buf *entry, void (*done)(void *arg, int status),
@@ -76,8 +94,16 @@ void cluster_propose(struct cluster *c, struct buf *entry, void (*done)(void *ar
 {
     struct proposal *p = MEM_NEW(struct proposal, .done = done, .arg = arg);
     buf_move(&p->entry, entry);
-    proposal_put(&c->proposals.queued, p);
+    proposal_put(&c->proposals->queued, p);
     cluster_pump_later(c);
+}
+
+void cluster_propose_setting(struct cluster *c, const char *name, const char *value,
+                             void (*done)(void *, int))
+{
+    LOCAL_BUF(b, ENTRY_MAX);
+    entry_put_setting(&b, name, value);
+    cluster_propose(c, &b, done, c);
 }
 
 static void proposal_begin(struct cluster *c, struct proposal *p)
@@ -87,7 +113,7 @@ static void proposal_begin(struct cluster *c, struct proposal *p)
         /* compressed once, by the leader; the other nodes store what they get */
         entry_pack(&p->entry);
     }
-    p->seq = ++c->proposals.seq;
+    p->seq = ++c->proposals->seq;
     entry_own(&p->entry, c->id, core_term(c->core), p->seq);
     entry_set_level(&p->entry, cluster_level(c));
     if (p->entry.err) { /* the entry is larger than allowed */
@@ -105,8 +131,8 @@ static void proposal_begin(struct cluster *c, struct proposal *p)
         return;
     }
     p->index = core_last(c->core);
-    proposal_put(&c->proposals.flying, p);
-    c->proposals.n_flying++;
+    proposal_put(&c->proposals->flying, p);
+    c->proposals->n_flying++;
     p->entry.data = NULL;
     buf_free(&p->entry);
     if (MUTATED(ACK_AT_PROPOSAL) && c->leading && p->done) {
@@ -120,7 +146,7 @@ void cluster_propose_noop(struct cluster *c)
     struct proposal *p = MEM_NEW(struct proposal, .entry.max = ENTRY_MAX);
     c->noop_term = core_term(c->core);
     entry_noop(&p->entry);
-    struct proposal_queue *q = &c->proposals.queued;
+    struct proposal_queue *q = &c->proposals->queued;
     p->next = q->first;
     q->tail = q->first ? q->tail : &p->next;
     q->first = p;
@@ -128,7 +154,7 @@ void cluster_propose_noop(struct cluster *c)
 
 void cluster_propose_queued(struct cluster *c)
 {
-    struct proposals *all = &c->proposals;
+    struct proposals *all = c->proposals;
     while (all->queued.first && all->n_flying < FLYING_MAX && !core_is_transferring(c->core)) {
         /* libraft takes no entries while the lead is handed over */
         proposal_begin(c, proposal_take(&all->queued));
@@ -137,7 +163,7 @@ void cluster_propose_queued(struct cluster *c)
 
 void cluster_proposals_stored(struct cluster *c)
 {
-    for (struct proposal *p = c->proposals.flying.first; p && p->index <= core_stored(c->core);
+    for (struct proposal *p = c->proposals->flying.first; p && p->index <= core_stored(c->core);
          p = p->next) {
         p->stored = p->stored ? p->stored : rio_stored_at(c->rio);
     }
@@ -145,7 +171,7 @@ void cluster_proposals_stored(struct cluster *c)
 
 bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect)
 {
-    struct proposals *all = &c->proposals;
+    struct proposals *all = c->proposals;
     struct proposal *p = all->flying.first;
     if (!p || effect->head.node != c->id || effect->head.term != core_term(c->core) ||
         effect->head.seq != p->seq || core_state(c->core) != RAFT_LEADER) {
@@ -159,3 +185,11 @@ bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effe
     proposal_finish(p, effect->status);
     return true;
 }
+
+/* clang-format off */
+#define GETTER(type, name, value) type name(const struct cluster *c) { return value; }
+GETTER(struct cluster_times, cluster_times, c->proposals->times)
+GETTER(bool, cluster_proposals_queued, c->proposals->queued.first != NULL)
+GETTER(bool, cluster_proposals_in_flight, c->proposals->flying.first != NULL)
+#undef GETTER
+/* clang-format on */

@@ -36,11 +36,23 @@ enum {
     READ_MS = 1000
 };
 
+struct waiters { /* callers that wait for new reports of other members */
+    struct cluster *cluster;
+    struct waiter *first;
+    struct env_timer timer;
+};
+
+struct reports {
+    struct cluster_member_info last[CLUSTER_MEMBERS_MAX]; /* the last report of each member */
+    struct waiters polls, reads;
+    uint64_t round; /* number of our newest round of reports; 0: none yet */
+};
+
 const struct cluster_member_info *cluster_last_report(const struct cluster *c, uint64_t id)
 {
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
-        if (c->reports[i].id == id) {
-            return &c->reports[i];
+        if (c->reports->last[i].id == id) {
+            return &c->reports->last[i];
         }
     }
     return NULL;
@@ -79,7 +91,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     struct formation_member self;
     cluster_own_report(c, &r);
     /* the round of reports that the other member has to answer; 0: nobody waits for reports */
-    r.round = c->polls.first || c->reads.first ? c->round : 0;
+    r.round = c->reports->polls.first || c->reports->reads.first ? c->reports->round : 0;
     r.answered = theirs ? theirs->round : 0;
     if (c->handler->need) {
         c->handler->need(c->owner, &r.need);
@@ -88,6 +100,11 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
         cluster_address_own(c, &self, r.address, sizeof r.address);
     }
     fields_put(b, &r, FIELDS(report_fields));
+}
+
+bool cluster_report_is_polled(const struct cluster *c, const struct cluster_member_info *r)
+{
+    return c->reports->round && r->answered == c->reports->round;
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -116,8 +133,8 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
         cluster_address_heard(c, &known, r.address);
     }
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX && (!place || place->id != id); i++) {
-        if (c->reports[i].id == id || (!c->reports[i].id && !place)) {
-            place = &c->reports[i];
+        if (c->reports->last[i].id == id || (!c->reports->last[i].id && !place)) {
+            place = &c->reports->last[i];
         }
     }
     if (cur_ok(body) && place) {
@@ -128,10 +145,10 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
         if (r.round != before) {
             net_report(c, id);
         }
-        if (c->polls.first && poll_all_answered(c)) {
-            env_timer_start(&c->polls.timer, 0);
+        if (c->reports->polls.first && poll_all_answered(c)) {
+            env_timer_start(&c->reports->polls.timer, 0);
         }
-        cluster_read_look(&c->reads.timer);
+        cluster_read_look(c);
     }
 }
 
@@ -145,9 +162,9 @@ uint64_t cluster_reported_leader(const struct cluster *c)
 {
     const struct cluster_member_info *best = NULL;
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX && !cluster_self_votes(c); i++) {
-        const struct cluster_member_info *r = &c->reports[i];
+        const struct cluster_member_info *r = &c->reports->last[i];
         if (r->id && r->leader_id == r->id && env_now(c->loop) - r->at < FRESH_S * ENV_S &&
-            peers_up(c->net.peers, r->id) && (!best || r->term > best->term)) {
+            peers_up(c->peers, r->id) && (!best || r->term > best->term)) {
             best = r;
         }
     }
@@ -193,9 +210,9 @@ struct waiter { /* a caller that waits for new reports of the other members */
 static struct waiter *waiter_new(struct cluster *c, uint64_t ns, void *arg)
 {
     uint64_t time = env_wall(c->loop);
-    c->round = time > c->round ? time : c->round + 1;
+    c->reports->round = time > c->reports->round ? time : c->reports->round + 1;
     return MEM_NEW(struct waiter, .cluster = c, .until = env_now(c->loop) + ns, .arg = arg,
-                   .round = c->round);
+                   .round = c->reports->round);
 }
 
 static void waiter_finish(struct waiters *all, struct waiter *w, int status)
@@ -213,34 +230,22 @@ static void waiter_finish(struct waiters *all, struct waiter *w, int status)
     }
 }
 
-void cluster_poll_close(struct cluster *c)
-{
-    while (c->polls.first) {
-        waiter_finish(&c->polls, c->polls.first, E_CANCELED);
-    }
-    while (c->reads.first) {
-        waiter_finish(&c->reads, c->reads.first, E_CANCELED);
-    }
-    env_timer_close(&c->polls.timer);
-    env_timer_close(&c->reads.timer);
-}
-
 /* ---- polls ---- */
 
-void cluster_poll_look(struct env_timer *timer)
+static void cluster_poll_look(struct env_timer *timer)
 {
-    struct cluster *c = CONTAINER_OF(timer, struct cluster, polls.timer);
+    struct cluster *c = CONTAINER_OF(timer, struct waiters, timer)->cluster;
     bool all = poll_all_answered(c);
     uint64_t now = env_now(c->loop), next = UINT64_MAX;
-    for (struct waiter *p = c->polls.first, *after; p; p = after) {
+    for (struct waiter *p = c->reports->polls.first, *after; p; p = after) {
         after = p->next;
         if (all || now >= p->until) {
-            waiter_finish(&c->polls, p, 0);
+            waiter_finish(&c->reports->polls, p, 0);
         } else {
             next = p->until < next ? p->until : next;
         }
     }
-    if (c->polls.first && next != UINT64_MAX) {
+    if (c->reports->polls.first && next != UINT64_MAX) {
         env_timer_start(timer, next - now);
     }
 }
@@ -249,10 +254,10 @@ void cluster_poll(struct cluster *c, void (*done)(void *arg), void *arg)
 {
     struct waiter *p = waiter_new(c, CLUSTER_POLL_S * ENV_S, arg);
     p->polled = done;
-    p->next = c->polls.first;
-    c->polls.first = p;
+    p->next = c->reports->polls.first;
+    c->reports->polls.first = p;
     net_report(c, 0);
-    env_timer_start(&c->polls.timer, poll_all_answered(c) ? 0 : CLUSTER_POLL_S * ENV_S);
+    env_timer_start(&c->reports->polls.timer, poll_all_answered(c) ? 0 : CLUSTER_POLL_S * ENV_S);
 }
 
 /* ---- reads ---- */
@@ -264,7 +269,7 @@ static void read_on_files_written(void *arg)
     if (r->over) {
         mem_free(r);
     } else {
-        waiter_finish(&r->cluster->reads, r, 0);
+        waiter_finish(&r->cluster->reports->reads, r, 0);
     }
 }
 
@@ -287,28 +292,33 @@ static uint64_t read_highest_of_majority(const struct cluster *c, uint64_t round
     return answers > voters / 2 ? highest : 0;
 }
 
-void cluster_read_look(struct env_timer *timer)
+void cluster_read_look(struct cluster *c)
 {
-    struct cluster *c = CONTAINER_OF(timer, struct cluster, reads.timer);
     uint64_t now = env_now(c->loop);
-    for (struct waiter *r = c->reads.first, *next; r; r = next) {
+    for (struct waiter *r = c->reports->reads.first, *next; r; r = next) {
         next = r->next;
         r->index = r->index ? r->index : read_highest_of_majority(c, r->round);
         if (r->index && !r->draining && core_applied(c->core) >= r->index) {
             r->draining = true;
             store_drain(c->store, read_on_files_written, r);
         } else if (now >= r->until) {
-            waiter_finish(&c->reads, r, E_TIMEOUT);
+            waiter_finish(&c->reports->reads, r, E_TIMEOUT);
         }
     }
-    if (c->reads.first) {
-        env_timer_start(timer, c->reads.first->until > now ? c->reads.first->until - now : 0);
+    if (c->reports->reads.first) {
+        uint64_t until = c->reports->reads.first->until;
+        env_timer_start(&c->reports->reads.timer, until > now ? until - now : 0);
     }
+}
+
+static void read_on_timer(struct env_timer *timer)
+{
+    cluster_read_look(CONTAINER_OF(timer, struct waiters, timer)->cluster);
 }
 
 void cluster_read(struct cluster *c, void (*done)(void *arg, int status), void *arg)
 {
-    struct waiter **last = &c->reads.first, *r = waiter_new(c, READ_MS * ENV_MS, arg);
+    struct waiter **last = &c->reports->reads.first, *r = waiter_new(c, READ_MS * ENV_MS, arg);
     r->done = done;
     while (*last) { /* the oldest read is the first in the list, because it times out first */
         last = &(*last)->next;
@@ -316,5 +326,26 @@ void cluster_read(struct cluster *c, void (*done)(void *arg, int status), void *
     *last = r;
     net_report(c, 0);
     /* look at once: a cluster with a single voter needs no reports */
-    env_timer_start(&c->reads.timer, 0);
+    env_timer_start(&c->reports->reads.timer, 0);
+}
+
+/* ---- open and close ---- */
+
+void cluster_report_open(struct cluster *c)
+{
+    c->reports = MEM_NEW(struct reports, .polls.cluster = c, .reads.cluster = c);
+    env_timer_open(c->loop, &c->reports->polls.timer, cluster_poll_look);
+    env_timer_open(c->loop, &c->reports->reads.timer, read_on_timer);
+}
+
+void cluster_report_close(struct cluster *c)
+{
+    while (c->reports->polls.first) {
+        waiter_finish(&c->reports->polls, c->reports->polls.first, E_CANCELED);
+    }
+    while (c->reports->reads.first) {
+        waiter_finish(&c->reports->reads, c->reports->reads.first, E_CANCELED);
+    }
+    env_timer_close(&c->reports->polls.timer);
+    env_timer_close(&c->reports->reads.timer);
 }

@@ -9,6 +9,8 @@
 #include "raft/mutation.h"
 #include "raft/core/snapshot.h"
 
+#include "protocol/base/mem.h"
+
 #include <limits.h>
 
 enum { WAL_BLOCK = 4096 };
@@ -19,10 +21,30 @@ enum { WAL_BLOCK = 4096 };
 #define KEEP_BYTES (64ull << 20)
 #define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
 
+enum { KEEP_MARKS = 64 }; /* length of `marks` in struct snapshots */
+
+struct snapshots {
+    /* `every`: take a snapshot when the log has grown by this many bytes. `keep`: max bytes of the
+     * log that are kept for slow members. */
+    uint64_t every, keep;
+    /* bytes and entries that were applied since the last snapshot */
+    uint64_t bytes_since, entries_since;
+    /* the manifest in the last snapshot names bytes that were cut or purged later */
+    bool manifest_old;
+    uint64_t renewed_at;
+    /* a ring buffer with the applied index and bytes_total at each of the last snapshots */
+    struct {
+        uint64_t index, bytes;
+    } marks[KEEP_MARKS];
+    size_t n_marks;
+    uint64_t bytes_total;
+};
+
 void cluster_snapshot_open(struct cluster *c, const struct cluster_options *o)
 {
-    c->snapshots.every = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES;
-    c->snapshots.keep = o->keep_bytes ? o->keep_bytes : KEEP_BYTES;
+    c->snapshots = mem_new(sizeof *c->snapshots);
+    c->snapshots->every = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES;
+    c->snapshots->keep = o->keep_bytes ? o->keep_bytes : KEEP_BYTES;
 }
 
 /* Is a change of members not committed yet, or has libraft not noted that it is? Then no snapshot
@@ -43,7 +65,7 @@ static bool cluster_change_is_open(const struct cluster *c)
  * open. */
 void cluster_snapshot_renew(struct cluster *c)
 {
-    struct snapshots *s = &c->snapshots;
+    struct snapshots *s = c->snapshots;
     uint64_t now = env_now(c->loop);
     if (!s->manifest_old || c->state->boundary != c->state->file.size ||
         core_takes_snapshot(c->core) || cluster_change_is_open(c) ||
@@ -61,7 +83,7 @@ void cluster_snapshot_renew(struct cluster *c)
  * now, for later calls. */
 static uint64_t cluster_first_to_keep(struct cluster *c)
 {
-    struct snapshots *s = &c->snapshots;
+    struct snapshots *s = c->snapshots;
     uint64_t keep = cluster_applied_by_all(c), applied = c->state->index;
     for (size_t i = s->n_marks < KEEP_MARKS ? 0 : s->n_marks - KEEP_MARKS; i < s->n_marks; i++) {
         size_t at = i % KEEP_MARKS;
@@ -78,7 +100,7 @@ static uint64_t cluster_first_to_keep(struct cluster *c)
 
 void cluster_snapshot_count(struct cluster *c, size_t n, bool outdated)
 {
-    struct snapshots *s = &c->snapshots;
+    struct snapshots *s = c->snapshots;
     if (outdated) {
         /* a snapshot is due at once, because the last manifest names bytes that are gone */
         s->bytes_since += s->every;
@@ -99,13 +121,13 @@ void cluster_snapshot_count(struct cluster *c, size_t n, bool outdated)
  * change while the snapshot is being stored. */
 static void cluster_set_trailing(struct cluster *c)
 {
-    uint64_t trailing = c->snapshots.entries_since / 2,
+    uint64_t trailing = c->snapshots->entries_since / 2,
              behind = core_applied(c->core) - cluster_first_to_keep(c) + 1;
     trailing = trailing > behind ? trailing : behind;
     core_set_trailing(c->core, (unsigned)(trailing < 1         ? 1
                                           : trailing > INT_MAX ? INT_MAX
                                                                : trailing));
-    c->snapshots.bytes_since = c->snapshots.entries_since = 0;
+    c->snapshots->bytes_since = c->snapshots->entries_since = 0;
 }
 
 int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
@@ -117,7 +139,7 @@ int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsi
         return RAFT_BUSY; /* libraft asks again after the next entry that it applies */
     }
     cluster_set_trailing(c);
-    c->snapshots.manifest_old = false;
+    c->snapshots->manifest_old = false;
     buf_init(&b, SNAPSHOT_DATA_MAX);
     state_encode(c->state, &b);
     *bufs = raft_malloc(sizeof **bufs);
@@ -148,7 +170,7 @@ int cluster_snapshot_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     state_free(c->state);
     c->state = state;
     raft_free(buf->base);
-    c->snapshots.bytes_since = c->snapshots.entries_since = 0;
+    c->snapshots->bytes_since = c->snapshots->entries_since = 0;
     cluster_fetch_restored(c);
     return 0;
 }

@@ -14,6 +14,7 @@
 #include "raft/mutation.h"
 
 #include "protocol/base/check.h"
+#include "protocol/base/mem.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,9 +26,17 @@ enum {
     FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX
 };
 
+struct net {
+    struct cluster *cluster;
+    struct formation_member members[FORMATION_MEMBERS_MAX];
+    size_t n;
+    struct env_timer form, report;
+    bool ended; /* this node was refused for good, and takes no part in the cluster any more */
+};
+
 static struct formation_member *net_find_member(struct cluster *c, uint64_t id)
 {
-    return formation_find(c->net.members, c->net.n, id);
+    return formation_find(c->net->members, c->net->n, id);
 }
 
 static bool net_is_formed(const struct cluster *c)
@@ -43,8 +52,8 @@ static const char *net_name(const struct cluster *c)
 
 static void net_give_up(struct cluster *c, const char *text)
 {
-    if (!c->net.ended) {
-        c->net.ended = true;
+    if (!c->net->ended) {
+        c->net->ended = true;
         cluster_refused(c, text);
     }
 }
@@ -77,16 +86,16 @@ static bool net_add_guest(struct cluster *c, const struct message_hello *h)
     struct formation_member *m = net_find_member(c, h->from);
     struct env_addr addr;
     if (!h->address[0] || env_addr_parse(h->address, 0, &addr, NULL) ||
-        (!m && c->net.n == FORMATION_MEMBERS_MAX)) {
+        (!m && c->net->n == FORMATION_MEMBERS_MAX)) {
         return false;
     }
     if (m && m->incarnation && m->incarnation != h->incarnation) {
-        peers_remove(c->net.peers, h->from);
+        peers_remove(c->peers, h->from);
     }
-    m = m ? m : &c->net.members[c->net.n++];
+    m = m ? m : &c->net->members[c->net->n++];
     *m = (struct formation_member){.id = h->from, .incarnation = h->incarnation};
     snprintf(m->address, sizeof m->address, "%s", h->address);
-    peers_set(c->net.peers, m->id, m->address);
+    peers_set(c->peers, m->id, m->address);
     env_log(c->loop, ENV_INFO,
             "raft: node %" PRIu64
             " at %s is a member that this node's log does not name yet; accepting it",
@@ -204,14 +213,14 @@ static void net_tell_formation(struct cluster *c, uint64_t id)
 {
     LOCAL_BUF(b, FRAME_MAX);
     formation_put(&c->formation, &b);
-    peers_send(c->net.peers, id, &b);
+    peers_send(c->peers, id, &b);
 }
 
 static void net_tell_formation_to_all(struct cluster *c)
 {
-    for (size_t i = 0; i < c->net.n; i++) {
-        if (c->net.members[i].id != c->id) {
-            net_tell_formation(c, c->net.members[i].id);
+    for (size_t i = 0; i < c->net->n; i++) {
+        if (c->net->members[i].id != c->id) {
+            net_tell_formation(c, c->net->members[i].id);
         }
     }
 }
@@ -234,8 +243,8 @@ static bool net_is_forming(const struct cluster *c)
 
 static void net_repeat_formation(struct env_timer *timer)
 {
-    struct cluster *c = CONTAINER_OF(timer, struct cluster, net.form);
-    if (net_is_forming(c) && !c->net.ended) {
+    struct cluster *c = CONTAINER_OF(timer, struct net, form)->cluster;
+    if (net_is_forming(c) && !c->net->ended) {
         net_tell_formation_to_all(c);
         net_step_formation(c);
         env_timer_start(timer, FORM_MS * ENV_MS);
@@ -309,7 +318,7 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
      * does. So this node asks to join. */
     case REFUSAL_EXISTS:
     case REFUSAL_INVITED:
-        if (!net_is_formed(c) && !c->net.ended) {
+        if (!net_is_formed(c) && !c->net->ended) {
             cluster_join_invited(c, "");
         }
         break;
@@ -343,7 +352,7 @@ static void net_on_raft(struct cluster *c, uint64_t id, enum message_kind kind, 
 static void net_on_message(void *owner, uint64_t id, enum message_kind kind, struct cur *body)
 {
     struct cluster *c = owner;
-    if (c->net.ended) {
+    if (c->net->ended) {
         return;
     }
     switch (kind) {
@@ -367,7 +376,7 @@ static void net_on_message(void *owner, uint64_t id, enum message_kind kind, str
 static void net_on_peer_gone(void *owner, uint64_t id)
 {
     struct cluster *c = owner;
-    if (!c->net.ended) {
+    if (!c->net->ended) {
         cluster_election_process_gone(c, id);
     }
 }
@@ -385,22 +394,21 @@ static const struct peers_handler peers_handler = {.hello = net_fill_hello,
 
 void net_report(struct cluster *c, uint64_t id)
 {
-    for (size_t i = 0; i < c->net.n; i++) {
-        uint64_t to = c->net.members[i].id;
-        if (to != c->id && (!id || to == id) &&
-            peers_pending(c->net.peers, to) < PEERS_PENDING_MAX) {
+    for (size_t i = 0; i < c->net->n; i++) {
+        uint64_t to = c->net->members[i].id;
+        if (to != c->id && (!id || to == id) && peers_pending(c->peers, to) < PEERS_PENDING_MAX) {
             LOCAL_BUF(b, FRAME_MAX);
             message_begin(&b, MESSAGE_REPORT);
             cluster_report_put(c, to, &b);
             message_end(&b, 0);
-            peers_send(c->net.peers, to, &b);
+            peers_send(c->peers, to, &b);
         }
     }
 }
 
 static void net_report_to_all(struct env_timer *timer)
 {
-    struct cluster *c = CONTAINER_OF(timer, struct cluster, net.report);
+    struct cluster *c = CONTAINER_OF(timer, struct net, report)->cluster;
     env_timer_start(timer, REPORT_MS * ENV_MS);
     net_report(c, 0);
 }
@@ -409,23 +417,23 @@ static void net_report_to_all(struct env_timer *timer)
 
 void net_members(struct cluster *c, const struct formation_member *members, size_t n)
 {
-    for (size_t i = 0; i < c->net.n; i++) {
+    for (size_t i = 0; i < c->net->n; i++) {
         bool stays = false;
         for (size_t j = 0; j < n; j++) {
             /* a member with a new data directory counts as a new member */
-            stays = stays || (members[j].id == c->net.members[i].id &&
-                              (members[j].incarnation == c->net.members[i].incarnation ||
-                               !c->net.members[i].incarnation));
+            stays = stays || (members[j].id == c->net->members[i].id &&
+                              (members[j].incarnation == c->net->members[i].incarnation ||
+                               !c->net->members[i].incarnation));
         }
-        if (!stays && c->net.members[i].id != c->id) {
-            peers_remove(c->net.peers, c->net.members[i].id);
+        if (!stays && c->net->members[i].id != c->id) {
+            peers_remove(c->peers, c->net->members[i].id);
         }
     }
-    memcpy(c->net.members, members, n * sizeof *members);
-    c->net.n = n;
+    memcpy(c->net->members, members, n * sizeof *members);
+    c->net->n = n;
     for (size_t i = 0; i < n; i++) {
         if (members[i].id != c->id) {
-            peers_set(c->net.peers, members[i].id, members[i].address);
+            peers_set(c->peers, members[i].id, members[i].address);
         }
     }
 }
@@ -433,18 +441,27 @@ void net_members(struct cluster *c, const struct formation_member *members, size
 int net_open(struct cluster *c, const struct env_addr *listen, const struct peers_tls *tls,
              struct errmsg *em)
 {
-    int rv = peers_open(c->loop, listen, tls, &peers_handler, c, &c->net.peers, em);
+    c->net = MEM_NEW(struct net, .cluster = c);
+    int rv = peers_open(c->loop, listen, tls, &peers_handler, c, &c->peers, em);
     if (rv) {
         return rv;
     }
-    env_timer_open(c->loop, &c->net.form, net_repeat_formation);
-    env_timer_open(c->loop, &c->net.report, net_report_to_all);
+    env_timer_open(c->loop, &c->net->form, net_repeat_formation);
+    env_timer_open(c->loop, &c->net->report, net_report_to_all);
     net_members(c, c->formation.members, c->formation.n);
-    env_timer_start(&c->net.report, REPORT_MS * ENV_MS);
+    env_timer_start(&c->net->report, REPORT_MS * ENV_MS);
     if (net_is_forming(c)) {
-        env_timer_start(&c->net.form, 0);
+        env_timer_start(&c->net->form, 0);
     }
     return 0;
+}
+
+void net_close(struct cluster *c, void (*closed)(void *cluster))
+{
+    env_timer_close(&c->net->form);
+    env_timer_close(&c->net->report);
+    peers_close(c->peers, closed, c);
+    c->peers = NULL;
 }
 
 /* The other nodes believe that this one is still forming the cluster: tell them that it is done. */
@@ -457,8 +474,8 @@ void net_formed(struct cluster *c)
 void net_send(void *owner, const struct raft_message *m)
 {
     struct cluster *c = owner;
-    if (!c->net.peers || c->net.ended ||
-        (peers_pending(c->net.peers, m->server_id) >= PEERS_PENDING_MAX && !MUTATED(BOUND))) {
+    if (!c->peers || c->net->ended ||
+        (peers_pending(c->peers, m->server_id) >= PEERS_PENDING_MAX && !MUTATED(BOUND))) {
         return;
     }
     unsigned n = m->type == RAFT_APPEND_ENTRIES
@@ -466,24 +483,24 @@ void net_send(void *owner, const struct raft_message *m)
                      : 0;
     LOCAL_BUF(b, FRAME_MAX);
     if (message_raft_put(&b, m, n)) {
-        peers_send(c->net.peers, m->server_id, &b);
+        peers_send(c->peers, m->server_id, &b);
     }
 }
 
 bool net_send_frame(struct cluster *c, uint64_t id, struct buf *frame)
 {
-    return !c->net.ended && peers_pending(c->net.peers, id) < PEERS_PENDING_MAX &&
-           peers_send(c->net.peers, id, frame);
+    return !c->net->ended && peers_pending(c->peers, id) < PEERS_PENDING_MAX &&
+           peers_send(c->peers, id, frame);
 }
 
 size_t net_others(void *owner, uint64_t *ids, size_t max)
 {
     const struct cluster *c = owner;
     size_t n = 0;
-    for (size_t i = 0; i < c->net.n && n < max; i++) {
-        if (c->net.members[i].id != c->id && c->net.members[i].incarnation &&
-            peers_up(c->net.peers, c->net.members[i].id)) {
-            ids[n++] = c->net.members[i].id;
+    for (size_t i = 0; i < c->net->n && n < max; i++) {
+        if (c->net->members[i].id != c->id && c->net->members[i].incarnation &&
+            peers_up(c->peers, c->net->members[i].id)) {
+            ids[n++] = c->net->members[i].id;
         }
     }
     return n;

@@ -17,6 +17,8 @@
  * other. */
 #include "raft/cluster_impl.h"
 
+#include "protocol/base/mem.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -24,6 +26,29 @@
 enum { NAME_SIZE = 48 };
 
 static const char PREFIX[] = "member_address_";
+
+struct addresses {
+    struct env_addr listen;
+    char advertise[FORMATION_ADDRESS];
+    bool proposed; /* a member's new address is proposed, and not applied yet */
+    /* Settings with members' addresses that were in the log at the start. They are used until this
+     * node has applied that log. */
+    struct entry_setting loaded[CLUSTER_MEMBERS_MAX];
+    size_t n;
+    uint64_t until; /* index of the last entry that was in the log at the start */
+};
+
+void cluster_address_open(struct cluster *c, const struct env_addr *listen, const char *advertise)
+{
+    c->addresses = MEM_NEW(struct addresses, .listen = *listen);
+    snprintf(c->addresses->advertise, sizeof c->addresses->advertise, "%s",
+             advertise ? advertise : "");
+}
+
+void cluster_address_all_loaded(struct cluster *c)
+{
+    c->addresses->until = rio_last_index(c->rio);
+}
 
 /* The name of the setting with a member's address. It contains the incarnation, because a new data
  * directory may have another address. */
@@ -43,12 +68,12 @@ void cluster_address_loaded(void *owner, const void *entry, size_t n)
         entry_read_setting(&body, &s) || strncmp(s.name, PREFIX, strlen(PREFIX)) != 0) {
         return;
     }
-    while (at < c->addresses.n && strcmp(c->addresses.loaded[at].name, s.name) != 0) {
+    while (at < c->addresses->n && strcmp(c->addresses->loaded[at].name, s.name) != 0) {
         at++;
     }
     if (at < CLUSTER_MEMBERS_MAX) {
-        c->addresses.loaded[at] = s;
-        c->addresses.n = at == c->addresses.n ? at + 1 : c->addresses.n;
+        c->addresses->loaded[at] = s;
+        c->addresses->n = at == c->addresses->n ? at + 1 : c->addresses->n;
     }
 }
 
@@ -68,9 +93,9 @@ void cluster_address_update(const struct cluster *c, struct formation_member *m)
     char name[NAME_SIZE];
     address_setting_name(m, name);
     const char *moved = state_setting(c->state, name);
-    bool all_applied = core_applied(c->core) >= c->addresses.until;
-    for (size_t i = 0; i < c->addresses.n && !moved && !all_applied; i++) {
-        moved = !strcmp(c->addresses.loaded[i].name, name) ? c->addresses.loaded[i].value : NULL;
+    bool all_applied = core_applied(c->core) >= c->addresses->until;
+    for (size_t i = 0; i < c->addresses->n && !moved && !all_applied; i++) {
+        moved = !strcmp(c->addresses->loaded[i].name, name) ? c->addresses->loaded[i].value : NULL;
     }
     moved = moved ? moved : address_told_at_joining(c, m);
     if (moved) {
@@ -89,7 +114,7 @@ static void address_on_proposed(void *arg, int status)
 {
     struct cluster *c = arg;
     (void)status; /* if the proposal failed, the member's next report brings the address again */
-    c->addresses.proposed = false;
+    c->addresses->proposed = false;
 }
 
 void cluster_address_heard(struct cluster *c, const struct formation_member *known,
@@ -98,14 +123,14 @@ void cluster_address_heard(struct cluster *c, const struct formation_member *kno
     char name[NAME_SIZE];
     struct env_addr parsed;
     bool valid = !env_addr_parse(address, 0, &parsed, NULL) && parsed.port;
-    if (!c->leading || c->addresses.proposed || !valid ||
+    if (!c->leading || c->addresses->proposed || !valid ||
         address_is_same(known->address, address)) {
         return;
     }
     env_log(c->loop, ENV_INFO, "raft: node %" PRIu64 " has moved from %s to %s", known->id,
             known->address, address);
     address_setting_name(known, name);
-    c->addresses.proposed = true;
+    c->addresses->proposed = true;
     cluster_propose_setting(c, name, address, address_on_proposed);
 }
 
@@ -121,10 +146,10 @@ void cluster_address_own(const struct cluster *c, const struct formation_member 
                          size_t size)
 {
     struct env_addr now;
-    const struct env_addr *listen = &c->addresses.listen;
+    const struct env_addr *listen = &c->addresses->listen;
     bool all = !listen->port || !strcmp(listen->host, "0.0.0.0") || !strcmp(listen->host, "::") ||
                !listen->host[0];
-    snprintf(text, size, "%s", c->addresses.advertise);
+    snprintf(text, size, "%s", c->addresses->advertise);
     if (!text[0] && !all &&
         (!known ||
          (!env_addr_parse(known->address, 0, &now, NULL) && address_is_numeric(now.host)))) {

@@ -10,6 +10,7 @@
 #include "raft/mutation.h"
 
 #include "protocol/base/check.h"
+#include "protocol/base/mem.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,6 +19,22 @@
 enum {
     CLAIM_S = 10,  /* a node that has asked to join counts as present for this long */
     REMEMBER_S = 5 /* time between two writes of how far the other members' logs reach */
+};
+
+/* A request to join from an empty node. A plan waits for a new data directory with this id. */
+struct member_claim {
+    uint64_t id, random;
+    /* The plan's incarnation counter when the node asked. If the plan has another counter by now,
+     * the claim is invalid. */
+    uint64_t counter;
+    uint64_t at;
+};
+
+struct admission {
+    struct cluster *cluster;
+    struct member_claim claims[CLUSTER_MEMBERS_MAX];
+    /* fires every few seconds, to store how far the other members' logs reach */
+    struct env_timer remember;
 };
 
 /* ---- refusals ---- */
@@ -108,7 +125,7 @@ void cluster_remember_logs(struct cluster *c)
 
 static void admit_remember_again(struct env_timer *timer)
 {
-    struct cluster *c = CONTAINER_OF(timer, struct cluster, admission.remember);
+    struct cluster *c = CONTAINER_OF(timer, struct admission, remember)->cluster;
     if (!c->closing) {
         cluster_remember_logs(c);
         env_timer_start(timer, REMEMBER_S * ENV_S);
@@ -234,15 +251,24 @@ void cluster_admit_claimed(struct cluster *c, const struct message_hello *h)
 
 /* ---- an empty node asks to join ---- */
 
-const struct member_claim *cluster_find_claim(const struct cluster *c, uint64_t id)
+/* The empty node with this id that asked to join a moment ago; NULL: none has. */
+static const struct member_claim *admit_find_claim(const struct cluster *c, uint64_t id)
 {
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
-        if (c->admission.claims[i].id == id &&
-            env_now(c->loop) - c->admission.claims[i].at < CLAIM_S * ENV_S) {
-            return &c->admission.claims[i];
+        if (c->admission->claims[i].id == id &&
+            env_now(c->loop) - c->admission->claims[i].at < CLAIM_S * ENV_S) {
+            return &c->admission->claims[i];
         }
     }
     return NULL;
+}
+
+uint64_t cluster_claimed_incarnation(const struct cluster *c, const struct member_plan *p)
+{
+    const struct member_claim *claim = admit_find_claim(c, p->id);
+    return claim && claim->counter == p->counter
+               ? p->counter << INCARNATION_RANDOM_BITS | claim->random
+               : 0;
 }
 
 static void admit_list_for_joiner(const struct cluster *c, struct message_join_answer *a)
@@ -262,9 +288,9 @@ static void admit_note_claim(struct cluster *c, const struct message_join *j, ui
 {
     struct member_claim *place = NULL;
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX && (!place || place->id != j->id); i++) {
-        if (c->admission.claims[i].id == j->id ||
-            (!place && !cluster_find_claim(c, c->admission.claims[i].id))) {
-            place = &c->admission.claims[i];
+        if (c->admission->claims[i].id == j->id ||
+            (!place && !admit_find_claim(c, c->admission->claims[i].id))) {
+            place = &c->admission->claims[i];
         }
     }
     if (place) {
@@ -347,8 +373,14 @@ void cluster_admit_join(void *owner, struct cur *body, struct buf *answer)
 
 void cluster_admit_open(struct cluster *c)
 {
-    env_timer_open(c->loop, &c->admission.remember, admit_remember_again);
+    c->admission = MEM_NEW(struct admission, .cluster = c);
+    env_timer_open(c->loop, &c->admission->remember, admit_remember_again);
     if (rio_known_logs(c->rio)) {
-        env_timer_start(&c->admission.remember, REMEMBER_S * ENV_S);
+        env_timer_start(&c->admission->remember, REMEMBER_S * ENV_S);
     }
+}
+
+void cluster_admit_close(struct cluster *c)
+{
+    env_timer_close(&c->admission->remember);
 }

@@ -7,7 +7,10 @@
  * reason. In all other cases the node asks again. */
 #include "raft/cluster_impl.h"
 
+#include "raft/peers/join.h"
+
 #include "protocol/base/check.h"
+#include "protocol/base/mem.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,6 +18,16 @@
 enum {
     ASK_MS = 300,       /* time between two requests to join, until the node is accepted */
     ASK_AGAIN_MS = 3000 /* time between two requests of an accepted node that has no log yet */
+};
+
+struct joining {
+    struct cluster *cluster;
+    struct join *join; /* NULL: this node is not asking to join */
+    struct tls_ctx *tls;
+    /* addresses of the nodes to which this node can send its request to join */
+    char ask[CLUSTER_MEMBERS_MAX][MESSAGE_ADDRESS_SIZE];
+    size_t n_ask;
+    struct env_msg invited;
 };
 
 static void cluster_join_as_told(struct cluster *c, struct message_join_answer *a)
@@ -41,8 +54,8 @@ static void cluster_join_on_answer(void *owner, struct message_join_answer *a)
         return;
     }
     if (c->started && core_members(c->core)->n) { /* from now on the log says who the members are */
-        join_close(c->joining.join);
-        c->joining.join = NULL;
+        join_close(c->joining->join);
+        c->joining->join = NULL;
         return;
     }
     if (a->verdict == JOIN_NO) {
@@ -51,8 +64,8 @@ static void cluster_join_on_answer(void *owner, struct message_join_answer *a)
         bool asked = c->formation.phase == FORMATION_JOINING;
         cluster_join_as_told(c, a);
         if (asked && c->formation.phase == FORMATION_JOINED) { /* ask less often from now on */
-            join_close(c->joining.join);
-            c->joining.join = NULL;
+            join_close(c->joining->join);
+            c->joining->join = NULL;
             cluster_join_begin(c);
         }
     }
@@ -60,11 +73,12 @@ static void cluster_join_on_answer(void *owner, struct message_join_answer *a)
 
 static bool cluster_join_add(struct cluster *c, const char *address)
 {
-    return join_add_address(c->joining.ask, &c->joining.n_ask, CLUSTER_MEMBERS_MAX, address);
+    return join_add_address(c->joining->ask, &c->joining->n_ask, CLUSTER_MEMBERS_MAX, address);
 }
 
 void cluster_join_open(struct cluster *c, const struct cluster_options *o)
 {
+    c->joining = MEM_NEW(struct joining, .cluster = c);
     for (size_t i = 0; i < o->n_join; i++) {
         cluster_join_add(c, o->join[i]);
     }
@@ -73,7 +87,7 @@ void cluster_join_open(struct cluster *c, const struct cluster_options *o)
             cluster_join_add(c, o->initial[i].address);
         }
     }
-    c->joining.tls = o->tls.client ? tls_ctx_ref(o->tls.client) : NULL;
+    c->joining->tls = o->tls.client ? tls_ctx_ref(o->tls.client) : NULL;
 }
 
 void cluster_join_begin(struct cluster *c)
@@ -81,7 +95,7 @@ void cluster_join_begin(struct cluster *c)
     const struct formation *f = &c->formation;
     struct join_options o = {
         .loop = c->loop,
-        .tls = c->joining.tls,
+        .tls = c->joining->tls,
         .request = {.level = c->level, .id = c->id, .incarnation = formation_incarnation(f)},
         .pause_ms = f->phase == FORMATION_JOINED ? ASK_AGAIN_MS : ASK_MS};
     snprintf(o.request.cluster, sizeof o.request.cluster, "%s", f->cluster);
@@ -90,21 +104,22 @@ void cluster_join_begin(struct cluster *c)
             o.addresses[o.n++] = f->members[i].address;
         }
     }
-    for (size_t i = 0; i < c->joining.n_ask && o.n < JOIN_ADDRESSES_MAX; i++) {
-        o.addresses[o.n++] = c->joining.ask[i];
+    for (size_t i = 0; i < c->joining->n_ask && o.n < JOIN_ADDRESSES_MAX; i++) {
+        o.addresses[o.n++] = c->joining->ask[i];
     }
-    if (c->joining.join || !o.n) {
+    if (c->joining->join || !o.n) {
         return;
     }
-    c->joining.join = join_open(&o, cluster_join_on_answer, c);
+    c->joining->join = join_open(&o, cluster_join_on_answer, c);
 }
 
 /* The cluster exists already and waits for this node, which had begun to form a new one. */
 static void cluster_join_on_invited(struct env_msg *msg)
 {
-    struct cluster *c = CONTAINER_OF(msg, struct cluster, joining.invited);
+    struct cluster *c = CONTAINER_OF(msg, struct joining, invited)->cluster;
     msg->run = NULL;
-    if (c->closing || formation_is_member(&c->formation) || c->joining.join || !c->joining.n_ask) {
+    if (c->closing || formation_is_member(&c->formation) || c->joining->join ||
+        !c->joining->n_ask) {
         return;
     }
     env_log(c->loop, ENV_INFO, "join: the cluster exists already; asking to join it");
@@ -115,17 +130,17 @@ static void cluster_join_on_invited(struct env_msg *msg)
 
 void cluster_join_invited(struct cluster *c, const char *address)
 {
-    if (address[0] && cluster_join_add(c, address) && c->joining.join) {
-        join_also(c->joining.join, address);
+    if (address[0] && cluster_join_add(c, address) && c->joining->join) {
+        join_also(c->joining->join, address);
     }
     /* not inside this call: joining closes connections, and the caller may be using one of them */
-    env_post_once(c->loop, &c->joining.invited, cluster_join_on_invited);
+    env_post_once(c->loop, &c->joining->invited, cluster_join_on_invited);
 }
 
-void cluster_join_end(struct cluster *c)
+void cluster_join_close(struct cluster *c)
 {
-    join_close(c->joining.join);
-    c->joining.join = NULL;
-    tls_ctx_free(c->joining.tls);
-    c->joining.tls = NULL;
+    join_close(c->joining->join);
+    c->joining->join = NULL;
+    tls_ctx_free(c->joining->tls);
+    c->joining->tls = NULL;
 }

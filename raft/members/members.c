@@ -23,6 +23,7 @@
 #include "raft/core/configuration.h"
 
 #include "protocol/base/check.h"
+#include "protocol/base/mem.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,11 +32,27 @@ enum {
     LOOK_MS = 100 /* time between two checks whether the next step of a plan can begin */
 };
 
+struct members {
+    struct cluster *cluster;
+    /* log indexes of the committed and the uncommitted configuration when net.c was last told who
+     * the members are */
+    uint64_t seen_index, seen_uncommitted;
+    /* net.c has to be told again who the members are, for example because of a new plan */
+    bool changed;
+    /* on the leader: runs while there is a plan to carry out, or a feature level to raise */
+    struct env_timer timer;
+    bool looks;    /* true while `timer` is running */
+    bool settling; /* a MEMBER_DONE or MEMBER_LEVEL entry of ours is not applied yet */
+    /* Last index of the log when `timer` last expired, and when it expired the time before. A
+     * standby whose log reaches level_index may become a voter. */
+    uint64_t look_index, level_index;
+};
+
 /* ---- telling the network who the members are ---- */
 
 void cluster_members_changed(struct cluster *c)
 {
-    c->members.changed = true;
+    c->members->changed = true;
 }
 
 void cluster_members_tell_network(struct cluster *c)
@@ -43,14 +60,14 @@ void cluster_members_tell_network(struct cluster *c)
     struct formation_member members[FORMATION_MEMBERS_MAX] = {0};
     const struct state_members *plans = &c->state->members;
     size_t n = 0;
-    bool same = c->members.seen_index == core_committed_change(c->core) &&
-                c->members.seen_uncommitted == core_uncommitted_change(c->core);
-    if (!c->net.peers || (same && !c->members.changed) || !core_members(c->core)->n) {
+    bool same = c->members->seen_index == core_committed_change(c->core) &&
+                c->members->seen_uncommitted == core_uncommitted_change(c->core);
+    if (!c->peers || (same && !c->members->changed) || !core_members(c->core)->n) {
         return;
     }
-    c->members.seen_index = core_committed_change(c->core);
-    c->members.seen_uncommitted = core_uncommitted_change(c->core);
-    c->members.changed = false;
+    c->members->seen_index = core_committed_change(c->core);
+    c->members->seen_uncommitted = core_uncommitted_change(c->core);
+    c->members->changed = false;
     for (size_t i = 0; n < FORMATION_MEMBERS_MAX && cluster_member_at(c, i, &members[n]); i++) {
         n += members[n].incarnation != 0;
     }
@@ -62,7 +79,7 @@ void cluster_members_tell_network(struct cluster *c)
         }
     }
     net_members(c, members, n);
-    if (!cluster_server(c, c->id) && !c->members.seen_uncommitted &&
+    if (!cluster_server(c, c->id) && !c->members->seen_uncommitted &&
         state_members_retired(&c->state->members, c->id) && c->handler->refused) {
         struct message_refusal why;
         cluster_refuse_removed(c, c->id, &why);
@@ -77,14 +94,14 @@ static void members_on_proposed(void *arg, int status)
 {
     struct cluster *c = arg;
     (void)status; /* if the proposal failed, the next look at the plans repeats it */
-    c->members.settling = false;
+    c->members->settling = false;
 }
 
 static void members_propose(struct cluster *c, const struct entry_member *m)
 {
     LOCAL_BUF(b, ENTRY_MAX);
     entry_put_member(&b, m);
-    c->members.settling = true;
+    c->members->settling = true;
     cluster_propose(c, &b, members_on_proposed, c);
 }
 
@@ -150,13 +167,11 @@ static bool members_remove(struct cluster *c, const struct raft_server *s)
 
 static bool members_add(struct cluster *c, const struct member_plan *p)
 {
-    const struct member_claim *claim = cluster_find_claim(c, p->id);
-    struct formation_member m = {.id = p->id};
+    struct formation_member m = {.id = p->id, .incarnation = cluster_claimed_incarnation(c, p)};
     char address[CONFIGURATION_ADDRESS];
-    if (!claim || claim->counter != p->counter || core_members(c->core)->n >= CLUSTER_MEMBERS_MAX) {
+    if (!m.incarnation || core_members(c->core)->n >= CLUSTER_MEMBERS_MAX) {
         return false;
     }
-    m.incarnation = p->counter << INCARNATION_RANDOM_BITS | claim->random;
     snprintf(m.address, sizeof m.address, "%s", p->address);
     formation_address(&m, address, sizeof address);
     return members_change_begun(c, core_add(c->core, p->id, address), "added as a spare", p->id);
@@ -175,7 +190,7 @@ static bool members_promote(struct cluster *c, const struct raft_server *s)
     uint64_t matched = rio_matched(c->rio, s->id, s->address);
     cluster_majority_without(c, s->id, &up, &voters);
     if (!cluster_is_up(c, s->id) || up + 1 <= (voters + 1) / 2 || !matched ||
-        matched < c->members.level_index || core_is_promoting(c->core)) {
+        matched < c->members->level_index || core_is_promoting(c->core)) {
         return false;
     }
     return members_assign_role(c, s, RAFT_VOTER, "has caught up, becomes a voter");
@@ -245,14 +260,14 @@ static void members_raise_level(struct cluster *c)
 static bool members_begin_change(struct cluster *c)
 {
     const struct state_members *plans = &c->state->members;
-    if (c->members.settling || core_is_transferring(c->core) || core_is_promoting(c->core)) {
+    if (c->members->settling || core_is_transferring(c->core) || core_is_promoting(c->core)) {
         return false;
     }
     for (size_t i = 0; i < plans->n_plans; i++) {
         if (members_step_plan(c, &plans->plans[i])) {
             return true;
         }
-        if (c->members.settling || core_is_transferring(c->core)) {
+        if (c->members->settling || core_is_transferring(c->core)) {
             return false;
         }
     }
@@ -273,24 +288,36 @@ bool cluster_members_come_first(struct cluster *c)
            (members_have_work(c) && (cluster_proposals_in_flight(c) || members_begin_change(c)));
 }
 
-void cluster_members_look_again(struct env_timer *timer)
+static void cluster_members_look_again(struct env_timer *timer)
 {
-    struct cluster *c = CONTAINER_OF(timer, struct cluster, members.timer);
-    c->members.looks = false;
+    struct cluster *c = CONTAINER_OF(timer, struct members, timer)->cluster;
+    c->members->looks = false;
     if (c->closing || !c->leading) {
         return;
     }
-    c->members.level_index = c->members.look_index;
-    c->members.look_index = core_last(c->core);
+    c->members->level_index = c->members->look_index;
+    c->members->look_index = core_last(c->core);
     cluster_pump_later(c);
     cluster_members_wake(c);
 }
 
 void cluster_members_wake(struct cluster *c)
 {
-    if (members_have_work(c) && !c->members.looks) {
-        c->members.looks = true;
-        c->members.look_index = c->members.look_index ? c->members.look_index : core_last(c->core);
-        env_timer_start(&c->members.timer, LOOK_MS * ENV_MS);
+    if (members_have_work(c) && !c->members->looks) {
+        c->members->looks = true;
+        c->members->look_index = c->members->look_index ? c->members->look_index
+                                                        : core_last(c->core);
+        env_timer_start(&c->members->timer, LOOK_MS * ENV_MS);
     }
+}
+
+void cluster_members_open(struct cluster *c)
+{
+    c->members = MEM_NEW(struct members, .cluster = c);
+    env_timer_open(c->loop, &c->members->timer, cluster_members_look_again);
+}
+
+void cluster_members_close(struct cluster *c)
+{
+    env_timer_close(&c->members->timer);
 }

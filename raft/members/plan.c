@@ -210,7 +210,7 @@ void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text
     } else if (leaves) {
         snprintf(text, size, "being removed or demoted");
     } else if (cluster_awaits_directory(p, s)) {
-        const char *trouble = peers_trouble(c->net.peers, id);
+        const char *trouble = peers_trouble(c->peers, id);
         snprintf(text, size,
                  "waits for holdfastd to be started at %s with an empty data directory%s%.120s",
                  p->address, trouble[0] ? ": " : "", trouble);

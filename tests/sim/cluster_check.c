@@ -297,7 +297,7 @@ static void check_own_members(struct world *w, struct world_node *node)
 static void check_pending(struct world *w, const struct world_node *node)
 {
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        size_t n = i == node->number ? 0 : peers_pending(node->cluster->net.peers, i + 1);
+        size_t n = i == node->number ? 0 : peers_pending(node->cluster->peers, i + 1);
         if (n > PEERS_PENDING_MAX + PENDING_MORE) {
             sim_fail(w->sim, "%s: %zu bytes are on their way to node%u, which does not take them",
                      sim_host_name(node->host), n, i + 1);

@@ -251,8 +251,11 @@ static struct cluster *cluster_of_one(void)
 {
     struct cluster *c = mem_new(sizeof *c);
     c->started = true;
+    c->loop = test_env_new(1);
+    cluster_report_open(c);
     c->state = state_new();
     c->core = core_new();
+    cluster_address_open(c, &(struct env_addr){.port = 0}, NULL);
     snprintf(c->formation.cluster, sizeof c->formation.cluster, "c1");
     raft_configuration_init(&c->core->raft.configuration);
     UNIT_INT(
@@ -266,6 +269,10 @@ static void cluster_end(struct cluster *c)
     raft_configuration_close(&c->core->raft.configuration);
     core_free(c->core);
     state_free(c->state);
+    cluster_report_close(c);
+    mem_free(c->reports);
+    mem_free(c->addresses);
+    test_env_free(c->loop);
     mem_free(c);
 }
 
