@@ -41,7 +41,6 @@ bool rio_is_empty(const struct rio *rio);
 /* Index of the last entry of the log, or of the snapshot if that reaches further. */
 uint64_t rio_last_index(const struct rio *rio);
 uint64_t rio_snapshot_index(const struct rio *rio); /* index of the snapshot on disk; 0: none */
-uint64_t rio_first_index(const struct rio *rio);    /* index of the first entry of the log */
 /* Sets the store that must write a checkpoint before each snapshot is stored. Pass NULL when the
  * store is closing. */
 void rio_set_store(struct rio *rio, struct store *store);

@@ -114,8 +114,7 @@ static void check_fetch_was_needed(struct world *w, struct world_node *node, boo
         leader ? configuration_find(&leader->cluster->core->raft.configuration, node->id) : NULL;
     uint64_t known = s ? rio_matched(leader->cluster->rio, s->id, s->address) : 0;
     bool fetches = fetch_progress(node->cluster->fetch).active;
-    if (!known || leader == node || !node->committed ||
-        rio_first_index(leader->cluster->rio) > known) {
+    if (!known || leader == node || !node->committed || leader->cluster->rio->first_index > known) {
         node->reached_since = 0;
     } else if (!node->reached_since) {
         node->reached_since = sim_now(w->sim);
@@ -134,7 +133,7 @@ static void check_fetch_was_needed(struct world *w, struct world_node *node, boo
         sim_fail(w->sim,
                  "%s takes a snapshot, but when it began to fetch it had entry %" PRIu64
                  ", and the leader's log began with entry %" PRIu64,
-                 sim_host_name(node->host), node->needless, rio_first_index(leader->cluster->rio));
+                 sim_host_name(node->host), node->needless, leader->cluster->rio->first_index);
     }
 }
 

@@ -7,6 +7,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "raft/cluster_impl.h"
+#include "raft/core/io_impl.h"
 #include "tests/sim/env_sim.h"
 
 #include <stdio.h>
@@ -60,7 +61,7 @@ static void events_done(void *arg, int status)
     } else if (status == 0) {
         rig->acknowledged = rig->proposed;
         rig->transactions++;
-        uint64_t first = rio_first_index(life->cluster->rio);
+        uint64_t first = life->cluster->rio->first_index;
         rig->first_index = first > rig->first_index ? first : rig->first_index;
         propose_next(life);
     } else if (status != E_CANCELED) {
