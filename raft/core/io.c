@@ -346,6 +346,10 @@ void rio_fetching(struct rio *rio, uint64_t leader, uint64_t term)
     rio->guard.fetch_term = term;
 }
 
+/* libraft can store only one snapshot at a time.
+ *
+ * Example: n3 is storing its own snapshot at entry 100 when it has fetched the files for n1's
+ * snapshot at entry 900. If libraft got n1's snapshot now, it would read a NULL pointer. */
 bool rio_may_install(const struct rio *rio)
 {
     const struct core *core = core_of(&rio->io);

@@ -12,7 +12,10 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
-/* Runs on the wal env. */
+/* Runs on the wal env. An error ends the process, because libraft ignores a failed append.
+ *
+ * Example: n3's disk fails while it writes entry 50. libraft would go on as if nothing had
+ * happened, and the leader n1 would not learn that n3's log can no longer be trusted. */
 static void rio_write_items(struct rio *rio, struct item *items)
 {
     struct errmsg em;

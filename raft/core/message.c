@@ -362,7 +362,10 @@ int message_raft_get(enum message_kind kind, struct cur *c, struct raft_message 
     }
     if (kind == MESSAGE_VOTE_RESULT) {
         /* Below version 2, libraft cannot tell pre-votes from votes. A late pre-vote would count as
-         * a vote, and two nodes could lead in one term. */
+         * a vote, and two nodes could lead in one term.
+         *
+         * Example: n2 grants n1 a pre-vote for term 7, but the answer is late. n1 asks for real
+         * votes, and n2 votes for n3. Then the pre-vote arrives. n1 and n3 both lead in term 7. */
         m->request_vote_result.version = MUTATED(VOTE_VERSION) ? 0 : 2;
     }
     return cur_done(c) ? 0 : E_MALFORMED;

@@ -39,6 +39,11 @@ struct admission {
 
 /* ---- refusals ---- */
 
+/* libraft sends nothing to a removed member, so the members that it calls have to tell it.
+ *
+ * Example: n3 is switched off when it is removed. After its next start it still believes that it is
+ * a voter, and asks n1 and n2 for votes. They refuse its connections with this text, and n3 ends.
+ */
 bool cluster_refuse_removed(const struct cluster *c, uint64_t id, struct message_refusal *why)
 {
     return message_refuse(

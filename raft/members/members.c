@@ -196,7 +196,12 @@ static bool members_promote(struct cluster *c, const struct raft_server *s)
     return members_assign_role(c, s, RAFT_VOTER, "has caught up, becomes a voter");
 }
 
-/* Does the next step of one plan. True: a change is under way. */
+/* Does the next step of one plan. True: a change is under way. A replaced member is removed first,
+ * and added again only after that is committed: libraft remembers how far its old log reached.
+ *
+ * Example: n1 and n3 have entry 500, and n2 ends at 499. n3 comes back with an empty disk. If it
+ * stayed a voter and n1 died, n2 and n3 would elect n2, and entry 500 would be lost. The removal of
+ * n3 is committed only when n2 has entry 500 too. */
 static bool members_step_plan(struct cluster *c, const struct member_plan *p)
 {
     const struct raft_server *s = cluster_server(c, p->id);

@@ -10,6 +10,7 @@
 #include "node/daemon.h"
 #include "protocol/base/check.h"
 #include "node/admin/control.h"
+#include "raft/core/configuration.h"
 #include "raft/core/core_impl.h"
 #include "raft/core/io_impl.h"
 #include "tests/sim/cluster_world.h"
@@ -975,12 +976,9 @@ static void cut_off_from_all(size_t i)
     }
 }
 
-/* Node 3 is replaced by a node on another machine, while its old machine is switched off.
- *
- * Example: afterwards nodes 2 and 3 commit an entry without node 1. The power fails. Node 1 and the
- * old machine come back first. If the old data directory could vote as node 3, node 1 would be
- * elected without that entry, and the entry would be lost. */
-static void begin_with_old_machine(uint64_t seed)
+/* Node 3 is switched off. The leader, node 2, is told to replace it by a node on another machine.
+ */
+static void begin_replacing(uint64_t seed)
 {
     struct world_options options = {
         .flavour = FLAVOUR_MYSQL, .calm = true, .memory = true, .members = true};
@@ -1003,6 +1001,48 @@ static void begin_with_old_machine(uint64_t seed)
     world_run(&w, ENV_S);
     UNIT_TRUE(ask(1, "ALTER CLUSTER REPLACE MEMBER 3 'node4:4307'"));
     UNIT_STR(answer.error, "");
+}
+
+static bool three_is_added(struct world *world)
+{
+    return cluster_server(world->nodes[1].cluster, 3) != NULL;
+}
+
+/* The order is: remove, commit, add. Node 1 is cut off for a while, so the removal cannot be
+ * committed although the new node is asking to join. */
+static void a_replaced_member_is_added_after_its_removal_is_committed(void)
+{
+    unsigned open = 0;
+    for (uint64_t seed = unit_seed(); seed < unit_seed() + SEEDS; seed++) {
+        begin_replacing(10 * seed);
+        const struct cluster *c = w.nodes[1].cluster;
+        cut_off(0, 1);
+        world_node_start(&w, 3);
+        UNIT_REQUIRE(!three_is_added(&w));
+        uint64_t removal = core_uncommitted_change(c->core);
+        if (removal && !world_until(&w, three_is_added, 600 * ENV_MS)) {
+            const struct member_plan *p = state_members_plan(&c->state->members, 3);
+            open += core_uncommitted_change(c->core) && cluster_claimed_incarnation(c, p);
+        }
+        sim_heal_all(w.sim);
+        UNIT_REQUIRE(world_until(&w, three_is_added, 20 * ENV_S));
+        UNIT_TRUE(core_commit(c->core) >= removal);
+        UNIT_TRUE(!configuration_find(&c->core->raft.configuration_committed, 3));
+        UNIT_INT(cluster_server(c, 3)->role, RAFT_SPARE);
+        UNIT_UINT(INCARNATION_COUNTER(cluster_incarnation(c, 3)), 1);
+        end();
+    }
+    UNIT_TRUE(open > 0);
+}
+
+/* Node 3 is replaced by a node on another machine, while its old machine is switched off.
+ *
+ * Example: afterwards nodes 2 and 3 commit an entry without node 1. The power fails. Node 1 and the
+ * old machine come back first. If the old data directory could vote as node 3, node 1 would be
+ * elected without that entry, and the entry would be lost. */
+static void begin_with_old_machine(uint64_t seed)
+{
+    begin_replacing(seed);
     world_node_start(&w, 3);
     UNIT_REQUIRE(world_until(&w, replaced_and_settled, 20 * ENV_S));
     world_run(&w, ENV_S);
@@ -1127,6 +1167,7 @@ UNIT_MAIN("lead", UNIT_TEST(a_killed_leader_is_replaced_at_once),
           UNIT_TEST(only_the_last_word_of_a_member_is_remembered),
           UNIT_TEST(many_who_refuse_a_node_end_it_once), UNIT_TEST(the_lead_moves_during_a_change),
           UNIT_TEST(a_standby_gives_up_a_silent_leader),
+          UNIT_TEST(a_replaced_member_is_added_after_its_removal_is_committed),
           UNIT_TEST(a_replaced_directory_does_not_vote),
           UNIT_TEST(a_replaced_directory_is_told_by_a_newer_one_of_a_member),
           UNIT_TEST(idle_members_say_little), UNIT_TEST(a_row_of_commits_needs_few_messages),
