@@ -9,6 +9,7 @@
 #include "raft/mutation.h"
 #include "raft/state/settings.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
 #include <string.h>
@@ -143,6 +144,7 @@ static void proposal_begin(struct cluster *c, struct proposal *p)
 
 void cluster_propose_noop(struct cluster *c)
 {
+    CHECK(core_leads(c->core) && !c->leading); /* guard 14: `leading` is set only after the NOOP */
     struct proposal *p = MEM_NEW(struct proposal, .entry.max = ENTRY_MAX);
     c->noop_term = core_term(c->core);
     entry_noop(&p->entry);

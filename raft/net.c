@@ -417,6 +417,7 @@ static void net_report_to_all(struct env_timer *timer)
 
 void net_members(struct cluster *c, const struct formation_member *members, size_t n)
 {
+    CHECK(n <= FORMATION_MEMBERS_MAX);
     for (size_t i = 0; i < c->net->n; i++) {
         bool stays = false;
         for (size_t j = 0; j < n; j++) {

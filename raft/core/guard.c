@@ -5,6 +5,8 @@
 #include "raft/core/message.h"
 #include "raft/mutation.h"
 
+#include "protocol/base/check.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -54,6 +56,7 @@ static void guard_refuse_seldom(struct guard *g, struct raft_message *m)
 {
     struct raft_append_entries_result *result = &m->append_entries_result;
     uint64_t now = core_now(g->core);
+    CHECK(now >= g->refused_at); /* rio_start_election moves libraft's clock, but only forward */
     if (!result->rejected || m->server_id != g->fetch_leader || result->term != g->fetch_term) {
         return;
     }

@@ -360,6 +360,7 @@ bool rio_may_install(const struct rio *rio)
 
 bool rio_install(struct rio *rio, struct raft_message *m, const struct install *install)
 {
+    CHECK(rio_may_install(rio)); /* guard 17 */
     rio->put.install = install;
     rio->heard = env_now(rio->loop);
     rio_deliver(rio, m);

@@ -46,6 +46,7 @@ struct admission {
  */
 bool cluster_refuse_removed(const struct cluster *c, uint64_t id, struct message_refusal *why)
 {
+    CHECK(!core_uncommitted_change(c->core) && state_members_retired(&c->state->members, id));
     return message_refuse(
         why, REFUSAL_REMOVED,
         "node %" PRIu64

@@ -265,6 +265,7 @@ static void members_raise_level(struct cluster *c)
 static bool members_begin_change(struct cluster *c)
 {
     const struct state_members *plans = &c->state->members;
+    CHECK(c->leading && c->noop_term == core_term(c->core));
     if (c->members->settling || core_is_transferring(c->core) || core_is_promoting(c->core)) {
         return false;
     }

@@ -465,6 +465,49 @@ static void the_old_address_of_a_member_is_free(void)
     cluster_end(c);
 }
 
+/* ---- preconditions ---- */
+
+static void begin_a_change(void *arg)
+{
+    cluster_members_come_first(arg);
+}
+
+static void propose_the_noop(void *arg)
+{
+    cluster_propose_noop(arg);
+}
+
+static void refuse_node_5(void *arg)
+{
+    cluster_refuse_removed(arg, 5, &(struct message_refusal){.why = REFUSAL_OTHER});
+}
+
+static void name_too_many_members(void *arg)
+{
+    net_members(arg, NULL, FORMATION_MEMBERS_MAX + 1);
+}
+
+static void a_broken_precondition_ends_the_process(void)
+{
+    struct cluster *c = cluster_of_one();
+    struct entry_member gone = plan_of(5, MEMBER_GONE, false);
+    cluster_propose_open(c);
+    UNIT_CHECK_FAILS(name_too_many_members, c, "n <= FORMATION_MEMBERS_MAX");
+    UNIT_CHECK_FAILS(refuse_node_5, c, "state_members_retired");
+    UNIT_INT(apply(&c->state->members, &gone), 0);
+    /* this node was elected again in term 6, but `leading` is still set from term 5 */
+    c->core->raft.state = RAFT_LEADER;
+    c->core->raft.current_term = 6;
+    c->noop_term = 5;
+    c->leading = true;
+    UNIT_CHECK_FAILS(begin_a_change, c, "c->noop_term == core_term");
+    UNIT_CHECK_FAILS(propose_the_noop, c, "!c->leading");
+    c->core->raft.configuration_uncommitted_index = 7;
+    UNIT_CHECK_FAILS(refuse_node_5, c, "!core_uncommitted_change");
+    mem_free(c->proposals);
+    cluster_end(c);
+}
+
 UNIT_MAIN("members", UNIT_TEST(a_member_with_a_plan_counts_once),
           UNIT_TEST(the_old_address_of_a_member_is_free), UNIT_TEST(a_plan_begins_and_ends),
           UNIT_TEST(a_counter_is_given_once), UNIT_TEST(an_id_is_retired_for_good),
@@ -472,4 +515,5 @@ UNIT_MAIN("members", UNIT_TEST(a_member_with_a_plan_counts_once),
           UNIT_TEST(what_is_contradicted_is_not_committed),
           UNIT_TEST(only_what_is_committed_is_the_last_word), UNIT_TEST(a_member_is_taken_in),
           UNIT_TEST(a_replaced_directory_is_not_taken_in_again),
-          UNIT_TEST(no_directory_is_planned_that_gets_no_counter))
+          UNIT_TEST(no_directory_is_planned_that_gets_no_counter),
+          UNIT_TEST(a_broken_precondition_ends_the_process))

@@ -7,6 +7,7 @@
 #include "storage/catalog.h"
 #include "storage/checkpoint.h"
 #include "storage/filelist.h"
+#include "storage/impl.h"
 #include "tests/unit/storage/binlogs.h"
 #include "tests/unit/storage/env_test.h"
 #include "tests/unit/unit.h"
@@ -635,6 +636,20 @@ static void no_change_is_missed(void)
     test_env_free(loop);
 }
 
+static void publish(void *arg)
+{
+    writer_publish(arg);
+}
+
+static void the_watermark_never_goes_back(void)
+{
+    struct catalog_file file = {.ordinal = 1};
+    struct catalog catalog = {.n = 1, .newest[1].file = &file};
+    struct store store = {.watermark = watermark_of(1, 200)};
+    struct writer writer = {.store = &store, .catalog = &catalog, .boundary = 199};
+    UNIT_CHECK_FAILS(publish, &writer, "watermark >= before");
+}
+
 UNIT_MAIN("store", UNIT_TEST(random_pieces_give_the_same_file),
           UNIT_TEST(adjacent_writes_become_one), UNIT_TEST(rotation_keeps_names_and_sizes),
           UNIT_TEST(jobs_up_to_the_checkpoint_are_skipped),
@@ -643,4 +658,4 @@ UNIT_MAIN("store", UNIT_TEST(random_pieces_give_the_same_file),
           UNIT_TEST(checkpoint_survives_no_flipped_bit),
           UNIT_TEST(names_that_lead_elsewhere_are_no_names), UNIT_TEST(a_name_may_say_its_era),
           UNIT_TEST(contradictions_are_fatal), UNIT_TEST(subscribers_see_what_is_whole),
-          UNIT_TEST(no_change_is_missed))
+          UNIT_TEST(no_change_is_missed), UNIT_TEST(the_watermark_never_goes_back))

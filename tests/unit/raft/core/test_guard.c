@@ -330,6 +330,46 @@ static void a_change_proves_that_the_one_before_it_is_committed(void)
     }
 }
 
+/* ---- preconditions ---- */
+
+static void send_a_refusal(void *arg)
+{
+    guard_send(arg, &(struct raft_message){.type = RAFT_APPEND_ENTRIES_RESULT});
+}
+
+static void remove_itself(void *arg)
+{
+    core_remove(arg, core_id(arg));
+}
+
+static void demote_itself(void *arg)
+{
+    core_assign(arg, core_id(arg), RAFT_STANDBY);
+}
+
+static void add_a_member(void *arg)
+{
+    core_add(arg, 4, "d:1");
+}
+
+static void commit_a_change(void *arg)
+{
+    core_commit_change(arg);
+}
+
+static void a_broken_precondition_ends_the_process(void)
+{
+    begin(RAFT_LEADER, 5);
+    core.raft.id = 1;
+    UNIT_CHECK_FAILS(remove_itself, &core, "id != core_id(core)");
+    UNIT_CHECK_FAILS(demote_itself, &core, "id != core_id(core)");
+    UNIT_CHECK_FAILS(commit_a_change, &core, "core_uncommitted_change(core)");
+    core.raft.configuration_uncommitted_index = 40;
+    UNIT_CHECK_FAILS(add_a_member, &core, "!core_uncommitted_change(core)");
+    guard.refused_at = core.raft.now + 1;
+    UNIT_CHECK_FAILS(send_a_refusal, &guard, "now >= g->refused_at");
+}
+
 UNIT_MAIN("guard", UNIT_TEST(who_is_refused_hears_of_the_newer_term),
           UNIT_TEST(a_change_leaves_alone_and_when_it_is_on_disk_here),
           UNIT_TEST(a_change_proves_that_the_one_before_it_is_committed),
@@ -337,4 +377,5 @@ UNIT_MAIN("guard", UNIT_TEST(who_is_refused_hears_of_the_newer_term),
           UNIT_TEST(results_of_another_term_are_not_kept), UNIT_TEST(only_a_leader_holds),
           UNIT_TEST(results_wait_for_the_own_disk),
           UNIT_TEST(what_is_committed_is_stored_and_stays_so),
-          UNIT_TEST(committed_entries_are_left_out), UNIT_TEST(what_is_new_is_left_alone))
+          UNIT_TEST(committed_entries_are_left_out), UNIT_TEST(what_is_new_is_left_alone),
+          UNIT_TEST(a_broken_precondition_ends_the_process))

@@ -370,6 +370,11 @@ static void nobody_stands_for_election_on_half_a_snapshot(void)
 }
 
 /* libraft reads a NULL pointer if a second snapshot comes while it installs one. */
+static void install_another(void *arg)
+{
+    rio_install(arg, &(struct raft_message){.type = RAFT_INSTALL_SNAPSHOT}, &install);
+}
+
 static void one_snapshot_is_installed_at_a_time(void)
 {
     begin();
@@ -379,6 +384,7 @@ static void one_snapshot_is_installed_at_a_time(void)
     on_node(put_snapshot, 10 * ENV_MS);
     UNIT_TRUE(node.rio->put.busy && !put_over);
     UNIT_TRUE(!rio_may_install(node.rio));
+    UNIT_CHECK_FAILS(install_another, node.rio, "rio_may_install");
     sim_slow_disk(host, 1);
     sim_run(sim, 20 * ENV_S);
     UNIT_TRUE(put_over);
