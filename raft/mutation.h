@@ -7,6 +7,7 @@
 #define HOLDFAST_RAFT_MUTATION_H
 
 #include <stdint.h>
+#include <string.h>
 
 /* Columns: name, and what is left out or goes wrong. */
 #define MUTATIONS(X) \
@@ -50,6 +51,14 @@ enum mutation {
 /* one bit for each mutation; a test program sets it before anything else */
 extern uint64_t mutations;
 #define MUTATED(name) ((mutations >> MUTATION_##name & 1) != 0)
+
+/* The bit of the mutation with this name; 0: unknown name. */
+static inline uint64_t mutation_named(const char *name)
+{
+#define MUTATION_NAMED(id, text) | (uint64_t)!strcmp(name, #id) << MUTATION_##id
+    return 0 MUTATIONS(MUTATION_NAMED);
+#undef MUTATION_NAMED
+}
 #else
 #define MUTATED(name) 0
 #endif

@@ -341,9 +341,7 @@ uint64_t mutations;
 
 static void cluster_add_mutation(const char *name)
 {
-#define MUTATION_NAMED(id, text) mutations |= (uint64_t)!strcmp(name, #id) << MUTATION_##id;
-    MUTATIONS(MUTATION_NAMED)
-#undef MUTATION_NAMED
+    mutations |= mutation_named(name);
     if (!mutations) {
         fprintf(stderr, "cluster: there is no mutation %s (raft/mutation.h)\n", name);
         exit(2);

@@ -9,6 +9,8 @@
  * - No test matches, or CUnit cannot start: the exit status is 2. */
 #include "tests/unit/unit.h"
 
+#include "raft/mutation.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -207,6 +209,20 @@ static CU_pTest add_test(CU_pSuite suite, const struct unit_test *test)
     }
     return added;
 }
+
+#ifdef HOLDFAST_MUTATIONS
+uint64_t mutations;
+
+/* A test program NAME-mutant leaves out the guard that the environment variable MUTATE names. */
+__attribute__((constructor)) static void unit_mutate(void)
+{
+    const char *name = getenv("MUTATE");
+    if (name != NULL && (mutations = mutation_named(name)) == 0) {
+        fprintf(stderr, "unknown mutation %s (raft/mutation.h)\n", name);
+        exit(2);
+    }
+}
+#endif
 
 int unit_run(const char *suite_name, const struct unit_test *tests, size_t n, int argc, char **argv)
 {
