@@ -27,7 +27,8 @@ struct cluster {
     struct store *store;
     struct state *state;
     struct env_msg pump_msg;
-    uint64_t noop_term; /* term in which we proposed our NOOP; 0: we do not lead */
+    void (*pump)(struct env_msg *msg); /* cluster_run_pump, which cluster_pump_later posts */
+    uint64_t noop_term;                /* term in which we proposed our NOOP; 0: we do not lead */
     /* While this node leads: index of the last committed entry, and when this node noticed the
      * commit. */
     uint64_t commit, commit_at;
@@ -66,11 +67,10 @@ void cluster_on_formed(struct cluster *c);
 /* This node cannot be part of the cluster and has to end. `text` says why. */
 void cluster_refused(struct cluster *c, const char *text);
 
-/* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
-void cluster_pump_later(struct cluster *c);
-
 /* cluster_propose.c */
 void cluster_propose_open(struct cluster *c);
+/* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
+void cluster_pump_later(struct cluster *c);
 void cluster_propose_setting(struct cluster *c, const char *name, const char *value,
                              void (*done)(void *cluster, int status));
 void cluster_propose_noop(struct cluster *c);   /* puts a NOOP before everything that is queued */
@@ -201,15 +201,9 @@ bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, 
 void cluster_report_open(struct cluster *c);
 /* Ends all waiting calls of cluster_poll and cluster_read. */
 void cluster_report_close(struct cluster *c);
-/* Does this report answer our newest round of reports? */
-bool cluster_report_is_polled(const struct cluster *c, const struct cluster_member_info *r);
 /* Appends this node's report for member `to`. */
 void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b);
 void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body);
-/* What this node would report now, without the fields that only the other members use. */
-void cluster_own_report(const struct cluster *c, struct cluster_member_info *r);
-/* The last report of a member; NULL: none has come. It may come from an earlier data directory. */
-const struct cluster_member_info *cluster_last_report(const struct cluster *c, uint64_t id);
 /* The last report of the member's current data directory; NULL: none has come. */
 const struct cluster_member_info *cluster_report_of(const struct cluster *c, uint64_t id);
 /* Index of the last entry that this member has on disk, by its last report; 0: unknown. The member

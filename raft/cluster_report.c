@@ -48,7 +48,8 @@ struct reports {
     uint64_t round; /* number of our newest round of reports; 0: none yet */
 };
 
-const struct cluster_member_info *cluster_last_report(const struct cluster *c, uint64_t id)
+/* The last report of a member; NULL: none has come. It may come from an earlier data directory. */
+static const struct cluster_member_info *cluster_last_report(const struct cluster *c, uint64_t id)
 {
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
         if (c->reports->last[i].id == id) {
@@ -66,7 +67,8 @@ static const struct field report_fields[] = {
 #undef F
 /* clang-format on */
 
-void cluster_own_report(const struct cluster *c, struct cluster_member_info *r)
+/* What this node would report now, without the fields that only the other members use. */
+static void cluster_own_report(const struct cluster *c, struct cluster_member_info *r)
 {
     *r = (struct cluster_member_info){.at = env_now(c->loop),
                                       .level = c->level,
@@ -100,11 +102,6 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
         cluster_address_own(c, &self, r.address, sizeof r.address);
     }
     fields_put(b, &r, FIELDS(report_fields));
-}
-
-bool cluster_report_is_polled(const struct cluster *c, const struct cluster_member_info *r)
-{
-    return c->reports->round && r->answered == c->reports->round;
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -188,6 +185,75 @@ uint64_t cluster_applied_by_all(const struct cluster *c)
         }
     }
     return keep;
+}
+
+/* ---- all that is known of each member ---- */
+
+/* Fills in everything that is known of a member, except its plan. */
+static void cluster_fill_info(const struct cluster *c, const struct formation_member *m,
+                              struct cluster_member_info *info)
+{
+    const struct cluster_member_info *r = cluster_last_report(c, m->id);
+    bool self = m->id == c->id;
+    *info = r ? *r : (struct cluster_member_info){.id = 0};
+    if (self) {
+        cluster_own_report(c, info);
+    }
+    info->id = m->id;
+    info->role = m->role == RAFT_VOTER     ? CLUSTER_VOTER
+                 : m->role == RAFT_STANDBY ? CLUSTER_STANDBY
+                                           : CLUSTER_SPARE;
+    info->self = self;
+    info->leader = m->id == cluster_leader(c);
+    info->up = cluster_is_up(c, m->id);
+    info->reported = self || r;
+    info->age = info->reported ? env_now(c->loop) - info->at : 0;
+    info->polled = c->reports->round && info->answered == c->reports->round;
+    snprintf(info->address, sizeof info->address, "%s", m->address);
+    if (!self) {
+        snprintf(info->trouble, sizeof info->trouble, "%s", peers_trouble(c->peers, m->id));
+    } else if (!info->address[0]) {
+        cluster_address_own(c, NULL, info->address, sizeof info->address);
+    }
+}
+
+/* Adds the plans to the infos of the members, and an info for each planned member that has not come
+ * yet. Returns the new number of infos. */
+static size_t cluster_add_plan_infos(const struct cluster *c, struct cluster_member_info *infos,
+                                     size_t n, size_t max)
+{
+    const struct state_members *plans = &c->state->members;
+    for (size_t i = 0; i < plans->n_plans; i++) {
+        const struct member_plan *p = &plans->plans[i];
+        size_t at = 0;
+        while (at < n && infos[at].id != p->id) {
+            at++;
+        }
+        if (at == n && (n == max || p->goal == MEMBER_GONE)) {
+            continue;
+        }
+        if (at == n) {
+            infos[n] = (struct cluster_member_info){
+                .id = p->id, .role = CLUSTER_INVITED, .up = peers_up(c->peers, p->id)};
+            snprintf(infos[n].address, sizeof infos[n].address, "%s", p->address);
+            snprintf(infos[n].trouble, sizeof infos[n].trouble, "%s",
+                     peers_trouble(c->peers, p->id));
+            n++;
+        }
+        infos[at].goal = p->goal;
+        cluster_plan_describe_wait(c, p->id, infos[at].wait, sizeof infos[at].wait);
+    }
+    return n;
+}
+
+size_t cluster_infos(const struct cluster *c, struct cluster_member_info *infos, size_t max)
+{
+    struct formation_member m;
+    size_t n = 0;
+    for (; n < max && cluster_member_at(c, n, &m); n++) {
+        cluster_fill_info(c, &m, &infos[n]);
+    }
+    return cluster_add_plan_infos(c, infos, n, max);
 }
 
 /* ---- callers that wait for reports ---- */

@@ -1,6 +1,7 @@
 /* level.c: see level.h. */
 #include "raft/level.h"
 
+#include "raft/cluster_impl.h"
 #include "raft/state/state.h"
 
 #include <inttypes.h>
@@ -39,4 +40,9 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
                        data_dir, level, ours);
     }
     return 0;
+}
+
+uint32_t cluster_level(const struct cluster *c)
+{
+    return c->state->members.level ? c->state->members.level : 1;
 }
