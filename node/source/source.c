@@ -214,10 +214,10 @@ static void source_prepare(struct source *s)
 {
     LOCAL_BUF(b, ENTRY_MAX);
     source_disconnect(s);
-    s->probe = source_probe_first(s);
+    source_set_probe(s, PROBE_NONE); /* gives up a probe that is under way */
+    source_set_probe(s, source_probe_first(s));
     s->found_file[0] = 0;
-    s->looked_before = s->takes_over = false;
-    s->skip_logs = false;
+    s->found_is_final = s->skip_logs = false;
     source_phase(s, SOURCE_PREPARING);
     entry_noop(&b);
     cluster_propose(s->cluster, &b, source_noop_applied,
@@ -234,7 +234,7 @@ static void source_timer_fired(struct env_timer *timer)
     case SOURCE_WAITING: source_prepare(s); break;
     case SOURCE_PREPARING: source_connect(s); break;
     case SOURCE_ASKING:
-        if (s->asking_logs) {
+        if (source_ask_may_give_up(s)) {
             s->skip_logs = true;
             source_next_connection(s);
             break;

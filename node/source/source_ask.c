@@ -92,11 +92,10 @@ static uint64_t binlog_size(const struct result *r, size_t row)
  * may lack the last transactions of the file before it, for example a commit that still waits for
  * an ACK. If we lack that transaction, a dump that begins after it would skip it and acknowledge
  * it. Holdfast nodes choose the file by the transactions that they really have, so they need no
- * search. Nor does the new master of a handover: it is read-only, and has nothing that we lack.
- * There the search could make clients wait for seconds. */
+ * search. */
 static bool must_probe_before(const struct source *s)
 {
-    return s->found_file[0] && !s->looked_before && !s->peer.node_era && !s->takes_over &&
+    return s->found_file[0] && !s->found_is_final && !s->peer.node_era &&
            s->peer.origin.flavour == FLAVOUR_MYSQL;
 }
 
@@ -113,10 +112,10 @@ static void choose_before_file(struct source *s, size_t found)
         bytes += binlog_size(&s->result, --row);
     }
     const char *name = result_value(&s->result, row, 0, NULL);
-    s->looked_before = row == found || MUTATED(LOOK_BEFORE); /* there is no file before it */
-    if (!s->looked_before && name) {
+    s->found_is_final = row == found || MUTATED(LOOK_BEFORE); /* there is no file before it */
+    if (!s->found_is_final && name) {
         snprintf(s->peer.before_file, sizeof s->peer.before_file, "%s", name);
-        s->probe = PROBE_BEFORE;
+        source_set_probe(s, PROBE_BEFORE);
     }
 }
 
@@ -502,6 +501,11 @@ static void source_request_dump(struct source *s)
     source_send(s);
 }
 
+bool source_ask_may_give_up(const struct source *s)
+{
+    return source_queries[s->step].needed == may_be_far_behind && !must_probe_before(s);
+}
+
 /* Sends the next query that applies. After the last one it requests the dump.
  *
  * This connection does not register as a replica: on MySQL that needs a lock, which a GRANT holds
@@ -538,8 +542,7 @@ static void ask_next_query(struct source *s)
     } else {
         source_queries[s->step].build(s, &sql);
     }
-    s->asking_logs = source_queries[s->step].needed == may_be_far_behind && !must_probe_before(s);
-    env_timer_start(&s->timer, (s->asking_logs ? 1 : SOURCE_ANSWER_S) * ENV_S);
+    env_timer_start(&s->timer, (source_ask_may_give_up(s) ? 1 : SOURCE_ANSWER_S) * ENV_S);
     result_reset(&s->result);
     if (command_put_query(s->link.wire, s->caps, buf_cstr(&sql), sql.len)) {
         source_failed(s, 0, "cannot build a query");

@@ -175,10 +175,12 @@ bool source_follow_rule(struct source *s)
     }
     if (!s->found_file[0]) {
         const struct state *state = cluster_state(s->cluster);
-        s->takes_over = handover_owns_source(state) &&
-                        handover_newest(state)->step == HANDOVER_FOLLOWING && !s->peer.writable &&
-                        gtid_set_subset(s->peer.has, state->executed);
-        s->probe = PROBE_FIND;
+        /* The new master of a handover needs no PROBE_BEFORE: it is read-only, and has nothing that
+         * we lack. There the probe could make clients wait for seconds. */
+        s->found_is_final = handover_owns_source(state) &&
+                            handover_newest(state)->step == HANDOVER_FOLLOWING &&
+                            !s->peer.writable && gtid_set_subset(s->peer.has, state->executed);
+        source_set_probe(s, PROBE_FIND);
         env_log(
             s->loop, ENV_INFO,
             "source: another server, which has all transactions held here source=%s server_id=%u uuid=%s",

@@ -64,6 +64,13 @@ enum source_probe {
     PROBE_BEFORE,
 };
 
+/* Where the real dump is. */
+enum source_place {
+    PLACE_UNKNOWN,  /* no ROTATE event has said yet where the dump begins */
+    PLACE_NEW_FILE, /* in a new file, whose FILE entry waits for the GTID state at its head */
+    PLACE_IN_FILE   /* in a file that the cluster holds, or whose FILE entry is proposed */
+};
+
 /* The source's answers to the queries on this connection. */
 struct source_peer {
     struct entry_origin origin;
@@ -160,15 +167,12 @@ struct source {
     bool unguarded, found_off;
     struct gtid_set *unguarded_held;
     uint32_t caps;
-    size_t step; /* the query under way, as a row in the table of source_ask.c */
-    enum source_probe probe;
-    /* asking_logs: SHOW BINARY LOGS is under way, and may be given up. skip_logs: it got no answer,
-     * so the next connection leaves it out. */
-    bool asking_logs, skip_logs;
+    size_t step;             /* the query under way, as a row in the table of source_ask.c */
+    enum source_probe probe; /* changed only by source_set_probe */
+    bool skip_logs; /* SHOW BINARY LOGS got no answer, so the next connection leaves it out */
     char found_file[FILE_NAME_SIZE]; /* the file to begin with, from PROBE_FIND and PROBE_BEFORE */
-    bool looked_before;              /* PROBE_BEFORE is done, or not needed */
-    bool takes_over; /* the server is the new master of a handover, and has exactly what we hold */
-    struct entry_origin found_at; /* the server on which found_file was found */
+    bool found_is_final;             /* PROBE_BEFORE is done, or not needed */
+    struct entry_origin found_at;    /* the server on which found_file was found */
     /* A file that the source cannot read to its end ("torn"): see source_stream.c. "": none. */
     char torn_file[FILE_NAME_SIZE];
     uint32_t probe_crc;
@@ -181,16 +185,14 @@ struct source {
     char file[FILE_NAME_SIZE];
     uint64_t era;
     uint64_t position; /* end of what was received of `file` */
-    /* `file` is new. Its FILE entry waits for the GTID state at the head of the file. */
-    bool file_pending;
-    bool located; /* the first ROTATE event has said where the dump begins */
+    enum source_place place;
     struct source_batch batch;
     uint64_t in_flight; /* bytes proposed and not yet applied */
     unsigned flights;   /* entries proposed and not yet applied */
     /* time of the last progress: an entry was applied, or one was proposed while none was in
      * flight */
     uint64_t moved_at;
-    bool paused;
+    bool paused;   /* the socket is not read */
     bool draining; /* waits until the storage thread has written everything that it was given */
 };
 
@@ -210,6 +212,7 @@ bool source_refuse(struct source *s, bool lacks, const char *fmt, ...)
 /* Refuses to follow the source for now: it is tried again after some seconds. */
 #define source_refused_for_now(s, ...) source_refuse(s, true, __VA_ARGS__)
 void source_phase(struct source *s, enum source_phase phase);
+void source_set_probe(struct source *s, enum source_probe probe);
 /* The link works: forgets the last error, and the next failure begins with the shortest delay
  * again. */
 void source_reset_backoff(struct source *s);
@@ -226,6 +229,8 @@ void source_next_connection(struct source *s);
 
 /* source_ask.c */
 void source_ask_begin(struct source *s);
+/* In SOURCE_ASKING: is the query under way one that the link can do without, if no answer comes? */
+bool source_ask_may_give_up(const struct source *s);
 void source_ask_packet(struct source *s, const struct packet *p);
 
 /* source_follow.c */

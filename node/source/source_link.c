@@ -1,6 +1,6 @@
-/* source_link.c: what every part of the link to the source needs: its phases, its addresses, and
- * the end of a connection, with the reason and the next attempt. The phases are driven by source.c.
- */
+/* source_link.c: what every part of the link to the source needs: its phases and probes, its
+ * addresses, and the end of a connection, with the reason and the next attempt. The phases are
+ * driven by source.c. */
 #include "node/source/source_impl.h"
 
 #include "protocol/base/check.h"
@@ -53,6 +53,22 @@ void source_phase(struct source *s, enum source_phase phase)
     }
 }
 
+/* For each probe, the probes that may follow it, as bits. Besides these, each probe may end with
+ * PROBE_NONE. PROBE_FIND may follow a comparison, because each connection may reach another server
+ * than the last one did. */
+static const unsigned next_probes[] = {[PROBE_NONE] = 1u << PROBE_HEAD | 1u << PROBE_FIND |
+                                                      1u << PROBE_BEFORE,
+                                       [PROBE_HEAD] = 1u << PROBE_TAIL | 1u << PROBE_FIND,
+                                       [PROBE_TAIL] = 1u << PROBE_FIND,
+                                       [PROBE_FIND] = 0,
+                                       [PROBE_BEFORE] = 0};
+
+void source_set_probe(struct source *s, enum source_probe probe)
+{
+    CHECK(probe == s->probe || probe == PROBE_NONE || next_probes[s->probe] >> probe & 1);
+    s->probe = probe;
+}
+
 void source_disconnect(struct source *s)
 {
     s->connection++;
@@ -61,7 +77,8 @@ void source_disconnect(struct source *s)
     client_link_close(&s->link);
     source_nudge_end(s);
     s->status.semi_sync = s->status.catching_up = s->silent = false;
-    s->file_pending = s->located = s->paused = s->peer.semi_sync = false;
+    s->paused = s->peer.semi_sync = false;
+    s->place = PLACE_UNKNOWN;
 }
 
 /* ---- addresses of the source ---- */

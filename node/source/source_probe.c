@@ -103,7 +103,7 @@ static void compare_gtid_state(struct source *s, uint8_t type, const uint8_t *ev
     } else if (before && held && !gtid_set_equal(before, held)) {
         refuse_other_history(s, "the GTID state at the head");
     } else {
-        s->probe = state->proof.last_end ? PROBE_TAIL : PROBE_NONE;
+        source_set_probe(s, state->proof.last_end ? PROBE_TAIL : PROBE_NONE);
         source_next_connection(s);
     }
 }
@@ -121,7 +121,7 @@ static void compare_last_transaction(struct source *s, const uint8_t *event, siz
         refuse_other_history(s, "the last transaction");
         return;
     }
-    s->probe = PROBE_NONE;
+    source_set_probe(s, PROBE_NONE);
     source_next_connection(s);
 }
 
@@ -136,8 +136,8 @@ static void finish_probe_before(struct source *s)
             s->file, s->found_file);
         snprintf(s->found_file, sizeof s->found_file, "%s", s->file);
     }
-    s->looked_before = true;
-    s->probe = PROBE_NONE;
+    s->found_is_final = true;
+    source_set_probe(s, PROBE_NONE);
     source_next_connection(s);
 }
 
@@ -151,7 +151,7 @@ static void take_probe_rotate(struct source *s, const uint8_t *event, size_t n)
         snprintf(s->found_file, sizeof s->found_file, "%.*s", (int)sizeof s->found_file - 1,
                  r.name);
         s->found_at = s->peer.origin;
-        s->probe = PROBE_NONE;
+        source_set_probe(s, PROBE_NONE);
         source_next_connection(s);
     } else if (s->probe == PROBE_BEFORE) {
         snprintf(s->file, sizeof s->file, "%.*s", (int)sizeof s->file - 1, r.name);

@@ -210,7 +210,7 @@ static void propose_file(struct source *s, struct gtid_set *before)
     snprintf(f.name, sizeof f.name, "%s", s->file);
     entry_put_file(&entry, &f);
     propose_entry(s, &entry, 0, 0, true);
-    s->file_pending = false;
+    s->place = PLACE_IN_FILE;
     env_log(s->loop, ENV_INFO, "source: new file=%s era=%llu", s->file, (unsigned long long)s->era);
 }
 
@@ -253,13 +253,12 @@ static void take_rotate(struct source *s, const uint8_t *event, size_t n)
         return;
     }
     const struct state_file *held = state_file(cluster_state(s->cluster));
-    bool same = !strcmp(r.name, s->file) && held &&
-                (s->located || (held->era == s->era && !strcmp(held->name, r.name)));
-    if (same && s->located) {
+    bool same = !strcmp(r.name, s->file) && held;
+    if (same && s->place != PLACE_UNKNOWN) {
         return;
     }
-    if (same) {
-        s->located = true;
+    if (same && held->era == s->era && !strcmp(held->name, r.name)) {
+        s->place = PLACE_IN_FILE;
         if (r.pos != s->position) {
             source_failed(s, 0, "requested position %llu of %s, but the source sends from %llu",
                           (unsigned long long)s->position, s->file, (unsigned long long)r.pos);
@@ -273,7 +272,7 @@ static void take_rotate(struct source *s, const uint8_t *event, size_t n)
             r.name, (unsigned long long)r.pos);
         return;
     }
-    if (s->file_pending && s->located) {
+    if (s->place == PLACE_NEW_FILE) {
         propose_file(s, NULL);
     }
     batch_propose(s);
@@ -284,9 +283,8 @@ static void take_rotate(struct source *s, const uint8_t *event, size_t n)
             s->file);
         txn_init(&s->txn);
     }
-    s->located = true;
-    snprintf(s->file, sizeof s->file, "%s", r.name);
-    s->file_pending = true;
+    snprintf(s->file, sizeof s->file, "%.*s", (int)sizeof s->file - 1, r.name);
+    s->place = PLACE_NEW_FILE;
     s->status.encrypted = s->peer.encrypted;
     s->position = EVENT_MAGIC_SIZE;
     s->batch.boundary = EVENT_MAGIC_SIZE;
@@ -415,7 +413,7 @@ static void take_stream_event(struct source *s, const uint8_t *event, size_t n, 
         }
         return;
     }
-    if (!s->located) {
+    if (s->place == PLACE_UNKNOWN) {
         source_failed(s, 0, "the source sent an event before it named the file");
         return;
     }
@@ -427,7 +425,7 @@ static void take_stream_event(struct source *s, const uint8_t *event, size_t n, 
         take_start_encryption(s, &h, event, n);
         return;
     }
-    if (s->file_pending) {
+    if (s->place == PLACE_NEW_FILE) {
         uint64_t connection = s->connection;
         propose_file_with_gtids(s, &h, event, n);
         if (s->connection != connection) {
@@ -502,14 +500,14 @@ void source_stream_stuck(struct source *s)
 {
     const struct state_file *held = state_file(cluster_state(s->cluster));
     if (s->peer.origin.flavour == FLAVOUR_MARIADB && held && !strcmp(held->name, s->file) &&
-        !s->file_pending) {
+        s->place != PLACE_NEW_FILE) {
         snprintf(s->torn_file, sizeof s->torn_file, "%s", s->file);
     }
 }
 
 static void stream_error(struct source *s, const struct stream_packet *sp)
 {
-    if (!s->located && source_permanent(sp)) {
+    if (s->place == PLACE_UNKNOWN && source_permanent(sp)) {
         source_refused(s, "it cannot send %s from position %llu on: %s",
                        s->file[0] ? s->file : "its oldest file", (unsigned long long)s->position,
                        sp->message);
@@ -589,7 +587,7 @@ void source_stream_flush(struct source *s)
         return;
     }
     if (s->status.phase == SOURCE_STREAMING && s->flights < SOURCE_ENTRIES_IN_FLIGHT &&
-        s->batch.complete && !s->file_pending) {
+        s->batch.complete && s->place != PLACE_NEW_FILE) {
         batch_propose(s);
     }
     pause_or_resume_reading(s);

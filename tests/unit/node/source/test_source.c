@@ -86,6 +86,25 @@ static void phases_have_an_order(void)
     test_env_free(loop);
 }
 
+static void compare_the_tail(void *link)
+{
+    source_set_probe(link, PROBE_TAIL);
+}
+
+/* The last transaction is compared only after the head of its file. */
+static void probes_have_an_order(void)
+{
+    static const enum source_probe others[] = {PROBE_NONE, PROBE_FIND, PROBE_BEFORE};
+    struct source link = {.probe = PROBE_HEAD};
+    compare_the_tail(&link);
+    UNIT_INT(link.probe, PROBE_TAIL);
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
+        source_set_probe(&link, PROBE_NONE);
+        source_set_probe(&link, others[i]);
+        UNIT_CHECK_FAILS(compare_the_tail, &link, "next_probes");
+    }
+}
+
 /* An empty CA file, for example one that was cut off, must be refused. Otherwise it would let
  * everybody in. */
 static void an_empty_pem_file_is_refused(void)
@@ -108,4 +127,5 @@ static void an_empty_pem_file_is_refused(void)
 }
 
 UNIT_MAIN("source", UNIT_TEST(candidates_are_read), UNIT_TEST(a_long_list_ends),
-          UNIT_TEST(phases_have_an_order), UNIT_TEST(an_empty_pem_file_is_refused))
+          UNIT_TEST(phases_have_an_order), UNIT_TEST(probes_have_an_order),
+          UNIT_TEST(an_empty_pem_file_is_refused))
