@@ -326,7 +326,7 @@ void dump_begin(struct session *s, const struct packet *packet)
     }
     env_timer_open(s->env, &d->timer, heartbeat_timer_fired);
     s->dump = d;
-    s->state = SESSION_DUMPING;
+    session_enter(s, SESSION_DUMPING);
     dump_find_unusual(d);
     wire_seq_separate(s->wire, true);
     wire_gather_to(s->wire, s->stream);

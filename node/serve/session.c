@@ -198,7 +198,7 @@ static void session_logged_in(struct session *s)
             (unsigned long)s->sql.connection_id, session_name(s).text, s->sql.account_host,
             (unsigned long)s->sql.roles, s->program, auth_plugin_name(r->plugin),
             s->sql.tls_version ? s->sql.tls_version : "no");
-    s->state = SESSION_READY;
+    session_enter(s, SESSION_READY);
     note_login(s, NOTE_SESSION_BEGINS, s->sql.user);
     if (r->db[0]) {
         char db[sizeof s->sql.db];
@@ -410,7 +410,7 @@ static void session_change_user(struct session *s, const struct packet *p)
     s->sql.roles = 0;
     mem_free(s->registered);
     s->registered = NULL;
-    s->state = SESSION_LOGIN;
+    session_enter(s, SESSION_LOGIN);
 }
 
 static void reset_session(struct session *s)
@@ -573,7 +573,7 @@ static void session_drained(void *owner)
         dump_drained(s->dump);
     } else if (s->paused) {
         if (s->state == SESSION_RESTING) {
-            s->state = SESSION_READY;
+            session_enter(s, SESSION_READY);
             session_run_rest(s);
         }
         update_paused(s);
@@ -593,7 +593,7 @@ static void session_closed(void *owner, int code, const char *why)
 void session_answered(struct session *s, struct reply *reply)
 {
     CHECK(s->state == SESSION_WAITING);
-    s->state = SESSION_READY;
+    session_enter(s, SESSION_READY);
     if (s->auth) {
         finish_login_with_database(s, reply);
     } else {

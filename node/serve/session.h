@@ -47,8 +47,8 @@ struct session {
     struct session *next; /* in the hash table of the worker */
     struct env_stream *stream;
     struct wire *wire;
-    enum session_state state;
-    bool paused; /* the socket is not read */
+    enum session_state state; /* changed only by session_enter */
+    bool paused;              /* the socket is not read */
     /* Which packet of the login is held back until `timer` fires, to slow down password guessing
      * (throttle.h). The socket is not read meanwhile. */
     enum {
@@ -98,6 +98,7 @@ void session_stop(struct session *session, enum session_end_reason why);
 
 /* ---- for the files that work for a session (session_end.c) ---- */
 
+void session_enter(struct session *session, enum session_state next);
 static inline bool session_is_over(const struct session *session)
 {
     return session->state == SESSION_OVER;

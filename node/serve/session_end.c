@@ -1,6 +1,7 @@
 /* session_end.c: ends a session and its dump, from any depth of calls. The functions that send the
  * client its output and count its memory are here, too, because they may find a reason to end the
- * session. So are the notes that tell the loop about sessions and dumps.
+ * session. So are the table of a session's states, and the notes that tell the loop about sessions
+ * and dumps.
  *
  * session_end closes the stream and everything else that could call back, and posts a message to
  * the session's env. When that message runs, no function of the session is running any more, and
@@ -8,12 +9,31 @@
 #include "node/serve/dump_impl.h"
 
 #include "protocol/auth_server.h"
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/result.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
+
+/* For each state, the states that may follow it, as bits. Besides these, a session can end in every
+ * state, but only once. */
+static const unsigned next_states[] = {
+    [SESSION_LOGIN] = 1u << SESSION_READY,
+    /* SESSION_LOGIN follows after COM_CHANGE_USER */
+    [SESSION_READY] = 1u << SESSION_WAITING | 1u << SESSION_RESTING | 1u << SESSION_DUMPING |
+                      1u << SESSION_LOGIN,
+    [SESSION_WAITING] = 1u << SESSION_READY,
+    [SESSION_RESTING] = 1u << SESSION_READY,
+    [SESSION_DUMPING] = 0,
+    [SESSION_OVER] = 0};
+
+void session_enter(struct session *s, enum session_state next)
+{
+    CHECK(next == SESSION_OVER ? !session_is_over(s) : next_states[s->state] >> next & 1);
+    s->state = next;
+}
 
 void session_note(struct worker *w, enum serve_note_kind kind, const struct serve_replica *who,
                   struct gtid_set *ahead)
@@ -105,7 +125,7 @@ void session_end(struct session *s)
     if (session_is_over(s)) {
         return;
     }
-    s->state = SESSION_OVER;
+    session_enter(s, SESSION_OVER);
     budget_take(&s->worker->anchor->budget, &s->memory, 0);
     if (s->dump) {
         end_dump(s->dump);

@@ -31,7 +31,7 @@ static void put_reply_or_submit(struct session *s, enum sql_outcome outcome, str
     if (outcome == SQL_DONE) {
         session_put_reply(s, reply);
     } else {
-        s->state = SESSION_WAITING;
+        session_enter(s, SESSION_WAITING);
         worker_submit(s, statement);
     }
 }
@@ -75,7 +75,7 @@ void session_run_rest(struct session *s)
         }
         if (s->state == SESSION_READY && b->at < b->n &&
             env_stream_pending(s->stream) > SESSION_ANSWERS_MAX) {
-            s->state = SESSION_RESTING;
+            session_enter(s, SESSION_RESTING);
         }
     }
 }

@@ -399,7 +399,29 @@ static void a_dump_cannot_skip_a_phase(void)
     UNIT_UINT(d.phase, DUMP_FULL);
 }
 
+static void begin_a_dump(void *session)
+{
+    session_enter(session, SESSION_DUMPING);
+}
+
+static void end_the_session(void *session)
+{
+    session_enter(session, SESSION_OVER);
+}
+
+static void a_session_dumps_only_after_its_login(void)
+{
+    struct session s = {.state = SESSION_LOGIN};
+    UNIT_CHECK_FAILS(begin_a_dump, &s, "next_states");
+    session_enter(&s, SESSION_READY);
+    begin_a_dump(&s);
+    end_the_session(&s);
+    UNIT_CHECK_FAILS(begin_a_dump, &s, "next_states");
+    UNIT_CHECK_FAILS(end_the_session, &s, "next_states");
+}
+
 UNIT_MAIN("serve_session", UNIT_TEST(changes_its_user), UNIT_TEST(early_clients_wait),
           UNIT_TEST(gtids_of_replicas_cost_what_they_may), UNIT_TEST(a_wrong_change_is_the_end),
           UNIT_TEST(slow_replicas_cost_what_they_may), UNIT_TEST(large_events_go_in_pieces),
-          UNIT_TEST(ends_between_transactions), UNIT_TEST(a_dump_cannot_skip_a_phase))
+          UNIT_TEST(ends_between_transactions), UNIT_TEST(a_dump_cannot_skip_a_phase),
+          UNIT_TEST(a_session_dumps_only_after_its_login))
