@@ -23,9 +23,10 @@
 #include <unistd.h>
 
 enum {
-    LOOK_MS = 100,     /* time between two checks for a new job or an ended child */
-    TELL_LIMIT_S = 30, /* time limit of the operator's [failover] command */
-    TELL_RETRY_S = 10  /* pause after that command has failed */
+    LOOK_MS = 100,           /* time between two checks for a new job or an ended child */
+    TELL_LIMIT_S = 30,       /* time limit of the operator's [failover] command */
+    TELL_RETRY_S = 10,       /* pause after that command has failed */
+    PIPE_BYTES_MAX = 1 << 20 /* the most that a pipe holds, with Linux's default limits */
 };
 
 extern char **environ;
@@ -105,12 +106,16 @@ static bool child_has_ended(struct child *child, bool *ok)
     char bytes[16384];
     int status = 0;
     bool ended = waitpid(child->pid, &status, WNOHANG) == child->pid;
-    ssize_t n = read(child->output, bytes, sizeof bytes);
-    for (ssize_t i = 0; i < n; i++) {
-        if (bytes[i] == '\n') {
-            child_log_line(child);
-        } else if (child->n < sizeof child->line - 1) {
-            child->line[child->n++] = bytes[i];
+    /* Empty the pipe: the last line of a child that has ended says why it failed. The limit keeps
+     * a process that never stops writing from blocking the loop. */
+    for (ssize_t n, total = 0;
+         total < PIPE_BYTES_MAX && (n = read(child->output, bytes, sizeof bytes)) > 0; total += n) {
+        for (ssize_t i = 0; i < n; i++) {
+            if (bytes[i] == '\n') {
+                child_log_line(child);
+            } else if (child->n < sizeof child->line - 1) {
+                child->line[child->n++] = bytes[i];
+            }
         }
     }
     if (ended) {
