@@ -2,11 +2,13 @@
  *
  * - When do three simulated nodes decide that the master is gone, and when do they not?
  * - Which steps of a handover does the cluster refuse?
+ * - Does the leader stop before it acknowledges what a failover would lose?
  * - Which ends of a binlog may be cut? */
 #include "tests/unit/unit.h"
 
 #include "node/daemon.h"
 #include "node/source/failover.h"
+#include "node/source/source_impl.h"
 #include "protocol/tail.h"
 #include "raft/cluster_impl.h"
 #include "tests/sim/cluster_world.h"
@@ -265,6 +267,31 @@ static void the_record_of_another_cluster_allows_no_rewind(void)
     world_free(&w);
 }
 
+/* Plays a faulty link on the leader: it proposes one byte, and wants to acknowledge two. */
+static void acknowledge_too_much(void *leader)
+{
+    struct cluster *cluster = leader;
+    const struct state_file *file = state_file(cluster_state(cluster));
+    struct source *link = source_new(cluster->loop, cluster);
+    link->status.phase = SOURCE_STREAMING;
+    link->peer.semi_sync = true;
+    link->era = file->era;
+    snprintf(link->file, sizeof link->file, "%s", file->name);
+    link->batch.offset = link->batch.boundary = file->size;
+    link->batch.ack = file->size + 2;
+    link->batch.complete = true;
+    buf_u8(&link->batch.bytes, 0);
+    source_stream_flush(link);
+    world_run(&w, ENV_S);
+}
+
+static void no_ack_goes_beyond_what_is_committed(void)
+{
+    begin();
+    UNIT_CHECK_FAILS(acknowledge_too_much, world_leader(&w)->cluster, "committed->size");
+    world_free(&w);
+}
+
 /* ---- the end of a binlog ---- */
 
 /* `script` is what the master wrote after the end of its era. H: a transaction that the cluster
@@ -352,4 +379,5 @@ UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_five_sec
           UNIT_TEST(the_old_master_is_not_asked_for_a_dump),
           UNIT_TEST(a_stale_node_does_not_answer),
           UNIT_TEST(the_record_of_another_cluster_allows_no_rewind),
+          UNIT_TEST(no_ack_goes_beyond_what_is_committed),
           UNIT_TEST(only_what_is_rolled_back_is_cut), UNIT_TEST(cut_gtids_are_recognized))
