@@ -359,6 +359,21 @@ static void only_what_is_rolled_back_is_cut(void)
     tail_is(FLAVOUR_MYSQL, "rH", "comes after one that it lacks");
 }
 
+/* With an incomplete list of sessions, a commit that has returned to its client could be cut. */
+static void a_tail_of_too_many_sessions_is_refused(void)
+{
+    LOCAL_GTIDS(held) = gtid_set_new(FLAVOUR_MYSQL);
+    struct errmsg em = {""};
+    struct tail tail;
+    tail_init(&tail, held);
+    UNIT_INT(tail_end(&tail, &em), 0);
+    while (!tail.sessions.err) {
+        buf_u32(&tail.sessions, 7);
+    }
+    UNIT_INT(tail_end(&tail, &em), E_TOOBIG);
+    tail_free(&tail);
+}
+
 static void cut_gtids_are_recognized(void)
 {
     for (uint64_t gno = 90; gno <= 95; gno++) {
@@ -380,4 +395,5 @@ UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_five_sec
           UNIT_TEST(a_stale_node_does_not_answer),
           UNIT_TEST(the_record_of_another_cluster_allows_no_rewind),
           UNIT_TEST(no_ack_goes_beyond_what_is_committed),
-          UNIT_TEST(only_what_is_rolled_back_is_cut), UNIT_TEST(cut_gtids_are_recognized))
+          UNIT_TEST(only_what_is_rolled_back_is_cut),
+          UNIT_TEST(a_tail_of_too_many_sessions_is_refused), UNIT_TEST(cut_gtids_are_recognized))
