@@ -59,7 +59,6 @@ enum {
     INDEX_GROUP = 32, /* entries in a group */
     INDEX_TAIL = 64,  /* the `tail` of an entry covers this many bytes before its place */
     INDEX_HASH_SIZE = 16,
-    INDEX_RECORD_MAX = 64 << 20,
     INDEX_MAX = 1 << 30
 };
 
