@@ -165,7 +165,6 @@ void dump_put_run(struct dump *d, const struct reader_run *run);
 /* Puts the next piece of a large event, at most `max` bytes. Returns 0 or an error of the
  * reader. */
 int dump_put_piece(struct dump *d, size_t max, struct errmsg *em);
-void dump_put_until_reached(struct dump *d);
 /* Tells the replica up to which position transactions were left out. */
 void dump_put_skipped(struct dump *d);
 /* Remembers that transactions were left out, and where they end. */

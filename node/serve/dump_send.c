@@ -159,14 +159,6 @@ static void put_skipped_gtid_list(struct dump *d)
     put_built_event(d);
 }
 
-void dump_put_until_reached(struct dump *d)
-{
-    buf_reset(&d->scratch);
-    event_build_gtid_list(&d->scratch, node_server_id(d), d->checksum, d->until_all,
-                          GTID_LIST_UNTIL_REACHED, d->at);
-    put_built_event(d);
-}
-
 /* Moves a replica that reads by position past the transactions that were left out. Such a replica
  * adds up the sizes of the events that it gets, so only a ROTATE event can move it. */
 static void put_skipped_position(struct dump *d)
@@ -364,7 +356,10 @@ bool dump_until_leaves_out(struct dump *d, const struct gtid *gtid)
 void dump_until_check(struct dump *d)
 {
     if (d->until && d->n_until == 0 && !d->leaving_out) {
-        dump_put_until_reached(d);
+        buf_reset(&d->scratch);
+        event_build_gtid_list(&d->scratch, node_server_id(d), d->checksum, d->until_all,
+                              GTID_LIST_UNTIL_REACHED, d->at);
+        put_built_event(d);
         dump_finish(d);
     }
 }
