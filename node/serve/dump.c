@@ -32,8 +32,9 @@
  * one. */
 static size_t queue_room(const struct dump *d)
 {
-    const struct serve_anchor *anchor = d->session->worker->anchor;
-    size_t each = anchor->queue_each, all = anchor->queue_all, others = anchor->queued - d->queued;
+    const struct worker *w = d->session->worker;
+    size_t each = w->anchor->queue_each, all = w->anchor->queue_all;
+    size_t others = w->host->counters->queued - d->queued;
     size_t part = others < all ? (all - others) / 8 : 0;
     each = each < part ? each : part;
     each = each > DUMP_QUEUE_MIN ? each : DUMP_QUEUE_MIN;
@@ -45,7 +46,7 @@ static size_t queue_room(const struct dump *d)
 static void update_queued(struct dump *d)
 {
     size_t queued = dump_is_over(d) ? 0 : env_stream_pending(d->session->stream);
-    atomic_fetch_add(&d->session->worker->anchor->queued, queued - d->queued);
+    atomic_fetch_add(&d->session->worker->host->counters->queued, queued - d->queued);
     d->queued = queued;
 }
 

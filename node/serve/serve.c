@@ -579,11 +579,6 @@ void serve_each_need(struct serve *serve, uint64_t grace, serve_need *each, void
     }
 }
 
-size_t serve_queued(const struct serve *serve)
-{
-    return serve->anchor->queued;
-}
-
 void serve_each_session(struct serve *serve,
                         void (*each)(void *arg, const struct serve_session *session), void *arg)
 {

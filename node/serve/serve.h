@@ -51,6 +51,7 @@ struct serve_counters {
     _Atomic uint64_t logins_failed;  /* refused: unknown account or wrong password */
     _Atomic uint64_t logins_delayed; /* failed logins whose refusal was delayed (throttle.h) */
     _Atomic uint64_t questions;      /* statements from clients */
+    _Atomic size_t queued;           /* bytes that wait for replicas now, on all workers */
 };
 
 /* What the serving part needs from the rest of the node. node/admin/control.c fills this table,
@@ -134,7 +135,6 @@ typedef void serve_need(void *arg, const struct serve_replica *replica, bool set
  * and did not come back to this node. */
 void serve_each_need(struct serve *serve, uint64_t grace, serve_need *each, void *arg);
 const struct refused *serve_refused(const struct serve *serve);
-size_t serve_queued(const struct serve *serve); /* bytes that wait for replicas */
 /* A logged-in connection that is not a replica's. */
 struct serve_session {
     uint32_t connection_id;

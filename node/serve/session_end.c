@@ -104,7 +104,7 @@ static void end_dump(struct dump *d)
     struct worker *w = d->session->worker;
     dump_note(d, NOTE_DUMP_ENDS, NULL);
     LIST_REMOVE(d, link);
-    atomic_fetch_sub(&w->anchor->queued, d->queued);
+    atomic_fetch_sub(&w->host->counters->queued, d->queued);
     d->queued = 0;
     env_timer_close(&d->timer);
     reader_close(d->reader);

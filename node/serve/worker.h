@@ -27,8 +27,7 @@ struct serve_anchor {
     struct serve *serve;                  /* used on the loop; NULL after serve_close has begun */
     _Atomic size_t queue_each, queue_all; /* see struct serve_limits */
     atomic_bool kernel_tls;
-    _Atomic size_t queued; /* bytes that wait for replicas, on all workers */
-    struct budget budget;  /* memory of all sessions, without the queues of dumps */
+    struct budget budget; /* memory of all sessions, without the queues of dumps */
 };
 
 struct worker {

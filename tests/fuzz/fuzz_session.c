@@ -174,7 +174,7 @@ static void stop_node(void)
     memory_env_run(rig.env);
     if (!rig.closing) {
         MUST(serve_sessions(rig.serve) == 0);
-        MUST(serve_queued(rig.serve) == 0);
+        MUST(rig.control.counters.queued == 0);
         serve_close(rig.serve, set_flag, &rig.serve_closed);
         memory_env_run(rig.env);
     }

@@ -175,8 +175,8 @@ static void slow_replicas_cost_what_they_may(void)
     for (size_t i = 0; i < SLOW; i++) {
         open_slow(&slow[i]);
     }
-    for (int same = 0; same < 20; same = serve_queued(node.serve) == before ? same + 1 : 0) {
-        before = serve_queued(node.serve);
+    for (int same = 0; same < 20; same = node.control.counters.queued == before ? same + 1 : 0) {
+        before = node.control.counters.queued;
         most = before > most ? before : most;
         run_for(10 * ENV_MS);
     }
@@ -197,7 +197,7 @@ static void slow_replicas_cost_what_they_may(void)
         client_close(&slow[i]);
     }
     WAIT_FOR(serve_sessions(node.serve) == 0);
-    UNIT_UINT(serve_queued(node.serve), 0);
+    UNIT_UINT(node.control.counters.queued, 0);
     node_end();
 }
 
@@ -315,8 +315,8 @@ static void large_events_go_in_pieces(void)
         env_stream_pause(slow[i].stream, true);
         dump_position(&slow[i], "mysql-bin.000001", (uint32_t)head, 0);
     }
-    for (int same = 0; same < 20; same = serve_queued(node.serve) == before ? same + 1 : 0) {
-        before = serve_queued(node.serve);
+    for (int same = 0; same < 20; same = node.control.counters.queued == before ? same + 1 : 0) {
+        before = node.control.counters.queued;
         run_for(10 * ENV_MS);
     }
     UNIT_TRUE(before > 0); /* bytes do wait for the slow replicas */
@@ -343,7 +343,7 @@ static void large_events_go_in_pieces(void)
         client_close(&slow[i]);
     }
     WAIT_FOR(serve_sessions(node.serve) == 0);
-    UNIT_UINT(serve_queued(node.serve), 0);
+    UNIT_UINT(node.control.counters.queued, 0);
     buf_free(&file);
     node_end();
 }
@@ -363,7 +363,7 @@ static void ends_between_transactions(void)
         env_stream_pause(c[i].stream, true);
         dump_position(&c[i], "mysql-bin.000001", (uint32_t)head, 0);
     }
-    WAIT_FOR(serve_queued(node.serve) > 0);
+    WAIT_FOR(node.control.counters.queued > 0);
     run_for(100 * ENV_MS);
     uint64_t began = env_now(env);
     serve_close(node.serve, note, &node.serve_closed);
