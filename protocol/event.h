@@ -197,6 +197,10 @@ enum { GTID_LIST_UNTIL_REACHED = 1, GTID_LIST_IGN_GTIDS = 2 };
  * `set`. `flags` gets the flags of a GTID_LIST, and may be NULL. */
 int event_gtid_list_read(const struct event_format *f, const uint8_t *event, size_t n,
                          struct gtid_set *set, uint8_t *flags, struct errmsg *em);
+/* Reads either of these two events into a new set, which the caller frees, also after an error. For
+ * an event of another type *set is NULL. The event's header must have been checked. */
+int event_gtid_state(const struct event_format *f, const uint8_t *event, size_t n,
+                     struct gtid_set **set, struct errmsg *em);
 
 struct event_rotate {
     uint64_t pos;

@@ -213,3 +213,12 @@ int event_gtid_list_read(const struct event_format *f, const uint8_t *event, siz
     }
     return rc ? err_wrap(em, rc, "%s event of %zu bytes", event_type_name(type), n) : 0;
 }
+
+int event_gtid_state(const struct event_format *f, const uint8_t *event, size_t n,
+                     struct gtid_set **set, struct errmsg *em)
+{
+    *set = event[4] == EVENT_GTID_LIST        ? gtid_set_new(FLAVOUR_MARIADB)
+           : event[4] == EVENT_PREVIOUS_GTIDS ? gtid_set_new(FLAVOUR_MYSQL)
+                                              : NULL;
+    return *set ? event_gtid_list_read(f, event, n, *set, NULL, em) : 0;
+}

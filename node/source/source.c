@@ -164,7 +164,6 @@ static const struct client_handler client_handler = {.ready = source_client_read
 
 static void source_connect(struct source *s)
 {
-    s->status.connects++;
     source_phase(s, SOURCE_CONNECTING);
     struct client *ready = source_ready_take(s->ready, &s->settings, s->candidate);
     if (ready) {

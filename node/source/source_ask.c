@@ -485,8 +485,13 @@ static void source_request_dump(struct source *s)
         source_failed(s, 0, "cannot build the dump request: %s", err_text(rv));
         return;
     }
+    wire_set_max_packet(s->link.wire, SOURCE_EVENT_MAX);
+    wire_seq_separate(s->link.wire, true);
+    event_format_init(&s->format, s->peer.origin.flavour, s->peer.checksum);
     if (s->probe != PROBE_NONE) {
-        source_probe_begin(s);
+        source_phase(s, SOURCE_PROVING);
+        s->probe_crc = 0;
+        s->probe_got = 0;
     } else {
         env_log(s->loop, ENV_INFO,
                 "source: dump from file=%s position=%llu behind=%llu semi_sync=%s",

@@ -249,7 +249,6 @@ void source_forget_peer(struct source *s);
 
 /* source_probe.c, source_stream.c */
 enum source_probe source_probe_first(const struct source *s);
-void source_probe_begin(struct source *s);
 void source_probe_packet(struct source *s, const struct packet *p);
 /* Reads the header of an event from the source and checks the event's checksum. */
 int source_check_event(const struct source *s, const uint8_t *event, size_t n,

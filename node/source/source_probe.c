@@ -57,16 +57,6 @@ enum source_probe source_probe_first(const struct source *s)
     return mysql || mariadb ? PROBE_FIND : PROBE_NONE;
 }
 
-void source_probe_begin(struct source *s)
-{
-    source_phase(s, SOURCE_PROVING);
-    wire_set_max_packet(s->link.wire, SOURCE_EVENT_MAX);
-    wire_seq_separate(s->link.wire, true);
-    event_format_init(&s->format, s->peer.origin.flavour, s->peer.checksum);
-    s->probe_crc = 0;
-    s->probe_got = 0;
-}
-
 static void refuse_other_history(struct source *s, const char *what)
 {
     const struct state *state = cluster_state(s->cluster);
@@ -87,18 +77,13 @@ static void compare_format(struct source *s, const uint8_t *event, size_t n)
 
 /* Compares the GTID state, which is in the event after the format description. A server without
  * GTIDs has another event there, or none yet. */
-static void compare_gtid_state(struct source *s, uint8_t type, const uint8_t *event, size_t n)
+static void compare_gtid_state(struct source *s, const uint8_t *event, size_t n)
 {
     const struct state *state = cluster_state(s->cluster);
     const struct gtid_set *held = state_head(state);
     LOCAL_GTIDS(before) = NULL;
     struct errmsg em;
-    int rv = 0;
-    if (type == EVENT_PREVIOUS_GTIDS || type == EVENT_GTID_LIST) {
-        before = gtid_set_new(type == EVENT_GTID_LIST ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
-        rv = event_gtid_list_read(&s->format, event, n, before, NULL, &em);
-    }
-    if (rv) {
+    if (event_gtid_state(&s->format, event, n, &before, &em)) {
         source_failed(s, 0, "invalid data from the source while comparing histories: %s", em.text);
     } else if (before && held && !gtid_set_equal(before, held)) {
         refuse_other_history(s, "the GTID state at the head");
@@ -187,12 +172,12 @@ static void take_probe_event(struct source *s, const uint8_t *event, size_t n)
         if (s->probe == PROBE_TAIL) { /* the source has nothing more to send */
             refuse_other_history(s, "the end");
         } else if (s->probe == PROBE_HEAD && s->probe_got) {
-            compare_gtid_state(s, h.type, event, n);
+            compare_gtid_state(s, event, n);
         }
     } else if (h.type == EVENT_FORMAT_DESCRIPTION && s->probe == PROBE_HEAD) {
         compare_format(s, event, n);
     } else if (s->probe == PROBE_HEAD) {
-        compare_gtid_state(s, h.type, event, n);
+        compare_gtid_state(s, event, n);
     } else if (source_is_changed_format(s, &h)) {
         return;
     } else if (s->probe == PROBE_TAIL) {

@@ -216,17 +216,11 @@ static void propose_file(struct source *s, struct gtid_set *before)
 
 /* Takes the event after the format description, before it is added to the batch. If it has the GTID
  * state, that goes into the FILE entry. */
-static void propose_file_with_gtids(struct source *s, const struct event_header *h,
-                                    const uint8_t *event, size_t n)
+static void propose_file_with_gtids(struct source *s, const uint8_t *event, size_t n)
 {
     LOCAL_GTIDS(before) = NULL;
     struct errmsg em;
-    int rv = 0;
-    if (h->type == EVENT_PREVIOUS_GTIDS || h->type == EVENT_GTID_LIST) {
-        before = gtid_set_new(h->type == EVENT_GTID_LIST ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
-        rv = event_gtid_list_read(&s->format, event, n, before, NULL, &em);
-    }
-    if (rv) {
+    if (event_gtid_state(&s->format, event, n, &before, &em)) {
         source_failed(s, 0, "invalid GTID state at the beginning of %s: %s", s->file, em.text);
         return;
     }
@@ -427,7 +421,7 @@ static void take_stream_event(struct source *s, const uint8_t *event, size_t n, 
     }
     if (s->place == PLACE_NEW_FILE) {
         uint64_t connection = s->connection;
-        propose_file_with_gtids(s, &h, event, n);
+        propose_file_with_gtids(s, event, n);
         if (s->connection != connection) {
             return;
         }
@@ -467,9 +461,6 @@ static void note_unguarded(struct source *s)
 void source_stream_begin(struct source *s)
 {
     source_phase(s, SOURCE_STREAMING);
-    wire_set_max_packet(s->link.wire, SOURCE_EVENT_MAX);
-    wire_seq_separate(s->link.wire, true);
-    event_format_init(&s->format, s->peer.origin.flavour, s->peer.checksum);
     txn_init(&s->txn);
     s->batch.boundary = cluster_state(s->cluster)->boundary;
     batch_begin(s);
