@@ -67,18 +67,23 @@ static void daemon_stopped(void *arg)
     env_uv_stop(p->env);
 }
 
-static void handle_end_signal(void *arg, int signum)
+static void program_stop(struct program *p)
 {
-    struct program *p = arg;
-    if (p->stopping) {
-        return;
-    }
     p->stopping = true;
-    env_log(p->env, ENV_INFO, "node: stopping signal=%s", signum == SIGTERM ? "SIGTERM" : "SIGINT");
     notify_stopping();
     watcher_stopping();
     jobs_stop();
     daemon_stop(p->daemon, daemon_stopped, p);
+}
+
+static void handle_end_signal(void *arg, int signum)
+{
+    struct program *p = arg;
+    if (!p->stopping) {
+        env_log(p->env, ENV_INFO, "node: stopping signal=%s",
+                signum == SIGTERM ? "SIGTERM" : "SIGINT");
+        program_stop(p);
+    }
 }
 
 /* This node cannot be part of its cluster, and the reason has been logged. The exit status says
@@ -88,11 +93,7 @@ static void handle_refusal(void *arg)
     struct program *p = arg;
     p->exit_code = EXIT_BAD_START;
     if (!p->stopping) {
-        p->stopping = true;
-        notify_stopping();
-        watcher_stopping();
-        jobs_stop();
-        daemon_stop(p->daemon, daemon_stopped, p);
+        program_stop(p);
     }
 }
 
