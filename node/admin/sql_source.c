@@ -500,11 +500,10 @@ void sql_change_source(struct sql_call *call)
     }
     const struct source_settings *old = current_settings(call->control);
     struct source_settings next;
-    if (old && old->running && cluster_leading(call->control->cluster) &&
-        apply_source_change(call->control, &change, call->reply, &next)) {
-        sql_try_login(call, &next, NULL, build_change, &change, sizeof change);
-    } else if (!old || !old->running || !cluster_leading(call->control->cluster)) {
+    if (!old || !old->running || !cluster_leading(call->control->cluster)) {
         sql_propose(call, build_change, &change, sizeof change);
+    } else if (apply_source_change(call->control, &change, call->reply, &next)) {
+        sql_try_login(call, &next, NULL, build_change, &change, sizeof change);
     }
     explicit_bzero(&next, sizeof next);
     explicit_bzero(&change, sizeof change);
