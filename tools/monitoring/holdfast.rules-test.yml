@@ -70,6 +70,20 @@ tests:
           - {labels: '{alertname="HoldfastReplicaBehind"}', value: 1}
           - {labels: '{alertname="HoldfastAlarm"}', value: 1}
           - {labels: '{alertname="HoldfastDamagedFile"}', value: 1}
+  - name: when the disk will be full
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_free_bytes{instance="filling"}', values: '39600-60x60'} # a byte each second
+      - {series: 'holdfast_disk_free_bytes{instance="steady"}', values: '500x60'}
+      - {series: 'holdfast_disk_free_bytes{instance="purged"}', values: '500+60x60'}
+    promql_expr_test:
+      - expr: 'round(instance:holdfast_disk_full:seconds)'
+        eval_time: 60m
+        exp_samples:
+          - {labels: '{instance="filling"}', value: 36000}
+          - {labels: '{instance="steady"}', value: .inf}
+          - {labels: '{instance="purged"}', value: .inf}
+      - {expr: 'ALERTS{alertname="HoldfastDiskFullSoon"}', eval_time: 60m, exp_samples: []}
   - name: one of two clusters is lost as a whole
     interval: 15s
     input_series:

@@ -4,6 +4,9 @@
 groups:
   - name: holdfast
     rules:
+      # Seconds until a node's disk is full, if it goes on filling as it did in the last hour. +Inf: it is not filling.
+      - record: instance:holdfast_disk_full:seconds
+        expr: holdfast_disk_free_bytes / clamp_min(-deriv(holdfast_disk_free_bytes[1h]), 0)
       - alert: HoldfastNotProtected
         expr: max by (cluster) (holdfast_protected) == 0 or max by (cluster) (up{job="holdfast"}) == 0 or absent(holdfast_protected)
         for: 1m
@@ -26,7 +29,7 @@ groups:
           summary: Node {{ $labels.member }} does not answer. One more, and commits may have to wait.
           action: Start holdfastd there. If its disk is lost, run holdfast member replace {{ $labels.member }}
       - alert: HoldfastDiskFullSoon
-        expr: predict_linear(holdfast_disk_free_bytes[1h], 4 * 3600) < 0 or holdfast_disk_free_bytes < 0.05 * holdfast_disk_size_bytes
+        expr: instance:holdfast_disk_full:seconds < 4 * 3600 or holdfast_disk_free_bytes < 0.05 * holdfast_disk_size_bytes
         for: 5m
         labels: {severity: critical}
         annotations:
