@@ -124,6 +124,21 @@ static void take_verdict(struct watch *watch, bool tell, const struct result *st
     }
 }
 
+/* Takes the alarms that are status variables, and not rows of SHOW ALARMS. Only the leader knows
+ * them. The place of a change_problem is "cluster" and not the source, whose address changes in the
+ * middle of a change: the alarm would seem to end and begin again. */
+static void take_status_alarms(struct watch *watch, bool tell, const struct result *status)
+{
+    const char *source = status_get_text(status, "source_alarm"),
+               *change = status_get_text(status, "change_alarm");
+    if (tell && source[0]) {
+        take_alarm(watch, tell, "source_problem", status_get_text(status, "source"), source);
+    }
+    if (tell && change[0]) {
+        take_alarm(watch, tell, "change_problem", "cluster", change);
+    }
+}
+
 /* Takes the rows of SHOW ALARMS. Alarms with an id belong to the cluster. The others are known to
  * this node alone, so the command is run here. The exception is an unreachable member: all nodes
  * notice it, so it counts as an alarm of the cluster. */
@@ -146,12 +161,21 @@ static void take_rows(struct watch *watch, bool tell, const struct result *rows)
     watch->newest_alarm = newest;
 }
 
-/* Another node leads now, and only that one knows whether commits are protected. */
-static bool leader_has_protection(struct watch *watch)
+/* Another node leads now. Has the alarm ended there too? Some kinds are known only to the leader,
+ * so it means nothing that this node no longer has them. */
+static bool leader_confirms_end(struct watch *watch, const char *kind)
 {
+    const char *variable = !strcmp(kind, "source_problem")   ? "source_alarm"
+                           : !strcmp(kind, "change_problem") ? "change_alarm"
+                                                             : NULL;
     LOCAL_RESULT(r);
-    return !cli_query(&watch->cli, "SHOW CLUSTER STATUS LIKE 'Holdfast_protected'", &r) &&
-           status_yes(status_get(&r, "protected"));
+    if (!variable && strcmp(kind, "not_protected") != 0) {
+        return true;
+    }
+    if (cli_query(&watch->cli, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &r)) {
+        return false;
+    }
+    return variable ? !status_get_text(&r, variable)[0] : status_yes(status_get(&r, "protected"));
 }
 
 void alarms_look(struct watch *watch)
@@ -169,6 +193,7 @@ void alarms_look(struct watch *watch)
                 !strcmp(status_get_text(&status, "leader_id"), "0");
     watch->look++;
     take_verdict(watch, tell, &status);
+    take_status_alarms(watch, tell, &status);
     take_rows(watch, tell, &alarms);
     for (size_t i = 0; i < members.nrows; i++) {
         const char *note = cli_cell(&members, i, "Note"), *state = cli_cell(&members, i, "State");
@@ -181,8 +206,7 @@ void alarms_look(struct watch *watch)
     for (size_t i = 0; i < ALARMS_SEEN; i++) {
         struct alarm_seen *a = &watch->alarms[i];
         bool over = a->kind[0] && a->look != watch->look &&
-                    (tell || !a->told || strcmp(a->kind, "not_protected") != 0 ||
-                     leader_has_protection(watch));
+                    (tell || !a->told || leader_confirms_end(watch, a->kind));
         /* nobody notices when a replica is no longer errant, so that has no end */
         bool ends = (tell || a->told) && strcmp(a->kind, "errant_replica") != 0;
         if (over && (!ends || start_command(watch, a, "ends"))) {
