@@ -212,7 +212,8 @@ struct gtid_set *gtid_unlogged_marks(const struct gtid_set *held, const struct g
 /* Adds the marks to `set`. A mark becomes the newest pair of its domain only if `set` has no other
  * pair there. `marks` may be NULL. */
 void gtid_unlogged_add(struct gtid_set *set, const struct gtid_set *marks);
-/* Removes the marks from `set` and returns them. The caller frees them; NULL: there were none. */
+/* Removes the marks (see gtid_unlogged_marks) from `set`, and returns them as a new set that the
+ * caller frees. NULL: there were none. */
 struct gtid_set *gtid_unlogged_take(struct gtid_set *set);
 
 /* `held` is the GTID state before a file, with its marks. Is there a mark for the newest GTID of

@@ -1,5 +1,5 @@
-/* vote.c: see vote.h. Each slot is one block: magic, version, number of the change, term, vote,
- * CRC32C. */
+/* vote.c: see vote.h. The file has two slots, which are written in turn. Each slot is one block:
+ * magic, version, a counter that grows with each write, term, vote, CRC32C. */
 #include "raft/core/vote.h"
 
 #include "raft/mutation.h"

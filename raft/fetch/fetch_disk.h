@@ -45,7 +45,9 @@ struct fetch_file {
 };
 
 enum fetch_task_kind {
-    FETCH_KEEP,    /* removes everything in fetch/ except `files` from position `from` on */
+    /* empties the directory fetch/, but keeps those of `files` whose list index is `from` or more
+     */
+    FETCH_KEEP,
     FETCH_PREPARE, /* opens `file`; `at` in the answer says how many bytes it has already */
     FETCH_WRITE,   /* appends `piece` to the prepared file; the answer gives the piece back */
     /* Compares the file's checksum and syncs the file. E_CORRUPT: the checksum was wrong, and the

@@ -76,7 +76,7 @@ struct formation {
 
 /* Reads the file dir/cluster, or stores a new one (EMPTY). While the phase is EMPTY, the members
  * are those of `initial`, later those of the file. An empty node without a list (n = 0) is JOINING.
- * `incarnation`: the random part of this data directory's incarnation. */
+ * `incarnation`: a random number that tells this data directory from the node's earlier ones. */
 int formation_open(struct env *loop, const char *dir, uint64_t self, uint64_t incarnation,
                    const struct formation_member *initial, size_t n, struct formation *f,
                    struct errmsg *em);
