@@ -82,7 +82,7 @@ static int make_identity(struct env *env, const char *data_dir, struct identity 
     uuid_make(uuid, id->server_uuid);
     env_random(env, &number, sizeof number);
     env_random(env, &id->incarnation, sizeof id->incarnation);
-    id->incarnation >>= 16; /* leaves the upper 16 bits for the cluster's counter */
+    id->incarnation >>= 16; /* 48 random bits: see struct identity */
     id->incarnation += !id->incarnation;
     id->server_id = 0x10000000u + number % 0x60000000u;
     LOCAL_BUF(b, IDENTITY_MAX);

@@ -23,8 +23,8 @@ int data_dir_lock(const char *dir, bool make, struct errmsg *em);
  * program never changes it. */
 struct identity {
     uint64_t node_id;
-    /* Each data directory of a member is one incarnation of it. This is the random part of the
-     * incarnation's number. The cluster adds a counter in the upper 16 bits. */
+    /* A random 48-bit number that tells this data directory from earlier and later ones of the same
+     * member. The cluster puts a counter into the upper 16 bits of its own copy. */
     uint64_t incarnation;
     char server_uuid[UUID_TEXT_SIZE]; /* shown to replicas */
     uint32_t server_id;

@@ -48,7 +48,8 @@ static struct {
     struct daemon *daemon;
     struct env_timer timer;
     struct child runner, teller;
-    uint64_t telling; /* number of the handover for which `teller` was started last */
+    /* id of the handover for which `teller`, the operator's [failover] command, was last started */
+    uint64_t telling;
     uint64_t tell_at; /* earliest time to start `teller` again for that handover, ns */
 } jobs;
 
@@ -166,7 +167,8 @@ static void tend_runner(void)
         failover_job_ended(failover, ok, jobs.runner.last);
     }
     if (jobs.runner.pid && jobs.runner.inspects && failover_is_silent(failover)) {
-        /* The inspection may hang on the dead master, and no promotion can start while it runs. */
+        /* The periodic check of the candidates (JOB_INSPECT) may hang on the dead master, and no
+         * promotion can start while it runs. */
         (void)kill(-jobs.runner.pid, SIGKILL);
     }
     enum failover_job job = failover_take_job(failover);

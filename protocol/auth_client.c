@@ -270,7 +270,7 @@ static int ask_for_key(struct client_auth *a, struct wire *w, uint8_t how, struc
     return put_plugin_data(w, &how, 1, em);
 }
 
-/* Sends the first answer for the plugin that the server switched to. */
+/* The server has asked for another authentication plugin. Sends that plugin's first answer. */
 static int answer_switch(struct client_auth *a, struct wire *w, struct errmsg *em)
 {
     uint8_t out[ED25519_SIZE] = {0};

@@ -57,7 +57,8 @@ static void scheme_hash(const struct scheme *s, const void *data, size_t n, uint
     CHECK(EVP_Digest(data, n, out, NULL, s->hash(), NULL) == 1);
 }
 
-/* Adds the mask to a scramble or removes it; the same XOR does both. `kept` is the verifier. */
+/* XORs a scramble with the hash of the salt and `kept`, the password hash that the server stores.
+ * The client does this to make the scramble, the server to undo it. */
 static void scheme_mask(const struct scheme *s, const uint8_t *kept, const uint8_t salt[AUTH_SALT],
                         uint8_t *scramble)
 {
@@ -177,8 +178,8 @@ bool auth_verify(const struct account_secret *secret, enum auth_plugin plugin,
         return secret->empty;
     }
     if (secret->empty || secret->cold) {
-        /* Clients never send a scramble for an empty password, and a cold account has no
-         * verifiers. */
+        /* Clients never send a scramble for an empty password. With `cold`, the account lacks the
+         * password hashes that are needed to check a scramble. */
         return false;
     }
     const struct scheme *s = scheme_of(plugin);
@@ -365,8 +366,8 @@ void sha2_stored_set(struct sha2_stored *stored, const char *password, size_t n,
 bool sha2_stored_matches(const struct sha2_stored *stored, const char *password, size_t n)
 {
     char digest[SHA2_STORED_DIGEST];
-    /* Without a stored form, the check must take the same time: it may be for an account that does
-     * not exist, and nobody may notice that. */
+    /* If no hash is stored, the check must still take the usual time. Otherwise a client could
+     * notice that the account does not exist. */
     unsigned thousands = stored->thousands ? stored->thousands : SHA2_STORED_THOUSANDS;
     if (n > AUTH_PASSWORD_MAX) {
         return false;

@@ -75,7 +75,7 @@ struct account_secret {
     bool cold;        /* `native` and `sha2` are unusable; only `stored` can check a password */
     bool native_only; /* only mysql_native_password is allowed; `sha2` is all zeros */
     bool sha2_only;   /* only caching_sha2_password is allowed; `native` is all zeros */
-    struct sha2_stored stored; /* for cold accounts, and for SHOW CREATE USER */
+    struct sha2_stored stored; /* used while `cold` is set, and for SHOW CREATE USER */
     struct seal seal; /* needed to decrypt `native` and `sha2`; set only while they are encrypted */
 };
 
@@ -87,19 +87,19 @@ void account_secret_restrict(struct account_secret *secret, enum auth_plugin plu
 int account_secret_from_hash(struct account_secret *secret, enum auth_plugin plugin,
                              const void *hash, size_t n);
 
-/* Encrypts the verifiers for storage. Without the key, passwords can only be guessed with `stored`,
- * which is salted and slow. */
+/* Encrypts the password hashes `native` and `sha2` (the verifiers) for storage. Without the key,
+ * passwords can only be guessed with `stored`, which is salted and slow. */
 void account_secret_seal(struct account_secret *secret, const struct seal_key *key,
                          const uint8_t nonce[SEAL_NONCE]);
-/* Decrypts the verifiers for use. If they were encrypted with another key, the account becomes
- * cold. */
+/* Decrypts the verifiers for use. If they were encrypted with another key, sets `cold`: clients
+ * must then send the password itself. */
 void account_secret_open(struct account_secret *secret, const struct seal_key *key);
 
 /* Makes a secret that no password matches, for accounts that do not exist or are locked. */
 void account_secret_none(struct account_secret *secret);
 
-/* Compares with the password itself; works for cold accounts too. The time does not depend on where
- * a wrong password differs. */
+/* Compares with the password itself; works even if only `stored` is usable (`cold`). The time does
+ * not depend on where a wrong password differs. */
 bool account_secret_matches(const struct account_secret *secret, const char *password, size_t n);
 
 /* Computes the scramble for caching_sha2_password or mysql_native_password. `out` needs SHA2_SIZE

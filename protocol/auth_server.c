@@ -6,9 +6,9 @@
  *    for one of our two plugins is checked at once; both use the greeting's salt.
  * 3. SWITCHED: the client may be told to use another plugin, or to make a new scramble. It then
  *    sends only a scramble.
- * 4. FULL: if the scramble does not match, or cannot be checked (a cold account), the server may
- *    ask for the password itself: it sends 01 04. The client may ask for our public key, and then
- *    sends the password.
+ * 4. FULL: if the scramble does not match, or cannot be checked (account_secret.cold), the server
+ *    may ask for the password itself: it sends 01 04. The client may ask for our public key, and
+ *    then sends the password.
  * 5. DONE: send OK. After a scramble of caching_sha2_password send 01 03 before it, because the
  *    client waits for that.
  *
@@ -205,8 +205,8 @@ static int check_scramble(struct server_auth *a, struct wire *w, const uint8_t *
     bool known = find_account(a, &secret);
     bool matches = auth_verify(&secret, a->result.plugin, a->opts.salt, answer, n) && known;
     bool full = n > 0 && (a->opts.full || secret.cold || secret.sha2_only || secret.native_only);
-    /* Only the verifier for mysql_native_password is known, and the connection is unencrypted. The
-     * client can only send a scramble, because most clients refuse to send a password there. */
+    /* Only the password hash for mysql_native_password is known, and the connection is unencrypted.
+     * The client can only send a scramble, because most clients refuse to send a password there. */
     bool native = secret.native_only && !a->result.tls && !a->opts.is_local;
     OPENSSL_cleanse(&secret, sizeof(secret));
     if (a->opts.admit_root && strcmp(a->result.user, "root") == 0) {
@@ -234,8 +234,8 @@ static int check_password(struct server_auth *a, struct wire *w, const char *pas
     struct account_secret secret;
     bool known = find_account(a, &secret);
     if (!secret.cold) {
-        /* This takes as long as checking the password of a cold account, so that nobody can see the
-         * difference. */
+        /* Only to spend time. With `cold`, account_secret_matches does this slow check itself, and
+         * a client must not be able to tell the two kinds of accounts apart. */
         sha2_stored_matches(&secret.stored, password, n);
     }
     bool matches = account_secret_matches(&secret, password, n) && known;

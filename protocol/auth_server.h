@@ -69,12 +69,12 @@ struct server_auth_opts {
      * clients cannot send the password itself. */
     struct auth_rsa *rsa;
     /* True: clients whose scramble does not match are asked for the password itself. Set this if
-     * any account lacks a verifier. If only the clients of such accounts were asked, the dialogue
-     * would show that these accounts exist. */
+     * any account lacks the password hash (verifier) for one of our two plugins. If only the
+     * clients of such accounts were asked, the dialogue would show that these accounts exist. */
     bool full;
-    /* Called when a client has sent the right password of a cold account. `secret` has the
-     * verifiers for it. The owner can store them, so that clients need not send the password again.
-     * May be NULL. */
+    /* Called when a client has sent the right password of an account that had no usable password
+     * hashes (account_secret.cold). `secret` has the hashes now. The owner can store them, so that
+     * clients need not send the password again. May be NULL. */
     void (*learned)(void *arg, const char *user, const struct account_secret *secret);
 
     /* If the client names a database, SERVER_AUTH_DONE comes before the OK packet. The owner checks

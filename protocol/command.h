@@ -121,8 +121,8 @@ struct stream_packet {
     char message[512];
 };
 
-/* Reads a packet of the stream. `semisync`: both sides have switched semi-sync on, so every event
- * must have two extra bytes. */
+/* Reads a packet of the stream. `semisync`: both sides have switched semi-sync on, so two extra
+ * bytes must come before each event. */
 int stream_parse(const struct packet *p, bool semisync, struct stream_packet *s, struct errmsg *em);
 
 /* Puts `count` events, which follow each other in memory. Event i has sizes[i] bytes, fits into one
@@ -130,8 +130,9 @@ int stream_parse(const struct packet *p, bool semisync, struct stream_packet *s,
 int stream_put_events(struct wire *w, bool semisync, const uint8_t *events, const uint32_t *sizes,
                       size_t count);
 
-/* Puts an event into the stream: 00 [ef ask] event. After an event that asks for an ACK, the next
- * packet has sequence number 1; the function takes care of that. */
+/* Puts an event into the stream: the byte 00, with semi-sync the bytes ef and `ask`, then the
+ * event. After an event that asks for an ACK, the next packet has sequence number 1; the function
+ * takes care of that. */
 int stream_put_event(struct wire *w, bool semisync, bool ask, const void *event, size_t n);
 
 /* Begins an event of n bytes that the caller puts piece by piece with wire_more. The event does not

@@ -87,8 +87,8 @@ enum event_type {
 const char *event_type_name(uint8_t type); /* "Unknown" if the type is not in the table */
 
 enum {
-    /* Only in an FDE: the file is being written, or its server crashed. Not part of the
-     * checksum. */
+    /* Only in a format description: the file is being written, or its server crashed. Not part of
+     * the checksum. */
     EVENT_FLAG_IN_USE = 0x0001,
     EVENT_FLAG_ARTIFICIAL = 0x0020, /* the source made the event for the stream only */
     EVENT_FLAG_IGNORABLE = 0x0080,  /* a reader that does not know the type may skip the event */
@@ -136,11 +136,12 @@ struct event_format {
     uint8_t post_header[256];
 };
 
-/* Initializes the format for the time before the first FDE: no version, and the checksum that was
- * agreed on. */
+/* Initializes the format for the time before the first format description event (FDE): no version,
+ * and the checksum that was agreed on. */
 void event_format_init(struct event_format *f, enum flavour flavour, enum event_checksum checksum);
 
-/* Reads an FDE. Does not change *f on error. Does not check the CRC; see event_crc_check. */
+/* Reads a format description event (FDE). Does not change *f on error. Does not check the CRC; see
+ * event_crc_check. */
 int event_format_read(const uint8_t *event, size_t n, struct event_format *f, struct errmsg *em);
 
 /* Bytes of the checksum at the end of an event of this type: 4 or 0. An FDE always has 4. */
@@ -197,8 +198,8 @@ enum { GTID_LIST_UNTIL_REACHED = 1, GTID_LIST_IGN_GTIDS = 2 };
  * `set`. `flags` gets the flags of a GTID_LIST, and may be NULL. */
 int event_gtid_list_read(const struct event_format *f, const uint8_t *event, size_t n,
                          struct gtid_set *set, uint8_t *flags, struct errmsg *em);
-/* Reads either of these two events into a new set, which the caller frees, also after an error. For
- * an event of another type *set is NULL. The event's header must have been checked. */
+/* Reads a PREVIOUS_GTIDS or GTID_LIST event into a new set, which the caller frees, also after an
+ * error. For an event of another type *set is NULL. The event's header must have been checked. */
 int event_gtid_state(const struct event_format *f, const uint8_t *event, size_t n,
                      struct gtid_set **set, struct errmsg *em);
 
@@ -271,8 +272,9 @@ void event_build_heartbeat(struct buf *out, uint32_t server_id, enum event_check
 void event_build_gtid_list(struct buf *out, uint32_t server_id, enum event_checksum checksum,
                            const struct gtid_set *state, uint8_t flags, uint64_t pos);
 
-/* CREATED_0: a replica drops its temporary tables if `created` is not 0. LOG_POS_0: a dump that
- * begins in the middle of a file has an FDE whose log_pos is 0. */
+/* Changes that event_build_format makes in a format description event (FDE). CREATED_0 sets
+ * `created` to 0; otherwise a replica drops its temporary tables. LOG_POS_0 sets log_pos to 0, for
+ * a dump that begins in the middle of a file. */
 enum { EVENT_FDE_AS_IS = 0, EVENT_FDE_CREATED_0 = 1, EVENT_FDE_LOG_POS_0 = 2 };
 /* Copies a file's FDE for a stream. The copy has the in-use bit cleared, the changes that `how`
  * asks for, and a correct CRC. E_MALFORMED: it is not an FDE. */

@@ -38,7 +38,8 @@ static void read_mysql_tail(struct cur *c, struct event_gtid *g)
 static void read_mysql(const struct event_format *f, uint8_t type, struct cur *c,
                        struct event_gtid *g)
 {
-    /* before the first FDE, only the size of the event shows which version wrote it */
+    /* before the first format description, only the size of the event shows which version wrote
+     * it */
     size_t post_header = f->post_header[type];
     if (!post_header) {
         post_header = cur_left(c) >= MYSQL_POST_HEADER ? MYSQL_POST_HEADER : MYSQL_POST_HEADER_56;

@@ -530,9 +530,9 @@ bool gtid_brings_more(const struct gtid_set *held, const struct gtid_set *has)
     return false;
 }
 
-/* The first missing number of the pair. All servers of a domain continue the same numbers. So if
- * `has` does not know the pair's server, that server began after the lower numbers that `has` knows
- * in the domain. */
+/* MariaDB: the first sequence number of this (domain, server) pair that `has` lacks. All servers of
+ * a domain continue the same numbers. So if `has` does not know the pair's server, that server
+ * began after the lower numbers that `has` knows in the domain. */
 static uint64_t pair_first_lacking(const struct gtid_set *has, const struct gtid *pair)
 {
     struct gtid other;

@@ -86,30 +86,30 @@ void gtid_set_clear(struct gtid_set *set);
 enum flavour gtid_set_flavour(const struct gtid_set *set);
 bool gtid_set_is_empty(const struct gtid_set *set);
 
-/* Do the sets have the same flavour and the same members? States: the same pairs with the same
- * numbers, and the same newest pair in each domain. */
+/* Do the sets have the same flavour and the same members? MariaDB: the same (domain, server) pairs
+ * with the same numbers, and the same server that wrote last in each domain. */
 bool gtid_set_equal(const struct gtid_set *a, const struct gtid_set *b);
 
-/* Number of transactions, at most UINT64_MAX. States: number of pairs. */
+/* Number of transactions, at most UINT64_MAX. MariaDB: number of (domain, server) pairs. */
 uint64_t gtid_set_count(const struct gtid_set *set);
 /* Bytes of memory that the set uses. */
 size_t gtid_set_memory(const struct gtid_set *set);
 /* Number of intervals (MariaDB: pairs). */
 size_t gtid_set_intervals(const struct gtid_set *set);
 
-/* Adds a GTID; it may be in the set already. States: the pair gets this number, even if it is lower
- * than before, and becomes the newest of its domain. A server's binlog state changes in the same
- * way. E_INVALID: other flavour, anonymous, or invalid number. E_TOOBIG: the set already has
- * GTID_SET_MAX intervals. */
+/* Adds a GTID; it may be in the set already. MariaDB: the (domain, server) pair gets this number,
+ * even if it is lower than before, and becomes the newest of its domain. A server's binlog state
+ * changes in the same way. E_INVALID: other flavour, anonymous, or invalid number. E_TOOBIG: the
+ * set already has GTID_SET_MAX intervals. */
 int gtid_set_add(struct gtid_set *set, const struct gtid *gtid);
 
-/* Adds n consecutive GTIDs, beginning with this one. For a state, n must be 1. */
+/* Adds n consecutive GTIDs, beginning with this one. For MariaDB, n must be 1. */
 int gtid_set_add_range(struct gtid_set *set, const struct gtid *gtid, uint64_t n);
 /* MySQL only: the number of consecutive GTIDs, beginning with this one, that are not in the set. 0:
  * this one is in the set. UINT64_MAX: neither this one nor any later one is. */
 uint64_t gtid_set_gap(const struct gtid_set *set, const struct gtid *gtid);
 
-/* MySQL: is the GTID in the set? States: does the pair (domain, server) have this number or a
+/* MySQL: is the GTID in the set? MariaDB: does the pair (domain, server) have this number or a
  * higher one? A MariaDB source asks this about its binlog state when a replica names a GTID, and
  * answers "not in the master's binlog" if not. A position has only one server of each domain, so
  * use gtid_set_within_position to ask whether a replica has everything. */
@@ -118,7 +118,7 @@ bool gtid_set_contains(const struct gtid_set *set, const struct gtid *gtid);
 /* Operations on two sets of the same flavour (otherwise E_INVALID or false). Both may be the same
  * set. E_TOOBIG: together they have more than GTID_SET_MAX intervals.
  *
- * For states:
+ * For MariaDB, whose sets have one number for each (domain, server) pair:
  * - union: each pair gets the higher number. The newest pair of a domain is that of `other`, unless
  *   `to` contained that GTID before.
  * - subtract: keeps the pairs of `to` that `other` lacks or has with a lower number. Their numbers
@@ -133,17 +133,17 @@ int gtid_set_subtract(struct gtid_set *to, const struct gtid_set *other);
 int gtid_set_intersect(struct gtid_set *to, const struct gtid_set *other);
 bool gtid_set_subset(const struct gtid_set *a, const struct gtid_set *b);
 
-/* Keeps only the members of `set` whose uuid is in `other` too, with any tag (MariaDB: whose domain
- * is). E_INVALID: the flavours differ. */
+/* Keeps only the GTIDs of `set` whose uuid (MariaDB: domain) occurs in `other` too. Tags are
+ * ignored. E_INVALID: the flavours differ. */
 int gtid_set_keep_related(struct gtid_set *set, const struct gtid_set *other);
 
-/* States only. May a replica start at a place in a binlog without missing anything? `state` is the
+/* MariaDB only. May a replica start at a place in a binlog without missing anything? `state` is the
  * state of the binlog at that place (a file's GTID_LIST), and `position` is the replica's position.
  * True if `position` has each domain of `state`, and its GTID there is either the domain's newest
  * in `state` or not contained in `state`. */
 bool gtid_set_within_position(const struct gtid_set *state, const struct gtid_set *position);
 
-/* States only: the newest GTID of a domain, and the last one of a (domain, server) pair. False if
+/* MariaDB only: the newest GTID of a domain, and the last one of a (domain, server) pair. False if
  * there is none. */
 bool gtid_set_newest(const struct gtid_set *set, uint32_t domain, struct gtid *gtid);
 bool gtid_set_last(const struct gtid_set *set, uint32_t domain, uint32_t server, struct gtid *gtid);
@@ -168,19 +168,19 @@ bool gtid_set_next(const struct gtid_set *set, size_t *at, struct gtid *gtid, bo
  * MariaDB: `0-1-5,0-2-7,...`; the last pair of a domain is its newest. E_INVALID, E_TOOBIG. */
 int gtid_set_parse(struct gtid_set *set, const char *text, size_t n, struct errmsg *em);
 
-/* Appends the standard text. MySQL: sorted by uuid, then by tag, without blanks. States: as in
+/* Appends the standard text. MySQL: sorted by uuid, then by tag, without blanks. MariaDB: as in
  * gtid_binlog_state, sorted by domain, then by server, but with the newest pair of a domain
  * last. */
 void gtid_set_print(const struct gtid_set *set, struct buf *out);
-/* States: appends only the newest pair of each domain, as in gtid_slave_pos. MySQL: same as
+/* MariaDB: appends only the newest GTID of each domain, as in gtid_slave_pos. MySQL: same as
  * gtid_set_print. */
 void gtid_set_print_position(const struct gtid_set *set, struct buf *out);
 
 /* ---- bytes ---- */
 
 /* MySQL: appends the set as PREVIOUS_GTIDS and COM_BINLOG_DUMP_GTID contain it, in the tagged
- * format if any member has a tag. States: appends the body of GTID_LIST, with its four flag bits 0,
- * and with two bytes of padding if the state is empty. */
+ * format if any member has a tag. MariaDB: appends the body of GTID_LIST, with its four flag bits
+ * 0, and with two bytes of padding if the state is empty. */
 void gtid_set_encode(const struct gtid_set *set, struct buf *out);
 
 /* Reads what gtid_set_encode writes, and replaces the content. After an error the set is empty. It
@@ -205,19 +205,22 @@ int gtid_set_decode(struct gtid_set *set, struct cur *c, struct errmsg *em);
  * stored in the GTID state before each file of the new era (raft/state/state.c), where the readers
  * find them. */
 
-/* Makes the marks for a server that has applied all of `held` and whose binlog state is `has`. The
- * caller frees the result; NULL: no marks are needed. */
+/* For a MariaDB server that has applied all of `held`, but whose binlog state is only `has`: makes
+ * a mark for each domain whose newest GTID the server did not log. A mark is a GTID with server id
+ * 0 and the number of that newest GTID. The caller frees the result; NULL: no marks are needed. */
 struct gtid_set *gtid_unlogged_marks(const struct gtid_set *held, const struct gtid_set *has);
 
-/* Adds the marks to `set`. A mark becomes the newest pair of its domain only if `set` has no other
- * pair there. `marks` may be NULL. */
+/* Adds `marks` (GTIDs with server id 0, see gtid_unlogged_marks) to `set`. A mark becomes the
+ * newest GTID of its domain only if `set` has no other GTID in that domain. `marks` may be NULL. */
 void gtid_unlogged_add(struct gtid_set *set, const struct gtid_set *marks);
-/* Removes the marks (see gtid_unlogged_marks) from `set`, and returns them as a new set that the
- * caller frees. NULL: there were none. */
+/* Removes the GTIDs with server id 0 from `set`. They stand for transactions that a source applied
+ * but never logged (see gtid_unlogged_marks). Returns them as a new set that the caller frees.
+ * NULL: there were none. */
 struct gtid_set *gtid_unlogged_take(struct gtid_set *set);
 
-/* `held` is the GTID state before a file, with its marks. Is there a mark for the newest GTID of
- * this domain? If so, that GTID does not come in the file or after it. */
+/* `held` is the GTID state before a file. Does it say that the source never logged the newest GTID
+ * of this domain (see gtid_unlogged_marks)? If so, that GTID does not come in the file or after
+ * it. */
 bool gtid_unlogged_in(const struct gtid_set *held, uint32_t domain);
 
 /* ---- which of the transactions that we hold are missing on a server ---- */
@@ -259,7 +262,7 @@ void gtid_lacking_print(const struct gtid_set *lacking, const struct gtid_set *h
  * may be NULL. For MySQL it is a set as text. For MariaDB it is a list of ranges, such as
  * "0-1-91..94,0-2-7..7". */
 struct gtid_set *gtid_find_cut(const char *cuts, const struct gtid_set *has);
-/* Reads the next of MariaDB's ranges, and moves *text on. False at the end. */
+/* Reads the next MariaDB range, such as "0-1-91..94", and moves *text past it. False at the end. */
 bool gtid_next_cut(const char **text, struct gtid *first, uint64_t *last);
 
 #endif

@@ -461,7 +461,7 @@ static void add_mark(struct gtid_set **marks, uint32_t domain, uint64_t number)
 {
     struct gtid mark = {.flavour = FLAVOUR_MARIADB, .domain = domain, .gno = number};
     *marks = *marks ? *marks : gtid_set_new(FLAVOUR_MARIADB);
-    /* cannot fail: there is at most one mark for each domain of an existing set */
+    /* cannot fail: *marks gets at most one GTID for each domain of an existing set */
     (void)gtid_set_add(*marks, &mark);
 }
 

@@ -107,7 +107,8 @@ static void sid_normalize(struct gtid_sid *sid)
     sid->count = kept + 1;
 }
 
-/* Sorts the sids, joins equal ones, removes those without intervals, and counts the intervals. */
+/* Sorts the (uuid, tag) entries, joins equal ones, removes those without intervals, and counts the
+ * intervals. */
 static void set_normalize(struct gtid_set *set)
 {
     if (set->sid_count) {
@@ -224,7 +225,8 @@ static int mysql_add(struct gtid_set *set, const struct gtid *gtid)
 
 uint64_t gtid_set_gap(const struct gtid_set *set, const struct gtid *gtid)
 {
-    struct gtid_sid key; /* has no intervals, so it also serves as the empty sid if none is found */
+    /* has no intervals, so it can be used instead if the set lacks this (uuid, tag) */
+    struct gtid_sid key;
     bool found;
     sid_init(&key, gtid->uuid, gtid->tag);
     size_t place = sid_place(set, &key, &found);
@@ -364,7 +366,7 @@ static void intervals_intersect(struct gtid_sid *out, const struct gtid_sid *a,
 }
 
 /* Does the set have this uuid, with any tag? A uuid without a tag sorts before the same uuid with a
- * tag. So sid_place finds the first sid with that uuid. */
+ * tag. So sid_place finds the first entry with that uuid. */
 static bool has_uuid(const struct gtid_set *set, const uint8_t uuid[16])
 {
     struct gtid_sid key;
@@ -534,7 +536,8 @@ static void mysql_print(const struct gtid_set *set, bool newest_only, struct buf
 
 /* ---- bytes ---- */
 
-/* SID_MIN_...: min bytes of an encoded sid. INTERVAL_SIZE: bytes of an encoded interval. */
+/* SID_MIN_...: min bytes of an encoded (uuid, tag) entry. INTERVAL_SIZE: bytes of an encoded
+ * interval. */
 enum { TAGGED_FORMAT = 1, SID_MIN_UNTAGGED = 24, SID_MIN_TAGGED = 25, INTERVAL_SIZE = 16 };
 
 static bool has_tags(const struct gtid_set *set)
@@ -572,7 +575,7 @@ static void mysql_encode(const struct gtid_set *set, struct buf *out)
     }
 }
 
-/* Reads one sid with its intervals. Appends it to `set` if it has any. */
+/* Reads one (uuid, tag) with its intervals. Appends it to `set` unless it has no intervals. */
 static int decode_sid(struct gtid_set *set, struct cur *c, bool tagged)
 {
     struct gtid_sid key = {.at = NULL};

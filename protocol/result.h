@@ -54,8 +54,8 @@ struct column {
 };
 
 int put_column(struct wire *w, const struct column *column); /* puts one column definition */
-/* Puts the packet that ends the rows and that answers COM_SET_OPTION: an EOF packet, or an OK
- * packet that begins with fe. */
+/* Puts an EOF packet or, with CAP_DEPRECATE_EOF, an OK packet that begins with the byte 0xfe. It
+ * ends the rows of a result set, and is also the answer to COM_SET_OPTION. */
 int put_end(struct wire *w, uint32_t caps, uint16_t status, uint16_t warnings);
 
 #define COLUMN_TEXT(name_, chars_) \

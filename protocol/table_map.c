@@ -219,8 +219,8 @@ static void read_names(const struct table_map *map, struct cur *c)
     }
 }
 
-/* Reads one number for each column of the class. After the number of values of an ENUM or SET come
- * the values. */
+/* Reads column->detail for each column whose type is in `class`. For an ENUM or SET, that is the
+ * number of its values, and the values follow it. */
 static void read_details(const struct table_map *map, unsigned class, struct cur *c)
 {
     struct table_map_column *column;

@@ -36,8 +36,8 @@ struct table_map {
     struct table_map_column *columns;
 };
 
-/* Reads the names in a TABLE_MAP event. `body` is at the number of columns then; check it with
- * cur_ok. */
+/* Reads the names of database and table in a TABLE_MAP event. Afterwards the cursor `body` is at
+ * the number of columns; check the cursor with cur_ok. */
 int table_map_read_head(const struct event_format *f, const uint8_t *event, size_t n,
                         struct cur *body, struct cur *db, struct cur *table, struct errmsg *em);
 

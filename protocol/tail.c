@@ -252,7 +252,9 @@ int tail_end(const struct tail *t, struct errmsg *em)
             em, E_CONTRADICTION,
             "the server was shut down in order, and has committed the transactions that were not acknowledged");
     }
-    if (t->sessions.err) { /* a second transaction of a session that is not listed goes unnoticed */
+    if (t->sessions.err) {
+        /* the list of sessions is incomplete, so a session's second transaction may have gone
+         * unnoticed */
         return err_set(em, E_TOOBIG, "too many sessions wrote transactions");
     }
     return t->tables.err ? err_set(em, E_TOOBIG, "too many tables were changed") : 0;

@@ -73,8 +73,9 @@ struct partial_event {
     size_t there, n;
 };
 
-/* Since 5.7, every transaction of MySQL begins with a GTID event. The length of its post header in
- * the FDE shows the version. */
+/* Since 5.7, every transaction of MySQL begins with a GTID event. The file's format description
+ * shows whether the server is that new: it gives this size, in bytes, for the fixed fields of a
+ * GTID event. */
 enum { GTID_POST_HEADER_57 = 42 };
 
 static const char *state_text(enum txn_state state)

@@ -34,8 +34,8 @@ enum {
     /* bytes that `in` can have besides one packet of the maximum size: the packets after it, and
      * what one more wire_feed or frame adds */
     FEED_SLACK = 1 << 24,
-    /* Bytes; a smaller body is copied, because that is faster than another span in a gathering
-     * write (three times as fast for events of 100 bytes). */
+    /* Bytes; a smaller body is copied, because that is faster than giving the kernel one more
+     * separate range to write (three times as fast for events of 100 bytes). */
     GATHER_MIN = 2 << 10,
     /* max bytes of frames that wait to be decompressed */
     PACKED_MAX = COMPRESS_HEAD + COMPRESS_FRAME_MAX + FEED_SLACK
@@ -403,7 +403,8 @@ int wire_put_many(struct wire *w, const void *head, size_t nhead, const uint8_t 
     if (!to) {
         return w->plain.err;
     }
-    const uint8_t *from = w->plain.data; /* the first byte of the buffer that is in no span */
+    /* the first byte of the buffer that is not yet listed in `spans` */
+    const uint8_t *from = w->plain.data;
     for (size_t i = 0; i < count; bodies += sizes[i++]) {
         wire_put_header(w, to, nhead + sizes[i]);
         if (nhead == 1) { /* the usual case; a call of memcpy would cost as much as the body */

@@ -21,8 +21,8 @@
 
 enum {
     PATH_BYTES = 4096,
-    /* if a commit comes sooner than this after the last one, telling the followers of it is
-     * delayed */
+    /* the followers are told of a commit with a delay if it comes within this time of the last
+     * one */
     OFTEN_MS = 3,
     TELL_MS = 2 /* max time of that delay; a new entry may tell the followers meanwhile */
 };
@@ -178,8 +178,8 @@ static void cluster_ensure_identity(struct cluster *c)
 {
     char number[16];
     uint32_t server_id;
-    /* If the setting has another name, it comes from the old cluster, whose last node has become
-     * this new one (raft/recover.h). Then the new cluster needs an identity of its own. */
+    /* If cluster_uuid is not this cluster's name, it is left from an old cluster whose last node
+     * has founded this one (raft/recover.h). Then this cluster needs its own UUID and server_id. */
     const char *name = state_setting(c->state, "cluster_uuid");
     if (name && !strcmp(name, c->formation.cluster) &&
         state_setting(c->state, "cluster_server_id")) {
@@ -212,10 +212,10 @@ static void cluster_give_to_store(struct cluster *c, uint64_t index,
         store_purge(c->store, index, effect->purge_to.era, effect->purge_to.name);
     }
     if (effect->events.n) {
-        /* Bytes that lie in the entry need no copy. They stay in libraft's log until a snapshot is
-         * stored, and that waits for storage (raft/core/io_snapshot.c). Bytes that were unpacked
-         * are in a separate block. Storage frees that block once it has written them, perhaps after
-         * this callback. */
+        /* Bytes that are in the entry need no copy. They stay in libraft's log until a snapshot is
+         * stored, and a snapshot waits until storage has written them (raft/core/io_snapshot.c).
+         * Decompressed bytes are in a separate block. Storage frees that block once it has written
+         * them, perhaps after this callback. */
         struct store_txns txns = {.list = effect->events.txns, .next = entry_txn_next};
         uint8_t *unpacked = effect->events.unpacked;
         store_write(c->store, index, effect->events.offset, effect->events.bytes, effect->events.n,
@@ -254,7 +254,8 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     cluster_give_to_store(c, index, &effect);
     size_t raw = effect.events.unpacked ? buf->len - effect.events.packed + effect.events.n
                                         : buf->len;
-    /* counts the unpacked size, because these bytes are in memory until storage has written them */
+    /* counts the decompressed size, because these bytes are in memory until storage has written
+     * them */
     cluster_snapshot_count(c, raw, effect.purge || effect.reset || effect.cut);
     c->log_bytes.raw += raw;
     c->log_bytes.stored += buf->len;
@@ -338,8 +339,8 @@ static int cluster_init_raft(struct cluster *c, struct errmsg *em)
     return rv ? err_set(em, E_INVALID, "raft cannot start: %s", raft_strerror(rv)) : 0;
 }
 
-/* The cluster is formed, or this node was taken in: starts libraft. Before that, writes the first
- * entry if the cluster is new and the log is empty. */
+/* The cluster is formed, or an existing one has accepted this node: starts libraft. Before that,
+ * writes the first entry if the cluster is new and the log is empty. */
 static int cluster_start_raft(struct cluster *c, struct errmsg *em)
 {
     int rv = rio_is_empty(c->rio) && c->formation.phase != FORMATION_JOINED

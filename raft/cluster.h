@@ -69,19 +69,22 @@ struct cluster_member_info {
     uint64_t round, answered;
     bool polled; /* the member made its report after our last cluster_poll or cluster_read */
     enum cluster_reach reach;
-    uint64_t at;           /* when the report came, in ns of the loop's clock */
-    uint64_t incarnation;  /* of the data directory that sent the report */
-    enum member_goal goal; /* the goal of the plan for this member; 0: there is no plan */
-    char wait[256];        /* what the plan for the member waits for; "": nothing */
+    uint64_t at;          /* when the report came, in ns of the loop's clock */
+    uint64_t incarnation; /* of the data directory that sent the report */
+    /* what the operator wants this member to become (its plan); 0: there is no plan */
+    enum member_goal goal;
+    char wait[256]; /* what the plan for the member waits for; "": nothing */
 };
 
 struct cluster_options {
     struct env *loop;
     const char *data_dir;
     uint64_t id;
-    uint64_t incarnation; /* random part of this data directory's incarnation; 0 only in tests */
-    const char *version;  /* version of this program, for the reports to the other members */
-    uint32_t level;       /* feature level of this program; 0: use MESSAGE_LEVEL */
+    /* a random number that tells this data directory from the node's earlier ones; 0 only in
+     * tests */
+    uint64_t incarnation;
+    const char *version; /* version of this program, for the reports to the other members */
+    uint32_t level;      /* feature level of this program; 0: use MESSAGE_LEVEL */
     /* Where this node listens for the other members. With port 0, it listens at its own address in
      * `initial`. */
     struct env_addr listen;
@@ -212,7 +215,7 @@ struct cluster_log_bytes {
 };
 struct cluster_log_bytes cluster_log_bytes(const struct cluster *cluster);
 
-/* The times of the proposal that was applied last, in ns of the loop's clock. Call this inside
+/* When the last applied proposal reached each stage, in ns of the loop's clock. Call this inside
  * done() of the proposal. `begun`: it was given to libraft. `stored`: it was in this node's own
  * log. `applied`: it was applied here, because a majority had it. */
 struct cluster_times {

@@ -125,8 +125,8 @@ void cluster_answer(struct cluster *c, uint64_t to, uint64_t ticket, const struc
     buf_u64(&b, ticket);
     buf_u8(&b, body != NULL);
     if (body && !body->err && body->len <= ASK_MAX) {
-        /* If the answer could not be built or is too long, an empty one is sent. The asker cannot
-         * read that, and reports it as an error. */
+        /* Otherwise (the answer could not be built, or is too long) an empty answer is sent. The
+         * asker cannot read that, and reports it as an error. */
         buf_bytes(&b, body->data, body->len);
     }
     message_end(&b, 0);

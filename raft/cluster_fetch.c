@@ -16,8 +16,8 @@
 
 #include <stdio.h>
 
-/* While more bytes than this are in flight to a member, it is sent no pieces of files and no
- * requests for them: heartbeats must not wait behind these. */
+/* While more bytes than this are in flight to a member, it is sent neither pieces of binlog files
+ * nor requests for such pieces. Otherwise they would delay the heartbeats. */
 enum { SEND_MAX = 1 << 20 };
 
 struct installing {
@@ -132,7 +132,8 @@ int cluster_fetch_open(struct cluster *c, const char *data_dir, struct errmsg *e
 void cluster_fetch_restored(struct cluster *c)
 {
     if (c->fetch && fetch_progress(c->fetch).active) {
-        /* only after a fetch; without one, libraft has restored our own snapshot at the start */
+        /* only for a leader's snapshot, whose files were fetched; otherwise libraft has restored
+         * our own snapshot at the start */
         env_post_once(c->loop, &c->installing->restored, cluster_fetch_on_restored);
     }
 }

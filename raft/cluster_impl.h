@@ -121,17 +121,17 @@ void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text
 /* members/admit.c */
 void cluster_admit_open(struct cluster *c);
 void cluster_admit_close(struct cluster *c);
-/* When the cluster is formed: may the sender of this hello speak to us? False: `why` is filled
- * in. */
+/* Once the cluster is formed: may the sender of this hello (the first message on a connection)
+ * speak to us? False: `why` is filled in. */
 bool cluster_admit(const struct cluster *c, const struct message_hello *h,
                    struct message_refusal *why);
 /* Another cluster has called this node as its member. Ends this node if it has formed a new cluster
- * alone and that is still empty. */
+ * alone, and that new cluster has no data yet. */
 void cluster_admit_claimed(struct cluster *c, const struct message_hello *h);
 /* An empty node asks to join: appends the answer. `owner` is the struct cluster. */
 void cluster_admit_join(void *owner, struct cur *body, struct buf *answer);
-/* The incarnation for the empty node that this plan waits for, if that node asked to join a moment
- * ago; 0: it has not. */
+/* `p` is a planned change of members that waits for an empty node. Returns the incarnation that the
+ * empty node will get; 0: no such node has asked to join in the last seconds. */
 uint64_t cluster_claimed_incarnation(const struct cluster *c, const struct member_plan *p);
 /* Fills in `why`: this member was removed. Call this only when the removal is committed here,
  * because a node that hears of its removal never starts again (raft/peers/formation.h). */
@@ -180,8 +180,8 @@ void cluster_fetch_restored(struct cluster *c);
 void cluster_fetch_note(const struct cluster *c, char *text, size_t size);
 
 /* cluster_info.c */
-/* Member `i` of libraft's configuration; before that exists, of the formation's list. False: there
- * are fewer members. */
+/* Member `i` of libraft's configuration; while there is none yet, of the list with which the
+ * cluster is formed or joined (c->formation). False: there are fewer members. */
 bool cluster_member_at(const struct cluster *c, size_t i, struct formation_member *m);
 bool cluster_find_member(const struct cluster *c, uint64_t id, struct formation_member *m);
 bool cluster_self_votes(const struct cluster *c);
@@ -190,7 +190,8 @@ bool cluster_self_votes(const struct cluster *c);
 const struct raft_server *cluster_server(const struct cluster *c, uint64_t id);
 uint64_t cluster_server_incarnation(const struct raft_server *server);
 uint64_t cluster_incarnation(const struct cluster *c, uint64_t id);
-/* Does the plan want a new data directory that is not in the configuration yet? */
+/* Does the operator's plan for a member ask for a new data directory that is not in libraft's
+ * configuration yet? */
 bool cluster_awaits_directory(const struct member_plan *p, const struct raft_server *server);
 bool cluster_is_up(const struct cluster *c, uint64_t id);
 /* Counts the voters other than `id`, and those of them that are reachable. True: a majority of them
@@ -204,7 +205,7 @@ void cluster_report_close(struct cluster *c);
 /* Appends this node's report for member `to`. */
 void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b);
 void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body);
-/* The last report of the member's current data directory; NULL: none has come. */
+/* The member's last status report. NULL: none has come from its current data directory. */
 const struct cluster_member_info *cluster_report_of(const struct cluster *c, uint64_t id);
 /* Index of the last entry that this member has on disk, by its last report; 0: unknown. The member
  * may be this node. */

@@ -149,7 +149,8 @@ static void proposal_begin(struct cluster *c, struct proposal *p)
 
 void cluster_propose_noop(struct cluster *c)
 {
-    CHECK(core_leads(c->core) && !c->leading); /* guard 14: `leading` is set only after the NOOP */
+    /* `leading` is set only after the NOOP is applied (guard 14 in docs/raft.md) */
+    CHECK(core_leads(c->core) && !c->leading);
     struct proposal *p = MEM_NEW(struct proposal, .entry.max = ENTRY_MAX);
     c->noop_term = core_term(c->core);
     entry_noop(&p->entry);

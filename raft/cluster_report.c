@@ -45,7 +45,8 @@ struct waiters { /* callers that wait for new reports of other members */
 struct reports {
     struct cluster_member_info last[CLUSTER_MEMBERS_MAX]; /* the last report of each member */
     struct waiters polls, reads;
-    uint64_t round; /* number of our newest round of reports; 0: none yet */
+    /* number of our newest request for new reports from all members (a round); 0: none yet */
+    uint64_t round;
 };
 
 /* The last report of a member; NULL: none has come. It may come from an earlier data directory. */
@@ -92,7 +93,8 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     struct cluster_member_info r;
     struct formation_member self;
     cluster_own_report(c, &r);
-    /* the round of reports that the other member has to answer; 0: nobody waits for reports */
+    /* asks the other member for a new report that repeats this number; 0: nobody here waits for
+     * reports */
     r.round = c->reports->polls.first || c->reports->reads.first ? c->reports->round : 0;
     r.answered = theirs ? theirs->round : 0;
     if (c->handler->need) {
@@ -189,7 +191,8 @@ uint64_t cluster_applied_by_all(const struct cluster *c)
 
 /* ---- all that is known of each member ---- */
 
-/* Fills in everything that is known of a member, except its plan. */
+/* Fills in everything that is known of a member, except the change that the operator has planned
+ * for it. */
 static void cluster_fill_info(const struct cluster *c, const struct formation_member *m,
                               struct cluster_member_info *info)
 {
@@ -217,8 +220,8 @@ static void cluster_fill_info(const struct cluster *c, const struct formation_me
     }
 }
 
-/* Adds the plans to the infos of the members, and an info for each planned member that has not come
- * yet. Returns the new number of infos. */
+/* Adds the operator's planned changes to the infos of the members. Appends an info for each planned
+ * member that has not joined yet. Returns the new number of infos. */
 static size_t cluster_add_plan_infos(const struct cluster *c, struct cluster_member_info *infos,
                                      size_t n, size_t max)
 {
@@ -262,11 +265,12 @@ struct waiter { /* a caller that waits for new reports of the other members */
     struct waiter *next;
     struct cluster *cluster;
     uint64_t until;
-    void (*polled)(void *arg);           /* callback of a poll */
-    void (*done)(void *arg, int status); /* callback of a read */
+    void (*polled)(void *arg);           /* callback of cluster_poll */
+    void (*done)(void *arg, int status); /* callback of cluster_read */
     void *arg;
-    uint64_t round; /* the caller needs reports that answer this round or a later one */
-    /* ---- of a read ---- */
+    /* number of the caller's request for reports; answers to earlier requests do not count */
+    uint64_t round;
+    /* ---- only for a caller of cluster_read ---- */
     uint64_t index; /* this node has to apply the log up to here; 0: not known yet */
     /* the log is applied up to `index`; now waiting for storage to write the files */
     bool draining;
@@ -339,8 +343,8 @@ static void read_on_files_written(void *arg)
     }
 }
 
-/* Once a majority of the voters has answered: the highest index that they report as stored. 0: too
- * few have answered yet. */
+/* Once a majority of the voters has answered our request for reports number `round`: the highest
+ * log index that they report as stored. 0: too few have answered yet. */
 static uint64_t read_highest_of_majority(const struct cluster *c, uint64_t round)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
@@ -386,7 +390,8 @@ void cluster_read(struct cluster *c, void (*done)(void *arg, int status), void *
 {
     struct waiter **last = &c->reports->reads.first, *r = waiter_new(c, READ_MS * ENV_MS, arg);
     r->done = done;
-    while (*last) { /* the oldest read is the first in the list, because it times out first */
+    while (*last) {
+        /* append: the oldest cluster_read must stay first, because it times out first */
         last = &(*last)->next;
     }
     *last = r;

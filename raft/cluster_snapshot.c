@@ -16,12 +16,12 @@
 enum { WAL_BLOCK = 4096 };
 
 #define SNAPSHOT_BYTES (16ull << 20) /* default for the log bytes between two snapshots */
-/* The most log bytes that are kept for a slow member. They are in memory, too. A member that lacks
- * more fetches files. */
+/* The most log bytes that are kept for a slow member. They are in memory, too. A member that is
+ * further behind fetches binlog files instead. */
 #define KEEP_BYTES (64ull << 20)
 #define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
 
-enum { KEEP_MARKS = 64 }; /* length of `marks` in struct snapshots */
+enum { KEEP_MARKS = 64 }; /* the log's size is remembered for this many recent snapshots */
 
 struct snapshots {
     /* `every`: take a snapshot when the log has grown by this many bytes. `keep`: max bytes of the
@@ -59,10 +59,10 @@ static bool cluster_change_is_open(const struct cluster *c)
 }
 
 /* Proposes a NOOP, so that libraft takes a snapshot with a new manifest. The last manifest names
- * bytes that were cut or purged, and a member that fetches by it waits for a new one. Whether a
- * snapshot is due is checked only when an entry is applied (cluster_snapshot_count), and perhaps
- * nobody writes now. The NOOP changes nothing, because it is proposed only while no transaction is
- * open. */
+ * bytes that were cut or purged. A member that tries to fetch those bytes has to wait for a new
+ * manifest. Whether a snapshot is due is checked only when an entry is applied
+ * (cluster_snapshot_count), and perhaps nobody writes now. The NOOP changes nothing, because it is
+ * proposed only while no transaction is open. */
 void cluster_snapshot_renew(struct cluster *c)
 {
     struct snapshots *s = c->snapshots;
@@ -79,8 +79,8 @@ void cluster_snapshot_renew(struct cluster *c)
 }
 
 /* Returns the index from which the log has to stay: that of the last entry that all members have
- * applied. But at most keep_bytes of the log stay for slow members. Also notes how large the log is
- * now, for later calls. */
+ * applied. But at most s->keep bytes of the log stay for slow members. Also notes how large the log
+ * is now, for later calls. */
 static uint64_t cluster_first_to_keep(struct cluster *c)
 {
     struct snapshots *s = c->snapshots;

@@ -6,9 +6,9 @@
 
 #include <inttypes.h>
 
-/* The level is in the snapshot's state and in the MEMBER entries after it; of other entries only
- * the headers are read. An uncommitted entry counts too: its proposer knew that all members have
- * that level. */
+/* The feature level (see level.h) is in the snapshot's state and in the MEMBER entries after it; of
+ * other entries only the headers are read. An uncommitted entry counts too: its proposer knew that
+ * all members have that level. */
 int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct errmsg *em)
 {
     const struct snapshot *s = rio_snapshot(rio);

@@ -77,10 +77,10 @@ static void net_fill_hello(void *owner, uint64_t to, struct message_hello *h)
     snprintf(h->address, sizeof h->address, "%s", net_is_formed(c) && self ? self->address : "");
 }
 
-/* Admits a caller of our cluster as a guest if our log does not name it as a member yet, or if its
- * removal is not committed yet. It may be the one that brings us the missing entries, and the
- * members that we know may all be dead. The guest stays until our log brings a new list of
- * members. */
+/* Admits a node of our cluster that has connected to us, for the time being (as a guest). This is
+ * for a node that our log does not name as a member yet, or whose removal is not committed yet. It
+ * may be the one that brings us the missing entries, and the members that we know may all be dead.
+ * The guest stays until our log brings a new list of members. */
 static bool net_add_guest(struct cluster *c, const struct message_hello *h)
 {
     struct formation_member *m = net_find_member(c, h->from);
@@ -113,9 +113,9 @@ static bool net_is_known_member(struct cluster *c, const struct message_hello *h
     return why->why == REFUSAL_UNHEARD && m && m->incarnation == h->incarnation;
 }
 
-/* Has the caller's cluster taken in this node, and did this node stop before it had stored that?
- * Then it has to ask to join again. It can ask the caller: the members in its own configuration may
- * all be dead. */
+/* Has the caller's cluster accepted this node as a member, and did this node stop before it had
+ * stored that? Then this node has to ask to join again. It can ask the caller, which matters if all
+ * members in this node's own configuration are dead. */
 static bool net_was_taken_in(const struct cluster *c, const struct message_hello *h)
 {
     return c->formation.phase == FORMATION_EMPTY && h->cluster[0] &&
@@ -123,18 +123,18 @@ static bool net_was_taken_in(const struct cluster *c, const struct message_hello
                INCARNATION_RANDOM(formation_incarnation(&c->formation));
 }
 
-/* The caller expects another data directory of this node than this one. Perhaps the caller itself
- * was removed or replaced since. If we have that committed, tells the caller: we may be the only
- * one left who can. */
+/* The caller expects this node to have another data directory. Perhaps the caller is out of date
+ * because it was itself removed or replaced. If that removal is committed here, `why` tells the
+ * caller: no other node may be left to tell it. */
 static bool net_caller_was_removed(struct cluster *c, const struct message_hello *h,
                                    struct message_refusal *why)
 {
     return net_is_formed(c) && !cluster_admit(c, h, why) && why->why == REFUSAL_REMOVED;
 }
 
-/* Is this node empty, and is the caller a member of an existing cluster that our configuration does
- * not name, or names with another address? Then the caller's address is remembered: the configured
- * addresses may all be dead. */
+/* True if this node is empty, the caller is a member of an existing cluster, and our configuration
+ * lacks the caller or has another address for it. Then the caller's address is remembered: the
+ * configured addresses may all be dead. */
 static bool net_caller_has_new_address(const struct cluster *c, const struct formation_member *m,
                                        const struct message_hello *h)
 {

@@ -189,8 +189,9 @@ static int recover_put_configuration(uint64_t id, const char *address, struct wa
     return rv ? E_INVALID : 0;
 }
 
-/* Plans this node with a new data directory. That uses up the counter of its new incarnation, so
- * that no other directory gets it. */
+/* Builds a MEMBER_PLAN entry as if this node got a new data directory. The cluster numbers its data
+ * directories. Applying the entry uses up the number that this node has just taken (see
+ * recover_force), so that no other directory gets it. */
 static void recover_put_plan(const struct formation_member *me, struct buf *b,
                              struct wal_record *record)
 {

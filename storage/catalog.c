@@ -1,10 +1,10 @@
 /* catalog.c: the list of binlog files, and how it reaches the readers' threads without a lock.
  *
- * Happy path: the storage thread makes a new catalog. It puts a reference to it into the mail slot
- * of each subscriber with an atomic exchange, and releases an older catalog that the subscriber has
- * not taken yet. Then it moves the watermark and wakes the subscribers. The flag `woken` is set
- * while a wake-up is on its way, so that there is only one at a time. The subscriber clears the
- * flag before it looks for news, so a later change sends another wake-up.
+ * Happy path: the storage thread makes a new catalog. It puts a reference to it into the field
+ * `mail` of each subscriber with an atomic exchange, and releases an older catalog that the
+ * subscriber has not taken yet. Then it moves the watermark and wakes the subscribers. The flag
+ * `woken` is set while a wake-up is on its way, so that there is only one at a time. The subscriber
+ * clears the flag before it looks for news, so a later change sends another wake-up.
  *
  * To leave, a subscriber sends a message to the storage thread, which takes it off its list and
  * sends a message back. Messages between two threads keep their order. So a wake-up that is still
@@ -97,9 +97,9 @@ static int catalog_unpack_entry(const struct catalog *catalog, size_t at,
     return 0;
 }
 
-/* The newest file of `old` keeps its ordinal, so that its readers go on with the file after it. If
- * the new list does not have that newest file, the ordinals get a gap, so that its readers find no
- * file after it. */
+/* The newest file of `old` keeps its ordinal (the running number by which readers know a file), so
+ * that its readers go on with the file after it. If the new list does not have that newest file,
+ * the ordinals get a gap, so that its readers find no file after it. */
 int catalog_load(const char *binlog_dir, const struct catalog *old, const struct filelist *files,
                  struct catalog **out, struct errmsg *em)
 {
@@ -255,8 +255,9 @@ void catalog_wake(struct writer *writer)
 {
     for (struct store_sub *sub = writer->subs; sub; sub = sub->next) {
         if (!atomic_load(&sub->resting)) {
-            /* Read `resting` after the watermark was set. The subscriber does it the other way
-             * round: it clears `resting`, then reads the watermark. So no change is missed. */
+            /* `resting` (the subscriber wants no wake-ups) is read after the watermark was set. The
+             * subscriber does it the other way round: it clears `resting`, then reads the
+             * watermark. So no change is missed. */
             catalog_wake_one(sub);
         }
     }
@@ -360,7 +361,8 @@ void store_unsubscribe(struct store_sub *sub, void (*left_cb)(struct store_sub *
     env_post(sub->store->env, &sub->leave_msg);
 }
 
-/* Returns the entry with that ordinal if it is one of the two newest files. */
+/* Returns the file with this running number (ordinal) if it is one of the two newest; otherwise
+ * NULL. */
 static const struct catalog_entry *catalog_newest_by_ordinal(const struct catalog *catalog,
                                                              uint64_t ordinal)
 {
@@ -378,9 +380,9 @@ bool store_sub_visible_end(struct store_sub *sub, const struct catalog_entry **e
 {
     CHECK(sub->store);
     for (;;) {
-        /* Read the watermark first. The file that it names is then in the mail, or in the catalog
-         * already. That file is one of the two newest, unless several files were created between
-         * the two steps. In that case try again. */
+        /* Read the watermark first. The file that it names is then in our catalog, or in the newer
+         * one that waits in sub->mail. That file is one of the two newest, unless several files
+         * were created between the two steps. In that case try again. */
         uint64_t watermark = atomic_load(&sub->store->watermark);
         sub_take_mail(sub);
         *entry = catalog_newest_by_ordinal(sub->catalog, watermark_ordinal(watermark));

@@ -37,8 +37,9 @@ struct catalog_file {
      * process. */
     uint64_t ordinal;
     uint64_t era;
-    /* This is the first file of an era, but not of the history. An era begins with whole files of
-     * its source. So this file may have transactions that state_before contains already. */
+    /* This is the first file of an era, and an earlier era came before it. An era begins with whole
+     * files of its source. So this file may repeat transactions of earlier eras, which state_before
+     * contains already. */
     bool follows_era;
     char *name;                    /* "mysql-bin.000001" */
     char *path;                    /* path for env_open */

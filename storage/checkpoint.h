@@ -47,9 +47,9 @@ void checkpoint_encode(const struct checkpoint *cp, struct buf *out);
 int checkpoint_decode(struct checkpoint *cp, const void *data, size_t n, struct errmsg *em);
 
 /* Reads binlog_dir/checkpoint and the list file. `files` are the files that the checkpoint names.
- * `later` are the same and those that were added after it. The caller drops both references; they
- * are NULL on error. *torn: the list file has more bytes at the end, which cannot be read.
- * E_NOTFOUND: there is no checkpoint. */
+ * `later` has these files too, followed by those that were created after the checkpoint. The caller
+ * drops both references; they are NULL on error. *torn: the list file has more bytes at the end,
+ * which cannot be read. E_NOTFOUND: there is no checkpoint. */
 int checkpoint_load(struct env *env, const char *binlog_dir, struct checkpoint *cp,
                     struct filelist **files, struct filelist **later, bool *torn,
                     struct errmsg *em);

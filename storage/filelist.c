@@ -24,10 +24,11 @@
 enum { KEY = 1, NEXT_NAME = 2, SAME_SET = 4, FOLLOWS = 8 };
 
 enum {
-    /* Files in a part. A part has at least PART_MIN, unless a new era begins or the GTID set
-     * changes so much that a patch would be as long. After that it ends as soon as the records
-     * after the first one have twice the bytes of the first GTID set. It never has more than
-     * PART_MAX. */
+    /* The list is stored in parts; each begins with a whole GTID set, and its other records have
+     * only the differences (patches). A part has at least PART_MIN files, unless a new era begins
+     * or the GTID set changes so much that a patch would be as long. After that it ends as soon as
+     * the records after the first one have twice the bytes of the first GTID set. It never has more
+     * than PART_MAX. */
     PART_MIN = 128,
     PART_MAX = 1024,
     SET_MAX = 1 << 30, /* max bytes of one GTID set */
@@ -55,7 +56,8 @@ struct record {
     uint32_t file_sum;
     uint8_t flags;
     uint64_t era;
-    const uint8_t *name, *set; /* `set` is the patch if the record has no KEY */
+    /* `set`: with the flag KEY a whole GTID set, otherwise the difference from the set before */
+    const uint8_t *name, *set;
     size_t name_len, set_len;
     const uint8_t *bytes; /* the record without its checksum */
     size_t n_bytes;
@@ -214,7 +216,8 @@ static void filelist_enter_part(struct filelist_place *at, size_t part)
     }
 }
 
-/* The beginning of the part with file number `from`, or the end of the list. */
+/* The list can be decoded only from the beginning of one of its parts. Returns the beginning of the
+ * part that has file number `from`; the end of the list if there is no such file. */
 static struct filelist_place filelist_place_of(const struct filelist *list, size_t from)
 {
     struct filelist_place at = {.list = list, .next = list->n};
@@ -288,7 +291,8 @@ static bool split_file_name(const char *name, size_t *base, uint64_t *number)
     return true;
 }
 
-/* Is the name in this part? If the names of the part count up, only one place is possible. */
+/* Does this part of the list have a file of that name? If its files are numbered consecutively, the
+ * number in the name tells where to look. */
 static bool part_find_name(const struct filelist *list, const struct part *part, const char *name,
                            size_t *at)
 {
@@ -358,8 +362,9 @@ bool filelist_find_era(const struct filelist *list, uint64_t era, size_t *at)
 
 /* ---- sets ---- */
 
-/* Replaces the GTID set of the file before by that of the record. If a patch is damaged, the buffer
- * keeps the error until a record with KEY brings a whole set again. */
+/* `set` has the GTID set of the previous file; replaces it by that of this record. A record with
+ * the flag KEY has a whole set, others only the difference. If a difference is damaged, the buffer
+ * keeps the error until the next KEY record. */
 static void update_set(const struct record *r, struct buf *set)
 {
     if (r->flags & KEY) {
@@ -512,7 +517,7 @@ static void put_key(const struct addition *a, bool follows, struct buf *out)
 }
 
 /* Writes a record that says what changed since the last file. Returns false if the new file should
- * begin a new part. */
+ * rather get a complete record, which begins a new part of the list. */
 static bool put_change(const struct filelist *list, const struct addition *a, bool *next_name,
                        struct buf *out)
 {

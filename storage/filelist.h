@@ -51,7 +51,7 @@ void filelist_unref(struct filelist *list); /* NULL is allowed */
 struct filelist *filelist_add(const struct filelist *list, uint64_t size, uint32_t sum,
                               uint64_t era, const char *name, const struct gtid_set *before);
 
-/* Makes a list without the files before number `at`, which must exist. E_CORRUPT: the list is
+/* Makes a list that begins with file number `at`, which must exist. E_CORRUPT: the list is
  * damaged. */
 int filelist_from(const struct filelist *list, size_t at, struct filelist **out, struct errmsg *em);
 
@@ -89,8 +89,8 @@ bool filelist_find_era(const struct filelist *list, uint64_t era, size_t *at);
 
 /* Among the first `n` files, finds the newest one for which admits() accepts the GTID state before
  * it (NULL: empty). The search is fast if the states grow from file to file: then admits() accepts
- * all files before an accepted one too. Otherwise the function returns some accepted file, if there
- * is one. E_NOTFOUND: there is none. E_CORRUPT: the list is damaged. */
+ * all files before an accepted one too. If they do not grow, the result is an accepted file, but
+ * perhaps not the newest one. E_NOTFOUND: no file is accepted. E_CORRUPT: the list is damaged. */
 int filelist_search(const struct filelist *list, size_t n,
                     bool (*admits)(void *arg, const struct gtid_set *before), void *arg, size_t *at,
                     struct errmsg *em);

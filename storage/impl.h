@@ -27,7 +27,8 @@
 enum {
     STORE_RUN = 1 << 20, /* max bytes of adjacent writes that are joined into one */
     /* The low bits of the watermark are the offset, so a file may have 4 TiB. The other 22 bits are
-     * the ordinal of the file: enough for 4 million files during the life of a process. */
+     * the running number (ordinal) of the file: enough for 4 million files during the life of a
+     * process. */
     WATERMARK_OFFSET_BITS = 42,
     STORE_WALK_MAX = 4 << 20, /* default of walk_max in struct store_options */
     /* a rebuild of an index reads this many bytes of the binlog file, then lets other jobs run */
@@ -116,7 +117,8 @@ struct writer {
     char *data_dir, *binlog_dir;
     struct catalog *catalog; /* the catalog that was published last */
     struct env_file *newest; /* the newest binlog file; opened when it is first needed */
-    uint64_t end;      /* end of the newest file, including the bytes that are still in `run` */
+    /* end of the newest file, including the bytes that are still in the buffer `run` */
+    uint64_t end;
     uint64_t boundary; /* end of the last transaction in the newest file */
     struct writer_index index;
     /* The queue of indexes to rebuild; the first one is in progress. Each `..._tail` in this struct
@@ -136,7 +138,7 @@ struct writer {
     uint64_t opened_index;
     uint64_t last_index;       /* raft index of the last job */
     uint64_t checkpoint_index; /* raft index of the last checkpoint */
-    /* ordinal and size of the newest file in the last checkpoint */
+    /* running number (catalog_file.ordinal) and size of the newest file in the last checkpoint */
     uint64_t checkpoint_ordinal, checkpoint_size;
     uint64_t list; /* number N of the current list file, files.N */
     struct store_sub *subs;
@@ -165,12 +167,13 @@ struct store {
     char *index_dir;
     struct store_options options;
     /* The next members are used on any thread. */
-    /* Number of jobs that are posted and not started. While there are some, bytes in writer.run may
-     * wait, because a later job writes them. */
+    /* Number of jobs that are posted and not started. While it is not 0, the write buffer
+     * (writer.run) need not be flushed, because a later job will do that. */
     _Atomic uint64_t queued;
-    /* How far readers may read: ordinal << WATERMARK_OFFSET_BITS | offset. 0: nothing. */
+    /* How far readers may read: a file's running number (ordinal) and an offset in that file,
+     * packed by watermark_of. 0: nothing. */
     _Atomic uint64_t watermark;
-    /* ordinals of files whose index cannot be made; see storage/rebuild.c */
+    /* running numbers (ordinals) of files whose index cannot be made; see storage/rebuild.c */
     _Atomic uint64_t damaged[DAMAGED_MAX];
     /* number of damage reports that were posted to the loop and have not arrived yet */
     _Atomic unsigned damage_reports;
@@ -261,8 +264,9 @@ void writer_index_begin(struct writer *w, const struct catalog_file *file, const
 void writer_index_bytes(struct writer *w, const struct store_job *job);
 void writer_index_flush(struct writer *w); /* call this after the file's bytes are written */
 void writer_index_cut(struct writer *w);   /* call this after the file was cut to w->end */
-/* Call this before a checkpoint, when all bytes are written. Adds the hashes of the whole blocks
- * that the open transaction has filled, so that a restart need not read these blocks again. */
+/* Call this before a checkpoint, when all bytes are written. Adds to the index the hashes of the
+ * blocks of the file that the unfinished transaction has filled, so that a restart need not read
+ * these blocks again. */
 void writer_index_checkpoint(struct writer *w);
 void writer_index_sync(struct writer *w);
 /* The file is complete. Completes its index too, and calls writer_index_close. */
@@ -308,8 +312,8 @@ struct catalog_file *catalog_file_new(const char *binlog_dir, uint64_t era, cons
                                       const struct gtid_set *state_before);
 struct catalog_file *catalog_file_ref(struct catalog_file *file);
 void catalog_file_unref(struct catalog_file *file);
-/* Makes an empty catalog, for after a reset. It leaves a gap in the ordinals. So for a reader of
- * the last old file, the next new file is not the one that follows. */
+/* Makes an empty catalog, for after a reset. It leaves a gap in the running numbers (ordinals) of
+ * the files, so that a reader of the last old file does not continue with the first new one. */
 struct catalog *catalog_after_reset(const struct catalog *old);
 /* Makes a catalog without the files before number `at`. */
 int catalog_purge(const struct catalog *old, size_t at, struct catalog **out, struct errmsg *em);

@@ -226,11 +226,12 @@ struct search {
     bool (*passes)(void *arg, const struct gtid_set *set);
     void *arg;
     struct gtid_set *set; /* buffer for decoding the set of a record */
-    /* MariaDB: the GTIDs of the file up to the last place that was accepted */
+    /* MariaDB: the GTIDs of the file up to the last offset that passes() has accepted */
     struct gtid_set *state;
 };
 
-/* Does the replica have what the record adds? If so, adds it to the state (MariaDB). */
+/* Does the replica have all transactions that this index record covers? If so, adds their GTIDs to
+ * s->state (MariaDB only). */
 static bool search_accepts(struct search *s, const struct index_record *record)
 {
     if (record->vague || index_record_set(record, s->set, NULL)) {
@@ -249,7 +250,8 @@ static bool search_accepts(struct search *s, const struct index_record *record)
     return true;
 }
 
-/* Moves the walk to the first group that is not accepted as a whole. */
+/* After each INDEX_GROUP entries, a record has the union of their GTIDs. Moves `w` past the groups
+ * of entries in which the replica lacks nothing. */
 static void search_skip_groups(struct search *s, struct index_walk *w, uint64_t limit,
                                struct index_place *place)
 {

@@ -57,7 +57,9 @@ enum {
     INDEX_STEP = 64 << 10,
     INDEX_BLOCK = 1 << 20,
     INDEX_GROUP = 32, /* entries in a group */
-    INDEX_TAIL = 64,  /* the `tail` of an entry covers this many bytes before its place */
+    /* an entry has a checksum (`tail`) of this many binlog bytes before the offset that it points
+     * to */
+    INDEX_TAIL = 64,
     INDEX_HASH_SIZE = 16,
     INDEX_MAX = 1 << 30
 };
@@ -78,10 +80,11 @@ struct index_builder *index_builder_new(uint64_t era, const char *name, uint32_t
                                         uint32_t block);
 void index_builder_free(struct index_builder *b); /* NULL is allowed */
 
-/* Continues an existing index. The function keeps its records up to the last entry whose place is
- * at or below `limit`, which is a transaction end. It also keeps the hashes after that entry, for
- * blocks that end at or below `size`: the file has not changed up to there. *kept is the number of
- * bytes of `data` that these records have. Returns NULL if nothing can be used.
+/* Continues an existing index. `limit` is a transaction end in the binlog file. The function keeps
+ * the index's records up to the last entry that points to an offset at or below `limit`. It also
+ * keeps the hashes after that entry, for blocks that end at or below `size`: the file has not
+ * changed up to there. *kept is the number of bytes of `data` that these records have. Returns NULL
+ * if nothing can be used.
  *
  * Then give the bytes of the file from index_builder_at on, and the transaction ends after
  * index_builder_place. */
@@ -90,9 +93,9 @@ struct index_builder *index_builder_load(const void *data, size_t n, uint64_t er
                                          uint64_t size, size_t *kept);
 
 uint64_t index_builder_at(const struct index_builder *b); /* offset of the next byte to be given */
-/* place of the last entry; 4 if there is none */
+/* offset in the binlog file to which the last index entry points (its place); 4 if there is none */
 uint64_t index_builder_place(const struct index_builder *b);
-/* Returns the `tail` of the last entry: the CRC32C of the bytes before its place. */
+/* Returns the CRC32C of the INDEX_TAIL bytes of the binlog file before index_builder_place. */
 uint32_t index_builder_tail(const struct index_builder *b);
 
 /* Takes the next bytes of the file; the first ones have offset 0. Then give the transaction ends in
@@ -126,10 +129,11 @@ struct index_walk {
     struct cur c;
     uint32_t step, block;
     uint32_t crc;
-    uint64_t place;  /* place of the last entry that was read */
+    uint64_t place;  /* binlog offset to which the last index entry that was read points */
     uint64_t hashes; /* number of HASH records so far */
     unsigned in_group;
-    /* a record had flag 1: from there on GTIDs cannot locate a place, so all sets are empty */
+    /* A record said that from there on GTIDs cannot locate an offset, for example because a
+     * transaction has no GTID. All later GTID sets are empty. */
     bool vague;
     bool sealed;
 };
@@ -137,7 +141,8 @@ struct index_walk {
 struct index_record {
     enum index_kind kind;
     bool vague;
-    uint32_t tail;       /* ENTRY: CRC32C of the bytes before the place */
+    /* ENTRY: CRC32C of the binlog bytes just before the offset that the entry points to */
+    uint32_t tail;
     uint64_t size;       /* SEAL: size of the file */
     const uint8_t *hash; /* HASH, SEAL: hash of a part of the file */
     enum flavour flavour;
@@ -163,17 +168,19 @@ struct index_place {
     uint32_t tail;
 };
 
-/* Do the bytes before the place have the expected CRC? */
+/* Does the index entry belong to this file: do the bytes before place->offset have the CRC
+ * place->tail? */
 bool index_place_fits(struct env_file *file, const struct index_place *place);
 
-/* Finds the last entry at or below `limit`. Damage after it does not matter. */
+/* Finds the last index entry that points to an offset at or below `limit`. Damage in the index
+ * after that entry does not matter. */
 void index_find_position(const void *data, size_t n, uint64_t era, const char *name, uint64_t limit,
                          struct index_place *place);
 
-/* Finds the last entry at or below `limit` before which the replica lacks nothing. passes() says
- * whether the replica has all of `set`. For MySQL, `set` has the GTIDs between an accepted place
- * and the one in question; for MariaDB, the GTIDs from the beginning of the file to that place. If
- * passes() accepts a place, it must accept all earlier ones too.
+/* Finds the last indexed offset (place) at or below `limit` before which the replica lacks nothing.
+ * passes() says whether the replica has all of `set`. For MySQL, `set` has the GTIDs between an
+ * accepted place and the one in question; for MariaDB, the GTIDs from the beginning of the file to
+ * that place. If passes() accepts a place, it must accept all earlier ones too.
  *
  * *state: for MariaDB, the GTIDs of the file up to the place found; the caller frees it. It is NULL
  * for MySQL, and if the index cannot be read. */

@@ -10,8 +10,8 @@
  * returns to the state at the last transaction end.
  *
  * Failure modes: if GTIDs cannot describe the file (a transaction has none, numbers go back, two
- * flavours are mixed), the index gets flag 1 from there on. GTID sets that are too large set the
- * error of the output buffer, which the caller checks. */
+ * flavours are mixed), the records from there on are flagged as vague and have no GTIDs. GTID sets
+ * that are too large set the error of the output buffer, which the caller checks. */
 #include "storage/index.h"
 
 #include "protocol/base/check.h"
@@ -47,14 +47,14 @@ struct index_builder {
     uint64_t hashes_put;
     /* The next fields describe the transactions that the builder has got. */
     uint64_t end;   /* the last transaction end that was given */
-    uint64_t place; /* place of the last entry */
+    uint64_t place; /* binlog offset to which the last index entry points */
     uint32_t place_tail;
     unsigned in_group;
     bool vague;
     enum flavour flavour;
     /* GTIDs since the last entry. All three sets are NULL before the first GTID. */
     struct gtid_set *added;
-    struct gtid_set *group; /* GTIDs in the entries of the current group */
+    struct gtid_set *group; /* GTIDs in the index entries since the last INDEX_GROUP_SUM record */
     struct gtid_set *all;   /* MariaDB: GTIDs since the beginning of the file */
 };
 
@@ -244,8 +244,9 @@ void index_builder_txn(struct index_builder *b, const struct store_txn *txn)
         put_entry(b, txn->end);
     }
     if (b->hashes_put * b->block <= txn->end) {
-        /* The condition is false only after index_builder_load, while the scan comes again to
-         * transaction ends that are before the last hash in the index. */
+        /* Remember this state, so that a cut of the file can return to it. That is skipped only
+         * after index_builder_load, for transaction ends in blocks that the index has hashed
+         * already. */
         save_firm_state(b);
     }
 }
@@ -376,8 +377,9 @@ static bool load_set(struct index_builder *b, const struct index_record *record)
            gtid_set_union(b->group, set) == 0 && (!b->all || gtid_set_union(b->all, set) == 0);
 }
 
-/* Takes over an entry, and the GROUP record after it if there must be one. Returns false if the
- * index can only be continued before this entry. */
+/* Takes over an entry of the existing index. If it is the last of a group, also takes the record
+ * with the group's GTIDs that must follow. Returns false if the index can only be continued before
+ * this entry. */
 static bool load_entry(struct index_builder *b, struct index_walk *w,
                        const struct index_record *entry, uint64_t limit)
 {
@@ -441,8 +443,9 @@ struct index_builder *index_builder_load(const void *data, size_t n, uint64_t er
         }
     }
     b->end = b->place = good.place;
-    /* If `limit` is a step or more after the last entry, an entry is missing. The hashes that
-     * follow belong after that missing entry, so they cannot be used. */
+    /* The index has an entry about every `step` bytes. So if `limit` is that far after the last
+     * entry, an entry is missing. The hashes that follow belong after that missing entry, so they
+     * cannot be used. */
     bool hashes = limit >= b->place && limit - b->place < step;
     if (hashes) {
         load_hashes(b, &good, limit < size ? limit : size);

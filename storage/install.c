@@ -8,7 +8,7 @@
  * restart continues.
  *
  * Failure modes: a crash can leave some files renamed and others not. Installing again moves the
- * rest. Without the mark nothing in fetch/ is used. */
+ * rest. Nothing in fetch/ is used unless the file fetch/ready marks it as complete. */
 #include "storage/install.h"
 
 #include "protocol/base/buf.h"
@@ -38,8 +38,9 @@ char *install_path(const char *data_dir, uint64_t era, const char *name)
 struct install_context {
     struct env *env;
     const char *data_dir;
-    const struct filelist *files;       /* the list of the files to install; NULL: no file */
-    size_t from;                        /* ignore the files of the list before this number */
+    const struct filelist *files; /* the list of the files to install; NULL: no file */
+    /* only the files at this position of the list or later count */
+    size_t from;
     const char *binlog_dir, *index_dir; /* where the files and their indexes are moved to */
 };
 
@@ -109,8 +110,8 @@ int install_put_index(struct env *env, const char *data_dir, uint64_t era, const
     return index->len ? dirs_replace(env, path, index, em) : dirs_unlink(env, mem_str(path), em);
 }
 
-/* Is this the name of a file that has at least the number `from` in the list, or of the index of
- * such a file? */
+/* Does the list have this file at position `from` or later? `name` may also be that of the file's
+ * index; then *is_index is set. */
 static bool install_names_file(const struct filelist *files, uint64_t era, const char *name,
                                size_t from, bool *is_index)
 {
@@ -120,7 +121,8 @@ static bool install_names_file(const struct filelist *files, uint64_t era, const
     return store_name_ok(file) && filelist_find(files, era, file, &at) && at >= from;
 }
 
-/* Unlinks every file that is neither in the list nor the index of a file there. */
+/* Unlinks the files in `dir`. Only the binlog files that p->files has at position p->from or later
+ * stay, with their indexes. */
 static int keep_listed(const struct install_context *p, uint64_t era, const char *dir,
                        struct errmsg *em)
 {

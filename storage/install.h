@@ -33,15 +33,15 @@ char *install_path(const char *data_dir, uint64_t era, const char *name);
 int install_put_index(struct env *env, const char *data_dir, uint64_t era, const char *name,
                       const struct buf *index, struct errmsg *em);
 
-/* Removes all files from the directories fetch/ERA, except the files of this list from number
- * `from` on, and their indexes. Otherwise files that are left from an earlier fetch could be
+/* Cleans the directories fetch/ERA. A file and its index stay only if the list `files` has that
+ * file at position `from` or later. Otherwise files that are left from an earlier fetch could be
  * installed too. */
 int install_remove_others(struct env *env, const char *data_dir, const struct filelist *files,
                           size_t from, struct errmsg *em);
 
 /* Makes the directories in fetch/ durable, then marks fetch/ as complete for this raft index. */
 int install_mark(struct env *env, const char *data_dir, uint64_t index, struct errmsg *em);
-/* The index that fetch/ is complete for; 0: it is not complete. */
+/* Reads the raft index that install_mark has stored; 0: fetch/ is not marked as complete. */
 int install_marked(struct env *env, const char *data_dir, uint64_t *index, struct errmsg *em);
 
 /* For the start of the daemon: installs the files if the checkpoint is older than `install`,
@@ -49,7 +49,8 @@ int install_marked(struct env *env, const char *data_dir, uint64_t *index, struc
 int install_resume(struct env *env, const char *data_dir, const struct install *install,
                    struct errmsg *em);
 
-/* Removes the files in fetch/, the mark first. The directories stay. */
+/* Removes the files in fetch/, beginning with fetch/ready, which marks them as complete. The
+ * directories stay. */
 int install_drop(struct env *env, const char *data_dir, struct errmsg *em);
 
 #endif

@@ -24,9 +24,9 @@ enum { OLD_LIST_MAX = 1 << 30, TIMESTAMP_AT = STORE_MAGIC, TIMESTAMP_SIZE = 4 };
 
 /* ---- unlinking ---- */
 
-/* Takes over the reference `old`, which is the list in the file files.N, where N is `list`. `files`
- * are the files that stay. If `old` does not have the first of them, all files of `old` are to be
- * unlinked. */
+/* `old` is the list of binlog files from before the purge; the purge takes over the reference. It
+ * is stored in the file files.N, where N is `list`. `files` are the files that stay. If `old` does
+ * not have the first of them, all files of `old` are to be unlinked. */
 static struct purge *purge_new(struct writer *w, struct filelist *old, uint64_t list,
                                const struct filelist *files)
 {
@@ -73,8 +73,8 @@ static int unlink_one(const struct purge *p, const struct filelist_file *file, s
     return rv;
 }
 
-/* Unlinks at most `max` files. Returns 1 if there are more. Returns 0 when all of them and the old
- * list are gone, durably. */
+/* Unlinks at most `max` files. Returns 1 if there are more. Returns 0 when all purged files and the
+ * old list file that names them are gone, durably. */
 static int purge_step(struct purge *p, size_t max, struct errmsg *em)
 {
     const struct writer *w = p->writer;

@@ -137,7 +137,7 @@ int reader_open_file(struct reader *r, struct catalog_file *file, struct errmsg 
     return rv;
 }
 
-/* Enters the file after the current one. */
+/* Opens the file after the current one, and continues there. */
 static int reader_enter_file(struct reader *r, struct catalog_file *next, struct errmsg *em)
 {
     if (!r->by_gtid && next->era != r->file->era) {
@@ -150,7 +150,7 @@ static int reader_enter_file(struct reader *r, struct catalog_file *next, struct
     if (!rv && new_era && !r->have) {
         reader_await_held(r);
     } else if (!rv && r->by_gtid) {
-        /* if no place to jump to is found, the reader reads event by event */
+        /* use the index to skip what the replica has; if that fails, read event by event */
         (void)reader_find_jump(r);
     }
     return rv;
@@ -290,10 +290,10 @@ static bool mysql_replica_has(void *arg, const struct gtid_set *added)
     return gtid_set_subset(added, r->have);
 }
 
-/* Searches the index for the last place at or below offset `worth` that passes() accepts, and sets
- * r->jump. Without passes() it accepts every place. Does nothing if the jump would save less than
- * an index step. READER_INDEXING: the index must be made again first, and the file is too large to
- * be read instead. */
+/* Searches the file's index for the last transaction end at or below offset `worth` that passes()
+ * accepts, and sets r->jump to it. Without passes() it accepts every one. Does nothing if the jump
+ * would save less than the distance between two index entries. READER_INDEXING: the index must be
+ * made again first, and the file is too large to be read instead. */
 static int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
                                bool (*passes)(void *arg, const struct gtid_set *set))
 {
@@ -358,7 +358,8 @@ int reader_find_state(struct reader *r, uint64_t limit)
     return reader_search_index(r, limit, FLAVOUR_MARIADB, any_passes);
 }
 
-/* Continues at the place that was found; everything before it is left out. */
+/* Continues at the offset that was found in the index (r->jump); everything before it is left
+ * out. */
 void reader_jump(struct reader *r)
 {
     r->at = r->jump.offset;
@@ -366,7 +367,8 @@ void reader_jump(struct reader *r)
     txn_init(&r->txn);
     buf_reset(&r->window.bytes);
     if (r->at > r->limit) {
-        r->limit = r->at; /* the place is visible; reader_find_readable sets the real limit */
+        /* readers may read up to here; reader_find_readable sets the real limit */
+        r->limit = r->at;
     }
     reader_drop_reached(r, r->jump_state);
     forget_jump(r);
@@ -379,8 +381,8 @@ static void note_skipped(struct reader *r)
     snprintf(r->skipped_file, sizeof r->skipped_file, "%s", r->file->name);
 }
 
-/* Checks the first event after a jump, to prove that an event begins at that place: its checksum,
- * and the end position that it names. */
+/* The reader has jumped to an offset from the index. Proves that an event really begins there, by
+ * the event's checksum and by the end position in its header. */
 static int check_landing(struct reader *r, const struct event_header *h, const uint8_t *event,
                          struct errmsg *em)
 {
@@ -406,7 +408,7 @@ static int reader_read_gtid_list(struct reader *r, const uint8_t *event, size_t 
     return rv;
 }
 
-/* Prepares the pieces of the event that ends at r->at. */
+/* Prepares to return the large event that ends at r->at in pieces (see reader_next_piece). */
 static void reader_begin_pieces(struct reader *r, const struct event_header *h)
 {
     r->rest.at = r->at - h->size;
@@ -451,7 +453,7 @@ int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *sh
         struct event_gtid g;
         rv = event_gtid_read(&r->format, event, h.size, &g, em);
         if (!rv && r->jump.offset > r->at) {
-            reader_jump(r); /* leave out this transaction and all others up to that place */
+            reader_jump(r); /* leave out all transactions from this one up to r->jump */
             note_skipped(r);
             *show = false;
             return 0;

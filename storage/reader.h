@@ -82,8 +82,8 @@ int reader_open_near(struct store_sub *sub, uint64_t era, const char *file, uint
  * error of reader_next. */
 int reader_open_next_era(const struct reader *ended, struct reader **out, struct errmsg *em);
 int reader_find_new(struct reader *reader, struct errmsg *em);
-/* Like reader_open_next_era, but the reader returns everything, from the beginning of the era's
- * first file. */
+/* Like reader_open_next_era, but the reader leaves nothing out: it returns everything, from the
+ * beginning of the era's first file. */
 int reader_open_next_whole(const struct reader *ended, struct reader **out, struct errmsg *em);
 
 /* Opens a reader for a replica that has the transactions `have` (copied). For MySQL that is a set;

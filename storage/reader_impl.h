@@ -44,7 +44,8 @@ struct reader {
     /* for leaving out transactions that the replica has */
     bool by_gtid;
     bool leaving_out; /* the reader is skipping the current transaction */
-    bool crossed;     /* this is a reader by position that came from an older era */
+    /* the reader was opened by file and position, and has come from an older era */
+    bool crossed;
     /* The GTIDs that the cluster had before the era of the file. NULL in the first era, and for
      * MySQL readers by GTID. */
     struct gtid_set *held;
@@ -52,12 +53,14 @@ struct reader {
     /* MariaDB: the reader has entered an era after the first one, and has not read the GTID state
      * at the head of its first file there yet. */
     bool arriving;
-    /* MariaDB: the reader has just read that state. At the next transaction it must look into the
-     * index for a place to jump to. */
+    /* MariaDB: the reader has just read the GTID state at the head of an era's first file. At the
+     * next transaction it must search the index for an offset to skip to. */
     bool look;
     /* MySQL: the replica's set. Each transaction that the reader returns is added. */
     struct gtid_set *have;
-    struct awaited *unreached; /* MariaDB: at most one for each domain, in any order */
+    /* MariaDB: the replica's GTIDs that the reader has not come to yet; at most one for each
+     * domain */
+    struct awaited *unreached;
     size_t n_unreached;
     bool strict, hole;
     struct gtid asked; /* the replica's GTID that an error is about; see reader_missing_gtid */
@@ -120,8 +123,8 @@ int reader_find_position(struct reader *r, uint64_t position);
 void reader_jump(struct reader *r);
 int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *show,
                 struct errmsg *em);
-/* Sets jump and jump_state to the last place in the index at or below `limit`, if there is one.
- * Returns 0 or READER_INDEXING. */
+/* Sets r->jump to the last indexed offset at or below `limit`, if there is one, and r->jump_state
+ * to the file's GTIDs before it. Returns 0 or READER_INDEXING. */
 int reader_find_state(struct reader *r, uint64_t limit);
 
 /* ---- reader_position.c: MariaDB */
@@ -135,14 +138,15 @@ void reader_await_held(struct reader *r);
  * one. NULL: the file has none. */
 void reader_take_head_state(struct reader *r, const struct gtid_set *head);
 bool reader_position_has(struct reader *r, const struct gtid *gtid);
-/* The reader continues after `state`, the GTIDs of the file up to some place. Removes the awaited
- * GTIDs that are the last of their domain there. Everything after that is new in these domains. */
+/* The reader continues after `state`, the GTIDs of the file up to some place. If the replica's GTID
+ * in a domain is the last one of that domain in `state`, the reader stops waiting for it:
+ * everything that follows in this domain is new to the replica. */
 void reader_drop_reached(struct reader *r, const struct gtid_set *state);
 /* `state` has the GTIDs of the file up to some place. Does the replica have them all, so that the
  * reader may continue there? `arg` is the reader. */
 bool reader_position_passes(void *arg, const struct gtid_set *state);
-/* Called at the end of the log. Returns READER_DIVERGED if the reader has not come to an awaited
- * GTID, although the log has higher numbers of its domain. */
+/* Called at the end of the log. Returns READER_DIVERGED if the reader has not come to a GTID of the
+ * replica's position, although the log has higher numbers of its domain. */
 int reader_position_diverged(struct reader *r, struct errmsg *em);
 
 /* ---- reader_window.c */

@@ -32,8 +32,8 @@ void reader_close(struct reader *r)
 }
 
 /* Moves to the first event at or after the position. Reads the format description, jumps to the
- * last place before the position that the index has, and reads the events from there. So the reader
- * knows whether the position is inside a transaction. */
+ * last indexed offset before the position, and reads the events from there. So the reader knows
+ * whether the position is inside a transaction. */
 static int reader_walk_to(struct reader *r, uint64_t position, struct errmsg *em)
 {
     struct reader_event ev;
@@ -273,8 +273,9 @@ int reader_open_gtid(struct store_sub *sub, const struct gtid_set *have, struct 
 /* ---- which GTIDs a binlog has up to a place ---- */
 
 /* The result is the union of three parts: the state at the head of the file, the GTIDs up to the
- * last place in its index before the requested one, and the GTIDs from there on. Failure modes: the
- * errors of reader_open_position, and errors while reading the remaining events. */
+ * last indexed offset before the requested position, and the GTIDs from that offset to the
+ * position. Failure modes: the errors of reader_open_position, and errors while reading the
+ * remaining events. */
 
 /* Adds the GTIDs of the events from the reader's place up to `position`. */
 static int add_up_to(struct reader *r, uint64_t position, struct gtid_set *state, struct errmsg *em)

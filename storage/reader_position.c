@@ -28,9 +28,10 @@ static bool is_at_or_after(const struct gtid *gtid, const struct gtid *other)
     return gtid->server == other->server && gtid->gno >= other->gno;
 }
 
-/* Notes that the reader has read the GTID `seen`, which is not the awaited one. In a new era,
- * higher numbers prove nothing until the reader has passed a->end, the last GTID that the cluster
- * had: the new source logged them before it became the source. */
+/* The reader waits for the replica's GTID (a->gtid), and has read another one, `seen`. A number
+ * that is as high or higher suggests that the replica has diverged. In a new era, such numbers
+ * prove nothing until the reader has passed a->end, the last GTID that the cluster had: the new
+ * source logged them before it became the source. */
 static void note_seen_gtid(struct awaited *a, const struct gtid *seen)
 {
     if (a->gtid.domain != seen->domain) {
@@ -108,8 +109,8 @@ static bool awaits_domain(const struct reader *r, uint32_t domain)
     return i < r->n_unreached;
 }
 
-/* If a replica is ahead of the older eras in a domain, its own GTID there remains the awaited
- * one. */
+/* If the replica's GTID in a domain is beyond the end of the older eras, the reader keeps waiting
+ * for that GTID, not for the end of those eras. */
 void reader_await_held(struct reader *r)
 {
     struct gtid gtid;
@@ -165,8 +166,8 @@ bool reader_position_has(struct reader *r, const struct gtid *gtid)
             note_seen_gtid(a, gtid);
             return true;
         }
-        /* If the number is higher, the awaited one was skipped in the log. So the replica lacks
-         * this transaction. */
+        /* This is the replica's own GTID, or a later one because the log skips that number. In the
+         * second case the replica lacks this transaction. */
         bool same = gtid->gno == a->gtid.gno;
         r->hole = !same && !a->unlogged && a->prior && r->strict;
         r->asked = a->gtid;

@@ -25,7 +25,8 @@
 #include <string.h>
 
 enum {
-    RUN_BYTES = 64 << 10, /* a run ends with the transaction that brings it to this size */
+    /* reader_next_run stops after the transaction that brings its result to this size */
+    RUN_BYTES = 64 << 10,
     /* max bytes of the array with the sizes of all events in a run */
     RUN_SIZES_MAX = (2 * RUN_BYTES / EVENT_HEADER_SIZE + 1) * sizeof(uint32_t),
     GTID_UUID_AT = EVENT_HEADER_SIZE + 1,
@@ -34,8 +35,8 @@ enum {
 
 /* ---- checked parts of files ---- */
 
-/* Each of these functions returns 0 or an error. *part may be NULL in both cases: there is no such
- * part. */
+/* A part is a range of a binlog file that was read into memory. The part_... functions return 0 or
+ * an error. Even with 0, *part may be NULL: no such range could be read and checked. */
 
 static int part_read(struct reader *r, uint64_t start, size_t n, struct part **part,
                      struct errmsg *em)
@@ -79,7 +80,8 @@ static int part_of_block(struct reader *r, uint64_t at, struct part **part, stru
 static int part_of_events(struct reader *r, struct part **part, struct errmsg *em)
 {
     uint64_t left = r->limit - r->at;
-    /* If a block with a hash follows, only the transaction that leads into that block is needed. */
+    /* Read little if the index has hashes for this region of the file. Then only the transaction
+     * that crosses into the next hashed block is needed; that block is read as a whole later. */
     size_t most = r->at < r->hashes.size ? RUN_BYTES / 4 : 2 * RUN_BYTES, at = 0;
     size_t n = left < most ? (size_t)left : most;
     *part = NULL;
@@ -114,7 +116,9 @@ static struct part *part_find(const struct reader *r, uint64_t at, bool block)
     return NULL;
 }
 
-/* Gives the cached part at `at`, or reads it if there is none. With `again`, always reads it. */
+/* Gives the cached range of the file that contains offset `at`, or reads one if none is cached.
+ * With `again`, always reads. `block`: a whole block, checked by its hash in the index; otherwise
+ * single events, checked by their checksums. */
 static int part_get(struct reader *r, uint64_t at, bool block, bool again, struct part **part,
                     struct errmsg *em)
 {
@@ -180,10 +184,11 @@ static bool take_gtid(struct reader *r, struct range *range, const uint8_t *even
 
 struct found {
     size_t n, events;
-    bool cut; /* the next transaction begins in the part and goes on after its end */
+    /* the next transaction begins in the bytes that were read, but does not end in them */
+    bool cut;
 };
 
-/* Finds the transactions at the reader's place. */
+/* Finds the whole transactions that follow r->at in `part`, a range of the file in memory. */
 static struct found find_run(struct reader *r, const struct part *part, size_t max,
                              const bool unusual[256])
 {
@@ -241,10 +246,11 @@ int reader_next_run(struct reader *r, size_t max, const bool unusual[256], struc
                                                                          : FLAVOUR_MYSQL);
         r->run_sizes.max = RUN_SIZES_MAX;
     }
-    /* First try a block. If it has no hash, or the next transaction goes on after its end, try
-     * single events: first those that are kept already, then newly read ones. */
+    /* Up to three attempts to get checked bytes. 0: a whole block of the file, checked by its hash
+     * in the index. If it has no hash, or the next transaction does not end in it, use events that
+     * are checked one by one: 1: cached ones, 2: newly read ones. */
     struct part *part = NULL;
-    /* the part begins at the reader's place, so reading it again gives nothing new */
+    /* true: `part` begins at r->at, so reading it again gives nothing new */
     bool fresh = false;
     rv = 0;
     int first = r->limit - r->at < 2 * RUN_BYTES; /* do not read a whole block for a few bytes */

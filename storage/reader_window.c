@@ -66,7 +66,8 @@ void reader_forget_hashes(struct reader *r)
     memset(&r->hashes, 0, sizeof r->hashes);
 }
 
-/* Takes the hashes of blocks up to `size`. Later bytes may be cut and replaced by others. */
+/* Copies from the index the hashes of the file's blocks, but only up to offset `size`: later bytes
+ * may still be cut and replaced by others. */
 static void reader_take_hashes(struct reader *r, const struct buf *index, uint64_t size)
 {
     struct index_walk w;

@@ -72,7 +72,8 @@ static int rebuild_replace_index(struct rebuild *job, struct errmsg *em)
     return rv ? rv : dirs_replace(env, path, out, em);
 }
 
-/* Without this check, a new index would make damaged bytes look sound. */
+/* Compares the file's checksum with the one that the cluster agreed on. Without this check, a new
+ * index would make damaged bytes look sound. */
 static int rebuild_check_sum(struct writer *w, const struct rebuild *job, struct errmsg *em)
 {
     struct filelist_file file;

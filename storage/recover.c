@@ -132,8 +132,8 @@ static int remove_all_later(struct writer *w, const struct filelist *files,
 
 /* ---- the list of names ---- */
 
-/* Cuts the text file after the line of the era's newest file. E_CORRUPT: it is missing, or the
- * lines before that are not the expected ones. */
+/* Cuts the text file that lists an era's binlog files (.index) after the line of the newest one.
+ * E_CORRUPT: it is missing, or the lines before that are not the expected ones. */
 static int cut_names(struct writer *w, const char *path, const struct buf *want, struct errmsg *em)
 {
     LOCAL_FILE(f);
@@ -264,7 +264,8 @@ int recover(struct writer *w, struct checkpoint *cp, struct filelist **files, st
     rv = rv ? rv : purge_resume(w, cp->list, *files, &torn, em);
     rv = rv || !torn ? rv : sweep(w, *files, em);
     rv = rv ? rv : mend_names(w, *files, em);
-    /* Cut the list last, because its end says which files to remove. */
+    /* Cut the list of files last: its records after the checkpoint name the files to remove, and
+     * are needed again if this start is interrupted. */
     rv = rv ? rv : checkpoint_cut_list(w->env, w->binlog_dir, cp, em);
     if (rv) {
         filelist_unref(*files);

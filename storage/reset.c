@@ -135,7 +135,7 @@ static int reset_move_all(struct writer *w, const struct filelist *old, const ch
     return rv ? rv : env_sync_dir(w->env, w->binlog_dir, em);
 }
 
-/* Removes the note last, because it tells a restart that there is work left. */
+/* Removes the file binlog/reset last, because it tells a restart that the reset is not finished. */
 static int reset_finish(struct writer *w, uint64_t list, struct errmsg *em)
 {
     int rv = dirs_unlink(w->env, checkpoint_list_path(w->binlog_dir, list - 1), em);
@@ -173,7 +173,7 @@ static int reset_continue(struct writer *w, const struct reset_note *note, struc
     struct filelist *old;
     bool torn = false;
     int rv = purge_load_list(w->env, w->binlog_dir, note->list - 1, &old, &torn, em);
-    if (rv == E_NOTFOUND) { /* everything was moved, only the note is left */
+    if (rv == E_NOTFOUND) { /* everything was moved; only the file binlog/reset is left */
         return reset_finish(w, note->list, em);
     }
     env_log(w->env, ENV_INFO, "resuming an interrupted source reset name=%s", note->keep);
@@ -193,7 +193,8 @@ int reset_resume(struct writer *w, uint64_t list, struct errmsg *em)
     if (note.list == list) {
         return reset_continue(w, &note, em);
     }
-    /* The checkpoint of that reset was not written. The raft log brings the reset again. */
+    /* The node stopped before the reset had written its checkpoint, so nothing was moved. The reset
+     * is repeated when its entry in the raft log is applied again. */
     rv = dirs_unlink(w->env, mem_printf("%s/reset", w->binlog_dir), em);
     return rv ? rv : env_sync_dir(w->env, w->binlog_dir, em);
 }

@@ -28,8 +28,9 @@ int scan_window_load(struct scan_window *window, struct env_file *file, uint64_t
 
 struct scan;
 
-/* Opens a scan of the events from `from` (a place of the index, or 4) to `to`. The builder gets all
- * bytes from its index_builder_at on. The caller still owns the builder. */
+/* Opens a scan of the events from offset `from` (4, or an offset that an index entry points to) to
+ * offset `to`. The builder gets all bytes from its index_builder_at on. The caller still owns the
+ * builder. */
 int scan_open(struct env *env, const char *path, struct index_builder *builder, uint64_t from,
               uint64_t to, struct scan **out, struct errmsg *em);
 void scan_close(struct scan *scan); /* NULL is allowed */

@@ -55,7 +55,8 @@ struct store_txns {
 /* Sizes that tests with small files can set. 0: the default. If the struct is NULL, all sizes are
  * the defaults. */
 struct store_options {
-    uint32_t index_step;  /* min bytes of the file between the places of two index entries */
+    /* min distance in the binlog file between two offsets that the index has */
+    uint32_t index_step;
     uint32_t index_block; /* bytes of the file that one hash covers */
     /* Bytes of a file that a reader may read to find its starting point, if there is no usable
      * index. If it would have to read more, it waits for a new index. */
@@ -123,9 +124,10 @@ struct install;
 void store_install(struct store *store, const struct install *install, void (*done)(void *arg),
                    void *arg);
 
-/* Moves all files to binlog/old/KEEP/ERA on this node and forgets their GTIDs. `keep` is a name
- * that store_keep_ok accepts. The next file must have a higher era. A reader of one of the old
- * files can read it to its end. After that it gets READER_PURGED, as soon as a new file exists. */
+/* store_reset moves all files to binlog/old/<keep>/ERA on this node and forgets their GTIDs. `keep`
+ * is a name that store_keep_ok accepts. The next file must have a higher era. A reader of one of
+ * the old files can read it to its end. After that it gets READER_PURGED, as soon as a new file
+ * exists. */
 enum { STORE_KEEP_SIZE = 64 };
 /* Is this a valid name for `keep`? It may have letters and digits, and after the first character
  * also "-", "_" and ".". */

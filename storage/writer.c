@@ -206,8 +206,8 @@ void writer_add_file(struct writer *w, struct store_job *job)
     sync_newest(w);
     close_newest(w);
     struct catalog *next = catalog_extend(w->catalog, w->end, job->sum, job->file);
-    /* Do this before the file is created. Then a restart after a crash knows which file to
-     * remove. */
+    /* Add the file to the list on disk before it is created. Then a restart after a crash knows
+     * which file to remove. */
     writer_die_if(w,
                   checkpoint_extend_list(w->env, w->binlog_dir, w->list,
                                          filelist_size(w->catalog->files), next->files, &w->em),
@@ -269,7 +269,7 @@ void writer_append(struct writer *w, struct store_job *job)
     writer_index_bytes(w, job);
     *(w->waiting ? w->waiting_tail : &w->waiting) = job;
     w->waiting_tail = &job->next;
-    /* If more jobs are queued, one of them will write the run. */
+    /* If more jobs are queued, leave the bytes in the buffer: one of those jobs will flush it. */
     if (atomic_load(&w->store->queued) == 0) {
         writer_flush(w);
     }

@@ -54,7 +54,8 @@ struct control {
     struct purge_find *purges;    /* sql_purge.c: PURGE statements that wait */
     /* sql_run.c: statements that wait for a GTID or until a certain time */
     struct sql_waiting *waiting;
-    struct judge_run *judging; /* errant.c: verdicts that wait until their alarm is committed */
+    /* errant.c: answers about errant replicas that wait until their alarm is committed */
+    struct judge_run *judging;
     struct trial_login *trial_logins; /* sql_source.c: trial logins at the source */
     /* errant.c: judges replicas that have more than this node; NULL in some tests: nobody judges
      * them */

@@ -56,8 +56,9 @@ typedef void judge_done(void *arg, const struct judge_verdict *verdict);
 struct judge_run {
     struct judge_run *next; /* list of runs whose alarm is being proposed */
     struct control *control;
-    /* what.set becomes smaller with each step: first the GTIDs that the cluster holds are removed,
-     * then those that the source has or that are not errant */
+    /* what.set begins as the replica's GTIDs that its node lacks, and shrinks to the errant ones:
+     * first the GTIDs that the cluster holds are removed, then those that the source has or that
+     * come from a second source of the replica */
     struct judge_case what;
     bool refused;
     judge_done *done; /* NULL: the answer was sent */
@@ -152,8 +153,8 @@ static void put_alarm(const struct judge_run *c, struct entry_alarm *e)
     e->alarm.until = now;
     snprintf(e->alarm.source, sizeof e->alarm.source, "%s", c->what.name);
     format_errant(c, e->alarm.from, sizeof e->alarm.from);
-    /* The number of errant transactions may be unknown: MariaDB's state does not tell with which
-     * sequence number a server began. */
+    /* The number of errant transactions may be unknown: MariaDB's GTID state has only the last
+     * sequence number of each server, not the first. */
     char count[24] = "";
     if (gtid_lacking_is_known(c->what.set, held_by_cluster(c))) {
         snprintf(count, sizeof count, "%" PRIu64 " ", n);
@@ -214,8 +215,9 @@ static void propose_errant(struct judge_run *c)
 {
     struct entry_alarm e;
     put_alarm(c, &e);
-    /* The replica has an alarm already, so nothing needs to be proposed. Only a refusal is proposed
-     * in any case, because it needs the proof that this node still leads. */
+    /* ALARM_END from put_alarm means that the replica has an alarm already, so no entry is needed.
+     * If the replica is refused, propose the entry anyway: its commit proves that this node still
+     * leads. */
     if (e.verb == ALARM_END && !c->refused) {
         judge_end(c, NULL);
         return;
@@ -506,8 +508,8 @@ static void take_verdict(struct errant *e, struct suspect **at, const struct jud
     }
     serve_suspect(e, s);
     gtid_set_free(s->ahead);
-    /* The leader is asked again only when this node holds these transactions, too. That ends the
-     * alarm. */
+    /* Ask the leader again only when this node holds the errant transactions, too. The leader then
+     * finds nothing errant, and ends the alarm. */
     s->ahead = gtid_set_copy(verdict->errant);
     s->ask_at = UINT64_MAX;
 }
@@ -549,7 +551,7 @@ static void ask_about_suspect(struct errant *e, struct suspect *s)
 /* ---- every second ---- */
 
 /* Has the replica read transactions that a rewind has cut from an old master? Then it is not served
- * without a verdict, however long that takes. */
+ * until the leader has judged it, however long that takes. */
 static bool has_cut_gtids(const struct errant *e, const struct suspect *s)
 {
     LOCAL_BUF(cuts, ENTRY_MAX);

@@ -112,8 +112,8 @@ static void leader_replied(void *arg, int status, struct cur *answer)
     }
     char text[512];
     /* Run the statement here in two cases. E_AGAIN: this node leads by now. `moved`: the statement
-     * is a SWITCHOVER, and the old leader closed the connection before it replied. Then this node
-     * waits until it knows the new leader. */
+     * moves the leadership (ALTER CLUSTER LEADER), and the old leader closed the connection before
+     * it replied. Then this node waits until it knows the new leader. */
     bool moved = status == E_RESET && request->move.from;
     if (status == E_AGAIN || moved) {
         e->request = NULL;

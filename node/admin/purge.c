@@ -31,7 +31,8 @@ static const char JUST_STARTED[] = "started ";
 
 struct need_search {
     /* Bytes before a replica's position that it may not have received yet (setting replica_margin).
-     * They do not count if the replica is `settled`: see serve_need. */
+     * The margin is not applied to a replica that has certainly received everything (`settled`: see
+     * serve_need). */
     uint64_t margin;
     const struct filelist *files;
     /* the oldest file that is needed, as its place in `files`; filelist_count(files): none is
@@ -204,8 +205,9 @@ bool purge_alarm(const struct control *control, const struct purge_plan *plan,
     }
     bool much = most && held > most;
     if (open ? much : !much || !plan->replica[0]) {
-        /* An open alarm ends only when fewer bytes are held back, whatever the reason. For example,
-         * a node that was just restarted holds back all files, and names no replica. */
+        /* Nothing changes. An open alarm stays while too many bytes are kept from being purged,
+         * even if no replica is named as the reason. For example, a node that was just restarted
+         * keeps all files. */
         return false;
     }
     *e = (struct entry_alarm){.verb = much ? ALARM_BEGIN : ALARM_END};
@@ -215,7 +217,8 @@ bool purge_alarm(const struct control *control, const struct purge_plan *plan,
         return true;
     }
     filelist_get(state->files, plan->wanted, &stays);
-    /* The source has chosen this name, and the operator will copy the command that contains it. */
+    /* Replace unsafe characters: the file name comes from the source, and the operator will copy a
+     * command that contains it. */
     session_clean_name(stays.name);
     e->alarm.kind = ALARM_FILES_HELD;
     e->alarm.since = env_wall(control->loop);

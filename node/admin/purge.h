@@ -24,10 +24,10 @@ struct purge_plan {
  * just ended; a member that has not answered it counts as unreachable. */
 void purge_plan(const struct control *control, size_t wanted, bool force, struct purge_plan *plan);
 
-/* There is an alarm while a replica needs many bytes of files that are due (setting
- * replica_holds_most). Must this alarm begin or end now? True: `e` is the entry to propose. `plan`
- * must be for the files that are due by age or total size (see below), not for those of a PURGE
- * statement. */
+/* There is an alarm while a replica keeps more than replica_holds_most bytes of expired files from
+ * being purged. Must this alarm begin or end now? True: `e` is the entry to propose. `plan` must be
+ * for the files that have expired by age or total size (see struct retention), not for those of a
+ * PURGE statement. */
 bool purge_alarm(const struct control *control, const struct purge_plan *plan,
                  struct entry_alarm *e);
 

@@ -24,8 +24,8 @@ enum sql_outcome sql_execute(struct sql_session *session, const char *text, size
 enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply *from_loop,
                                       struct reply *reply, struct sql_statement **statement);
 
-/* Checks a statement that is to be prepared, and finds the question marks of its parameters. The
- * caller frees *marks. False: *reply has the error. */
+/* Checks a statement that is to be prepared, and finds the question marks of its parameters. *marks
+ * gets their positions in the text; the caller frees it. False: *reply has the error. */
 bool sql_prepare(struct sql_session *session, const char *text, size_t n, struct reply *reply,
                  size_t **marks, size_t *n_marks);
 
@@ -35,10 +35,10 @@ void sql_run(struct control *control, struct sql_request *request);
 /* Call this when this node has applied a log entry: statements may be waiting for its GTIDs. */
 void sql_wait_applied(struct control *control);
 /* Called when this node sends a statement to the leader. Remembers who leads, if the statement is a
- * SWITCHOVER. */
+ * switchover (ALTER CLUSTER LEADER). */
 void sql_switchover_begins(struct control *control, struct sql_request *request);
-/* Called if the connection to the leader was lost before it answered a SWITCHOVER. Then run the
- * statement on this node: it only waits until this node knows the new leader. */
+/* Called if the connection to the leader was lost before it answered ALTER CLUSTER LEADER. Then run
+ * the statement on this node: it only waits until this node knows the new leader. */
 void sql_switchover_watch(struct control *control, struct sql_request *request);
 /* Called when the node closes: replies to all waiting statements. */
 void sql_wait_stop(struct control *control);

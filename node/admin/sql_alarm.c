@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Puts an alarm that only this node knows. It ends by itself, so it has no number and cannot be
+/* Puts an alarm that only this node knows. It ends by itself, so it has no id and cannot be
  * acknowledged. */
 __attribute__((format(printf, 5, 6))) static void put_local_alarm(struct table *table,
                                                                   const char *kind,

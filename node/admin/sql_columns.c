@@ -155,9 +155,8 @@ static void check_event(struct column_search *s, const struct event_format *f, c
     }
 }
 
-/* Ends the search without a result, because something could not be read. It may contain a newer
- * event of the table than the one that was found, and then the columns of that one may be out of
- * date. */
+/* Ends the search without a result, because a part of the binlog could not be read. That part may
+ * have a newer TABLE_MAP event of the table, so the columns found so far may be out of date. */
 static void give_up_search(struct column_search *s)
 {
     buf_reset(&s->found);

@@ -77,8 +77,8 @@ void sql_show_all_logs(struct sql_call *call)
         if (last && state->executed) {
             after = gtid_set_copy(state->executed);
         }
-        /* Remove marks from the state. The state at the beginning of a new era may contain them,
-         * and they are not real GTIDs (protocol/gtid.h). */
+        /* Remove the pseudo-GTIDs with server id 0. They stand for transactions that a new MariaDB
+         * source has applied but never logged (see gtid_unlogged_marks). */
         gtid_set_free(after ? gtid_unlogged_take(after) : NULL);
         put_added_gtids(table, before, after);
         gtid_set_free(before);

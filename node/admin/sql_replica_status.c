@@ -63,7 +63,8 @@ static void put_old_name(struct buf *b, const char *name)
     }
 }
 
-/* Returns the character for the type, which for some columns depends on the version of MariaDB. */
+/* Returns the character that gives a column's type (see table_typed_column). ! ? and * stand for
+ * types that MariaDB 11.6 has changed. */
 static char type_mark(char mark, bool since_11_6)
 {
     switch (mark) {

@@ -260,8 +260,8 @@ struct sql_waiting {
     size_t n;
 };
 
-/* Has the client disconnected? A statement without a GTID may come from another member. Its session
- * is not on this node, so it never counts as disconnected. */
+/* Has the client disconnected? Checked only for statements that wait for a GTID. The others may
+ * come from another member, so their session need not be on this node. */
 static bool is_waiter_gone(const struct control *control, const struct waiter *waiter)
 {
     uint32_t id = waiter->request->connection_id;

@@ -44,7 +44,8 @@ enum {
     GIVEN_COMPRESSION = 512,
     GIVEN_EXACT_MODE = 1024, /* the TLS mode was given by its name, not only by SOURCE_SSL=1 */
     GIVEN_PUBLIC_KEY = 2048,
-    /* These must not change while the source is followed. The others are for the login. */
+    /* These options must not change while the source is followed. All other options only concern
+     * the login, and may change. */
     GIVEN_PLACE = GIVEN_HOST | GIVEN_PORT | GIVEN_START
 };
 
@@ -127,8 +128,8 @@ static void sql_try_login(struct sql_call *call, const struct source_settings *s
     call->later = true;
     source_get_status(call->control->source, &link);
     if (link.phase == SOURCE_OFF) {
-        /* The link is not in use, so link.addr is not a single address. Try the first one that is
-         * configured. */
+        /* The source is not being followed, so link.addr may be a whole list of hosts. Try the
+         * first host of the list. */
         (void)source_candidate(settings, 0, &link.addr);
     }
     r->client = client_open(call->control->loop, settings, cluster_seal_key(call->control->cluster),
@@ -570,8 +571,8 @@ static bool build_reset(struct control *control, const void *what, struct reply 
     if (old && old->running) {
         return refuse_while_running(control, reply);
     }
-    /* RESET REPLICA without ALL resets the position on a server. Here the position is the end of
-     * the files, which stay. */
+    /* On a database server, RESET REPLICA without ALL resets the replication position. Here it does
+     * nothing: our position is always the end of our binlog files, and they stay. */
     if (!old || !all) {
         reply_ok(reply);
         if (old) {

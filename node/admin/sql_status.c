@@ -190,7 +190,7 @@ static void put_source(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(source_phase), source_phase_text(source->phase));
     TABLE_ROW(t, NAME(source_error), source->error);
     TABLE_ROW(t, NAME(source_semi_sync), source->semi_sync ? "yes" : "no");
-    /* How far do the nodes' files equal those of the source? */
+    /* In which sense are the nodes' binlog files identical to the source's? */
     TABLE_ROW(t, NAME(source_identity),
               !set ? ""
               : source->encrypted

@@ -43,8 +43,8 @@ static bool contains_all_before(const struct gtid_set *before, const struct gtid
     return true;
 }
 
-/* Returns the newest era that began when `start` already contained all earlier transactions. A
- * cluster that begins there misses nothing. If no era is like that, returns the oldest one. */
+/* Returns the newest era such that the GTID set `start` contains all transactions before that era.
+ * A cluster that begins there misses nothing. If no era is like that, returns the oldest one. */
 static size_t era_for_gtids(const struct state *state, const struct gtid_set *start)
 {
     for (size_t i = state->n_eras; i > 1; i--) {
@@ -87,8 +87,8 @@ static bool split_position(const char *at, char *name, size_t size, uint64_t *po
     return true;
 }
 
-/* Did this era bring no new transaction? Then the other cluster would find no file in it that has
- * something it lacks. */
+/* Did this era bring no new transaction? Then a cluster that follows this node would find no file
+ * in it that has something it lacks. */
 static bool is_era_without_transactions(const struct state *state, size_t i)
 {
     LOCAL_GTIDS(before) = NULL;

@@ -115,7 +115,7 @@ static int cross_era(struct dump *d)
         return copy_next_era(d);
     }
     if (d->era) {
-        /* The reader is the leader of another cluster. It copies the files of the next era whole,
+        /* The client is the leader of another cluster. It copies the files of the next era whole,
          * as a new era, so it has to connect anew. */
         (void)err_set(&em, E_CLOSED, "the era ends here, and the next one has another source");
         dump_drop(d, E_CLOSED, &em);
@@ -138,15 +138,16 @@ static int cross_era(struct dump *d)
 static void dump_reader_failed(struct dump *d, int rv, const struct errmsg *em)
 {
     if (rv == READER_DIVERGED && d->ahead) {
-        /* This node does not have the GTID, but another one may have it: the leader has not
-         * confirmed that nobody does. The replica will try again. */
+        /* The replica has a GTID that this node lacks. Another node may have it: the leader has not
+         * found it errant. So only close the connection, and the replica tries again. */
         dump_drop(d, rv, em);
     } else if (rv == READER_DIVERGED || rv == READER_HOLE) {
         dump_fail_gtid(d, rv, reader_missing_gtid(d->reader));
     } else if (rv == READER_PURGED && d->gtid_flavour == FLAVOUR_NONE) {
-        /* Only a replica by position gets this error. A replica by GTID may lack nothing: perhaps
-         * it was ahead of this node, which has fetched newer files since. Its connection is closed,
-         * and it tries again. */
+        /* The next file was purged. Only a replica that reads by position gets this error. One that
+         * reads by GTID may lack nothing: perhaps it was ahead of this node, which has fetched
+         * newer files since. For such a replica the branch below closes the connection, and it
+         * tries again. */
         dump_fail(d, DUMP_ERROR_NO_NEXT);
     } else {
         dump_drop(d, rv, em);
@@ -274,8 +275,9 @@ static void send_heartbeat(struct dump *d)
     if (d->phase == DUMP_NO_PLACE_FORMAT && !dump_is_over(d)) {
         dump_put_heartbeat(d, d->named_era, d->file, d->position);
     } else if (d->reader && d->at > EVENT_MAGIC_SIZE) {
-        /* The replica has the format description of this file. The heartbeat names the place up to
-         * which the replica has got events: the reader may be in a later file already. */
+        /* The heartbeat names the file and position up to which events were sent, because the
+         * replica has the format description of that file. d->reader may be in a later file
+         * already. */
         dump_put_heartbeat(d, d->at_era, d->at_file, d->at);
     }
     if (!dump_is_over(d)) {
@@ -305,7 +307,8 @@ static void heartbeat_timer_fired(struct env_timer *timer)
 
 /* ---- life ---- */
 
-/* Called when the replica's transactions have been judged, or need no judgement. */
+/* Called when the check for errant transactions (node/admin/errant.h) lets the replica go on, or is
+ * not needed. */
 static void dump_continue(struct dump *d)
 {
     if (d->non_block) {
@@ -353,15 +356,17 @@ void dump_begin(struct session *s, const struct packet *packet)
     }
 }
 
-/* If a replica has GTIDs that this node does not hold, the loop judges only this many intervals of
- * them. The limit is there because the loop also acknowledges commits, and must not be blocked. The
- * other intervals are judged when the replica connects again and this node holds the first ones. */
+/* If a replica has GTIDs that this node does not hold, only this many intervals of them are checked
+ * for errant transactions. The limit is there because the loop also acknowledges commits, and must
+ * not be blocked. The other intervals are checked when the replica connects again and this node
+ * holds the first ones. */
 enum { AHEAD_MAX = 1000 };
 
 void dump_held(struct dump *d, const struct gtid_set *held)
 {
-    /* A MariaDB state seems to hold a GTID that was cut, as soon as the same server has been the
-     * master again. So the loop would not find this replica errant. */
+    /* Refuse a MariaDB replica that has transactions which a rewind has cut from an old master.
+     * errant.c would miss them if that server has been the master again: a MariaDB GTID state seems
+     * to contain every lower sequence number of the same server. */
     LOCAL_GTIDS(cut) = gtid_find_cut(d->session->worker->view->cuts, d->have);
     if (cut && held && gtid_set_flavour(cut) == FLAVOUR_MARIADB && gtid_set_subset(cut, held)) {
         dump_judged(d, SERVE_ERRANT, cut);

@@ -18,12 +18,13 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Which errors end with the place: "; the first event ... the last event read ...". */
+/* When does an error text end with the dump's files and positions, as in "; the first event ... the
+ * last event read ..."? */
 enum error_place {
     PLACE_NONE,
     PLACE_ALL,
-    /* Only if the source is MariaDB or MySQL 5. If no event was sent yet, the last position is
-     * 4. */
+    /* Only if the source is MariaDB or MySQL 5. If no event was sent yet, the text gives 4, the
+     * start of a file, as the last position. */
     PLACE_OLDER_AT_4
 };
 

@@ -24,7 +24,7 @@ enum dump_mode {
 
 /* The phases of a dump. A "place" is a binlog file and a position in it. */
 enum dump_phase {
-    DUMP_JUDGING, /* waits for the verdict on the replica's transactions */
+    DUMP_JUDGING, /* waits for the check for errant transactions */
     /* Waits until this node has everything that was committed when the dump began. */
     DUMP_CATCHING_UP,
     /* opens the reader at the place where the replica wants to begin */
@@ -51,10 +51,10 @@ struct dump {
     char file[DUMP_FILE_MAX + 1];
     bool bad_name;
     uint64_t position;
-    /* Set if the reader is the leader of another Holdfast cluster: it reads this era, and no later
+    /* Set if the client is the leader of another Holdfast cluster: it reads this era, and no later
      * one. 0: the newest era that has the file. */
     uint64_t era;
-    /* The reader asked for ERA/FILE or ERA.FILE. So it gets the names of all files in this form,
+    /* The client asked for ERA/FILE or ERA.FILE. So it gets the names of all files in this form,
      * with the same separator. 0: it gave no era. */
     uint64_t named_era;
     char separator;
@@ -79,7 +79,7 @@ struct dump {
     /* Event types that this replica may not get as they are stored. Transactions with such events
      * are sent event by event. */
     bool unusual[256];
-    /* the last verdict was that the replica has transactions which this node lacks */
+    /* the last check (dump_judged) found that the replica has transactions which this node lacks */
     bool ahead;
 
     /* the state of the stream */
@@ -147,8 +147,8 @@ void dump_enter(struct dump *d, enum dump_phase next);
 /* Opens the reader, and tells the replica where it begins. False: the dump has to wait, or is
  * over. */
 bool dump_open(struct dump *d);
-/* In DUMP_NO_PLACE, before the first heartbeat: puts the format description of another file, if
- * this node has one. */
+/* For a dump that waits for a file or position which does not exist yet. Before the first
+ * heartbeat, puts the format description of another file, if this node has one. */
 void dump_put_stand_in(struct dump *d);
 
 /* ---- dump_send.c: puts packets and does not flush */
@@ -195,8 +195,9 @@ void dump_until_check(struct dump *d);
 
 /* ---- dump_error.c: the last packet, then the end */
 
-/* For each error: its name, whether the text ends with the place (dump_error.c), and the texts of
- * MySQL 8 and later, of MySQL 5, and of MariaDB. NULL: an EOF packet is sent instead. */
+/* For each error: its name, whether the text ends with a file and position (enum error_place in
+ * dump_error.c), and the texts of MySQL 8 and later, of MySQL 5, and of MariaDB. NULL: an EOF
+ * packet is sent instead. */
 #define SAME(text) text, text, text
 #define DUMP_ERRORS(X) \
     X(UNKNOWN_FILE, PLACE_NONE, \

@@ -150,7 +150,8 @@ void dump_take_skipped(struct dump *d, const char *file, uint64_t end)
 }
 
 /* Tells a MariaDB replica the GTID state of the binlog after the transactions that were left out.
- * They include the replica's own position, so that is a part of the state now. */
+ * They were left out because the replica has them, so the replica's GTIDs are added to the
+ * state. */
 static void put_skipped_gtid_list(struct dump *d)
 {
     gtid_set_union(d->state, d->have);

@@ -430,7 +430,7 @@ struct dump *dump_new(struct session *s, const struct packet *p)
     if (!d) {
         return NULL;
     }
-    /* the reader will have a copy of the set */
+    /* twice the size, because d->reader will have its own copy of the set */
     s->gtid_bytes = d->have ? 2 * gtid_set_memory(d->have) : 0;
     if (!session_may_use(s, 0)) {
         dump_free(d);

@@ -330,7 +330,8 @@ static void remember_departed(struct serve *serve, const struct serve_replica *r
         }
     }
     if (serve->n_departed == DEPARTED_MAX) {
-        /* an account with many entries loses its oldest one; otherwise the oldest of all goes */
+        /* The list is full. If this replica's account has DEPARTED_EACH entries or more, drop the
+         * account's oldest entry. Otherwise drop the oldest entry of the whole list. */
         oldest = same >= DEPARTED_EACH ? oldest : 0;
         memmove(serve->departed + oldest, serve->departed + oldest + 1,
                 (--serve->n_departed - oldest) * sizeof *serve->departed);
@@ -355,8 +356,8 @@ static void serve_dump_begins(struct serve *serve, const struct serve_replica *r
     for (struct connected_replica *e = serve->replicas; e; e = e->next) {
         if (!e->ending && same_replica(&e->replica, replica)) {
             e->ending = true;
-            /* The files that this replica needs must stay until it is known where its new dump
-             * reads. */
+            /* Count the replica as departed, so that its files are not purged before we know where
+             * its new dump reads. */
             remember_departed(serve, &e->replica);
             env_log(serve->loop, ENV_INFO, "dump replaced id=%lu by=%lu server_id=%lu uuid=%s",
                     (unsigned long)e->replica.connection_id, (unsigned long)replica->connection_id,
@@ -416,7 +417,7 @@ static void name_slot(struct serve *serve, const struct serve_replica *who)
 
 /* A dump that waits until this node has everything that was committed when the dump asked. */
 struct current_wait {
-    /* one reference, because the serving part may be gone before the answer */
+    /* holds a reference, because struct serve may be freed before the answer comes */
     struct serve_anchor *anchor;
     uint32_t connection_id;
 };

@@ -38,7 +38,7 @@ struct serve_replica {
     uint64_t moved; /* time of the last report from the worker, by the loop's clock */
 };
 
-/* The judgement of node/admin/errant.c about a replica that asked with GTIDs. */
+/* May a replica that asked with GTIDs be served? node/admin/errant.c decides. */
 enum serve_verdict {
     SERVE_LEVEL, /* this node holds everything that the replica has */
     SERVE_GO_ON, /* the replica has transactions that this node lacks; serve it all the same */

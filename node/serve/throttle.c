@@ -27,7 +27,7 @@ struct throttle_entry {
 
 struct throttle {
     struct throttle_entry entries[THROTTLE_ENTRIES];
-    uint64_t next_turn; /* when the next unknown client may be asked for its password */
+    uint64_t next_turn; /* earliest time of the next slow password check: see throttle_turn */
 };
 
 struct throttle *throttle_new(void)

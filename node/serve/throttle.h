@@ -28,10 +28,10 @@ uint64_t throttle_failed(struct throttle *t, const char *user, const char *addre
 /* The password is right. Returns for how long to delay the answer. */
 uint64_t throttle_right(struct throttle *t, const char *user, const char *address, uint64_t now);
 
-/* Called before a client is asked for its password itself, because checking that is slow on
- * purpose. Returns for how long to delay the question. Clients whose last login was not right take
- * turns, so that many of them cannot use up the worker's time. UINT64_MAX: too many wait
- * already. */
+/* Called before a client is asked to send the password itself instead of a hash. Checking a
+ * password is slow on purpose. So clients take turns, unless their last login succeeded; otherwise
+ * many of them could use up the worker's time. Returns for how long to delay the request.
+ * UINT64_MAX: too many clients wait already. */
 uint64_t throttle_turn(struct throttle *t, const char *user, const char *address, uint64_t now);
 
 /* The login was accepted: forgets the earlier failures of this account from this address. */

@@ -216,7 +216,7 @@ static void report_moved_dumps(struct env_timer *timer)
 
 struct forwarded_statement {
     struct sql_request request;
-    struct serve_anchor *anchor; /* one reference */
+    struct serve_anchor *anchor; /* holds a reference */
     struct worker *worker;       /* valid while anchor->serve is not NULL */
 };
 

@@ -48,8 +48,8 @@ struct checks {
     /* The shortest semi-sync timeout that is accepted, in milliseconds: an hour, or what the
      * operator has set. */
     uint64_t least_ms;
-    /* The source may still count connections of ours that have just ended. More clients than ours
-     * prove nothing yet. */
+    /* The source may still count connections of ours that have just ended. So extra semi-sync
+     * clients in its count do not yet prove that another replica sends ACKs. */
     bool settling;
     struct check_result results[CHECKS_MAX];
     size_t n;

@@ -31,7 +31,7 @@ enum {
     JOB_RETRY_S = 3,         /* pause after a job that failed */
     ATTEMPT_PAUSE_S = 30,    /* pause after a failover that was undone */
     INSPECT_S = 20,          /* time between two checks of the candidates (JOB_INSPECT) */
-    FENCE_RENEW_S = 3600,    /* the fence record is written at least this often */
+    FENCE_RENEW_S = 3600,    /* the fence record (failover.h) is written at least this often */
     NEVER_GIVES_UP = 4294967 /* seconds; the longest semi-sync timeout that MySQL accepts */
 };
 
@@ -47,7 +47,8 @@ struct failover {
     struct env_addr master;
     /* when the master last answered, and when `probe` was opened, ns */
     uint64_t heard_at, opened_at;
-    uint64_t fence_seen; /* when the fence was last seen to hold, seconds since 1970 */
+    /* when the master was last seen to wait for our ACKs, seconds since 1970 */
+    uint64_t fence_seen;
 
     uint64_t runner_at; /* when the handover's runner last gave a sign of life, ns */
     enum failover_job running, drill;
@@ -155,8 +156,9 @@ static void fence_renew(struct failover *f)
     cluster_propose(f->cluster, &entry, fence_stored, f);
 }
 
-/* Returns the fence record. Its level is raised to CHECK_CRITICAL if the record is missing or
- * outdated, or if something else shows that commits may have been unprotected. */
+/* Returns the fence record, which says whether the master could commit without our ACK. Its level
+ * is raised to CHECK_CRITICAL if the record is missing or outdated, or if something else shows that
+ * commits may have been unprotected. */
 static struct fence fence_judge(const struct failover *f)
 {
     const struct state *state = cluster_state(f->cluster);
@@ -415,8 +417,9 @@ enum failover_job failover_take_job(struct failover *f)
     if (f->drill) {
         f->running = f->drill;
     } else if (handover_unfinished(cluster_state(f->cluster))) {
-        /* Wait one second longer than a person has to before taking the handover over. Otherwise a
-         * job that fails again and again would keep the person from ever taking it. */
+        /* A person may take over the handover when its runner has been silent for RUNNER_SILENT_S.
+         * The node waits one second longer. Otherwise a job that fails again and again would always
+         * come before the person. */
         bool gone = env_now(f->loop) - f->runner_at >= (RUNNER_SILENT_S + 1) * ENV_S;
         f->running = gone ? JOB_RESUME : JOB_NONE;
     } else if (failover_is_due(f)) {
@@ -491,8 +494,8 @@ void failover_leading(struct failover *f)
 {
     f->heard_at = f->runner_at = env_now(f->loop);
     f->fence_seen = 0;
-    /* Drop a drill that was requested but has not started. Otherwise it would start unexpectedly
-     * when this node leads again. */
+    /* Drop a drill (a rehearsal of a failover) that was requested but has not started. Otherwise it
+     * would start unexpectedly when this node leads again. */
     if (f->drill != f->running) {
         f->drill = JOB_NONE;
         f->drill_text[0] = 0;

@@ -18,7 +18,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A note is dropped if its distance to the one before is less than 1/PRECISION of its age. */
+/* A note records how many bytes were committed by a certain time. When `notes` is full, a note is
+ * dropped if the time since the note before it is less than 1/PRECISION of its age. */
 enum { NOTES = 3600 /* enough for ten years */, PRECISION = 200 };
 
 struct lag_note {

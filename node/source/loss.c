@@ -14,7 +14,9 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
     if (!n->known) {
         return LOSS_NONE; /* no answer, or no semi-sync (the check "semi_sync" reports that) */
     }
-    /* while the link catches up, it does not ask whether the source's semi-sync is on */
+    /* s->unguarded (a transaction came while semi-sync was off) counts only while we stream with
+     * semi-sync. While the link catches up, it does not ask whether the source's semi-sync is
+     * on. */
     bool unguarded = s->unguarded && s->streaming && loss->protected_once;
     if (!loss->protected_once) {
         loss->protected_once = s->streaming && n->on;

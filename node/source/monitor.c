@@ -212,8 +212,8 @@ static void monitor_propose_setting(struct monitor *m, const char *name, const c
     monitor_propose(m, &b);
 }
 
-/* Replicates the counters for the next leader, if the source has committed without us since the
- * last time, or if it is protected for the first time. */
+/* Stores the source's semi-sync counters in the replicated state, for the next leader. Does so when
+ * the source is first protected, and whenever its count of commits without an ACK has changed. */
 static void replicate_counters(struct monitor *m)
 {
     char text[256];
@@ -377,7 +377,7 @@ static void take_sample(struct monitor *m, bool level)
                             .open = open != NULL,
                             .level = level};
     if (m->proposals) {
-        return; /* the state is about to change; the next sample has the same numbers */
+        return; /* our proposed entries must be applied first; try at the next sample */
     }
     if (m->counters.known && m->off_seen == m->counters.on) {
         m->off_seen = !m->counters.on;
@@ -388,8 +388,8 @@ static void take_sample(struct monitor *m, bool level)
     bool guarded = m->counters.known && m->counters.on && s.streaming && (level || s.unguarded);
     m->counted = m->counted && m->counters.on;
     if (!m->counters.on || m->loss.lost != lost) {
-        forget_window_target(
-            m); /* the source may have committed more without us: ask for its GTIDs again */
+        /* the source may have committed more without our ACK: ask for its GTIDs again */
+        forget_window_target(m);
     }
     switch (step) {
     case LOSS_BEGIN: begin_loss_window(m); break;
@@ -423,7 +423,7 @@ static void variables_answered(void *owner, int status, const struct result *r)
     monitor_next_step(m);
 }
 
-/* Called after the sample of this second, so that it never delays one. */
+/* Called after the semi-sync counters of this second were read, so that it never delays them. */
 static void query_variables(struct monitor *m)
 {
     if (m->client && client_idle(m->client) && link_is_streaming(m) && !m->proposals) {
@@ -863,7 +863,8 @@ static void measure_catch_up(struct monitor *m)
     m->behind_at = link.catching_up ? now : 0;
 }
 
-/* Ends a loss window whose source was forgotten or replaced: nobody will see its real end. */
+/* Ends the alarm about commits without our ACK (a loss window) if its source was forgotten or
+ * replaced. Nobody watches that server any more, so the alarm would never end. */
 static void abandon_window_of_old_source(struct monitor *m)
 {
     struct source_status link;

@@ -243,7 +243,7 @@ static void source_timer_fired(struct env_timer *timer)
         source_failed(s, 2003, "no answer from %s within %u s", s->status.address, SOURCE_ANSWER_S);
         break;
     case SOURCE_STREAMING:
-        if (s->paused) { /* the silence is ours: we do not read at the moment */
+        if (s->paused) { /* no data came because we have stopped reading */
             env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
         } else if (!s->silent) {
             /* This process may have been suspended. Give it a second to read what arrived

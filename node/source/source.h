@@ -94,9 +94,9 @@ void source_register_semi_sync(struct source *source);
  * MASTER: it waits for our ACK in a file that it does not send. After a reconnect, the source sends
  * again, or it refuses because its binlog was reset. */
 void source_reconnect(struct source *source);
-/* True if a dump began while the source's semi-sync was off, or while we were too far behind to
- * ask. Transactions that the source committed since then may be unprotected. *held gets the GTIDs
- * that the cluster held at that moment; NULL without GTIDs. The result stays true until
+/* True if a dump began while the source's semi-sync was off, or while we were too far behind to ask
+ * for semi-sync. Transactions that the source committed since then may be unprotected. *held gets
+ * the GTIDs that the cluster held at that moment; NULL without GTIDs. The result stays true until
  * source_set_protected is called, or, if semi-sync was never found off, until a connection finds it
  * on. */
 bool source_maybe_unprotected(const struct source *source, const struct gtid_set **held);

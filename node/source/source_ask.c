@@ -86,7 +86,8 @@ static uint64_t binlog_size(const struct result *r, size_t row)
                : size;
 }
 
-/* Must the files before the one from PROBE_FIND be searched as well?
+/* The source has named the file in which our dump should begin (PROBE_FIND). Must the files before
+ * it be searched as well?
  *
  * A MySQL server chooses that file by the GTID sets at the heads of its files. The head of a file
  * may lack the last transactions of the file before it, for example a commit that still waits for
@@ -99,8 +100,9 @@ static bool must_probe_before(const struct source *s)
            s->peer.origin.flavour == FLAVOUR_MYSQL;
 }
 
-/* Chooses the file in which PROBE_BEFORE begins, and makes this connection that probe. The next
- * connection makes the dump. */
+/* Uses this connection for PROBE_BEFORE, which searches the files before row `found` of SHOW BINARY
+ * LOGS for transactions that we lack. Chooses the file in which that search begins. The next
+ * connection makes the real dump. */
 static void choose_before_file(struct source *s, size_t found)
 {
     /* Go back file by file until the files have this many bytes together, or no older file is
@@ -226,8 +228,8 @@ static void build_uuid(struct source *s, struct buf *sql)
 }
 
 /* A node of another Holdfast cluster sends the files of its own source, and it says which source
- * that is. We tell it what we hold. If that is a part of an older era, it names the source of that
- * era, until we have all of it. */
+ * that is. We tell the node where our files end. If they end inside one of its older eras, the node
+ * names the source of that era until we have the whole era. */
 static bool is_holdfast_node(const struct source *s)
 {
     return strstr(s->peer.origin.version, "-holdfast") != NULL;
@@ -248,7 +250,8 @@ static bool is_holdfast_node_for_first_dump(const struct source *s)
     return is_holdfast_node(s) && !state_file(cluster_state(s->cluster));
 }
 
-/* Sends the setting `start` to the node, which finds out in which of its eras that is. */
+/* The source is a node of another cluster. Tells it where we want to begin (the setting `start`),
+ * so that it can choose the era that it serves to us. */
 static void build_start(struct source *s, struct buf *sql)
 {
     buf_str(sql, "SET @holdfast_start= '");
@@ -398,8 +401,9 @@ static bool check_follow_rule(struct source *s)
             "it keeps its binlog in a storage engine (binlog_storage_engine), where it has no file positions, and commits cannot wait for ACKs. Remove binlog_storage_engine from its configuration and restart it, then run: holdfast source stop && holdfast source start");
     }
     if (s->peer.node_empty) {
-        /* We do not know whose files the node will hold. If we followed it now, they would count as
-         * its own, and later as those of another server. */
+        /* The other cluster's node cannot tell yet which server its files will come from. If we
+         * followed it now, we would record the node itself as their origin, and later see a change
+         * of source that never happened. */
         return source_failed(
             s, 0, "it is a node of another Holdfast cluster, which has no binlog files yet");
     }
@@ -465,7 +469,8 @@ static void source_request_dump(struct source *s)
     snprintf(dump.file, sizeof dump.file, "%s", s->file);
     bool by_set = (s->probe == PROBE_FIND && !mariadb) || s->probe == PROBE_BEFORE;
     if (s->position > UINT32_MAX || by_set) {
-        /* the plain command has only 32 bits for the position, and no GTID set */
+        /* use COM_BINLOG_DUMP_GTID: COM_BINLOG_DUMP has only 32 bits for the position, and no GTID
+         * set */
         LOCAL_GTIDS(start) = by_set ? source_probe_set(s, FLAVOUR_MYSQL)
                                     : gtid_set_new(FLAVOUR_MYSQL);
         if (mariadb) {

@@ -79,7 +79,8 @@ static bool holds_all_of_ours(struct source *s)
     bool all = gtid_set_is_empty(missing) || MUTATED(FOLLOW_RULE);
     if (!all) {
         LOCAL_BUF(named, 2 * NAMED_MAX);
-        /* what the server has of our transactions; its own ones must not be in the message */
+        /* the transactions that both sides have; those that only the server has must not affect the
+         * message */
         LOCAL_GTIDS(common) = gtid_set_copy(s->peer.has);
         (void)gtid_set_intersect(common, held);
         gtid_lacking_print(missing, common, NAMED_MAX, &named);
@@ -175,8 +176,9 @@ bool source_follow_rule(struct source *s)
     }
     if (!s->found_file[0]) {
         const struct state *state = cluster_state(s->cluster);
-        /* The new master of a handover needs no PROBE_BEFORE: it is read-only, and has nothing that
-         * we lack. There the probe could make clients wait for seconds. */
+        /* The new master of a handover needs no search of its older files (PROBE_BEFORE): it is
+         * read-only, and has nothing that we lack. During a handover the search could make clients
+         * wait for seconds. */
         s->found_is_final = handover_owns_source(state) &&
                             handover_newest(state)->step == HANDOVER_FOLLOWING &&
                             !s->peer.writable && gtid_set_subset(s->peer.has, state->executed);

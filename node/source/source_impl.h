@@ -118,7 +118,8 @@ struct source_batch {
     bool complete;      /* a transaction, or an event between transactions, ended in this batch */
 };
 
-/* The early ACKs of source_nudge.c. Times are the loop's, in nanoseconds. */
+/* Early ACKs: right after a dump begins, MySQL may not read its ACKs yet, so they are also sent on
+ * a second connection (source_nudge.c). Times are the loop's, in nanoseconds. */
 struct source_nudge {
     struct client *client; /* NULL: early ACKs are not needed */
     bool ready;            /* logged in and prepared to ask for a short dump */
@@ -242,8 +243,9 @@ bool source_follow_rule(struct source *s);
 /* May the cluster switch to another server of the configured addresses by itself (setting
  * follow=auto)? */
 bool source_follows_by_itself(const struct source *s);
-/* Adds to the first GTID state of a new era what the new source has applied but never logged
- * (protocol/gtid.h). `before` may be NULL. */
+/* A new MariaDB source may have applied transactions that it never logged. Records them in
+ * `before`, the GTID state at the start of the new era (see gtid_unlogged_marks). `before` may be
+ * NULL. */
 void source_mark_unlogged(const struct source *s, struct gtid_set *before);
 void source_forget_peer(struct source *s);
 

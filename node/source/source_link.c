@@ -54,8 +54,8 @@ void source_phase(struct source *s, enum source_phase phase)
 }
 
 /* For each probe, the probes that may follow it, as bits. Besides these, each probe may end with
- * PROBE_NONE. PROBE_FIND may follow a comparison, because each connection may reach another server
- * than the last one did. */
+ * PROBE_NONE. PROBE_FIND may follow PROBE_HEAD or PROBE_TAIL, because each connection may reach
+ * another server than the last one did. */
 static const unsigned next_probes[] = {[PROBE_NONE] = 1u << PROBE_HEAD | 1u << PROBE_FIND |
                                                       1u << PROBE_BEFORE,
                                        [PROBE_HEAD] = 1u << PROBE_TAIL | 1u << PROBE_FIND,

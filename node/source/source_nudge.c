@@ -166,8 +166,8 @@ void source_nudge_open(struct source *s)
 
 bool source_is_new(const struct source *s)
 {
-    /* MariaDB needs a second to see that the connection of the old leader has ended, and MySQL
-     * needs DEAF_MS. */
+    /* The source may still count an ended connection as a semi-sync client: MariaDB for a second,
+     * MySQL for up to DEAF_MS. SETTLED_S seconds are added to be safe. */
     enum { SETTLED_S = 2 };
     return s->nudge.begun &&
            env_now(s->loop) < s->nudge.begun + DEAF_MS * ENV_MS + SETTLED_S * ENV_S;

@@ -110,8 +110,9 @@ static void compare_last_transaction(struct source *s, const uint8_t *event, siz
     source_next_connection(s);
 }
 
-/* PROBE_BEFORE has its answer. Either a transaction that we lack begins in s->file, or s->file is
- * found_file, and the files before it have none. */
+/* Ends the search of the files before found_file, the file that the source has named for our dump.
+ * If a transaction that we lack begins in one of them, s->file is that file. Otherwise s->file
+ * equals found_file. */
 static void finish_probe_before(struct source *s)
 {
     if (strcmp(s->file, s->found_file) != 0) {

@@ -226,7 +226,7 @@ static void propose_file_with_gtids(struct source *s, const uint8_t *event, size
     }
     if (source_newest_file_is_torn(s) &&
         !(before && gtid_set_equal(before, state_logged(cluster_state(s->cluster))))) {
-        s->torn_file[0] = 0; /* the file was not torn */
+        s->torn_file[0] = 0; /* the file goes on, so no crash has cut it short */
         source_failed(
             s, 0,
             "the source does not continue %s after position %llu, but the GTID state at the beginning of %s says that it has more transactions",

@@ -198,10 +198,10 @@ struct link {
     struct chunk_list queue;  /* chunks to write after those in `flying` */
     size_t queued;            /* bytes in `queue` */
     struct loop *loop;
-    struct env_stream *stream; /* NULL: the link lingers or closes */
+    struct env_stream *stream; /* NULL: the stream has let go of this link */
     int handles;               /* number of handles that libuv has not closed yet */
     bool writing;              /* `write` is under way */
-    bool wrote;                /* something was written, so the link has to linger */
+    bool wrote;                /* something was written, so close with link_linger */
     bool closing;
     bool eof; /* while lingering: the peer has closed the connection */
 };

@@ -63,7 +63,7 @@ void loop_stepped(struct loop *l, uint64_t began, const char *what, const char *
     struct loop_turns *t = &l->turns;
     uint64_t now = l->parent ? 0 : uv_hrtime();
     if (now - began < LONG_MS * ENV_MS || l->stopped) {
-        /* a short step, or the node is ending and nobody waits for it */
+        /* the callback was short, or the node is ending and nobody waits for it */
         return;
     }
     t->unlogged++;
@@ -315,7 +315,8 @@ void loop_end(struct loop *l)
     }
     uv_unref((uv_handle_t *)&l->wake);
     while (uv_run(&l->uv, UV_RUN_DEFAULT)) {
-        /* until the last stream has lingered; repeated, because an earlier uv_stop may end a run */
+        /* Runs until all closed streams have sent their last bytes. Repeated, because an earlier
+         * uv_stop may end a run too soon. */
     }
     loop_drain_all(l);
     CHECK(TAILQ_EMPTY(&l->later));

@@ -20,9 +20,9 @@ int configuration_add(struct raft_configuration *to, uint64_t id, const char *ad
 
 void configuration_copy(struct raft_configuration *to, const struct raft_configuration *from);
 
-/* Write and read the members as snapshots and offers of snapshots contain them. A role takes
- * `role_size` bytes. The cursor becomes bad if a member is invalid. Close `to` with
- * raft_configuration_close in any case. */
+/* These write and read the members, in the format of snapshot files and of a leader's snapshot
+ * messages. A role takes `role_size` bytes. The cursor becomes bad if a member is invalid. Close
+ * `to` with raft_configuration_close in any case. */
 void configuration_put(struct buf *b, const struct raft_configuration *from, size_t role_size);
 void configuration_get(struct cur *c, struct raft_configuration *to, size_t role_size);
 

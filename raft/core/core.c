@@ -115,7 +115,7 @@ uint64_t core_leader(const struct core *core)
 void core_commit_change(struct core *core)
 {
     struct raft *raft = &core->raft;
-    CHECK(core_uncommitted_change(core)); /* guard 19 */
+    CHECK(core_uncommitted_change(core)); /* see guard 19 in docs/raft.md */
     raft_configuration_close(&raft->configuration_committed);
     configuration_copy(&raft->configuration_committed, &raft->configuration);
     raft->configuration_committed_index = raft->configuration_uncommitted_index;
@@ -134,19 +134,20 @@ int core_transfer(struct core *core, uint64_t to)
 
 int core_add(struct core *core, uint64_t id, const char *address)
 {
-    CHECK(!core_uncommitted_change(core)); /* guard 15: a removal is committed first */
+    /* a replaced member's removal must be committed first (docs/raft.md, guard 15) */
+    CHECK(!core_uncommitted_change(core));
     return raft_add(&core->raft, &core->change, id, address, NULL);
 }
 
 int core_assign(struct core *core, uint64_t id, int role)
 {
-    CHECK(id != core_id(core)); /* guard 3: a leader never demotes itself */
+    CHECK(id != core_id(core)); /* a leader never demotes itself (docs/raft.md, guard 3) */
     return raft_assign(&core->raft, &core->change, id, role, NULL);
 }
 
 int core_remove(struct core *core, uint64_t id)
 {
-    CHECK(id != core_id(core)); /* guard 3: a leader never removes itself */
+    CHECK(id != core_id(core)); /* a leader never removes itself (docs/raft.md, guard 3) */
     return raft_remove(&core->raft, &core->change, id, NULL);
 }
 

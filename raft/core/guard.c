@@ -11,7 +11,8 @@
 #include <string.h>
 
 enum {
-    /* during a fetch, at most one refusal of an append is passed on to the leader in this time */
+    /* While this node fetches the files of a leader's snapshot, that leader hears at most one
+     * refusal of an append in this time. */
     REFUSE_MS = 500
 };
 
@@ -49,9 +50,10 @@ static void guard_cut_before_change(const struct guard *g, struct raft_append_en
     }
 }
 
-/* During a fetch, a refusal would only make the leader offer the same snapshot again. So the leader
- * gets a sign of life instead. But if its offer has become useless, this node needs a new one, and
- * the leader's libraft makes one only after a refusal. So one refusal in REFUSE_MS is passed on. */
+/* While this node fetches the files of a leader's snapshot, refusing an append would only make the
+ * leader offer the same snapshot again. So the leader gets an answer without the refusal, as a sign
+ * of life. But if its offer has become useless, this node needs a new one, and the leader's libraft
+ * makes one only after a refusal. So one refusal in REFUSE_MS is passed on. */
 static void guard_refuse_seldom(struct guard *g, struct raft_message *m)
 {
     struct raft_append_entries_result *result = &m->append_entries_result;
@@ -150,8 +152,8 @@ static void guard_skip_committed(struct guard *g, struct raft_message *m)
         memmove(a->entries, a->entries + known, a->n_entries * sizeof *a->entries);
         return;
     }
-    /* Nothing is left: pass on an empty append as a sign of life. libraft answers that it has the
-     * log up to prev + n, so prev is our commit index. */
+    /* No entry is left: pass on an empty append as a sign of life. libraft answers that it has the
+     * log up to prev_log_index + n_entries, so set prev_log_index to our commit index. */
     message_raft_free(m);
     a->entries = NULL;
     a->n_entries = 0;

@@ -26,7 +26,7 @@
 enum { GUARD_PEERS = 16, GUARD_ADDRESS = 320 };
 
 struct guard_held {
-    uint64_t id; /* id of the member whose answer is held back; 0: this slot is unused */
+    uint64_t id; /* id of the member whose answer is held back; 0: this struct is unused */
     char address[GUARD_ADDRESS];
     struct raft_append_entries_result result;
 };

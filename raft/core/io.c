@@ -140,9 +140,9 @@ static int io_send(struct raft_io *io, struct raft_io_send *req, const struct ra
     return 0;
 }
 
-/* Returns the struct for what is known of the sender's log. For a new data directory it is emptied
- * first, because what the old directory had does not count any more. A new sender gets a free
- * struct, or that of a node that is no longer a member. */
+/* Returns the struct for what is known of the sender's log. If the sender has a new data directory,
+ * the struct is emptied first, because what the old directory had does not count any more. A new
+ * sender gets a free struct, or that of a node that is no longer a member. */
 static struct rio_matched *rio_matched_place(struct rio *rio, const struct raft_message *m)
 {
     const struct core *core = core_of(&rio->io);
@@ -360,7 +360,7 @@ bool rio_may_install(const struct rio *rio)
 
 bool rio_install(struct rio *rio, struct raft_message *m, const struct install *install)
 {
-    CHECK(rio_may_install(rio)); /* guard 17 */
+    CHECK(rio_may_install(rio)); /* one snapshot at a time (docs/raft.md, guard 17) */
     rio->put.install = install;
     rio->heard = env_now(rio->loop);
     rio_deliver(rio, m);
@@ -676,8 +676,8 @@ GETTER(struct known_logs *, rio_known_logs, rio->known_logs)
 
 bool rio_is_empty(const struct rio *rio)
 {
-    /* A crash during the formation of the cluster may have left the first term without the first
-     * entry. */
+    /* Term 1 counts as empty too: a node that forms a new cluster may crash after it has stored
+     * that term and before it has written the first entry. */
     return !rio->has_snapshot && rio->next_index == 1 && vote_term(rio->vote) <= 1 &&
            vote_for(rio->vote) == 0;
 }

@@ -21,8 +21,8 @@ struct rio_handler {
     /* libraft may have been called (with a tick, a message or a finished write), so this node's
      * role or the commit index may have changed. */
     void (*turned)(void *owner);
-    /* Sends a copy of the message to a member, or drops it. Of an append it may send only the first
-     * entries. NULL: there are no other members. */
+    /* Sends a copy of the message to a member, or drops it. For an append, it is allowed to leave
+     * out the last entries. NULL: there are no other members. */
     void (*send)(void *owner, const struct raft_message *m);
     /* Called for each command in the log that is read at the start. The command may be uncommitted.
      * May be NULL. */
@@ -60,8 +60,9 @@ const struct snapshot *rio_snapshot(const struct rio *rio);
 
 /* ---- installing a leader's snapshot (raft/fetch/fetch.h) ---- */
 
-/* While the files that this leader offers are being fetched, it gets signs of life instead of most
- * refusals. Call this with leader 0 when the fetch is over. */
+/* Says that this node is fetching the files of this leader's snapshot. Meanwhile most refusals of
+ * that leader's appends are turned into mere signs of life (guard_refuse_seldom). Call this with
+ * leader 0 when the fetch is over. */
 void rio_fetching(struct rio *rio, uint64_t leader, uint64_t term);
 /* A leader's snapshot can be installed now: this node is a follower, writes nothing to the log, and
  * has no other snapshot in progress. */
@@ -96,8 +97,8 @@ void rio_tell_commit(struct rio *rio);
 
 /* While we lead: the index up to which that member's log equals ours; 0: not known yet. */
 uint64_t rio_matched(const struct rio *rio, uint64_t id, const char *address);
-/* The index up to which that member is known to have the committed entries. It told us so while we
- * led, or showed it when it led. */
+/* The index up to which that member is known to have the committed entries. We know it from the
+ * member's answers while we led, or from its commit index while it led. */
 uint64_t rio_held(const struct rio *rio, uint64_t id, const char *address);
 
 /* Opens the file that remembers how far the other members' logs reach (raft/core/known_logs.h).

@@ -42,7 +42,7 @@ struct put { /* the snapshot that is being stored; there is only one at a time *
     int status;
 };
 
-/* a file that is being zeroed for a later segment of the log; there is only one at a time */
+/* a file that is being filled with zeros, to become a later file of the log; only one at a time */
 struct spare {
     struct env_msg msg;
     struct wal_spare file;
@@ -59,7 +59,7 @@ struct rio_change { /* a change of members: the bytes of its entry */
 };
 
 struct rio_matched { /* what is known of a member's log */
-    uint64_t id;     /* id of the member; 0: this slot is unused */
+    uint64_t id;     /* id of the member; 0: this struct is unused */
     /* The member's log equals ours up to this index. Valid only while we lead in the term
      * rio.matched_term. */
     uint64_t index;
@@ -127,14 +127,16 @@ static inline struct rio *rio_of(const struct raft_io *io)
 /* io.c */
 /* While closing: tells libraft that raft_io is closed, unless something is still in progress. */
 void rio_finish_close(struct rio *rio);
-/* Call this when a batch is on disk and its callbacks were called. It starts the next batch. */
+/* Call this when a batch of writes to the log is on disk and its callbacks were called. It starts
+ * the next batch. */
 void rio_written(struct rio *rio);
 
 /* io_write.c */
 int rio_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
                unsigned n, raft_io_append_cb cb);
 int rio_truncate(struct raft_io *io, raft_index index);
-/* begins a batch, if none is being written and something is queued */
+/* begins to write all queued appends and truncations as one batch, unless a batch is being
+ * written */
 void rio_start_batch(struct rio *rio);
 bool rio_writing(const struct rio *rio); /* something is being written to the log, or is queued */
 /* Cancels what is queued, newest first. The other order would make libraft truncate the same

@@ -46,7 +46,7 @@ static void snapshot_put_finished(struct env_msg *msg)
 
 static void snapshot_put_files(struct env_msg *msg);
 
-/* Runs on the wal env. */
+/* Runs on the thread that writes the log (the wal env). */
 static void snapshot_put_write(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, put.msg);
@@ -65,7 +65,7 @@ static void snapshot_put_write(struct env_msg *msg)
 
 /* ---- a leader's snapshot: store it, put its files in place, then drop the log before it ---- */
 
-/* Runs on the wal env. */
+/* Runs on the thread that writes the log (the wal env). */
 static void snapshot_put_reset_log(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, put.msg);

@@ -62,7 +62,8 @@ static void rio_on_spare_made(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, spare.msg);
     if (rio->spare.file.rv) {
-        /* No harm yet: the append that needs the file fails if there is still no room. */
+        /* Only a warning: the append that needs this log file tries to create it again, and fails
+         * if the disk is still full. */
         env_log(rio->wal_env, ENV_WARN, "wal: cannot preallocate the next log file: %s",
                 rio->spare.file.em.text);
     }
@@ -145,7 +146,7 @@ int rio_truncate(struct raft_io *io, raft_index index)
 {
     struct rio *rio = rio_of(io);
     if (index < rio->next_index) {
-        /* libraft calls rio_truncate before each append, mostly with nothing to cut */
+        /* the test is needed: libraft calls this before each append, mostly with nothing to cut */
         rio->next_index = index;
         rio_log_truncate(rio, index);
         rio_queue_item(rio, (struct item){.kind = ITEM_TRUNCATE, .index = index});

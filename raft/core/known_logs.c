@@ -1,6 +1,6 @@
-/* known_logs.c: see known_logs.h. The file has two slots of one block each: magic, version, number
- * of the write, rows, CRC32C. Writes go to the slots in turn, so that after a torn write the slot
- * of the write before it is still valid. */
+/* known_logs.c: see known_logs.h. The file has two blocks, called slots. Each has a whole copy of
+ * the data: magic, version, sequence number of the write, a row for each member, CRC32C. Writes go
+ * to the slots in turn, so that after a torn write the other slot is still valid. */
 #include "raft/core/known_logs.h"
 
 #include "protocol/base/buf.h"
@@ -28,7 +28,7 @@ struct known_logs {
     bool changed;
 };
 
-struct known_logs_write { /* one write on its way to the writer */
+struct known_logs_write { /* one write of the file, posted to the thread that does it */
     struct env_msg msg;
     struct known_logs *known;
     uint64_t number;
@@ -61,8 +61,8 @@ static uint8_t *known_logs_encode(const struct known_logs *m)
     return block;
 }
 
-/* True: the slot is valid. Its rows are taken if it is newer than the slots that were read
- * before. */
+/* Decodes one of the two copies of the data in the file. True: the copy is valid. Its rows are
+ * taken unless a newer copy was read before. */
 static bool known_logs_decode(struct known_logs *m, const uint8_t *block, size_t size)
 {
     struct known_log rows[KNOWN_LOGS_MAX];
@@ -115,7 +115,7 @@ static int known_logs_read_slots(struct known_logs *m, const char *path, struct 
 }
 
 /* Writes the file under another name first, so that a file with the final name always has a valid
- * slot. */
+ * copy of the data. */
 static int known_logs_create(struct known_logs *m, const char *dir, const char *path,
                              struct errmsg *em)
 {

@@ -212,7 +212,8 @@ void message_join_put(struct buf *b, const struct message_join *j)
 int message_join_get(struct cur *c, struct message_join *j)
 {
     fields_get(c, j, FIELDS(join_fields));
-    /* an incarnation without a random part identifies no data directory */
+    /* the low bits of an incarnation are a random number that identifies the data directory, so
+     * they must not be 0 */
     return cur_done(c) && j->id && INCARNATION_RANDOM(j->incarnation) ? 0 : E_MALFORMED;
 }
 
@@ -352,7 +353,7 @@ int message_raft_get(enum message_kind kind, struct cur *c, struct raft_message 
 {
     const struct raft_kind *k = message_find_raft_kind(0, kind);
     *m = (struct raft_message){0};
-    if (!k || kind == MESSAGE_OFFER) { /* an offer is read with message_offer_get */
+    if (!k || kind == MESSAGE_OFFER) { /* an offer of a snapshot is read with message_offer_get */
         return E_MALFORMED;
     }
     m->type = (unsigned short)k->type;
@@ -361,8 +362,8 @@ int message_raft_get(enum message_kind kind, struct cur *c, struct raft_message 
         return message_get_entries(c, &m->append_entries);
     }
     if (kind == MESSAGE_VOTE_RESULT) {
-        /* Below version 2, libraft cannot tell pre-votes from votes. A late pre-vote would count as
-         * a vote, and two nodes could lead in one term.
+        /* If this field is below 2, libraft cannot tell pre-votes from votes. A late pre-vote would
+         * count as a vote, and two nodes could lead in one term.
          *
          * Example: n2 grants n1 a pre-vote for term 7, but the answer is late. n1 asks for real
          * votes, and n2 votes for n3. Then the pre-vote arrives. n1 and n3 both lead in term 7. */

@@ -22,7 +22,7 @@
  * leader raises it when all members know a higher one (raft/members/members.c), and from then on
  * entries have that level. So a cluster can be upgraded node by node while it runs. There is no way
  * back: the other members refuse a program with a lower level, and such a program refuses to start
- * (level_check in raft/recover.h). */
+ * (level_check in raft/level.h). */
 /* a test builds a program with the next level ("make holdfastd-next") */
 #ifndef HOLDFAST_FEATURE_LEVEL
 #define HOLDFAST_FEATURE_LEVEL 1
@@ -42,6 +42,9 @@ enum {
     MESSAGE_LEVEL = FEATURE_LEVEL, /* feature level of this program */
 };
 
+/* An incarnation identifies one data directory of a member. Its low 48 bits are a random number
+ * that the directory chose at its first start. Its high 16 bits are a counter that the cluster
+ * gives. */
 enum { INCARNATION_RANDOM_BITS = 48 };
 #define INCARNATION_RANDOM(incarnation) ((incarnation) & ((1ull << INCARNATION_RANDOM_BITS) - 1))
 #define INCARNATION_COUNTER(incarnation) ((incarnation) >> INCARNATION_RANDOM_BITS)
@@ -83,7 +86,8 @@ struct message_hello {
     uint64_t incarnation;    /* the sender's incarnation */
     uint64_t to_incarnation; /* the receiver's incarnation, as the sender knows it; 0: unknown */
     char cluster[UUID_TEXT_SIZE]; /* name of the sender's cluster; "" until it is formed */
-    /* checksum of the sender's initial_cluster; nodes that form a cluster must have the same */
+    /* checksum of the sender's option initial_cluster; must be equal on all nodes that form a
+     * cluster */
     uint64_t list;
     uint64_t term;
     uint64_t last_stored;
@@ -145,8 +149,8 @@ int message_refusal_get(struct cur *body, struct message_refusal *r);
 struct message_join {
     uint32_t level;
     uint64_t id;
-    /* Incarnation of the sender's data directory (raft/peers/formation.h). Its counter is 0 until a
-     * cluster assigns one. */
+    /* Incarnation of the sender's data directory (raft/peers/formation.h). Its high bits
+     * (INCARNATION_COUNTER) are 0 until a cluster accepts the node. */
     uint64_t incarnation;
     char cluster[UUID_TEXT_SIZE]; /* name of the cluster; "" while the sender does not know it */
 };
@@ -174,7 +178,8 @@ struct message_join_answer {
 };
 
 void message_join_put(struct buf *b, const struct message_join *j); /* appends a whole frame */
-/* E_MALFORMED also if the id or the random part of the incarnation is missing. */
+/* Reads a request to join. E_MALFORMED: it cannot be read, or the node's id is 0, or the random
+ * number that identifies its data directory (INCARNATION_RANDOM) is 0. */
 int message_join_get(struct cur *body, struct message_join *j);
 void message_join_answer_put(struct buf *b, const struct message_join_answer *a);
 int message_join_answer_get(struct cur *body, struct message_join_answer *a);
@@ -185,8 +190,8 @@ int message_join_answer_get(struct cur *body, struct message_join_answer *a);
 unsigned message_entries_fit(const struct raft_entry *entries, unsigned n);
 
 /* Appends a message of libraft as a frame. Of an append it takes only the first `n_entries`
- * entries. INSTALL_SNAPSHOT becomes an offer, without the manifest. False: we send no messages of
- * this type. */
+ * entries. INSTALL_SNAPSHOT becomes a MESSAGE_OFFER, which does not contain the manifest. False: we
+ * send no messages of this type. */
 bool message_raft_put(struct buf *b, const struct raft_message *m, unsigned n_entries);
 
 /* Reads a message for libraft. Fills in everything except server_id and server_address. One block
@@ -196,8 +201,8 @@ int message_raft_get(enum message_kind kind, struct cur *body, struct raft_messa
 
 /* ---- snapshots, and the files that they name ---- */
 
-/* Reads an offer into libraft's form. data.base is NULL, data.len is the manifest's size, and *sum
- * its CRC32C. Close the configuration with raft_configuration_close. */
+/* Reads a leader's offer of a snapshot into libraft's form. data.base is NULL, data.len is the
+ * manifest's size, and *sum its CRC32C. Close the configuration with raft_configuration_close. */
 int message_offer_get(struct cur *body, struct raft_message *m, uint32_t *sum);
 
 struct message_fetch {
@@ -224,9 +229,9 @@ struct message_piece {
 
 void message_fetch_put(struct buf *b, const struct message_fetch *f); /* appends a whole frame */
 int message_fetch_get(struct cur *body, struct message_fetch *f);
-/* Writes a piece into the empty buffer `b` in two steps, so that the bytes can be read directly
- * into the buffer. message_piece_room returns the room for n bytes (NULL: there is none).
- * message_piece_filled then says how many were read. */
+/* Writes a MESSAGE_PIECE (bytes of a file, for another member) into the empty buffer `b` in two
+ * steps, so that the bytes can be read directly into the buffer. message_piece_room returns the
+ * room for n bytes (NULL: there is none). message_piece_filled then says how many were read. */
 uint8_t *message_piece_room(struct buf *b, uint64_t ticket, size_t n);
 void message_piece_filled(struct buf *b, size_t n);
 void message_piece_put(struct buf *b, const struct message_piece *p);

@@ -1,5 +1,6 @@
-/* vote.c: see vote.h. The file has two slots, which are written in turn. Each slot is one block:
- * magic, version, a counter that grows with each write, term, vote, CRC32C. */
+/* vote.c: see vote.h. The file has two copies of term and vote, called slots. Each change is
+ * written to both. A slot is one block: magic, version, a counter that grows with each change,
+ * term, vote, CRC32C. */
 #include "raft/core/vote.h"
 
 #include "raft/mutation.h"
@@ -48,8 +49,8 @@ static int vote_write_slots(struct vote *vote, uint64_t first, struct errmsg *em
     return 0;
 }
 
-/* Reads a slot, and takes its term and vote if it is newer than what was read before. E_CORRUPT,
- * E_VERSION. */
+/* Reads one of the file's two copies of term and vote (a slot). Takes its values unless a newer
+ * copy was read before. E_CORRUPT, E_VERSION. */
 static int vote_read_slot(struct vote *vote, const uint8_t *block, size_t n, uint64_t *number)
 {
     struct cur c = cur_of(block, n);
@@ -97,19 +98,19 @@ static int vote_read_slots(struct env *env, struct vote *vote, const char *path,
             path);
     }
     if (good < SLOTS) {
-        /* There was a crash during a write, or the disk is damaged. The other slot has the last
-         * term and vote that this node can have told anybody. */
+        /* There was a crash during a write, or the disk is damaged. The file's other copy has the
+         * last term and vote that this node can have told anybody. */
         env_log(env, ENV_WARN, "vote: one copy of term and vote was damaged; rewriting it path=%s",
                 path);
     }
-    /* If the slots differ, there was a crash between the two writes. This node now acts by the
-     * newer slot, so both must have it. The older slot is written first, so that there is always a
-     * valid one. */
+    /* If the file's two copies of term and vote differ, there was a crash between their writes.
+     * This node now uses the newer values, so both copies must have them. The older copy is
+     * overwritten first, so that there is always a valid one. */
     return good == SLOTS && number[0] == number[1] ? 0 : vote_write_slots(vote, newest + 1, em);
 }
 
 /* Writes the file under another name first, so that a file with the final name always has a valid
- * slot. */
+ * term and vote. */
 static int vote_create(struct env *env, const char *dir, struct vote *vote, struct errmsg *em)
 {
     char tmp[PATH_BYTES], path[PATH_BYTES];

@@ -1,8 +1,9 @@
-/* vote.h: the current term and the vote given in it, stored durably in two slots of one file.
+/* vote.h: the current term and the vote given in it, stored durably in one file. The file has two
+ * copies of them, called slots.
  *
  * Each change is written to both slots, one after the other. Each write is durable before the next
- * begins, so a torn write leaves the other slot valid. Each slot has the number of its change. At
- * open, the slot with the higher number counts.
+ * begins, so a torn write leaves the other slot valid. Each slot also has a sequence number, which
+ * grows with each change. At open, the slot with the higher number counts.
  *
  * Owner: raft/core/io.c. All calls block. They are made on the loop env, because libraft wants them
  * done on return. */

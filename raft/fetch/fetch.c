@@ -108,8 +108,8 @@ struct fetch {
     struct install install;
     struct filelist_walk walk; /* over the files in the manifest; `walk.file` is being fetched */
     struct fetch_file file;
-    /* The last file in the manifest that was fetched whole and will not grow. The files before it
-     * in the manifest, from position `from` on, were fetched too. */
+    /* The last file in the manifest that was fetched whole and will not grow. All files between
+     * position `from` of the manifest and this file were fetched too. */
     struct {
         uint64_t era; /* 0: no file has been fetched whole yet */
         char name[FILELIST_NAME_SIZE];
@@ -118,7 +118,7 @@ struct fetch {
     uint64_t end;  /* size of the manifest or file that is being fetched */
     uint64_t next; /* offset of the next piece to request */
     struct piece_request requests[WINDOW];
-    /* `requests` is a ring buffer: its first used slot, and the number of used slots */
+    /* `requests` is a ring buffer: the index of its oldest request, and the number of requests */
     unsigned head, n_requests;
     struct fetch_piece *spare;
     unsigned pieces_in_use; /* number of pieces that are being written to disk or indexed */
@@ -140,7 +140,8 @@ struct fetch {
     /* bytes fetched so far; bytes in total; bytes in the files before this one */
     uint64_t done, of, before;
     bool gone; /* a member has answered that it does not have a piece that we requested */
-    unsigned stale_answers; /* number of disk answers still to come for a fetch that was dropped */
+    /* disk tasks of a canceled fetch that have not finished; their results will be ignored */
+    unsigned stale_answers;
     unsigned n_reading;
     /* `answers_tail` is valid only while `answers` is not NULL */
     struct queued_answer *answers, **answers_tail;
@@ -371,7 +372,7 @@ static bool fetch_is_overdue(const struct fetch *f, const struct piece_request *
            now - (asked > f->progress_at ? asked : f->progress_at) > STALL_S * ENV_S;
 }
 
-/* Sends overdue requests again, then new ones until the window is full. */
+/* Sends overdue requests again, then new ones until WINDOW requests are open. */
 static void fetch_request_more(struct fetch *f)
 {
     if (f->pieces_in_use >= WINDOW) { /* we wait for our own disk, not for the members */
@@ -605,8 +606,9 @@ static void fetch_pass_on_pieces(struct fetch *f)
     }
 }
 
-/* Switches to the newest offer. If that is the same snapshot, the fetch continues. Otherwise it
- * begins again with the new manifest, but only if `now` is set. True: it has begun again. */
+/* Switches to the snapshot that a leader has offered last. If that is the one being fetched, the
+ * fetch continues. Another snapshot is taken only if `now` is set; then the fetch begins again with
+ * its manifest, and the result is true. */
 static bool fetch_switch_offer(struct fetch *f, bool now)
 {
     if (!f->newest.there) {
@@ -739,8 +741,9 @@ static void fetch_on_piece_indexed(void *owner, struct fetch_piece *piece)
 
 /* ---- serving other members ---- */
 
-/* Sends each member what its connection takes. A member that reads slowly does not delay the
- * others. The answers for a member that cannot be reached are dropped: it asks again. */
+/* Sends the queued pieces of files, to each member as many as its connection has room for. A member
+ * that reads slowly does not delay the others. The answers for a member that cannot be reached are
+ * dropped: it asks again. */
 static void fetch_send_answers(struct env_timer *retry)
 {
     struct fetch *f = CONTAINER_OF(retry, struct fetch, retry);
@@ -905,7 +908,7 @@ bool fetch_take(struct fetch *f, uint64_t term, struct raft_message *m,
     memcpy(s->data.base, f->manifest.data, f->manifest.len);
     s->data.len = f->manifest.len;
     f->phase = PHASE_TAKEN;
-    f->offer.there = false; /* the configuration belongs to the caller's message now */
+    f->offer.there = false; /* the offer's list of members belongs to the caller's message now */
     f->offer.m.install_snapshot.conf = (struct raft_configuration){.n = 0};
     *install = &f->install;
     return true;
@@ -938,7 +941,8 @@ static void fetch_on_disk_answer(void *owner, struct fetch_task *t)
     switch (t->kind) {
     case FETCH_PREPARE: fetch_on_prepared(f, t->at); break;
     case FETCH_WRITE:
-        t->piece = NULL; /* the index gives the piece back later */
+        /* the task must not free the piece: fetch_index_there takes it and returns it later */
+        t->piece = NULL;
         f->done += piece->n;
         fetch_measure_rate(f, piece->n);
         fetch_index_there(f->index, piece);

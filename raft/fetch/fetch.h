@@ -31,8 +31,9 @@ struct fetch_handler {
      * it. */
     const struct state *(*state)(void *owner);
     const struct snapshot *(*snapshot)(void *owner); /* our own last snapshot; may return NULL */
-    /* From now on, `leader` must get signs of life instead of most refusals in this term
-     * (rio_fetching in raft/core/io.h). leader 0: the fetch is over. */
+    /* The files of the snapshot of `leader` are being fetched. In this term, most refusals of its
+     * appends must be turned into mere signs of life (rio_fetching in raft/core/io.h). leader 0:
+     * the fetch is over. */
     void (*fetching)(void *owner, uint64_t leader, uint64_t term);
     /* All files are here: call fetch_take as soon as libraft can get the offer, now or later. This
      * callback is repeated until then. */
@@ -52,14 +53,14 @@ void fetch_close(struct fetch *fetch);
 /* A leader offers a snapshot. Takes the message's configuration. `sum`: the checksum of the
  * manifest. */
 void fetch_offered(struct fetch *fetch, uint64_t leader, struct raft_message *m, uint32_t sum);
-/* Another member requests a piece from us. */
+/* Another member requests a piece of a binlog file or of a manifest from us. */
 void fetch_on_request(struct fetch *fetch, uint64_t peer, const struct message_fetch *f);
 /* Another member has sent a piece that we requested, or the reason why it sends none. */
 void fetch_on_piece(struct fetch *fetch, uint64_t peer, const struct message_piece *p);
 
-/* True if everything is here for an offer of this term. Then `m` is the offer with its manifest;
- * set its server_address. `install` is what storage has to put in place, and is valid until
- * fetch_installed. */
+/* True if all files are here for a snapshot that the leader of this term has offered. Then `m` is
+ * the offer with its manifest; set its server_address. `install` is what storage has to put in
+ * place, and is valid until fetch_installed. */
 bool fetch_take(struct fetch *fetch, uint64_t term, struct raft_message *m,
                 const struct install **install);
 /* Call this after fetch_take, when the files are in place or the snapshot is not needed any

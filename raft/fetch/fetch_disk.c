@@ -148,7 +148,7 @@ static void fetch_disk_copy_from_binlog(struct fetch_disk *d)
     }
 }
 
-/* Uses what an earlier fetch has left of this file. */
+/* Reuses the bytes of this file that an earlier fetch has left on disk. */
 static void fetch_disk_use_leftover(struct fetch_disk *d)
 {
     uint64_t size;
@@ -259,8 +259,8 @@ static void fetch_disk_check_file(struct fetch_disk *d, struct fetch_task *t)
     }
 }
 
-/* Removes everything from fetch/ except t->files from position t->from on. The open file is closed
- * if it is removed. */
+/* Cleans the directory fetch/. A file stays only if the list t->files has it at position t->from or
+ * later. The open file is closed if it is removed. */
 static void fetch_disk_keep_only(struct fetch_disk *d, const struct fetch_task *t)
 {
     size_t at;

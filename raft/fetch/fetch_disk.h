@@ -45,8 +45,7 @@ struct fetch_file {
 };
 
 enum fetch_task_kind {
-    /* empties the directory fetch/, but keeps those of `files` whose list index is `from` or more
-     */
+    /* cleans fetch/: a file stays only if the list `files` has it at position `from` or later */
     FETCH_KEEP,
     FETCH_PREPARE, /* opens `file`; `at` in the answer says how many bytes it has already */
     FETCH_WRITE,   /* appends `piece` to the prepared file; the answer gives the piece back */

@@ -211,8 +211,9 @@ void fetch_index_begin(struct fetch_index *x, const struct fetch_file *file, uin
 void fetch_index_there(struct fetch_index *x, struct fetch_piece *piece)
 {
     struct index_task *t = fetch_index_task_new(x, TASK_THERE);
-    /* After BEGIN, it may take long to read the part of the file that is on disk already. Pieces do
-     * not wait for that: they are given back now, and their bytes are read from the file later. */
+    /* A TASK_BEGIN may take long, because it reads the part of the file that is on disk already.
+     * Pieces do not wait for that: they are given back now, and their bytes are read from the file
+     * later. */
     bool begins = x->begins > 0;
     t->there = piece->end;
     t->piece = begins ? NULL : piece;

@@ -16,7 +16,7 @@ struct fetch_index_handler {
     /* The answer to fetch_index_end. Called on the loop, never inside the call. If `index` is
      * empty, none could be made. */
     void (*made)(void *owner, const struct fetch_file *file, struct buf *index);
-    /* The answer to fetch_index_there, which may call it. Gives the piece back. */
+    /* Returns the piece that was given to fetch_index_there. May run inside fetch_index_there. */
     void (*passed)(void *owner, struct fetch_piece *piece);
 };
 
@@ -29,8 +29,8 @@ void fetch_index_close(struct fetch_index *index); /* waits for the current task
 void fetch_index_begin(struct fetch_index *index, const struct fetch_file *file, uint64_t there);
 /* The next piece of the file has been written to disk. Takes the piece. */
 void fetch_index_there(struct fetch_index *index, struct fetch_piece *piece);
-/* The file is complete, and its checksum is right. Without an unfinished transaction at its end it
- * has `boundary` bytes. */
+/* The file is complete, and its checksum is right. `boundary` is the offset at which its last
+ * complete transaction ends. */
 void fetch_index_end(struct fetch_index *index, uint64_t boundary);
 /* Stops making the current index. `made` is not called for it any more. */
 void fetch_index_drop(struct fetch_index *index);

@@ -1,9 +1,9 @@
 /* admit.c: which nodes may connect to this one, and which may join the cluster.
  *
  * Happy path: a member of the configuration is admitted if it still has the log that it once had.
- * An empty node for which a plan waits is noted when it asks to join; the leader then adds it
- * (raft/members/members.c). Failure modes: everybody else is refused, with the command that helps,
- * if there is one. */
+ * An empty node that the operator has announced is noted when it asks to join; the leader then adds
+ * it (raft/members/members.c). Failure modes: everybody else is refused, with the command that
+ * helps, if there is one. */
 #include "raft/cluster_impl.h"
 
 #include "raft/core/known_logs.h"
@@ -21,11 +21,12 @@ enum {
     REMEMBER_S = 5 /* time between two writes of how far the other members' logs reach */
 };
 
-/* A request to join from an empty node. A plan waits for a new data directory with this id. */
+/* A request to join from an empty node. The operator has planned a new data directory for the
+ * member with this id. */
 struct member_claim {
     uint64_t id, random;
-    /* The plan's incarnation counter when the node asked. If the plan has another counter by now,
-     * the claim is invalid. */
+    /* The number that the cluster had reserved for the new data directory when the node asked
+     * (member_plan.counter). If another number is reserved by now, this request is invalid. */
     uint64_t counter;
     uint64_t at;
 };
@@ -154,15 +155,17 @@ static bool admit_refuse_directory(const struct cluster *c, const struct message
     }
     if (s && theirs < ours &&
         INCARNATION_RANDOM(h->incarnation) == INCARNATION_RANDOM(cluster_server_incarnation(s))) {
-        /* the node will ask to join again, and the answer tells it its new counter */
+        /* Same data directory, but the cluster has given it a higher number since. The node will
+         * ask to join again, and the answer tells it that number. */
         return message_refuse(why, REFUSAL_OTHER,
                               "node %" PRIu64
                               " was taken in again and does not know it yet; it retries by itself",
                               h->from);
     }
     /* A newer data directory enters the configuration only after the removal of the older one is
-     * committed. So the caller's directory is removed for good. As a guest, the caller would vote
-     * in the place of the newer directory, and its vote would be counted. */
+     * committed. So the caller's directory is removed for good. If it were admitted even for a
+     * while (net_add_guest), the caller would vote in the place of the newer directory, and its
+     * vote would be counted. */
     if ((s && theirs < ours && (settled || !MUTATED(REPLACED))) ||
         (settled && !s && p && theirs < p->counter)) {
         return admit_refuse_replaced(c, h->from, why);
@@ -347,8 +350,9 @@ static enum join_verdict admit_judge_join(struct cluster *c, const struct messag
         return JOIN_WAIT;
     }
     admit_refuse_empty_node(c, j->id, s, why);
-    /* Other members than the leader may not know yet that the cluster waits for this node. So here
-     * only the leader says no for good, or a member that has the removal of the node committed. */
+    /* A follower may not know yet that the cluster waits for the asking node. So at this point a
+     * final no comes only from the leader, or from a member that knows that the node's removal is
+     * committed. */
     bool sure = why->why == REFUSAL_REMOVED || (why->why == REFUSAL_EXISTS && c->leading);
     return sure && !core_uncommitted_change(c->core) ? JOIN_NO : JOIN_WAIT;
 }

@@ -44,7 +44,7 @@ struct members {
     bool looks;    /* true while `timer` is running */
     bool settling; /* a MEMBER_DONE or MEMBER_LEVEL entry of ours is not applied yet */
     /* Last index of the log when `timer` last expired, and when it expired the time before. A
-     * standby whose log reaches level_index may become a voter. */
+     * standby whose log reaches level_index has caught up, and may become a voter. */
     uint64_t look_index, level_index;
 };
 
@@ -93,7 +93,7 @@ void cluster_members_tell_network(struct cluster *c)
 static void members_on_proposed(void *arg, int status)
 {
     struct cluster *c = arg;
-    (void)status; /* if the proposal failed, the next look at the plans repeats it */
+    (void)status; /* if the proposal failed, the next check of the planned changes repeats it */
     c->members->settling = false;
 }
 
@@ -196,8 +196,9 @@ static bool members_promote(struct cluster *c, const struct raft_server *s)
     return members_assign_role(c, s, RAFT_VOTER, "has caught up, becomes a voter");
 }
 
-/* Does the next step of one plan. True: a change is under way. A replaced member is removed first,
- * and added again only after that is committed: libraft remembers how far its old log reached.
+/* Does the next step of the change that the operator has planned for one member. True: a change is
+ * under way. A replaced member is removed first, and added again only after that is committed:
+ * libraft remembers how far its old log reached.
  *
  * Example: n1 and n3 have entry 500, and n2 ends at 499. n3 comes back with an empty disk. If it
  * stayed a voter and n1 died, n2 and n3 would elect n2, and entry 500 would be lost. The removal of

@@ -65,7 +65,8 @@ static const char *plan_goal_text(const struct member_plan *p)
                                        : "made a voter";
 }
 
-/* How many members there will be when all plans are carried out, if none leaves. */
+/* The number of current members plus those that are planned to join. Planned removals are
+ * ignored. */
 static size_t count_members_and_newcomers(const struct cluster *c)
 {
     const struct state_members *plans = &c->state->members;
@@ -216,7 +217,8 @@ void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text
                  p->address, trouble[0] ? ": " : "", trouble);
     } else if (s && s->role == RAFT_SPARE) {
         snprintf(text, size, "waits until the cluster can connect to it");
-    } else if (s && r && r->note[0]) { /* the member's note: how far its fetch is, or its problem */
+    } else if (s && r && r->note[0]) {
+        /* the member's own status text: its progress in fetching files, or its problem */
         snprintf(text, size, "%s", r->note);
     } else if (s && s->role == RAFT_STANDBY && p->goal == MEMBER_VOTER) {
         snprintf(text, size, "catching up: %" PRIu64 " of %" PRIu64 " entries",

@@ -1,5 +1,6 @@
-/* formation.c: see formation.h. The file has: magic, version, phase, checksum of the list, cluster,
- * members, the reason if the phase is REMOVED, CRC32C. It is always replaced as a whole.
+/* formation.c: see formation.h. The file has: magic, version, phase, checksum of initial_cluster,
+ * the cluster's name, members, the reason if the phase is REMOVED, CRC32C. It is always replaced as
+ * a whole.
  *
  * Failure: if the file cannot be written, the node ends. After a restart it would contradict what
  * it has told the others. */
@@ -33,7 +34,8 @@ enum { FORMATION_VERSION = 1, FORMATION_VERSION_ALONE, FORMATION_VERSION_REMOVED
 static const struct field state_fields[] = {F(u64, list), F(text, cluster), F(u16, n)};
 #undef F
 
-/* The fields that the file and the messages have in common: phase, list, cluster, members. */
+/* The fields that the file and the messages have in common: phase, checksum of initial_cluster, the
+ * cluster's name, members. */
 static void formation_put_state(struct buf *b, const struct formation *f,
                                 enum formation_phase phase)
 {
@@ -269,7 +271,7 @@ static void formation_prepare_as_told(struct formation *f, const struct formatio
     for (size_t i = 0; i < f->n; i++) {
         if (f->members[i].id == f->self &&
             told->members[i].incarnation != f->members[i].incarnation) {
-            /* that member knows an older data directory of this node, and will hear of the new
+            /* the sender knows an older data directory of this node, and will hear of the new
              * one */
             return;
         }
@@ -300,8 +302,9 @@ int formation_heard(struct formation *f, uint64_t from, struct cur *body, struct
             f->self, told.cluster, f->self);
     }
     if (told.list != f->list || told.n != f->n) {
-        /* When this member connected, its list was the same as ours: raft/net.c refuses a node with
-         * another list, and tells its operator. So the list was changed since. */
+        /* When this member connected, its list of nodes (initial_cluster) was the same as ours:
+         * raft/net.c refuses a node with another list, and tells its operator. So the list was
+         * changed since. */
         return err_set(em, E_INVALID, "node %" PRIu64 " has changed its initial_cluster", from);
     }
     for (size_t i = 0; i < f->n; i++) {

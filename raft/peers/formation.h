@@ -45,7 +45,7 @@ enum formation_phase {
     FORMATION_EMPTY = 1,
     FORMATION_PREPARED,
     FORMATION_FORMED,
-    /* taken in by an existing cluster; becomes FORMED when the node starts with a log */
+    /* accepted by an existing cluster; becomes FORMED when the node starts with a log */
     FORMATION_JOINED,
     FORMATION_JOINING, /* the node asks to join; this phase is never in the file */
     /* The node alone is a new cluster, with a new name. This is decided, but the log may not say so
@@ -89,16 +89,16 @@ void formation_close(struct formation *f);
 /* Appends this node's formation message, a whole frame. */
 void formation_put(const struct formation *f, struct buf *b);
 
-/* Takes a member's formation message. Returns 0; E_MALFORMED; E_INVALID: the member's list is
- * different (em); E_EXISTS: the cluster is formed already, without this data directory (em). Call
- * formation_step afterwards. */
+/* Takes a member's formation message. Returns 0; E_MALFORMED; E_INVALID: the member has another
+ * initial_cluster (em); E_EXISTS: the cluster is formed already, without this data directory (em).
+ * Call formation_step afterwards. */
 int formation_heard(struct formation *f, uint64_t from, struct cur *body, struct errmsg *em);
 
 /* Does the message say that its sender has finished the formation? */
 bool formation_says_formed(struct cur body);
 
-/* Takes the next step, if possible. True: all members are prepared: write the first entry, then
- * call formation_formed. */
+/* Takes the next step of forming the cluster, if possible. True: all nodes have stored the
+ * cluster's name and members. Then write the first log entry, and call formation_formed. */
 bool formation_step(struct formation *f);
 void formation_formed(struct formation *f);
 
@@ -111,14 +111,15 @@ static inline bool formation_is_member(const struct formation *f)
 /* Returns this node's incarnation, as far as it is known yet. */
 uint64_t formation_incarnation(const struct formation *f);
 
-/* This node, with this incarnation, has to be taken in by a cluster that exists. */
+/* Notes that this node, with this incarnation, has to ask an existing cluster to accept it. */
 void formation_join(struct formation *f, uint64_t incarnation);
-/* The node was taken in. Stores the name and the members of the cluster. */
+/* An existing cluster has accepted this node. Stores the name and the members of the cluster. */
 void formation_joined(struct formation *f, const char *cluster,
                       const struct formation_member *members, size_t n);
 
-/* The cluster has lost its majority for good, and this node becomes a new cluster, alone. `counter`
- * is that of the node's new incarnation. Stores the decision; recover_finish does the rest. */
+/* The cluster has lost its majority for good, and this node becomes a new cluster, alone. The node
+ * gets a new incarnation, with `counter` in its high bits (INCARNATION_COUNTER). Stores the
+ * decision; recover_finish does the rest. */
 void formation_alone(struct formation *f, const char *address, uint64_t counter);
 
 /* This data directory is no longer a member's, for good. Stores that. The phase stays as it is

@@ -34,7 +34,8 @@ struct join *join_open(const struct join_options *options, join_answered *answer
 bool join_add_address(char (*list)[MESSAGE_ADDRESS_SIZE], size_t *n, size_t max,
                       const char *address);
 void join_also(struct join *join, const char *address); /* adds one more member that can be asked */
-/* NULL is fine. Do not call it from a callback of the join's own stream; `answered` is not one. */
+/* NULL is fine. You may call this from `answered`, but not from a callback of the connection that
+ * `join` has opened. */
 void join_close(struct join *join);
 
 #endif

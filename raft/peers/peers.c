@@ -25,7 +25,7 @@ enum {
     /* Max incoming connections that have not said hello yet. Those from members' addresses and
      * those from other addresses are counted separately. */
     STRANGERS_MAX = 32,
-    STRANGER_LOG_S = 10, /* at most one stranger is logged in this time */
+    STRANGER_LOG_S = 10, /* at most one connection from a non-member is logged in this time */
     PAUSE_MIN_MS = 20, /* pause after the first failure to connect; doubles with each further one */
     PAUSE_MAX_MS = 500, /* longest pause between two attempts to connect */
     INPUT_MAX = MESSAGE_HEAD + MESSAGE_MAX + (64 << 10),
@@ -72,7 +72,7 @@ struct peers {
     struct conn *dead;
     struct env_msg free_msg;
     bool closing;
-    uint64_t stranger_at; /* when a connection from a stranger was last logged */
+    uint64_t stranger_at; /* when a connection from a non-member was last logged */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -323,8 +323,8 @@ static void conn_on_hello(struct conn *c, enum message_kind kind, struct cur *bo
     }
     bool admitted = p->handler->admit(p->owner, &hello, &why);
     struct peer *peer = peers_find(p, hello.from);
-    /* An admitted node is unknown here if the cluster has an invalid address for it. Such an
-     * address can come from a member. */
+    /* An admitted node has no struct peer if its address in the cluster is invalid (peers_set
+     * ignores it). That address came from another member, so this is an error, not a CHECK. */
     if (admitted && !peer) {
         snprintf(why.text, sizeof why.text, "the cluster has an invalid address for node %llu",
                  (unsigned long long)hello.from);

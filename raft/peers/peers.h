@@ -22,13 +22,14 @@ struct peers;
 
 /* All are called on the loop env. They may send, but must not close the peers. */
 struct peers_handler {
-    /* Fills in our hello or welcome for peer `to`. */
+    /* Fills in the first message that we send to peer `to` on a connection: the hello, or the
+     * welcome that answers its hello. */
     void (*hello)(void *owner, uint64_t to, struct message_hello *hello);
     /* A peer has connected and said hello. False: it is refused, and `why` is filled in. */
     bool (*admit)(void *owner, const struct message_hello *hello, struct message_refusal *why);
     /* A peer has answered our hello. False: it is not the expected member; `why` says more, and the
-     * connection ends. True: messages can be sent to it from the callback `up` on, which
-     * follows. */
+     * connection ends. True: the callback `up` follows, and from then on messages can be sent to
+     * the peer. */
     bool (*welcomed)(void *owner, uint64_t id, const struct message_hello *hello,
                      struct message_refusal *why);
     void (*up)(void *owner, uint64_t id); /* messages can be sent to peer `id` now */

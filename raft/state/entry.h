@@ -16,7 +16,8 @@
 #include "storage/store.h"
 
 enum {
-    /* Version of a new entry. Before it is proposed it gets the cluster's feature level instead. */
+    /* Version in the header of a newly built entry. Before the entry is proposed, entry_set_level
+     * replaces it by the cluster's feature level. */
     ENTRY_VERSION = 1,
     ENTRY_HEAD = 32,
     /* under load, an entry is filled with about this many bytes of events */
@@ -149,8 +150,8 @@ struct entry_purge {
     char name[FILE_NAME_SIZE];
 };
 
-/* All files are moved to binlog/old/KEEP on each node. The entry has no effect while a source is
- * followed. */
+/* On each node, all files are moved to the directory binlog/old/<keep>. The entry has no effect
+ * while a source is followed. */
 struct entry_reset {
     char keep[64];
 };
@@ -210,13 +211,13 @@ struct entry_alarm {
 
 enum { MEMBER_ADDRESS_SIZE = 300 }; /* max bytes of "host:port", with its NUL */
 
-/* The goal of a plan for a member. */
+/* What the operator wants a member to become. The leader carries out this plan step by step. */
 enum member_goal { MEMBER_VOTER = 1, MEMBER_STANDBY, MEMBER_GONE };
 
 enum member_verb {
     MEMBER_PLAN = 1, /* sets a goal for this id, and replaces the plan that it had */
-    /* The goal is reached or given up: ends the plan. Without effect if the plan has another goal
-     * or counter by now. */
+    /* The goal is reached or given up: ends the plan. Has no effect if the member's plan no longer
+     * matches `goal` and `counter` of this entry. */
     MEMBER_DONE,
     MEMBER_LEVEL, /* all members know this feature level, so later entries may have it */
 };
@@ -227,7 +228,7 @@ struct entry_member {
     enum member_goal goal;
     bool fresh;       /* PLAN: the member gets a new data directory */
     bool again;       /* PLAN: a current or former member has this id */
-    uint64_t counter; /* DONE: the incarnation counter of the plan that ends */
+    uint64_t counter; /* DONE: member_plan.counter of the plan that ends */
     uint32_t level;
     char address[MEMBER_ADDRESS_SIZE]; /* host:port; only in a PLAN with `fresh` */
 };
@@ -265,8 +266,8 @@ void entry_events_free(struct entry_events *e);
  * which the caller keeps in `last`. At first, last->end is the offset of the entry's bytes in the
  * file, and the rest is zero. */
 void entry_txn_put(struct buf *txns, struct store_txn *last, const struct store_txn *txn);
-/* Reads the next transaction into `last`, which is as for entry_txn_put at first. False at the end,
- * or if the list is malformed (cur_ok tells which). */
+/* Replaces *last by the next transaction. Before the first call, set *last as described for
+ * entry_txn_put. False at the end, or if the list is malformed (cur_ok tells which). */
 bool entry_txn_next(struct cur *txns, struct store_txn *last);
 
 /* ---- reading: E_MALFORMED, E_VERSION ---- */

@@ -72,8 +72,8 @@ static struct handover *handover_add(struct state *s)
 {
     if (s->n_handovers == HANDOVERS_MAX) {
         /* Make room: drop the first undone handover in the older half of the list, otherwise the
-         * oldest handover. So many failed attempts do not push out the records of GTIDs that a
-         * rewind has cut. */
+         * oldest handover. This way, a series of failed attempts does not push out the handovers
+         * that record which GTIDs a rewind has cut. */
         size_t at = 0;
         while (at < HANDOVERS_MAX / 2 && s->handovers[at].step != HANDOVER_UNDONE) {
             at++;

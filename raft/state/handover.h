@@ -110,7 +110,8 @@ void handover_apply(struct state *s, const struct entry_handover *e);
 const struct handover *handover_find(const struct state *s, uint64_t number);
 const struct handover *handover_newest(const struct state *s);
 const struct handover *handover_unfinished(const struct state *s);
-/* The handover to the present master, if failover_command has not announced that master yet. */
+/* The handover to the present master, if the operator's failover_command has not yet run
+ * successfully to announce that master. */
 const struct handover *handover_untold(const struct state *s);
 
 /* Has the new master taken over for good? */
@@ -128,7 +129,8 @@ bool handover_has_closed(const struct state *s, uint64_t era);
 const struct era_end *handover_earlier_end(const struct state *s);
 /* Writes "host:port". */
 void handover_address(const char *host, uint16_t port, char text[MEMBER_ADDRESS_SIZE]);
-/* Appends the `cut` texts of all remembered handovers, separated by commas. */
+/* Appends the GTIDs that rewinds have cut from old masters (handover.cut of all remembered
+ * handovers), separated by commas. */
 void handovers_put_cuts(const struct state *s, struct buf *text);
 
 #endif

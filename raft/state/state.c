@@ -14,9 +14,9 @@
 
 #include <string.h>
 
-/* STATE_CLEAR is an older version that can be read, too. Its passwords are not encrypted.
- * STATE_PLAIN has no handovers. It is written until the first one, so that an older program can
- * still read the state. */
+/* Versions of the encoded state; all three can be read. In STATE_CLEAR, passwords are not
+ * encrypted. STATE_PLAIN cannot hold handovers. It is written while there has been no handover, so
+ * that an older program can still read the state. */
 enum { STATE_VERSION = 7, STATE_PLAIN = 6, STATE_CLEAR = 5 };
 
 struct state *state_new(void)
@@ -141,8 +141,8 @@ static void state_set_era(struct state *s, uint64_t id, const struct entry_origi
  *
  * MySQL compares sets. MariaDB compares positions: whatever comes before our last GTID in the new
  * source's binlog is past, even if we never had it. So it is enough that our last GTID is in this
- * file or in a later one. If the source never logged that GTID, `marks` has a mark for it
- * (protocol/gtid.h). Then `before` must not have higher numbers that we lack. */
+ * file or in a later one. If the source applied that GTID but never logged it, `marks` says so (see
+ * gtid_unlogged_marks). Then `before` must not have higher numbers that we lack. */
 static bool state_leaves_no_hole(const struct gtid_set *before, const struct gtid_set *executed,
                                  const struct gtid_set *marks)
 {
@@ -160,8 +160,8 @@ static bool state_leaves_no_hole(const struct gtid_set *before, const struct gti
     return gtid_set_within_position(before, executed);
 }
 
-/* Does a file continue its era? Its head must have the GTID state of the log so far. Otherwise
- * transactions are missing here or at the source.
+/* Does a file continue its era? The GTID state in its head (`before`) must be that of the source's
+ * binlog so far. Otherwise transactions are missing here or at the source.
  *
  * MySQL has an exception: it begins a file without waiting for transactions that have no XID (of
  * engines without transactions). The head may then lack GTIDs from the end of the file before it;
@@ -205,8 +205,9 @@ static bool state_file_continues(const struct state *s, const struct entry_file 
     return !filelist_find(s->files, f->era, f->name, &at) && state_head_continues(s, f->before);
 }
 
-/* The marks (protocol/gtid.h) in the GTID state before the newest file, without those of domains in
- * which new transactions have come since. */
+/* MariaDB: a mark says that the source has applied a domain up to some number without logging it
+ * (see gtid_unlogged_marks). Returns the marks that the next file inherits from the newest one:
+ * those of the domains that have had no new transaction. NULL: none. */
 static struct gtid_set *state_remaining_marks(const struct state *s)
 {
     LOCAL_GTIDS(before) = s->file.before ? gtid_set_copy(s->file.before) : NULL;
@@ -224,7 +225,8 @@ static struct gtid_set *state_remaining_marks(const struct state *s)
 }
 
 /* Notes the GTID state of the source's binlog at the head of a new file. Takes `before`. `marked`:
- * file.before will have marks that the head does not have. */
+ * file.before will differ from the head, because it also notes GTIDs that the source never logged
+ * (see gtid_unlogged_marks). */
 static void state_take_head(struct state *s, bool new_era, bool marked, struct gtid_set *before)
 {
     if (new_era) {
@@ -357,7 +359,7 @@ static void state_take_txns(struct state *s, const struct entry_events *e)
 }
 
 /* The checksum of the file's bytes from `from` to `to`. `to` is in this entry. If `from` is before
- * this entry, open_crc is the checksum of the bytes in between. */
+ * this entry, s->proof.open_crc has the checksum from `from` to the entry's start. */
 static uint32_t state_sum_bytes(const struct state *s, const struct entry_events *e, uint64_t from,
                                 uint64_t to)
 {

@@ -60,9 +60,9 @@ struct state {
     struct state_proof proof;
     /* all GTIDs that are held, in all eras; NULL before the first file */
     struct gtid_set *executed;
-    /* GTIDs in the current source's own binlog. The source of a later era need not have logged
-     * everything that was held before it, nor in the same places. NULL: the same as `executed`, as
-     * always in the first era. */
+    /* GTIDs in the current source's own binlog. They may differ from `executed`: a new source need
+     * not have logged everything that the cluster held before, nor in the same places. NULL: the
+     * same as `executed`, as always in the first era. */
     struct gtid_set *logged;
     /* GTID state in the head of the newest file; NULL: the same as file.before */
     struct gtid_set *head;

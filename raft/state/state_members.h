@@ -13,8 +13,8 @@ enum { MEMBER_PLANS_MAX = 16 };
 struct member_plan {
     uint64_t id;
     enum member_goal goal;
-    /* Incarnation counter for the member's new data directory. 0: the member keeps its current
-     * directory. */
+    /* The cluster numbers its members' data directories (INCARNATION_COUNTER). This is the number
+     * reserved for the member's new directory. 0: the member keeps its current directory. */
     uint64_t counter;
     bool again; /* a current or former member has this id */
     /* host:port of the node with the new data directory; set only if `counter` is not 0 */
@@ -22,8 +22,9 @@ struct member_plan {
 };
 
 struct state_members {
-    uint32_t level;    /* feature level that entries may have */
-    uint64_t counter;  /* the last incarnation counter that was assigned; none is assigned twice */
+    uint32_t level; /* feature level that entries may have */
+    /* the last number that was given to a new data directory; none is given twice */
+    uint64_t counter;
     uint64_t *retired; /* ids of removed members, which are never used again */
     size_t n_retired;
     struct member_plan plans[MEMBER_PLANS_MAX];
@@ -39,7 +40,7 @@ void state_members_decode(struct cur *c, struct state_members *m);
 /* Returns the plan for this member, or NULL. */
 const struct member_plan *state_members_plan(const struct state_members *m, uint64_t id);
 bool state_members_retired(const struct state_members *m, uint64_t id);
-/* E_TOOBIG: all counters are used, so no data directory can be added. */
+/* E_TOOBIG: all numbers for data directories (`counter`) are used up, so none can be added. */
 int state_members_check_counter(const struct state_members *m, struct errmsg *em);
 
 #endif

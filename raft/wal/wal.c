@@ -87,7 +87,8 @@ int wal_open_file(struct wal *wal, const char *path, struct errmsg *em)
                     &wal->file, em);
 }
 
-/* Opens a spare file for the next segment, as wal->file. If none was made ahead, makes one now. */
+/* Opens a preallocated (spare) file as wal->file, to become the next file of the log. If there is
+ * none, makes one now. */
 static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
 {
     char path[WAL_PATH_MAX];
@@ -215,7 +216,7 @@ int wal_reset(struct wal *wal, uint64_t index, struct errmsg *em)
     return rv ? rv : wal_compact(wal, UINT64_MAX, em);
 }
 
-/* The oldest segment becomes a spare file, or is deleted. */
+/* The oldest file of the log is kept for reuse (as a spare file), or is deleted. */
 static int wal_retire_oldest(struct wal *wal, struct errmsg *em)
 {
     char path[WAL_PATH_MAX], spare[WAL_PATH_MAX], name[WAL_NAME_MAX];

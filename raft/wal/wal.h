@@ -56,13 +56,14 @@ int wal_truncate(struct wal *wal, uint64_t index, struct errmsg *em);
 /* Forgets all records. The next one will have `index`. */
 int wal_reset(struct wal *wal, uint64_t index, struct errmsg *em);
 
-/* Gives back the oldest segments, never the newest one, as far as they have no record above
- * `index`: they become spare files, or are deleted. */
+/* Drops the oldest files (segments) of the log, as long as they have no record above `index`. The
+ * newest one always stays. Dropped files are kept for reuse, or deleted. */
 int wal_compact(struct wal *wal, uint64_t index, struct errmsg *em);
 
-/* A file for a later segment, zeroed ahead so that an append does not wait for that. Only one file
- * is made at a time. wal_spare_begin and wal_spare_take are called on the env that appends.
- * wal_spare_make is called between them, on another env. */
+/* A spare file: it will become a later file (segment) of the log, and is filled with zeros in
+ * advance, so that an append does not wait for that. Only one file is made at a time.
+ * wal_spare_begin and wal_spare_take are called on the env that appends. wal_spare_make is called
+ * between them, on another env. */
 struct wal_spare {
     struct env *env; /* the env on which wal_spare_make runs */
     char path[WAL_PATH_MAX];

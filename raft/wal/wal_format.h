@@ -12,7 +12,7 @@ enum {
     WAL_HEADER_BYTES = 36, /* used bytes of a segment's header; the rest of block 0 is zero */
     WAL_RECORD_HEAD = 56,  /* bytes of a record's header */
     WAL_SPARES_MAX = 4,
-    WAL_SPARES_READY = 2, /* with fewer spare files than this, another one is made */
+    WAL_SPARES_READY = 2, /* with fewer preallocated (spare) files than this, another one is made */
     WAL_ZERO_CHUNK = 1 << 20,
     WAL_NAME_MAX = 32,
 };
@@ -40,7 +40,7 @@ struct wal {
     char *dir;
     struct wal_segment *segments; /* oldest first; the last is the one being written */
     size_t n_segments;
-    uint64_t next_spare; /* number for the next spare's name */
+    uint64_t next_spare; /* N in the name of the next preallocated file, spare-N */
     char (*spares)[WAL_NAME_MAX];
     size_t n_spares;
     bool spare_begun; /* a spare file is being made */
@@ -71,7 +71,8 @@ struct wal_head { /* a record's header, decoded */
  * Returns the record's checksum. */
 uint32_t wal_record_put(uint8_t *to, const struct wal_head *head, const void *data);
 
-/* Reads the record at `at`. False: there is no complete and valid record of this epoch. */
+/* Reads the record at `at`. False: there is no complete and valid record with this epoch (the
+ * number of the log file, which each of its records repeats). */
 bool wal_record_get(const uint8_t *at, size_t left, uint64_t epoch, struct wal_head *head,
                     const uint8_t **data);
 

@@ -1,11 +1,11 @@
 /* wal_recover.c: reads the log at the start.
  *
- * Segments are read in the order of their epochs. Where no valid record follows, the log ends or is
- * damaged. To tell which, the rest of the segment is searched, block by block, for a record of a
- * later write than the one that may be torn. If there is one, acknowledged records were damaged:
- * E_CORRUPT. Otherwise the log ends there, or a crash tore the last write. A torn write was never
- * acknowledged, and is zeroed. Then the file is synced, so that everything that was kept is there
- * at the next start too.
+ * The files of the log (segments) are read in the order of their numbers (epochs). Where no valid
+ * record follows, the log ends or is damaged. To tell which, the rest of the segment is searched,
+ * block by block, for a record of a later write than the one that may be torn. If there is one,
+ * acknowledged records were damaged: E_CORRUPT. Otherwise the log ends there, or a crash tore the
+ * last write. A torn write was never acknowledged, and is zeroed. Then the file is synced, so that
+ * everything that was kept is there at the next start too.
  *
  * The directory is synced first. The node may have been killed after it had renamed a segment and
  * before it had synced that. Without this sync, a later power failure could take back the segment's
@@ -37,8 +37,9 @@ static void wal_list_segment(void *arg, const char *name)
     }
 }
 
-/* A spare file is complete if it has a segment's size, because it was zeroed durably from its
- * beginning to its end. Others, and those beyond WAL_SPARES_MAX, are deleted. */
+/* A spare file (preallocated for the log) is complete if it has the size WAL_SEGMENT, because it
+ * was zeroed durably from its beginning to its end. Incomplete ones are deleted, and so are
+ * complete ones beyond WAL_SPARES_MAX. */
 static void wal_check_spare(void *arg, const char *name)
 {
     struct wal *wal = arg;
@@ -106,7 +107,8 @@ static int wal_take_record(struct wal_found *found, const struct wal_head *head,
     return 0;
 }
 
-/* Does a block begin with a valid record of write `write_no` or of a later one? */
+/* The writes to the log are numbered, and each begins at a new block. Does any block from offset
+ * `from` on begin with a valid record of write `write_no` or of a later one? */
 static bool wal_has_later_write(const uint8_t *bytes, size_t from, size_t n, uint64_t epoch,
                                 uint64_t write_no)
 {
@@ -120,7 +122,8 @@ static bool wal_has_later_write(const uint8_t *bytes, size_t from, size_t n, uin
     return false;
 }
 
-/* Does a block begin with the header of a record of this epoch, complete or not? */
+/* Does any block from offset `from` on begin with a record, complete or not? Only records with this
+ * file's number (`epoch`) count; others are left from an earlier use of the file. */
 static bool wal_has_any_record(const uint8_t *bytes, size_t from, size_t n, uint64_t epoch)
 {
     for (size_t at = from; at < n; at += ENV_BLOCK) {
@@ -149,8 +152,8 @@ struct segment_scan {
     bool last; /* the newest segment */
 };
 
-/* Reads the record at `at`. True: it is valid, and it continues the record before it. `inside`: the
- * write of that record before is not complete yet. */
+/* Reads the record at `at`. True: it is valid, and it continues the previous record. `inside`: the
+ * previous record was not the last of its write, so this one must belong to the same write. */
 static bool wal_next_record(const struct segment_scan *s, size_t at, bool inside,
                             struct wal_head *head, const uint8_t **data)
 {
@@ -159,8 +162,8 @@ static bool wal_next_record(const struct segment_scan *s, size_t at, bool inside
            head->prev == s->wal->chain && head->write_no == write_no;
 }
 
-/* Reads record after record. Sets *end to the offset after the last valid record, and *inside if
- * the write of that record is not complete. */
+/* Reads record after record. Sets *end to the offset after the last valid record, and sets *inside
+ * if the write that contained this record had more records, which are missing. */
 static int wal_scan_records(struct segment_scan *s, struct wal_segment *segment, size_t *end,
                             bool *inside, struct errmsg *em)
 {
@@ -272,7 +275,8 @@ int wal_recover(struct wal *wal, struct wal_found *found, struct errmsg *em)
     uint8_t *bytes = l.n ? aligned_alloc(ENV_BLOCK, WAL_SEGMENT) : NULL;
     CHECK(!l.n || bytes);
     for (size_t i = 0; i < l.n && !rv; i++) {
-        /* the names are listed in ascending order and zero-padded, so the epochs ascend, too */
+        /* the names are listed in ascending order and zero-padded, so the file numbers (epochs)
+         * ascend, too */
         if (i && l.epochs[i] != l.epochs[i - 1] + 1) {
             rv = err_set(
                 em, E_CORRUPT,

@@ -172,7 +172,8 @@ static bool is_accepted(const struct run *r, const struct gtid_set *own)
 }
 
 /* Returns the rank of the server; the lowest is the best. It is the number of transactions that the
- * server lacks, less those by which it is ahead, plus RANK_OWN if it has some of its own. */
+ * server lacks, minus the number that it has from the master and the cluster lacks. RANK_OWN is
+ * added if it has transactions of its own (see own_transactions). */
 static int64_t check_transactions(struct run *r, struct target *t, enum purpose purpose,
                                   struct buf *against)
 {
@@ -454,8 +455,8 @@ static void prepare_servers(struct run *r)
     }
     prepare_remember_own(r);
     run_set(r, "candidates", buf_cstr(&list));
-    /* Set this before the servers are changed, so that the leader makes a restarted master writable
-     * again. */
+    /* Set start_read_only before the servers are configured to start read-only. Without this
+     * setting the leader would not make a restarted master writable again. */
     if (automatic) {
         run_set(r, "start_read_only", "on");
     }

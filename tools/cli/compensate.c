@@ -132,8 +132,8 @@ struct difference work_compare(const struct work *w, struct target *t)
     struct difference d = {.t = t};
     d.lacking = gtid_lacking(w->held, t->has, t->applied);
     d.errant = gtid_lacking(t->has, w->held, NULL);
-    /* MariaDB: missing transactions are counted from the last common number on, not from an errant
-     * one */
+    /* MariaDB: count the missing transactions from the last sequence number that both sides have,
+     * not from that of an errant transaction */
     d.common = gtid_set_copy(t->has);
     (void)gtid_set_intersect(d.common, w->held);
     d.n_lacking = gtid_lacking_count(d.lacking, d.common);
@@ -171,8 +171,8 @@ void work_say_difference(struct buf *b, const struct work *w, const struct diffe
     compensate_print_set(b, name, "lacks", d->n_lacking, d->lacking, d->common,
                          " that the cluster holds");
     if (d->n_errant && !gtid_lacking_is_known(d->errant, w->held)) {
-        /* MariaDB: the cluster has no earlier number of this server_id, so the number of
-         * transactions is unknown */
+        /* MariaDB: the cluster holds no GTID with this server_id. So the sequence number at which
+         * the errant transactions begin is unknown, and they cannot be counted. */
         buf_printf(b,
                    "%s has transactions of its own that the cluster does not hold (errant), up to ",
                    name);
@@ -317,7 +317,9 @@ int work_check_own_id(const struct work *w, const struct target *t, struct errms
 {
     LOCAL_RESULT(r);
     struct gtid gtid;
-    if (t->flavour != FLAVOUR_MARIADB) { /* MySQL skips them too, but its GTIDs show the gap */
+    /* A MySQL replica also skips transactions with its own server_id, but its GTID set shows the
+     * gap. So only MariaDB needs this check. */
+    if (t->flavour != FLAVOUR_MARIADB) {
         return 0;
     }
     /* Ask again: a server that is still the master has committed more since t->has was read. */
@@ -341,9 +343,8 @@ int work_check_own_id(const struct work *w, const struct target *t, struct errms
 
 /* Refuses a MySQL server that the cluster could never follow.
  *
- * If this server becomes the master, the cluster reads its binlog from the point where its own copy
- * ends, with all transactions that only this server has. Those that are purged there cannot be
- * read. */
+ * If this server becomes the master, the cluster must read from its binlog every transaction that
+ * only this server has. That is impossible if the server has purged some of them. */
 static int compensate_check_purged(const struct difference *d)
 {
     const struct target *t = d->t;

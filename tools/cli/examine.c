@@ -63,9 +63,9 @@ static void examine_list_event(struct listing *l, const char *file, const char *
     l->left--;
 }
 
-/* Is this one of the errant transactions that were found at the beginning? Those that a running
- * server has committed since then do not count. (A MariaDB set contains everything up to its last
- * number. So exclude what the cluster holds.) */
+/* Is this one of the errant transactions that were found when the command started? Those that a
+ * running server has committed since then do not count. (A MariaDB set contains every GTID up to
+ * its last sequence number. So exclude what the cluster holds.) */
 static bool examine_is_errant(const struct listing *l, const struct gtid *gtid)
 {
     return gtid_set_contains(l->d->errant, gtid) && !gtid_set_contains(l->w->held, gtid);
@@ -101,8 +101,8 @@ static int examine_ask_checksum(struct listing *l, struct conn *conn, struct err
 }
 
 /* Finds the position at which MariaDB begins the dump: after one GTID in each domain. In a domain
- * with errant transactions, this is the last GTID of their server that the cluster holds. In the
- * other domains it is the end. */
+ * with errant transactions, this is the last GTID that the cluster holds from the server that wrote
+ * them. In the other domains it is the newest GTID of the examined server. */
 static int examine_find_start(const struct listing *l, struct gtid_set *state, struct errmsg *em)
 {
     struct gtid pair, newest, last;

@@ -46,8 +46,8 @@ static bool step_is(const struct handover_run *h, const char *step)
     return !strcmp(h->r->step, step);
 }
 
-/* Connects to a server unless it is connected, and takes its role lock from any other holdfast
- * process (server_claim). */
+/* Connects to a server unless it is connected. Then takes the named lock that lets only one
+ * holdfast process change the server's role, by force if needed (see server_claim). */
 static bool handover_reach(struct run *r, struct target *t, const char *address)
 {
     return (t->conn || server_open(r, t, address)) && server_claim(r, t, true);
@@ -102,8 +102,9 @@ static void handover_decide(struct handover_run *h)
     run_record(r, "final");
 }
 
-/* Moves a rewound MariaDB server's GTID sequence past the cut transactions. Otherwise it would
- * reuse their GTIDs, and a replica that has the cut transactions would look like a correct one. */
+/* `source rewind` may have cut transactions from this MariaDB server's binlog. Moves the server's
+ * GTID sequence number past them. Otherwise the server would reuse their GTIDs, and a replica that
+ * has the cut transactions would look like a correct one. */
 static void handover_skip_cut_numbers(struct run *r, struct target *t)
 {
     struct gtid first, newest;
@@ -129,8 +130,8 @@ static void handover_open(struct run *r, struct target *t)
         server_change(r, t, "STOP %s", target_replica_word(t));
         server_change(r, t, "RESET %s ALL", target_replica_word(t));
     }
-    /* Replicas often do not sync at each commit. Make the new master sync, unless the
-     * old master's durability was in doubt too. */
+    /* Replicas often do not sync at each commit, so make the new master sync. Skip that if the
+     * cluster has recorded a doubt that the old master was safe (see era_end.doubt). */
     if (!cli_cell(&r->changes, 0, "Doubt")[0] &&
         !status_yes(server_value(
             r, t, "SELECT @@sync_binlog = 1 AND @@innodb_flush_log_at_trx_commit = 1"))) {

@@ -23,8 +23,8 @@ struct run {
     struct result rows;
     struct result status, settings, changes; /* the cluster's answers, as run_look last read them */
 
-    /* number: the handover that this program runs. runner: a random id of this process, by which
-     * the cluster tells it from other runners. */
+    /* number: the id of the handover that this program runs; the cluster counts its handovers.
+     * runner: a random id of this process, by which the cluster tells it from other runners. */
     uint64_t number, runner;
     /* the last step that was recorded in the cluster; "": no handover is being run */
     char step[16];
@@ -72,7 +72,7 @@ const char *run_setting(const struct run *r, const char *name);
 /* Finds the newest handover in r->changes that replaced this server as the master and can no longer
  * be undone. False: there is none. */
 bool run_find_change(const struct run *r, uint32_t server_id, size_t *row);
-bool run_is_changing(const struct run *r); /* is the newest change unfinished? */
+bool run_is_changing(const struct run *r); /* is the newest handover unfinished? */
 /* Returns GTIDs of `has` that a rewind has cut from an old master; the caller frees them. NULL:
  * there are none, or `has` is NULL. */
 struct gtid_set *run_find_cut(const struct run *r, const struct gtid_set *has);

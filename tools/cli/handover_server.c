@@ -292,7 +292,7 @@ bool server_await_followed(struct run *r, struct target *t)
         if (!strcmp(phase, "not following")) {
             return run_fail(r, "the cluster cannot follow %s: %s", t->name, error);
         }
-        /* still copying: extend the time limit */
+        /* the cluster is still copying the server's binlog: extend the time limit */
         if (strcmp(run_status(r, "source_behind"), "0") != 0) {
             p.limit = cli_clock_s() - p.began + FOLLOW_S;
         }
@@ -339,7 +339,9 @@ bool server_was_restarted(struct run *r, struct target *t)
     long long started;
     if (sscanf(run_setting(r, "writable_run"), "%" SCNu32 "@%lld", &id, &started) != 2 ||
         id != t->server_id) {
-        server_start_read_only(r, t); /* made master by hand: store its start time now */
+        /* No start time is stored for this server, so it became the master without a handover.
+         * Store the time now. */
+        server_start_read_only(r, t);
         return false;
     }
     return llabs(server_started(r, t) - started) > 1 && run_ok(r);

@@ -397,8 +397,8 @@ static int protect_make_accounts(struct protection *p)
 
 /* Deletes the plugin's row in mysql.plugin.
  *
- * A server that was built from a dump has this row, but loads the plugin only at its next start.
- * Until then INSTALL PLUGIN fails, because the row exists already. */
+ * A server that was restored from an SQL dump has this row, but loads the plugin only at its next
+ * start. Until then INSTALL PLUGIN fails, because the row exists already. */
 static int protect_forget_plugin(struct protection *p)
 {
     LOCAL_RESULT(r);
@@ -522,9 +522,9 @@ static int protect_await_level(struct protection *p)
     return CLI_OK;
 }
 
-/* Grants the privileges that an existing account lacks. The node names the statement. The GRANT is
- * not written to the binlog: on a replica without this account it would fail and stop
- * replication. */
+/* Grants the privileges that an existing account lacks. CHECK REPLICATION SOURCE returns the GRANT
+ * to run. The GRANT is not written to the binlog: on a replica without this account it would fail
+ * and stop replication. */
 static int protect_complete_grants(struct protection *p)
 {
     LOCAL_RESULT(r);

@@ -40,9 +40,9 @@ static bool rejoin_check_gtids(struct run *r, struct target *t)
     return run_ok(r);
 }
 
-/* Stops the replication of a server that has read the cut transactions. A direct replica reconnects
- * as soon as the old master admits clients. It would keep the rows of the cut transactions, and no
- * error would say so. */
+/* Stops the replication of a server that has read transactions which a rewind has cut from the old
+ * master. A direct replica of that master reconnects as soon as the old master admits clients. It
+ * would keep the rows of the cut transactions, and no error would say so. */
 static void rejoin_check_replica(struct run *r, const char *address, void *arg)
 {
     const struct target *old = arg;

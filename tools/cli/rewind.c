@@ -60,7 +60,7 @@ struct rewind {
     struct buf index;
     struct binlog_file *files;
     size_t n_files, first; /* `first`: index of the file in which the era ends */
-    size_t change;         /* the row of r->changes in which this server ceased to be the master */
+    size_t change;         /* row in r->changes of the handover that replaced this master */
     struct tail tail;
     unsigned listed;
 };
@@ -304,7 +304,7 @@ static bool rewind_map(struct rewind *w, struct binlog_file *f)
     return fd >= 0 && !close(fd) && f->bytes;
 }
 
-/* Finds the change in which this server ceased to be the master. */
+/* Finds the handover in which this server ceased to be the master. */
 static bool rewind_find_change(struct rewind *w)
 {
     struct binlog_file *last = &w->files[w->n_files - 1];
@@ -458,8 +458,8 @@ static void rewind_end_file(struct rewind *w, const struct binlog_file *f, uint6
     }
 }
 
-/* Returns "cut-NUMBER-NAME" plus `ending` in the directory of `path`. The server does not mistake
- * such a file for one of its own. */
+/* Returns a path in the directory of `path`: "cut-", the id of the handover, "-", the file's name,
+ * and `ending`. The server does not mistake such a file for one of its own. */
 static char *rewind_kept_path(const struct rewind *w, const char *path, const char *ending)
 {
     return mem_printf("%.*scut-%" PRIu64 "-%s%s", (int)(name_of_path(path) - path), path,

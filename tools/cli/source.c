@@ -41,7 +41,8 @@ static const struct source_key {
     {"compression", "SOURCE_COMPRESSION", KEY_COMPRESSION},
     {"get_public_key", "GET_SOURCE_PUBLIC_KEY", KEY_YES_NO},
     {"start", "SOURCE_START", KEY_TEXT},
-    /* a setting of the cluster, which has a statement of its own; it must be the last row */
+    /* `follow` is a cluster setting, and is set by a separate statement. It must be the last
+     * row. */
     {"follow", "holdfast_follow", KEY_FOLLOW},
 };
 enum {
@@ -248,8 +249,8 @@ static void source_print_advice(struct buf *b, const struct result *r)
         }
     }
     if (global) {
-        /* Switching on semi-sync does not count: the cluster does that after each start of the
-         * server. See docs/protect-a-master.md. */
+        /* This advice is not given for the statement that switches semi-sync on: the cluster
+         * repeats that one after each start of the server. See docs/protect-a-master.md. */
         buf_str(
             b,
             "\nSET GLOBAL lasts until the server's next start: add these settings to its configuration file, too.\n");

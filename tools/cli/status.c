@@ -211,8 +211,8 @@ static void status_add_refused_replicas(const struct result *replicas, struct al
     }
 }
 
-/* Adds an alarm if a check of the source's settings failed. Example of their summary: "2 critical,
- * 1 warn, 0 unknown, 10 ok". */
+/* Adds an alarm if a check of the source's settings failed. The node sums up the checks like this:
+ * "2 critical, 1 warn, 0 unknown, 10 ok". */
 static void status_add_settings_alarm(const struct result *status, struct alarms *alarms)
 {
     const char *checks = status_get_text(status, "source_checks");
@@ -270,7 +270,7 @@ static void status_find_alarms(const struct result *status, struct alarms *alarm
         status_add_alarm(
             alarms, "source %s: %s%s", source, error,
             dead
-                ? ". Start that server again if its data is intact. If it is lost for good, a replica takes its place: holdfast source promote REPLICA"
+                ? ". Start that server again if its data is intact. If it is lost for good, make a replica the master: holdfast source promote HOST"
                 : "");
     }
     if (strstr(status_get_text(status, "protected_reason"), "Access denied")) {

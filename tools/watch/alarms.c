@@ -100,11 +100,12 @@ static void take_alarm(struct watch *watch, bool tell, const char *kind, const c
     snprintf(place->where, sizeof place->where, "%s", where);
     snprintf(place->text, sizeof place->text, "%s", text);
     place->look = watch->look;
-    /* The second look is for an alarm that began under a leader who was gone before its own look.
-     */
+    /* Run the command if the alarm was first seen in this poll of the node, or in the one before.
+     * The latter covers an alarm that began under another leader, which died before its own
+     * holdfast-watch saw the alarm. */
     if (tell && !place->told && watch->look - place->first <= 1) {
         place->told = start_command(watch, place, "begins");
-        place->first = watch->look; /* if the command did not start, the next look tries again */
+        place->first = watch->look; /* if the command did not start, the next poll tries again */
     }
 }
 
@@ -125,8 +126,8 @@ static void take_verdict(struct watch *watch, bool tell, const struct result *st
 }
 
 /* Takes the alarms that are status variables, and not rows of SHOW ALARMS. Only the leader knows
- * them. The place of a change_problem is "cluster" and not the source, whose address changes in the
- * middle of a change: the alarm would seem to end and begin again. */
+ * them. A change_problem is reported for "cluster", not for the source's address. That address
+ * changes during a handover, so the alarm would seem to end and begin again. */
 static void take_status_alarms(struct watch *watch, bool tell, const struct result *status)
 {
     const char *source = status_get_text(status, "source_alarm"),
@@ -153,7 +154,8 @@ static void take_rows(struct watch *watch, bool tell, const struct result *rows)
         if (!strcmp(cli_cell(rows, i, "State"), "open")) {
             take_alarm(watch, tell || is_own, kind, where, text);
         } else if (id > watch->newest_alarm && watch->look > 1) {
-            /* the next look does not find the alarm any more, and runs the command for its end */
+            /* The alarm began and ended between two polls of the node. Report its beginning now.
+             * The next poll does not find it open, and reports its end. */
             take_alarm(watch, tell, kind, where, text);
         }
         newest = id > newest ? id : newest;
@@ -161,8 +163,8 @@ static void take_rows(struct watch *watch, bool tell, const struct result *rows)
     watch->newest_alarm = newest;
 }
 
-/* Another node leads now. Has the alarm ended there too? Some kinds are known only to the leader,
- * so it means nothing that this node no longer has them. */
+/* Another node leads now. Has the alarm ended there too? Some kinds of alarms are known only to the
+ * leader, so their absence on this node proves nothing. */
 static bool leader_confirms_end(struct watch *watch, const char *kind)
 {
     const char *variable = !strcmp(kind, "source_problem")   ? "source_alarm"
@@ -207,7 +209,7 @@ void alarms_look(struct watch *watch)
         struct alarm_seen *a = &watch->alarms[i];
         bool over = a->kind[0] && a->look != watch->look &&
                     (tell || !a->told || leader_confirms_end(watch, a->kind));
-        /* nobody notices when a replica is no longer errant, so that has no end */
+        /* the command is not run for the end of an errant_replica alarm */
         bool ends = (tell || a->told) && strcmp(a->kind, "errant_replica") != 0;
         if (over && (!ends || start_command(watch, a, "ends"))) {
             a->kind[0] = 0;

@@ -27,7 +27,7 @@ void history_take_sample(struct watch *watch)
     struct sample *s = &watch->history[watch->next];
     *s = (struct sample){.at = cli_clock_s(), .wall = (long long)time(NULL)};
     watch->next = (watch->next + 1) % HISTORY_SAMPLES;
-    /* without a leader the second statement would wait for one */
+    /* without a leader, SHOW CLUSTER METRICS below would wait for one */
     if (cli_try(&watch->cli, "SHOW STATUS LIKE 'Holdfast_leader_id'", &r, NULL) ||
         !strcmp(status_get_text(&r, "leader_id"), "0")) {
         return;

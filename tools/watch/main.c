@@ -359,7 +359,8 @@ int main(int argc, char **argv)
     struct MHD_Daemon *daemon = listen ? listen_at(listen, cert ? buf_cstr(&cert_text) : NULL,
                                                    key ? buf_cstr(&key_text) : NULL)
                                        : NULL;
-    /* no look right after the start, while the members still look for each other */
+    /* The first poll of the node comes after LOOK_S. Right after the start the members are still
+     * connecting to each other, which would raise false alarms. */
     double sampled = cli_clock_s();
     while (!(listen && !daemon) && !ending) {
         if (cli_clock_s() - sampled >= LOOK_S) {
