@@ -31,7 +31,7 @@ refused() { # PATTERN COMMAND...
 }
 says() { grep -qE -- "$1" <<<"$said" || fail "'$1' is missing in: $said"; } # PATTERN
 ops() { hf 1 source "$@" --target-user ops; } # SUBCOMMAND ARGUMENT...
-rewind() { hf "${ASK:-1}" source rewind --data-dir "$SCRATCH/$1/data" --server-config "$SCRATCH/$1/my.cnf" "${@:2}"; } # NAME [OPTION]
+rewind() { hf 1 source rewind --data-dir "$SCRATCH/$1/data" --server-config "$SCRATCH/$1/my.cnf" "${@:2}"; } # NAME [OPTION]
 
 make_accounts() {
     local grants="GRANT ALL ON *.* TO ops WITH GRANT OPTION"

@@ -58,8 +58,8 @@ struct cli {
     const char *to;            /* option of log purge */
     const char *before;        /* option of log purge */
     const char *since;         /* option of log events */
-    const char *keep_old;      /* option of source reset */
-    bool force;                /* option of log purge and source reset */
+    const char *keep_old;      /* option of source reset: the directory for the old files */
+    bool force;                /* option of log purge, source reset and source promote */
     const char *auth;          /* option of user add */
     unsigned long from, limit; /* options of log events; 0: not given */
     unsigned long rate;        /* option of log verify, in MiB per second */
