@@ -121,11 +121,11 @@ static int open_log(struct env *env, bool *torn, struct errmsg *em)
     return n;
 }
 
-struct span { /* where a record is in the file */
+struct record_place { /* where a record is in the file */
     uint64_t at, n, index, write_no;
 };
 
-static size_t spans_of(struct sim_host *host, struct span spans[WRITES * PER_WRITE])
+static size_t spans_of(struct sim_host *host, struct record_place spans[WRITES * PER_WRITE])
 {
     struct buf file;
     struct wal_head head;
@@ -135,7 +135,8 @@ static size_t spans_of(struct sim_host *host, struct span spans[WRITES * PER_WRI
     UNIT_REQUIRE(sim_host_read(host, SEGMENT, &file) == 0);
     while (n < WRITES * PER_WRITE &&
            wal_record_get(file.data + at, file.len - at, 1, &head, &data)) {
-        spans[n++] = (struct span){at, WAL_RECORD_HEAD + head.len, head.index, head.write_no};
+        spans[n++] = (struct record_place){at, WAL_RECORD_HEAD + head.len, head.index,
+                                           head.write_no};
         at += WAL_RECORD_HEAD + head.len;
         at = head.flags & WAL_LAST_OF_WRITE ? (at + ENV_BLOCK - 1) / ENV_BLOCK * ENV_BLOCK : at;
     }
@@ -163,7 +164,7 @@ static void must_be_found(struct env *env, struct sim_host *host, uint64_t at)
 
 static void every_acknowledged_byte(struct env *env, struct sim_host *host)
 {
-    struct span spans[WRITES * PER_WRITE];
+    struct record_place spans[WRITES * PER_WRITE];
     struct errmsg em;
     bool torn = true;
     fill_log(env);
@@ -187,7 +188,7 @@ static void every_acknowledged_byte(struct env *env, struct sim_host *host)
 /* Bytes that belong to no record may change without any effect. */
 static void bytes_between(struct env *env, struct sim_host *host)
 {
-    struct span spans[WRITES * PER_WRITE];
+    struct record_place spans[WRITES * PER_WRITE];
     struct errmsg em;
     bool torn;
     fill_log(env);
@@ -205,7 +206,7 @@ static void bytes_between(struct env *env, struct sim_host *host)
  * have torn it. Nothing before it is lost. A node with peers gets the missing entries from them. */
 static void last_write(struct env *env, struct sim_host *host)
 {
-    struct span spans[WRITES * PER_WRITE];
+    struct record_place spans[WRITES * PER_WRITE];
     struct errmsg em;
     bool torn = false;
     fill_log(env);
