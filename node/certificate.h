@@ -8,7 +8,7 @@
 #include "node/admin/config.h"
 #include "node/source/pem.h"
 
-#include "protocol/auth_hash.h"
+#include "protocol/wire/auth_hash.h"
 
 /* ---- for clients ---- */
 

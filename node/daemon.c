@@ -31,7 +31,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/tls.h"
+#include "protocol/wire/tls.h"
 
 #include <stdio.h>
 #include <string.h>

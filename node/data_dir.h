@@ -5,7 +5,7 @@
 
 #include "protocol/base/env.h"
 #include "protocol/base/err.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 #include <stdbool.h>
 

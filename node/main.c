@@ -13,7 +13,7 @@
 #include "node/uv/env_uv.h"
 #include "node/watcher.h"
 
-#include "protocol/tls.h"
+#include "protocol/wire/tls.h"
 
 #include <errno.h>
 #include <getopt.h>

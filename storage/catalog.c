@@ -13,7 +13,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/dirs.h"
 #include "storage/filelist.h"
 #include "storage/impl.h"

@@ -16,7 +16,7 @@
 #include "protocol/base/cursor.h"
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
-#include "protocol/event.h"
+#include "protocol/binlog/event.h"
 #include "storage/dirs.h"
 #include "storage/filelist.h"
 

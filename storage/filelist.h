@@ -35,7 +35,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/err.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 enum { FILELIST_NAME_SIZE = 256 };
 

@@ -13,7 +13,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
-#include "protocol/event.h"
+#include "protocol/binlog/event.h"
 
 #include <string.h>
 #include <xxhash.h>

@@ -45,7 +45,7 @@
 
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/store.h"
 
 #define INDEX_MAGIC "HFIX"

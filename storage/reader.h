@@ -8,8 +8,8 @@
 #ifndef HOLDFAST_READER_H
 #define HOLDFAST_READER_H
 
-#include "protocol/event.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/catalog.h"
 
 struct reader;

@@ -4,7 +4,7 @@
 #ifndef HOLDFAST_STORAGE_READER_IMPL_H
 #define HOLDFAST_STORAGE_READER_IMPL_H
 
-#include "protocol/txn.h"
+#include "protocol/binlog/txn.h"
 #include "storage/filelist.h"
 #include "storage/impl.h"
 #include "storage/index.h"

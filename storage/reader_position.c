@@ -21,7 +21,7 @@
 #include "storage/reader_impl.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 static bool is_at_or_after(const struct gtid *gtid, const struct gtid *other)
 {

@@ -2,7 +2,7 @@
  *
  * Happy path: the format description at the beginning of the file is read first, wherever the scan
  * begins. For each event, the scan checks the length, the checksum, and the end position that the
- * event gives for itself. Then the transaction tracker gets the event (protocol/txn.h). If the file
+ * event gives for itself. Then the transaction tracker gets the event (protocol/binlog/txn.h). If the file
  * still grows, an incomplete event waits for the next step.
  *
  * Failure modes: invalid data is E_CORRUPT with path and offset. A file that ends inside an event,
@@ -11,8 +11,8 @@
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
-#include "protocol/event.h"
-#include "protocol/txn.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/txn.h"
 
 #include <string.h>
 

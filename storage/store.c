@@ -14,7 +14,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/filelist.h"
 #include "storage/impl.h"
 

@@ -25,7 +25,7 @@
 
 #include "protocol/base/cursor.h"
 #include "protocol/base/env.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 struct store;
 

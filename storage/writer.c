@@ -17,7 +17,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/event.h"
+#include "protocol/binlog/event.h"
 #include "storage/dirs.h"
 #include "storage/filelist.h"
 #include "storage/impl.h"

@@ -3,9 +3,9 @@
 #ifndef TESTS_PEER_H
 #define TESTS_PEER_H
 
-#include "protocol/command.h"
-#include "protocol/event.h"
-#include "protocol/result.h"
+#include "protocol/wire/command.h"
+#include "protocol/binlog/event.h"
+#include "protocol/wire/result.h"
 
 #include <stdarg.h>
 #include <string.h>

@@ -16,7 +16,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "raft/mutation.h"
 
 #include <inttypes.h>

@@ -11,7 +11,7 @@
 #include "node/admin/sql_impl.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/table_map.h"
+#include "protocol/binlog/table_map.h"
 #include "storage/filelist.h"
 #include "storage/reader.h"
 

@@ -9,8 +9,8 @@
  * limited, because the worker also serves replicas. */
 #include "node/admin/sql_impl.h"
 
-#include "protocol/event.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/filelist.h"
 #include "storage/reader.h"
 

@@ -19,8 +19,8 @@
 #include "node/source/source.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/compress.h"
-#include "protocol/tls.h"
+#include "protocol/wire/compress.h"
+#include "protocol/wire/tls.h"
 #include "storage/filelist.h"
 #include "storage/store.h"
 

@@ -21,7 +21,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/statement.h"
+#include "protocol/wire/statement.h"
 
 #include <stdio.h>
 #include <string.h>

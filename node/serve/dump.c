@@ -19,7 +19,7 @@
 #include "node/serve/dump_impl.h"
 
 #include "protocol/base/check.h"
-#include "protocol/result.h"
+#include "protocol/wire/result.h"
 
 #include <string.h>
 

@@ -11,8 +11,8 @@
 #include "node/serve/dump_impl.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/gtid.h"
-#include "protocol/result.h"
+#include "protocol/binlog/gtid.h"
+#include "protocol/wire/result.h"
 #include "storage/filelist.h"
 
 #include <stdio.h>

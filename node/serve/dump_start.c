@@ -14,7 +14,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/result.h"
+#include "protocol/wire/result.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -10,8 +10,8 @@
 
 #include "node/serve/worker.h"
 
-#include "protocol/command.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/wire.h"
 
 struct server_auth;
 

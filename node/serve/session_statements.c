@@ -18,8 +18,8 @@
 #include "node/serve/session.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/result.h"
-#include "protocol/statement.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/statement.h"
 
 #include <stdio.h>
 #include <stdlib.h>

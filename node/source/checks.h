@@ -8,8 +8,8 @@
 #ifndef HOLDFAST_NODE_SOURCE_CHECKS_H
 #define HOLDFAST_NODE_SOURCE_CHECKS_H
 
-#include "protocol/gtid.h"
-#include "protocol/result.h"
+#include "protocol/binlog/gtid.h"
+#include "protocol/wire/result.h"
 
 enum check_state {
     CHECK_UNKNOWN,

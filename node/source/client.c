@@ -13,8 +13,8 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/wire.h"
 
 #include <stdio.h>
 #include <string.h>

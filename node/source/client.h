@@ -11,10 +11,10 @@
 #ifndef HOLDFAST_NODE_SOURCE_CLIENT_H
 #define HOLDFAST_NODE_SOURCE_CLIENT_H
 
-#include "protocol/auth_client.h"
+#include "protocol/wire/auth_client.h"
 #include "protocol/base/env.h"
-#include "protocol/command.h"
-#include "protocol/result.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/result.h"
 #include "raft/state/entry.h"
 
 struct client;

@@ -1,7 +1,7 @@
 /* loss.c: see loss.h. */
 #include "node/source/loss.h"
 
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -13,7 +13,7 @@
 #define HOLDFAST_NODE_SOURCE_LOSS_H
 
 #include "node/source/checks.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 /* If semi-sync is off at the source during the first seconds of our dump, that does not begin a
  * loss window. The source may have switched it off while we were not connected, and switches it on

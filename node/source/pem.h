@@ -7,7 +7,7 @@
 
 #include "protocol/base/buf.h"
 #include "protocol/base/env.h"
-#include "protocol/tls.h"
+#include "protocol/wire/tls.h"
 
 enum pem_file { PEM_CA, PEM_CERT, PEM_KEY, PEM_FILES };
 

@@ -22,7 +22,7 @@
 #include "node/source/source_impl.h"
 #include "raft/state/settings.h"
 
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "raft/mutation.h"
 
 #include <string.h>

@@ -8,7 +8,7 @@
 #ifndef HOLDFAST_NODE_SOURCE_SOURCE_TABLES_H
 #define HOLDFAST_NODE_SOURCE_SOURCE_TABLES_H
 
-#include "protocol/result.h"
+#include "protocol/wire/result.h"
 #include "raft/cluster.h"
 
 struct source_tables;

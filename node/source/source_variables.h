@@ -9,7 +9,7 @@
 #ifndef HOLDFAST_NODE_SOURCE_SOURCE_VARIABLES_H
 #define HOLDFAST_NODE_SOURCE_SOURCE_VARIABLES_H
 
-#include "protocol/result.h"
+#include "protocol/wire/result.h"
 #include "raft/state/state.h"
 
 #define SOURCE_VARIABLES(X) \

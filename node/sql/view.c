@@ -7,7 +7,7 @@
 #include "node/sql/sql_lex.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/tls.h"
+#include "protocol/wire/tls.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>

@@ -11,7 +11,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/err.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 #include <raft.h>
 

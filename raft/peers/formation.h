@@ -32,7 +32,7 @@
 #define HOLDFAST_RAFT_FORMATION_H
 
 #include "protocol/base/env.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "raft/core/message.h"
 
 enum {

@@ -9,7 +9,7 @@
 #define HOLDFAST_RAFT_PEERS_H
 
 #include "protocol/base/env.h"
-#include "protocol/tls.h"
+#include "protocol/wire/tls.h"
 #include "raft/core/message.h"
 
 enum {

@@ -14,7 +14,7 @@
 #include <string.h>
 
 /* Flags of an account: what is stored instead of the two password verifiers, or in addition to them
- * (struct account_secret in protocol/auth_hash.h). */
+ * (struct account_secret in protocol/wire/auth_hash.h). */
 enum {
     SECRET_EMPTY = 1,
     SECRET_COLD = 2,

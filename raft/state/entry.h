@@ -9,10 +9,10 @@
 #ifndef HOLDFAST_RAFT_ENTRY_H
 #define HOLDFAST_RAFT_ENTRY_H
 
-#include "protocol/auth_hash.h"
+#include "protocol/wire/auth_hash.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/store.h"
 
 enum {

@@ -8,8 +8,8 @@
 #include "protocol/base/err.h"
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
-#include "protocol/event.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/store.h"
 
 #include <string.h>

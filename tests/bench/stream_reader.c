@@ -19,7 +19,7 @@
  * `hold` connects many replicas and reads the whole binlog. Then it prints "held", and keeps the
  * connections open until its standard input ends. */
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
+#include "protocol/wire/command.h"
 #include "tests/e2e/raw_client.h"
 
 #include <netinet/in.h>

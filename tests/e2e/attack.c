@@ -15,8 +15,8 @@
  * is made. At the end the program prints how many connections there were, and how often an attack
  * came so far that it could do harm. If none did, the exit status is 1. */
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/gtid.h"
+#include "protocol/wire/command.h"
+#include "protocol/binlog/gtid.h"
 #include "tests/e2e/raw_client.h"
 
 #include <poll.h>

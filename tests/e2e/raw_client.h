@@ -3,8 +3,8 @@
 #ifndef HOLDFAST_TESTS_RAW_CLIENT_H
 #define HOLDFAST_TESTS_RAW_CLIENT_H
 
-#include "protocol/auth_client.h"
-#include "protocol/wire.h"
+#include "protocol/wire/auth_client.h"
+#include "protocol/wire/wire.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>

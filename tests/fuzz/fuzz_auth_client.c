@@ -9,10 +9,10 @@
  *   is not encrypted with the server's key either.
  * - If TLS is required, the client sends nothing unencrypted except the request for TLS.
  * - Errors have a message. The texts in the result end with a NUL. */
-#include "protocol/auth_client.h"
+#include "protocol/wire/auth_client.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
-#include "protocol/wire.h"
+#include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { LOCAL = 1, NO_RSA = 2, NO_PASSWORD = 4, WITH_DB = 8, NO_TLS_CTX = 16, ATTRS = 32 };

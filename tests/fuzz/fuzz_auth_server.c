@@ -8,9 +8,9 @@
  * - Nobody gets in without the right answer, as another user, or unencrypted if TLS is required.
  *   root gets in only through the local socket.
  * - A refusal ends with an ERR packet. After that the server answers nothing more. */
-#include "protocol/auth_server.h"
+#include "protocol/wire/auth_server.h"
 #include "protocol/base/buf.h"
-#include "protocol/wire.h"
+#include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

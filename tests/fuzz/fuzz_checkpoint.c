@@ -13,7 +13,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/catalog.h"
 #include "storage/checkpoint.h"
 #include "storage/filelist.h"

@@ -3,12 +3,12 @@
  * Input: capabilities (four bytes), then one command packet. All parsers read it, whatever its
  * first byte says. Properties: a command that was read can be built again, and is then read in the
  * same way. */
-#include "protocol/auth_server.h"
+#include "protocol/wire/auth_server.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
-#include "protocol/command.h"
-#include "protocol/gtid.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/binlog/gtid.h"
+#include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Gives the packet in the output of a wire to a new wire. Frees the old one. */

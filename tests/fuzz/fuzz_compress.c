@@ -7,8 +7,8 @@
  * error at the end do not depend on how the stream was cut. The other side unpacks packed data to
  * the same bytes. */
 #include "protocol/base/crc.h"
-#include "protocol/compress.h"
-#include "protocol/wire.h"
+#include "protocol/wire/compress.h"
+#include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { ZSTD = 1, SMALL = 2, STREAM_MAX = 4 << 20, PACKET_MAX = 1 << 20, CUTS = 4 };

@@ -6,9 +6,9 @@
  * Properties: the returned ranges are inside of the event. An error has a message, and changes
  * neither the format nor the transaction tracker. An event that our own builders make from it is
  * read in the same way. */
-#include "protocol/event.h"
-#include "protocol/tail.h"
-#include "protocol/txn.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/tail.h"
+#include "protocol/binlog/txn.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/peer.h"
 

@@ -6,7 +6,7 @@
  * Properties: a set that was read can be printed and encoded, and is then read in the same way. The
  * operations keep the laws of sets (for MariaDB's states: those that gtid.h promises). A set that
  * was read from n bytes has at most n members. */
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { TEXT_MAX = 64 << 20 };

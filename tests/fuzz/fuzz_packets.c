@@ -12,10 +12,10 @@
  * wire.c is compiled once more, in this file, and the linker does not use the one in the
  * archive. */
 #define PACKET_FRAGMENT PACKET_FRAGMENT_OF_A_NODE
-#include "protocol/packet.h"
+#include "protocol/wire/packet.h"
 #undef PACKET_FRAGMENT
 enum { PACKET_FRAGMENT = 1021 };
-#include "protocol/wire.c"
+#include "protocol/wire/wire.c"
 
 #include "protocol/base/crc.h"
 #include "tests/fuzz/fuzz.h"

@@ -11,7 +11,7 @@
  * before the last piece. */
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
-#include "protocol/event.h"
+#include "protocol/binlog/event.h"
 #include "storage/checkpoint.h"
 #include "storage/filelist.h"
 #include "storage/reader.h"

@@ -4,8 +4,8 @@
  * (two bytes). Properties: the memory stays within the maximum. Every value can be read. If our
  * server side writes a whole result set again, it is read in the same way. */
 #include "protocol/base/buf.h"
-#include "protocol/result.h"
-#include "protocol/wire.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/peer.h"
 

@@ -11,12 +11,12 @@
  * read is bounded. When the client has gone, nothing is left. */
 #include "node/admin/control.h"
 #include "node/serve/worker.h"
-#include "protocol/auth_client.h"
+#include "protocol/wire/auth_client.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/event.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/binlog/event.h"
+#include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
 

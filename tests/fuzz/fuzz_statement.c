@@ -5,7 +5,7 @@
  * be written into a statement, and that statement can be read. */
 #include "node/sql/sql_lex.h"
 #include "protocol/base/buf.h"
-#include "protocol/statement.h"
+#include "protocol/wire/statement.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { VALUES_MAX = 8 };

@@ -4,8 +4,8 @@
  * 0), then the packet. Properties: a packet that was read can be built again, and is then read in
  * the same way. The returned ranges are inside of the packet. */
 #include "protocol/base/buf.h"
-#include "protocol/command.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/peer.h"
 

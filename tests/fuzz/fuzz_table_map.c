@@ -3,8 +3,8 @@
  * Input: flags (1: MariaDB), then the body of an event. Properties: columns that were read can be
  * printed. Their text is not longer than the event allows. Nothing unpacks to more than the
  * maximum. */
-#include "protocol/event.h"
-#include "protocol/table_map.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/table_map.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { MARIADB = 1, TABLE_MAP_HEAD = 8, SIZE_AT = 9, TYPE_AT = 4, UNPACKED_MAX = 1 << 16 };

@@ -7,12 +7,12 @@
  * carried out already. This counts as success. */
 #include "tests/sim/admin_sim.h"
 
-#include "protocol/auth_client.h"
+#include "protocol/wire/auth_client.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/result.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/wire.h"
 
 #include <stdio.h>
 #include <string.h>

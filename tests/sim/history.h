@@ -7,8 +7,8 @@
 #define HOLDFAST_SIM_HISTORY_H
 
 #include "protocol/base/buf.h"
-#include "protocol/event.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/gtid.h"
 #include "tests/sim/rng.h"
 
 struct history_file {

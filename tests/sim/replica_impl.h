@@ -2,12 +2,12 @@
 #ifndef HOLDFAST_SIM_REPLICA_IMPL_H
 #define HOLDFAST_SIM_REPLICA_IMPL_H
 
-#include "protocol/auth_client.h"
-#include "protocol/command.h"
-#include "protocol/event.h"
-#include "protocol/result.h"
-#include "protocol/txn.h"
-#include "protocol/wire.h"
+#include "protocol/wire/auth_client.h"
+#include "protocol/wire/command.h"
+#include "protocol/binlog/event.h"
+#include "protocol/wire/result.h"
+#include "protocol/binlog/txn.h"
+#include "protocol/wire/wire.h"
 #include "tests/sim/replica_sim.h"
 
 enum replica_state { REPLICA_IDLE, REPLICA_LOGIN, REPLICA_ASK, REPLICA_STREAM };

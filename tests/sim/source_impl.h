@@ -2,10 +2,10 @@
 #ifndef HOLDFAST_SIM_SOURCE_IMPL_H
 #define HOLDFAST_SIM_SOURCE_IMPL_H
 
-#include "protocol/auth_server.h"
-#include "protocol/command.h"
-#include "protocol/result.h"
-#include "protocol/wire.h"
+#include "protocol/wire/auth_server.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/wire.h"
 #include "tests/sim/source_sim.h"
 
 enum { SOURCE_OUT_MOST = 256 << 10 }; /* maximum number of bytes that wait for a slow reader */

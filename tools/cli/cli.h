@@ -10,8 +10,8 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/env.h"
 #include "protocol/base/err.h"
-#include "protocol/result.h"
-#include "protocol/tls.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/tls.h"
 #include "tools/cli/conn.h"
 #include "tools/cli/out.h"
 

@@ -21,7 +21,7 @@
 #include "tools/cli/target.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 #include <inttypes.h>
 #include <stdio.h>

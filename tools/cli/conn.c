@@ -11,10 +11,10 @@
 #include "tools/cli/conn.h"
 
 #include "build.h"
-#include "protocol/auth_client.h"
+#include "protocol/wire/auth_client.h"
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/wire.h"
 
 #include <errno.h>
 #include <limits.h>

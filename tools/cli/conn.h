@@ -11,8 +11,8 @@
 
 #include "protocol/base/env.h"
 #include "protocol/base/err.h"
-#include "protocol/result.h"
-#include "protocol/tls.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/tls.h"
 
 #include <stdbool.h>
 

@@ -11,7 +11,7 @@
 #include "tools/cli/target.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/event.h"
+#include "protocol/binlog/event.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
  * newer node. */
 #include "tools/cli/cli.h"
 
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 
 #include <errno.h>
 #include <limits.h>

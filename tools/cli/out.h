@@ -5,7 +5,7 @@
 
 #include "protocol/base/buf.h"
 #include "protocol/base/err.h"
-#include "protocol/result.h"
+#include "protocol/wire/result.h"
 
 #include <stdbool.h>
 

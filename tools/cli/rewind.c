@@ -5,7 +5,7 @@
  * - Lock the data directory, and find the binlog by the server's configuration.
  * - Ask a majority where this server's era ends. The file here must have the same bytes up to
  * there.
- * - Check what comes after that end (protocol/tail.h).
+ * - Check what comes after that end (protocol/binlog/tail.h).
  * - Tell the cluster which GTIDs are cut, save them beside the binlog, and cut.
  *
  * Failure modes: any doubt refuses the rewind before a file is changed. If the program dies in the
@@ -14,7 +14,7 @@
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
-#include "protocol/tail.h"
+#include "protocol/binlog/tail.h"
 
 #include <errno.h>
 #include <fcntl.h>

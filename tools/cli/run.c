@@ -9,7 +9,7 @@
  * - The node refuses a statement, or the connection is lost. */
 #include "tools/cli/cli.h"
 
-#include "protocol/statement.h"
+#include "protocol/wire/statement.h"
 
 #include <errno.h>
 #include <fcntl.h>

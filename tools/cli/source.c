@@ -7,7 +7,7 @@
  * refuse a change, for example while the source is being followed; its message is printed. */
 #include "tools/cli/target.h"
 
-#include "protocol/compress.h"
+#include "protocol/wire/compress.h"
 
 #include <string.h>
 #include <strings.h>

@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_CLI_TARGET_H
 #define HOLDFAST_CLI_TARGET_H
 
-#include "protocol/gtid.h"
+#include "protocol/binlog/gtid.h"
 #include "tools/cli/cli.h"
 
 #include <signal.h>

@@ -2,9 +2,9 @@
  * test_auth: our client and our server log in to each other with every plugin and TLS mode. Both
  * also process packets that were recorded from real servers and clients. A truncated or changed
  * packet may end the login, but does no other harm. */
-#include "protocol/auth_client.h"
-#include "protocol/auth_server.h"
-#include "protocol/wire.h"
+#include "protocol/wire/auth_client.h"
+#include "protocol/wire/auth_server.h"
+#include "protocol/wire/wire.h"
 #include "tests/unit/unit.h"
 
 #include <openssl/evp.h>

@@ -2,7 +2,7 @@
  * test_auth_hash: a scramble matches the verifier of the same password; so do scrambles that
  * real clients sent. It does not match after one changed bit, with another length or for another
  * plugin. An account without a password accepts only an empty response. */
-#include "protocol/auth_hash.h"
+#include "protocol/wire/auth_hash.h"
 #include "tests/unit/unit.h"
 
 #include <string.h>

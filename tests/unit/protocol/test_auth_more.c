@@ -3,9 +3,9 @@
  * sha256_password, and accounts of which our server knows only the stored form, so that it must
  * ask for the password itself. The results are compared with values of real servers. Where our
  * client is tested, the test plays the server. */
-#include "protocol/auth_client.h"
-#include "protocol/auth_server.h"
-#include "protocol/wire.h"
+#include "protocol/wire/auth_client.h"
+#include "protocol/wire/auth_server.h"
+#include "protocol/wire/wire.h"
 #include "tests/unit/unit.h"
 
 #include <openssl/evp.h>

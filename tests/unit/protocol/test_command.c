@@ -2,8 +2,8 @@
  * test_command: commands that real clients sent are decoded, and encoded to the same bytes
  * again. The packets of a dump are read and written with and without semi-sync. No parser reads
  * past the end of a truncated or changed packet. */
-#include "protocol/command.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/wire.h"
 #include "tests/peer.h"
 #include "tests/unit/unit.h"
 

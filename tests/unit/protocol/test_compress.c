@@ -3,7 +3,7 @@
  * zstd, in one piece or many, and also through a wire. A frame that is truncated, changed or has
  * a false length ends the connection and does no other harm. It never takes more memory than one
  * frame may have. */
-#include "protocol/wire.h"
+#include "protocol/wire/wire.h"
 #include "tests/unit/unit.h"
 
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* test_event: every event of the sample files is decoded to the values in its listing. The
  * checksum detects every flipped bit. No truncated or changed event makes a function read
  * outside its bytes. Events that we build equal those that real servers sent. */
-#include "protocol/event.h"
-#include "protocol/txn.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/txn.h"
 #include "tests/peer.h"
 #include "tests/unit/sample.h"
 #include "tests/unit/unit.h"

@@ -1,8 +1,8 @@
 /* test_gtid: GTIDs and sets of them are read from text and from bytes that servers sent, and
  * written back. Invalid ones are refused. Every operation on sets is compared with a simple
  * model. */
-#include "protocol/gtid.h"
-#include "protocol/gtid_set.h"
+#include "protocol/binlog/gtid.h"
+#include "protocol/binlog/gtid_set.h"
 #include "tests/unit/sample.h"
 #include "tests/unit/unit.h"
 

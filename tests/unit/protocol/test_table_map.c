@@ -1,7 +1,7 @@
 /* test_table_map: recorded TABLE_MAP events give the same columns as their servers showed. No
  * truncated or changed event makes a function read outside its bytes. Also tests compressed
  * transactions and names of collations. */
-#include "protocol/table_map.h"
+#include "protocol/binlog/table_map.h"
 #include "tests/unit/sample.h"
 #include "tests/unit/unit.h"
 

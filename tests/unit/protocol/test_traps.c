@@ -2,14 +2,14 @@
  * test is named after its rule. The numbers are those in docs/mysql-protocol.md, section G. */
 #include "tests/unit/unit.h"
 
-#include "protocol/auth_client.h"
-#include "protocol/auth_server.h"
+#include "protocol/wire/auth_client.h"
+#include "protocol/wire/auth_server.h"
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/event.h"
-#include "protocol/result.h"
-#include "protocol/txn.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/binlog/event.h"
+#include "protocol/wire/result.h"
+#include "protocol/binlog/txn.h"
+#include "protocol/wire/wire.h"
 #include "tests/peer.h"
 #include "tests/unit/sample.h"
 

@@ -1,7 +1,7 @@
 /* test_txn: the sample files are split into exactly their transactions. Cases that are not in
  * the samples are built by hand. */
 #include "protocol/base/buf.h"
-#include "protocol/txn.h"
+#include "protocol/binlog/txn.h"
 #include "tests/unit/sample.h"
 #include "tests/unit/unit.h"
 

@@ -3,8 +3,8 @@
  * one piece or byte by byte, unencrypted or over TLS, and are split if they have 16 MiB or more.
  * A packet that is too large or has a wrong number ends the connection. */
 #include "protocol/base/mem.h"
-#include "protocol/tls.h"
-#include "protocol/wire.h"
+#include "protocol/wire/tls.h"
+#include "protocol/wire/wire.h"
 #include "tests/unit/tls_record.h"
 #include "tests/unit/unit.h"
 

@@ -6,7 +6,7 @@
 #include "tests/unit/unit.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/txn.h"
+#include "protocol/binlog/txn.h"
 #include "tests/sim/replica_sim.h"
 #include "tests/sim/source_sim.h"
 

@@ -2,7 +2,7 @@
 #include "tests/unit/storage/binlogs.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/txn.h"
+#include "protocol/binlog/txn.h"
 #include "storage/scan.h"
 #include "storage/store.h"
 #include "tests/unit/storage/env_test.h"

@@ -4,8 +4,8 @@
 #define TESTS_UNIT_BINLOGS_H
 
 #include "protocol/base/env.h"
-#include "protocol/event.h"
-#include "protocol/gtid.h"
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/gtid.h"
 #include "storage/store.h"
 
 struct binlog_event {

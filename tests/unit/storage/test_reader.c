@@ -4,7 +4,7 @@
 
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
-#include "protocol/txn.h"
+#include "protocol/binlog/txn.h"
 #include "storage/store.h"
 #include "tests/unit/storage/binlogs.h"
 #include "tests/unit/storage/env_test.h"

@@ -2,13 +2,13 @@
  * calls, until fake_node_stop kills it. */
 #include "tests/unit/tools/fake_node.h"
 
-#include "protocol/auth_server.h"
+#include "protocol/wire/auth_server.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/result.h"
-#include "protocol/tls.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/tls.h"
+#include "protocol/wire/wire.h"
 #include "tests/peer.h"
 #include "tests/unit/unit.h"
 

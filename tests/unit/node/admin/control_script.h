@@ -6,7 +6,7 @@
 #ifndef TESTS_UNIT_CONTROL_SCRIPT_H
 #define TESTS_UNIT_CONTROL_SCRIPT_H
 
-#include "protocol/event.h"
+#include "protocol/binlog/event.h"
 #include "tests/sim/env_sim.h"
 
 #define CONTROL_UUID "85a05a83-e51f-11f1-a45c-02fc00000001"

@@ -8,12 +8,12 @@
 #define TESTS_UNIT_SERVE_FIXTURE_H
 
 #include "node/admin/control.h"
-#include "protocol/auth_client.h"
+#include "protocol/wire/auth_client.h"
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/event.h"
-#include "protocol/result.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/binlog/event.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/wire.h"
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>

@@ -3,12 +3,12 @@
  * freed in the end, also by processes that were killed. */
 #include "node/admin/control.h"
 
-#include "protocol/auth_client.h"
+#include "protocol/wire/auth_client.h"
 #include "protocol/base/mem.h"
-#include "protocol/command.h"
-#include "protocol/event.h"
-#include "protocol/result.h"
-#include "protocol/wire.h"
+#include "protocol/wire/command.h"
+#include "protocol/binlog/event.h"
+#include "protocol/wire/result.h"
+#include "protocol/wire/wire.h"
 #include "tests/sim/env_sim.h"
 #include "tests/unit/unit.h"
 

@@ -9,7 +9,7 @@
 #include "node/daemon.h"
 #include "node/source/failover.h"
 #include "node/source/source_impl.h"
-#include "protocol/tail.h"
+#include "protocol/binlog/tail.h"
 #include "raft/cluster_impl.h"
 #include "tests/sim/cluster_world.h"
 

@@ -1,5 +1,5 @@
 /* test_statement: prepared statements, and several statements in one text, as clients send them. */
-#include "protocol/statement.h"
+#include "protocol/wire/statement.h"
 #include "tests/unit/node/serve/serve_fixture.h"
 
 /* ---- values ---- */

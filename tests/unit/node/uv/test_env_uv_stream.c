@@ -2,7 +2,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"
-#include "protocol/wire.h"
+#include "protocol/wire/wire.h"
 #include "tests/unit/node/uv/env_uv_fixture.h"
 #include "tests/unit/tls_record.h"
 

@@ -8,7 +8,7 @@
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
-#include "protocol/event.h"
+#include "protocol/binlog/event.h"
 #include "raft/state/state.h"
 #include "tests/sim/rng.h"
 

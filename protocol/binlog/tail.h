@@ -1,0 +1,55 @@
+/* tail.h: reads the end of a dead master's binlog, and finds out whether it can be cut off.
+ *
+ * The tail is everything after the place where the cluster's copy ends. Its transactions were never
+ * acknowledged, so InnoDB has only prepared them. If they are not in the binlog at the server's
+ * next start, InnoDB rolls them back. This works only for some kinds of transactions, and only if
+ * the server has crashed. The functions here return an error at any sign that it would not work.
+ *
+ * The functions do no I/O. The caller owns the struct, and frees its content with tail_free. */
+#ifndef HOLDFAST_PROTOCOL_BINLOG_TAIL_H
+#define HOLDFAST_PROTOCOL_BINLOG_TAIL_H
+
+#include "protocol/binlog/txn.h"
+
+struct tail {
+    /* True: the tail has a transaction that the cluster does not hold. The cut is before the first
+     * such transaction, at `file` and `offset`. The cluster may hold earlier transactions of the
+     * tail, because the new master may have replicated them from the old one. */
+    bool found;
+    size_t file; /* the file to cut; 0 is the first file that was given to tail_read_file */
+    uint64_t offset;
+    uint64_t transactions; /* number of transactions to cut off */
+    /* tables that the transactions to cut off change: a line "database<TAB>table" for each */
+    struct buf tables;
+    /* called for each event to cut off; may be NULL */
+    void (*list)(void *arg, const struct event_format *f, const uint8_t *event, uint64_t offset);
+    void *list_arg;
+
+    /* private to tail.c */
+    const struct gtid_set *held;
+    /* The GTIDs to cut off. MySQL: `last` has them all. MariaDB: `first` and `last` have the first
+     * and the last GTID of each (domain, server). */
+    struct gtid_set *first, *last;
+    struct buf sessions;
+    struct event_format format;
+    struct txn txn;
+    size_t files;
+    uint32_t server_id;
+    bool in_use, restarted, session_known;
+};
+
+/* `held` has the GTIDs that the cluster holds. The set must stay valid until tail_free. */
+void tail_init(struct tail *t, const struct gtid_set *held);
+void tail_free(struct tail *t);
+
+/* Reads the events of a binlog file from offset `from` on; `file` has all n bytes of the file. Call
+ * this for each file in order, and then tail_end. An error says why the tail must not be cut. */
+int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from, struct errmsg *em);
+int tail_end(const struct tail *t, struct errmsg *em);
+/* Appends the GTIDs to cut off as text, in the format that gtid_find_cut reads. */
+void tail_print_gtids(const struct tail *t, struct buf *out);
+
+/* Reads the header of a file's first event, which is its format description. */
+int tail_read_head(const uint8_t *file, size_t n, struct event_header *h, struct errmsg *em);
+
+#endif

@@ -1,0 +1,41 @@
+/* seal.h: encrypts short texts that must be readable later, such as passwords. The key is made from
+ * a secret that is not stored with the texts.
+ *
+ * The cipher is AES-256-GCM. The caller gives the nonce, which must be random. The functions have
+ * no state, so any thread may use them. */
+#ifndef HOLDFAST_PROTOCOL_WIRE_SEAL_H
+#define HOLDFAST_PROTOCOL_WIRE_SEAL_H
+
+#include "protocol/base/buf.h"
+#include "protocol/base/cursor.h"
+
+/* in bytes */
+enum { SEAL_KEY = 32, SEAL_NONCE = 12, SEAL_TAG = 16 };
+
+struct seal_key {
+    uint32_t id; /* identifies the key; 0: there is no key */
+    uint8_t bytes[SEAL_KEY];
+};
+
+/* Stored beside an encrypted text: all that is needed to decrypt it, except the key itself. */
+struct seal {
+    uint32_t key; /* id of the key; 0: the text is not encrypted */
+    uint8_t nonce[SEAL_NONCE], tag[SEAL_TAG];
+};
+
+/* Makes the key from a secret that nobody can guess. The secret may have other uses: nobody can
+ * compute it from the key. */
+void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY]);
+
+/* Encrypts the text in place and fills in its seal. */
+void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t nonce[SEAL_NONCE],
+                void *text, size_t n);
+/* Decrypts the text in place. If the text is not encrypted, returns true and does nothing. Returns
+ * false if the text cannot be used: it was encrypted with another key, or is damaged. */
+bool seal_open(struct seal *seal, const struct seal_key *key, void *text, size_t n);
+
+void seal_put(struct buf *b, const struct seal *seal);
+/* Reads the seal of an encrypted text. The cursor becomes bad if the key id is 0. */
+void seal_get(struct cur *c, struct seal *seal);
+
+#endif

@@ -1,0 +1,103 @@
+/* tls.h: TLS between byte buffers: OpenSSL without sockets.
+ *
+ * A tls_ctx holds certificates and rules. It does not change after its first session was made, so
+ * any thread may make sessions from it. To change the certificates, make a new tls_ctx. Existing
+ * sessions keep the old tls_ctx alive. A struct tls is one session and belongs to the wire that it
+ * was given to. All texts are PEM, and the caller reads them from files. OpenSSL uses its own
+ * random numbers, and its own clock to check whether certificates are valid. */
+#ifndef HOLDFAST_PROTOCOL_WIRE_TLS_H
+#define HOLDFAST_PROTOCOL_WIRE_TLS_H
+
+#include "protocol/base/buf.h"
+#include "protocol/base/err.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct env_cipher;
+
+struct tls;
+struct tls_ctx;
+
+#define TLS_MODES(X) \
+    X(DISABLED, "disabled")               /* never use TLS */ \
+    X(PREFERRED, "preferred")             /* use TLS if the server offers it */ \
+    X(REQUIRED, "required")               /* refuse to connect without TLS */ \
+    X(VERIFY_CA, "verify_ca")             /* REQUIRED, and a trusted CA signed the certificate */ \
+    X(VERIFY_IDENTITY, "verify_identity") /* VERIFY_CA, and the server's name matches */
+
+enum tls_mode {
+#define TLS_MODE_ENUM(name, text) TLS_##name,
+    TLS_MODES(TLS_MODE_ENUM)
+#undef TLS_MODE_ENUM
+};
+
+const char *tls_mode_name(enum tls_mode mode);
+/* Parses the name of a mode, in upper or lower case, with '-' or '_'. Returns 0 or E_INVALID. */
+int tls_mode_parse(const char *text, enum tls_mode *mode);
+
+/* Empty or NULL texts mean that there is no such file. */
+struct tls_files {
+    /* trusted certificates; without them, the verify modes trust the system's CAs */
+    const char *ca;
+    const char *cert; /* our own certificate, followed by the ones between it and the CA */
+    const char *key;
+};
+
+/* The mode must not be DISABLED. On failure returns NULL and sets `em`. */
+struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files,
+                               struct errmsg *em);
+
+/* `cert` and `key` are required. With `ca`, a client may show a certificate, which must then be
+ * signed by that CA. */
+struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em);
+
+/* For peers that share a key and have no certificates; each side proves that it knows the key. Uses
+ * TLS 1.3, with a new key exchange for each session. */
+enum { TLS_PSK_BYTES = 32 };
+struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struct errmsg *em);
+
+/* From now on, sessions refuse every peer without a certificate that is signed by the CA and has
+ * this name. For clients and servers. Call it before the first session is made. */
+void tls_ctx_require_peer(struct tls_ctx *ctx, const char *name);
+
+struct tls_ctx *tls_ctx_ref(struct tls_ctx *ctx); /* may be called on any thread */
+void tls_ctx_free(struct tls_ctx *ctx);           /* drops one reference; NULL is allowed */
+/* When our own certificate expires, in seconds since 1970. 0: there is no certificate. */
+uint64_t tls_ctx_expires(const struct tls_ctx *ctx);
+
+/* server_name is the name or address that the server's certificate must have in the mode
+ * VERIFY_IDENTITY. In the other modes it may be NULL. If it is a name, the server is told (SNI). */
+struct tls *tls_client_new(struct tls_ctx *ctx, const char *server_name, struct errmsg *em);
+struct tls *tls_server_new(struct tls_ctx *ctx, struct errmsg *em);
+void tls_free(struct tls *tls);
+
+/* Takes n bytes from the peer. (With n = 0, a client begins the handshake.) Decrypted bytes are
+ * appended to `plain`; bytes to send, such as handshake messages and alerts, to `out`. Returns 0 or
+ * an error: E_TLS, E_TOOBIG, or E_CLOSED if the peer ended TLS properly. */
+int tls_feed(struct tls *tls, const void *data, size_t n, struct buf *plain, struct buf *out,
+             struct errmsg *em);
+
+/* True if the handshake is complete. Only then may tls_write be called. */
+bool tls_ready(const struct tls *tls);
+
+/* Encrypts all n bytes into `out`. */
+int tls_write(struct tls *tls, const void *data, size_t n, struct buf *out, struct errmsg *em);
+
+/* For a server's session: gets the key for what it sends and the number of the next record, so that
+ * the kernel can encrypt the rest (env_stream_encrypt). False: the session does not use TLS 1.3
+ * with AES-GCM. */
+bool tls_get_cipher(const struct tls *tls, struct env_cipher *cipher);
+
+const char *tls_version(const struct tls *tls); /* such as "TLSv1.3" */
+const char *tls_cipher(const struct tls *tls);
+
+/* Makes a self-signed certificate (EC P-256) and its key, and appends them as PEM to `cert` and
+ * `key`. `now` is in seconds since 1970; the certificate is valid from one day earlier, for ten
+ * years. `serial` is a random number. The certificate is valid for all the names, which may be IP
+ * addresses. The first one is its subject. */
+int tls_self_signed(const char *const *names, size_t nnames, int64_t now, uint64_t serial,
+                    struct buf *cert, struct buf *key, struct errmsg *em);
+
+#endif

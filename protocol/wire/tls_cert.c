@@ -1,0 +1,223 @@
+/* tls_cert.c: makes the self-signed certificate that a server uses if it has no other, and explains
+ * why a peer's certificate was refused.
+ *
+ * Happy path: make a new EC key and a certificate with the names of the host, both as PEM text that
+ * the caller writes to files. The certificate makes encryption possible, like the ones that MySQL
+ * makes automatically. Clients that verify the server need a certificate from their own CA. Failure
+ * modes: E_TLS if OpenSSL has no random numbers or memory, E_INVALID if a name is not valid.
+ * Nothing is left to free. */
+#include "protocol/base/check.h"
+#include "protocol/base/cursor.h"
+#include "protocol/wire/tls.h"
+#include "protocol/wire/tls_impl.h"
+
+#include <openssl/bio.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+/* NAME_MAX_LEN: max bytes of a certificate's subject */
+enum { DAYS_BEFORE = 1, DAYS_VALID = 3650, NAME_MAX_LEN = 64 };
+
+static bool add_extension(X509 *cert, int nid, const char *value)
+{
+    X509V3_CTX ctx;
+    X509V3_set_ctx_nodb(&ctx);
+    X509V3_set_ctx(&ctx, cert, cert, NULL, NULL, 0);
+    X509_EXTENSION *ext = X509V3_EXT_conf_nid(NULL, &ctx, nid, value);
+    bool ok = ext && X509_add_ext(cert, ext, -1) == 1;
+    X509_EXTENSION_free(ext);
+    return ok;
+}
+
+static bool is_plain_name(const char *name)
+{
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:";
+    return name[0] && name[strspn(name, allowed)] == 0;
+}
+
+static bool add_names(X509 *cert, const char *const *names, size_t n)
+{
+    LOCAL_BUF(list, 64 * 1024);
+    for (size_t i = 0; i < n; i++) {
+        ASN1_OCTET_STRING *address = a2i_IPADDRESS(names[i]);
+        buf_printf(&list, "%s%s:%s", i ? "," : "", address ? "IP" : "DNS", names[i]);
+        ASN1_OCTET_STRING_free(address);
+    }
+    ERR_clear_error();
+    return !list.err && add_extension(cert, NID_subject_alt_name, buf_cstr(&list));
+}
+
+static bool set_subject(X509 *cert, const char *name)
+{
+    X509_NAME *subject = X509_get_subject_name(cert);
+    /* cutting is harmless: the certificate's alternative names contain the whole name */
+    size_t len = strnlen(name, NAME_MAX_LEN);
+    return X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8, (const unsigned char *)name,
+                                      (int)len, -1, 0) == 1 &&
+           X509_set_issuer_name(cert, subject) == 1;
+}
+
+static bool fill_certificate(X509 *cert, EVP_PKEY *pkey, const char *const *names, size_t n,
+                             int64_t now, uint64_t serial)
+{
+    time_t from = (time_t)now;
+    return X509_set_version(cert, X509_VERSION_3) == 1 &&
+           ASN1_INTEGER_set_uint64(X509_get_serialNumber(cert), serial >> 1 | 1) == 1 &&
+           X509_time_adj_ex(X509_getm_notBefore(cert), -DAYS_BEFORE, 0, &from) != NULL &&
+           X509_time_adj_ex(X509_getm_notAfter(cert), DAYS_VALID, 0, &from) != NULL &&
+           X509_set_pubkey(cert, pkey) == 1 && set_subject(cert, names[0]) &&
+           add_names(cert, names, n) &&
+           add_extension(cert, NID_basic_constraints, "critical,CA:TRUE") &&
+           X509_sign(cert, pkey, EVP_sha256()) > 0;
+}
+
+int tls_self_signed(const char *const *names, size_t nnames, int64_t now, uint64_t serial,
+                    struct buf *cert, struct buf *key, struct errmsg *em)
+{
+    CHECK(nnames > 0);
+    for (size_t i = 0; i < nnames; i++) {
+        if (!is_plain_name(names[i])) {
+            return err_set(em, E_INVALID, "cannot make a certificate for the name '%s'", names[i]);
+        }
+    }
+    ERR_clear_error();
+    EVP_PKEY *pkey = EVP_EC_gen("P-256");
+    X509 *x509 = X509_new();
+    bool ok = pkey && x509 && fill_certificate(x509, pkey, names, nnames, now, serial);
+    BIO *bio = ok ? BIO_new(BIO_s_mem()) : NULL;
+    ok = bio_drain(bio, bio && PEM_write_bio_X509(bio, x509) == 1, cert);
+    bio = ok ? BIO_new(BIO_s_mem()) : NULL;
+    ok = bio_drain(bio, bio && PEM_write_bio_PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) == 1,
+                   key);
+    X509_free(x509);
+    EVP_PKEY_free(pkey);
+    if (!ok) {
+        ERR_clear_error();
+        return err_set(em, E_TLS, "cannot make a self-signed certificate");
+    }
+    return 0;
+}
+
+/* ---- texts of OpenSSL ---- */
+
+bool bio_drain(BIO *bio, bool written, struct buf *to)
+{
+    char *text = NULL;
+    long n = bio && written ? BIO_get_mem_data(bio, &text) : 0;
+    if (n > 0) {
+        buf_bytes(to, text, (size_t)n);
+    }
+    BIO_free(bio);
+    return n > 0 && !to->err;
+}
+
+int bio_no_passphrase(char *to, int size, int writing, void *arg)
+{
+    (void)to;
+    (void)size;
+    (void)writing;
+    (void)arg;
+    return 0;
+}
+
+/* ---- why a peer's certificate was refused ---- */
+
+/* OpenSSL calls tls_explain (through tls.c) when it refuses a certificate. So the message for the
+ * operator can name the certificate's subject, dates, issuer and names. The refusal itself cannot
+ * be changed here. */
+
+enum { LINE_MAX_BYTES = 400 };
+
+/* Copies the content of a memory BIO as one line, and frees the BIO. */
+static void bio_take_line(BIO *bio, char *to, size_t size)
+{
+    char *text = NULL;
+    long n = bio ? BIO_get_mem_data(bio, &text) : 0;
+    text_copy(to, size, text, n > 0 ? (size_t)n : 0, false);
+    BIO_free(bio);
+}
+
+static void print_name(const X509_NAME *name, char *to, size_t size)
+{
+    BIO *bio = BIO_new(BIO_s_mem());
+    if (bio) {
+        X509_NAME_print_ex(bio, name, 0, XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB);
+    }
+    bio_take_line(bio, to, size);
+}
+
+static void print_time(const ASN1_TIME *time, char *to, size_t size)
+{
+    BIO *bio = BIO_new(BIO_s_mem());
+    if (bio) {
+        ASN1_TIME_print(bio, time);
+    }
+    bio_take_line(bio, to, size);
+}
+
+/* The names for which a certificate is valid, such as "DNS:db1, IP Address:10.0.0.1"; its subject
+ * if it has none. */
+static void print_alternative_names(X509 *cert, char *to, size_t size)
+{
+    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+    BIO *bio = BIO_new(BIO_s_mem());
+    for (int i = 0; bio && i < sk_GENERAL_NAME_num(names); i++) {
+        if (i) {
+            BIO_puts(bio, ", ");
+        }
+        GENERAL_NAME_print(bio, sk_GENERAL_NAME_value(names, i));
+    }
+    bio_take_line(bio, to, size);
+    GENERAL_NAMES_free(names);
+    if (!to[0]) {
+        print_name(X509_get_subject_name(cert), to, size);
+    }
+}
+
+void tls_explain(X509_STORE_CTX *store, const char *name, char *text, size_t size)
+{
+    int error = X509_STORE_CTX_get_error(store);
+    X509 *cert = X509_STORE_CTX_get_current_cert(store);
+    char subject[LINE_MAX_BYTES] = "";
+    char other[LINE_MAX_BYTES] = "";
+    if (!cert) {
+        snprintf(text, size, "%s", X509_verify_cert_error_string(error));
+        return;
+    }
+    print_name(X509_get_subject_name(cert), subject, sizeof(subject));
+    switch (error) {
+    case X509_V_ERR_CERT_HAS_EXPIRED:
+        print_time(X509_get0_notAfter(cert), other, sizeof(other));
+        snprintf(text, size, "the certificate '%s' has expired (%s)", subject, other);
+        break;
+    case X509_V_ERR_CERT_NOT_YET_VALID:
+        print_time(X509_get0_notBefore(cert), other, sizeof(other));
+        snprintf(text, size, "the certificate '%s' is not valid before %s", subject, other);
+        break;
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+        print_alternative_names(cert, other, sizeof(other));
+        snprintf(text, size, "the certificate is not for '%s' but for: %s", name, other);
+        break;
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+    case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+    case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+        print_name(X509_get_issuer_name(cert), other, sizeof(other));
+        snprintf(text, size, "the certificate '%s' is signed by an unknown CA ('%s')", subject,
+                 other);
+        break;
+    default:
+        snprintf(text, size, "the certificate '%s': %s", subject,
+                 X509_verify_cert_error_string(error));
+        break;
+    }
+}
