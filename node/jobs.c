@@ -1,6 +1,6 @@
 /* jobs.c: starts the programs with which the leader changes the master; see watcher.h.
  *
- * Happy path: node/source/failover.c names a job. The node runs `holdfast source ...` for it, with
+ * Happy path: node/monitor/failover.c names a job. The node runs `holdfast source ...` for it, with
  * the account in [failover], just as a person would. When a new master takes writes, the node runs
  * the operator's [failover] command, and records in the cluster that it has succeeded. The output
  * of both programs goes to the node's log.
@@ -10,7 +10,7 @@
  * command once more. */
 #include "node/watcher.h"
 
-#include "node/source/failover.h"
+#include "node/monitor/failover.h"
 
 #include <errno.h>
 #include <fcntl.h>

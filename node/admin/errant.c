@@ -12,7 +12,7 @@
  * is asked again as long as the replica is connected. */
 #include "node/admin/errant.h"
 
-#include "node/source/monitor.h"
+#include "node/monitor/monitor.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

@@ -2,7 +2,7 @@
  * the same on all nodes, and survive restarts. */
 #include "node/admin/sql_impl.h"
 #include "node/serve/serve.h"
-#include "node/source/verdict.h"
+#include "node/monitor/verdict.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * first two send statements to the source, and reply to the client when the source has
  * answered. */
 #include "node/admin/sql_impl.h"
-#include "node/source/monitor.h"
+#include "node/monitor/monitor.h"
 #include "storage/filelist.h"
 #include "storage/verify.h"
 

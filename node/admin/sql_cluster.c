@@ -1,6 +1,6 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
 #include "node/admin/sql_impl.h"
-#include "node/source/verdict.h"
+#include "node/monitor/verdict.h"
 
 static void put_member(struct table *table, const struct cluster_member_info *m,
                        uint64_t leader_applied, bool shut_out)

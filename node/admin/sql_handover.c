@@ -5,7 +5,7 @@
  * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
  * a stale answer could name the wrong master, or make somebody cut acknowledged transactions. */
 #include "node/admin/sql_impl.h"
-#include "node/source/failover.h"
+#include "node/monitor/failover.h"
 
 #include <stdio.h>
 #include <strings.h>

@@ -4,7 +4,7 @@
  * which, and what they mean. */
 #include "node/admin/sql_impl.h"
 #include "node/admin/status_variables.h"
-#include "node/source/lag.h"
+#include "node/monitor/lag.h"
 #include "node/source/source.h"
 
 #include "build.h"

@@ -8,7 +8,7 @@
  * client that was refused at one node and logged in at another. */
 #include "node/admin/sql_impl.h"
 #include "node/serve/serve.h"
-#include "node/source/lag.h"
+#include "node/monitor/lag.h"
 
 #include "protocol/base/mem.h"
 

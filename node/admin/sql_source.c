@@ -15,7 +15,7 @@
 #include "node/admin/purge.h"
 #include "node/admin/sql_impl.h"
 #include "node/source/client.h"
-#include "node/source/monitor.h"
+#include "node/monitor/monitor.h"
 #include "node/source/source.h"
 
 #include "protocol/base/mem.h"

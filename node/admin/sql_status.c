@@ -4,10 +4,10 @@
 #include "node/admin/sql_impl.h"
 #include "node/admin/status_variables.h"
 #include "node/serve/serve.h"
-#include "node/source/failover.h"
-#include "node/source/monitor.h"
+#include "node/monitor/failover.h"
+#include "node/monitor/monitor.h"
 #include "node/source/source.h"
-#include "node/source/verdict.h"
+#include "node/monitor/verdict.h"
 
 #include <stdio.h>
 #include <stdlib.h>

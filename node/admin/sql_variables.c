@@ -13,7 +13,7 @@
  * server with replicas. */
 #include "node/admin/sql_impl.h"
 #include "node/admin/upstream.h"
-#include "node/source/source_variables.h"
+#include "node/monitor/source_variables.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/mem.h"

@@ -519,7 +519,7 @@ bool source_ask_may_give_up(const struct source *s)
 /* Sends the next query that applies. After the last one it requests the dump.
  *
  * This connection does not register as a replica: on MySQL that needs a lock, which a GRANT holds
- * while it waits for its ACK. The monitor's connection registers (node/source/monitor.c). */
+ * while it waits for its ACK. The monitor's connection registers (node/monitor/monitor.c). */
 static void ask_next_query(struct source *s)
 {
     unsigned flavour = s->peer.origin.flavour == FLAVOUR_MARIADB ? FOR_MARIADB : FOR_MYSQL;

@@ -4,7 +4,7 @@
 #include "node/admin/sql.h"
 #include "node/admin/sql_impl.h"
 #include "node/serve/budget.h"
-#include "node/source/verdict.h"
+#include "node/monitor/verdict.h"
 #include "node/sql/sql_lex.h"
 #include "tests/unit/unit.h"
 

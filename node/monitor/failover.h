@@ -6,10 +6,10 @@
  * without our ACK? A dead master cannot be asked, so the answer is replicated while it lives.
  *
  * The daemon owns struct failover; everything runs on its loop. */
-#ifndef HOLDFAST_NODE_SOURCE_FAILOVER_H
-#define HOLDFAST_NODE_SOURCE_FAILOVER_H
+#ifndef HOLDFAST_NODE_MONITOR_FAILOVER_H
+#define HOLDFAST_NODE_MONITOR_FAILOVER_H
 
-#include "node/source/monitor.h"
+#include "node/monitor/monitor.h"
 
 struct failover;
 

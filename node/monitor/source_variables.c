@@ -2,7 +2,7 @@
  *
  * The replicated state has one setting for each variable, for example "source.binlog_format" with
  * the value "=ROW". An empty value means that the source has no such variable. */
-#include "node/source/source_variables.h"
+#include "node/monitor/source_variables.h"
 
 #include <stdio.h>
 #include <string.h>

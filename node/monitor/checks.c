@@ -4,7 +4,7 @@
  * Failure modes: the server may not know a variable (error 1193). If the row is `optional`, it has
  * no result then; maybe the next row asks for the same thing by another name. If a query is not
  * allowed or not answered, its result is "unknown". */
-#include "node/source/checks.h"
+#include "node/monitor/checks.h"
 
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"

@@ -7,10 +7,10 @@
  * connection is dropped and opened anew.
  *
  * The daemon owns the monitor; everything runs on its loop. */
-#ifndef HOLDFAST_NODE_SOURCE_MONITOR_H
-#define HOLDFAST_NODE_SOURCE_MONITOR_H
+#ifndef HOLDFAST_NODE_MONITOR_MONITOR_H
+#define HOLDFAST_NODE_MONITOR_MONITOR_H
 
-#include "node/source/checks.h"
+#include "node/monitor/checks.h"
 #include "node/source/source.h"
 
 struct monitor;
@@ -44,7 +44,7 @@ void monitor_settings_changed(struct monitor *monitor);
 
 void monitor_get_report(const struct monitor *monitor, struct monitor_report *report);
 
-/* The verdict (node/source/verdict.h) from everything that this node knows. *since gets the time
+/* The verdict (node/monitor/verdict.h) from everything that this node knows. *since gets the time
  * when the verdict last changed between yes and no, by this node's wall clock. It is kept in memory
  * only, so it is never earlier than the start of this process. 0: another node leads, and only that
  * one knows the time. */

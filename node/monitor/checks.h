@@ -4,9 +4,9 @@
  * Pure: it makes statements and takes answers. Call checks_begin. Then, as long as checks_query
  * returns a statement, send it and give its answer to checks_answer.
  *
- * Owner: node/source/monitor.c, on the loop. Nothing has to be freed. */
-#ifndef HOLDFAST_NODE_SOURCE_CHECKS_H
-#define HOLDFAST_NODE_SOURCE_CHECKS_H
+ * Owner: node/monitor/monitor.c, on the loop. Nothing has to be freed. */
+#ifndef HOLDFAST_NODE_MONITOR_CHECKS_H
+#define HOLDFAST_NODE_MONITOR_CHECKS_H
 
 #include "protocol/binlog/gtid.h"
 #include "protocol/wire/result.h"

@@ -1,10 +1,10 @@
 /* monitor.c: see monitor.h.
  *
  * Happy path: when the link streams, the monitor opens a second connection with the same account.
- * It runs the checks (node/source/checks.c), one statement after the other. Then it reads the
- * semi-sync counters every second, and node/source/loss.c derives from them when a loss window
+ * It runs the checks (node/monitor/checks.c), one statement after the other. Then it reads the
+ * semi-sync counters every second, and node/monitor/loss.c derives from them when a loss window
  * begins and ends. Each beginning and end is proposed as an alarm. After the counters come the
- * settings that describe the binlog (node/source/source_variables.c); changes are replicated.
+ * settings that describe the binlog (node/monitor/source_variables.c); changes are replicated.
  *
  * Failure modes:
  * - The connection fails: it is opened again a few seconds later, but not while the link cannot log
@@ -14,13 +14,13 @@
  *   result.
  * - This node stops leading: the monitor forgets everything. Facts that the next leader needs are
  *   replicated. */
-#include "node/source/monitor.h"
+#include "node/monitor/monitor.h"
 
 #include "node/source/client.h"
-#include "node/source/loss.h"
-#include "node/source/protect.h"
-#include "node/source/source_variables.h"
-#include "node/source/verdict.h"
+#include "node/monitor/loss.h"
+#include "node/monitor/semi_sync_start.h"
+#include "node/monitor/source_variables.h"
+#include "node/monitor/verdict.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
@@ -51,7 +51,7 @@ enum {
 /* Replicated settings. The counters are those that the next leader needs: see loss_write. */
 static const char COUNTERS_SETTING[] = "source_counters";
 /* identifies the start of the server for which semi-sync was last switched on: see
- * node/source/protect.h */
+ * node/monitor/semi_sync_start.h */
 static const char RUN_SETTING[] = "protected_run";
 
 /* REQUEST_SENT: the statement, or the check, that answers the request is under way. REQUEST_ANY:

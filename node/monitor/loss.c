@@ -1,5 +1,5 @@
 /* loss.c: see loss.h. */
-#include "node/source/loss.h"
+#include "node/monitor/loss.h"
 
 #include "protocol/binlog/gtid.h"
 

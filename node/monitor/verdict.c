@@ -1,8 +1,8 @@
 /* verdict.c: see verdict.h. The reasons are independent of each other: after one problem is solved,
  * the others still show. */
-#include "node/source/verdict.h"
+#include "node/monitor/verdict.h"
 
-#include "node/source/monitor.h"
+#include "node/monitor/monitor.h"
 
 #include "protocol/base/buf.h"
 

@@ -8,11 +8,11 @@
  * - The source's semi-sync is off while we stream. It counts nothing then.
  * - We receive a transaction that the source committed while its semi-sync was off.
  *
- * Pure. Owner: node/source/monitor.c. */
-#ifndef HOLDFAST_NODE_SOURCE_LOSS_H
-#define HOLDFAST_NODE_SOURCE_LOSS_H
+ * Pure. Owner: node/monitor/monitor.c. */
+#ifndef HOLDFAST_NODE_MONITOR_LOSS_H
+#define HOLDFAST_NODE_MONITOR_LOSS_H
 
-#include "node/source/checks.h"
+#include "node/monitor/checks.h"
 #include "protocol/binlog/gtid.h"
 
 /* If semi-sync is off at the source during the first seconds of our dump, that does not begin a

@@ -1,8 +1,8 @@
 /* verdict.h: is everything that the source commits safe? The answer is the first line of `status`.
  *
  * Pure. Called on the loop. */
-#ifndef HOLDFAST_NODE_SOURCE_VERDICT_H
-#define HOLDFAST_NODE_SOURCE_VERDICT_H
+#ifndef HOLDFAST_NODE_MONITOR_VERDICT_H
+#define HOLDFAST_NODE_MONITOR_VERDICT_H
 
 #include "node/source/source.h"
 #include "raft/cluster.h"

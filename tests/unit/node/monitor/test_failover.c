@@ -7,7 +7,7 @@
 #include "tests/unit/unit.h"
 
 #include "node/daemon.h"
-#include "node/source/failover.h"
+#include "node/monitor/failover.h"
 #include "node/source/source_impl.h"
 #include "protocol/binlog/tail.h"
 #include "raft/cluster_impl.h"

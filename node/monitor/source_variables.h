@@ -6,8 +6,8 @@
  * node can answer, also when the source is gone.
  *
  * Pure functions. The returned values belong to the settings that were passed. */
-#ifndef HOLDFAST_NODE_SOURCE_SOURCE_VARIABLES_H
-#define HOLDFAST_NODE_SOURCE_SOURCE_VARIABLES_H
+#ifndef HOLDFAST_NODE_MONITOR_SOURCE_VARIABLES_H
+#define HOLDFAST_NODE_MONITOR_SOURCE_VARIABLES_H
 
 #include "protocol/wire/result.h"
 #include "raft/state/state.h"

@@ -9,7 +9,7 @@
  *
  * When there are too many notes, old ones that are close to each other are dropped. So the notes
  * reach back to the start of this node, and an answer is off by one percent at most. */
-#include "node/source/lag.h"
+#include "node/monitor/lag.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

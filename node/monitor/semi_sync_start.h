@@ -1,4 +1,4 @@
-/* protect.h: switches semi-sync on at a protected MariaDB source after each of its starts.
+/* semi_sync_start.h: switches semi-sync on at a protected MariaDB source after each of its starts.
  *
  * Why not in its configuration? A MariaDB server that died during a DDL statement writes to its
  * binlog while it recovers, before anybody can connect. With semi-sync ON it would wait for an ACK
@@ -6,12 +6,12 @@
  * and the leader switches it on when it follows again. The leader does so once for each start of
  * the server: if an operator switches semi-sync off later, it stays off.
  *
- * Pure: it makes statements and takes answers. Owner: node/source/monitor.c, on the loop. Nothing
+ * Pure: it makes statements and takes answers. Owner: node/monitor/monitor.c, on the loop. Nothing
  * has to be freed. */
-#ifndef HOLDFAST_NODE_SOURCE_PROTECT_H
-#define HOLDFAST_NODE_SOURCE_PROTECT_H
+#ifndef HOLDFAST_NODE_MONITOR_SEMI_SYNC_START_H
+#define HOLDFAST_NODE_MONITOR_SEMI_SYNC_START_H
 
-#include "node/source/checks.h"
+#include "node/monitor/checks.h"
 
 enum { PROTECT_RUN_SIZE = 48 };
 

@@ -10,7 +10,7 @@
  * - This node cannot even try, because the master's name is unknown or a TLS file is missing. That
  *   says nothing about the master, and does not count as silence.
  * - The leader changes. The new leader counts the silence from zero. */
-#include "node/source/failover.h"
+#include "node/monitor/failover.h"
 
 #include "node/source/client.h"
 #include "raft/state/settings.h"

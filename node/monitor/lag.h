@@ -1,8 +1,8 @@
 /* lag.h: how far a replica is behind the end of the log, in bytes and in seconds.
  *
  * The daemon owns it; everything runs on its loop. */
-#ifndef HOLDFAST_NODE_SOURCE_LAG_H
-#define HOLDFAST_NODE_SOURCE_LAG_H
+#ifndef HOLDFAST_NODE_MONITOR_LAG_H
+#define HOLDFAST_NODE_MONITOR_LAG_H
 
 #include "raft/cluster.h"
 

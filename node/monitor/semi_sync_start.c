@@ -1,11 +1,11 @@
-/* protect.c: see protect.h.
+/* semi_sync_start.c: see semi_sync_start.h.
  *
  * Failure modes:
  * - The account lacks the privilege, or the server is too old to know a variable: nothing more is
  *   tried on this connection. The reason is kept for the alarm.
  * - The leadership or the connection is lost half-way: the next leader or connection looks again
  *   and goes on from there. */
-#include "node/source/protect.h"
+#include "node/monitor/semi_sync_start.h"
 
 #include <inttypes.h>
 #include <stdio.h>
