@@ -3,7 +3,7 @@
  * them. */
 #include "node/admin/errant.h"
 #include "node/admin/forward.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 
 #include "protocol/base/check.h"
 

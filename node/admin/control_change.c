@@ -15,7 +15,7 @@
  * of the two has happened. When the node closes, all waiting clients get a reply at once. A change
  * that is already proposed stays in the queue without its request until the cluster reports the
  * result. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"

@@ -1,6 +1,6 @@
 /* sql_alarm.c: SHOW ALARMS and ACKNOWLEDGE ALARM. Alarms are part of the replicated state: they are
  * the same on all nodes, and survive restarts. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/monitor/verdict.h"
 

@@ -1,7 +1,7 @@
 /* sql_check.c: CHECK REPLICATION SOURCE, RELEASE REPLICATION SOURCE and CHECK BINARY LOGS. The
  * first two send statements to the source, and reply to the client when the source has
  * answered. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/monitor/monitor.h"
 #include "storage/filelist.h"
 #include "storage/verify.h"

@@ -1,5 +1,5 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/monitor/verdict.h"
 
 static void put_member(struct table *table, const struct cluster_member_info *m,

@@ -1,6 +1,6 @@
 /* sql_common.c: what the handlers of several statements need: roles, values that only the loop
  * knows, times, quoted text. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 
 #include <string.h>
 #include <time.h>

@@ -4,7 +4,7 @@
  * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded
  * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
  * a stale answer could name the wrong master, or make somebody cut acknowledged transactions. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/monitor/failover.h"
 
 #include <stdio.h>

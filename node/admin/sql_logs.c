@@ -7,7 +7,7 @@
  * Failure modes: if something cannot be read, the reply is error 1220 with the file and the offset,
  * and never a part of the rows. Both the size of the reply and the number of bytes read are
  * limited, because the worker also serves replicas. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"

@@ -2,7 +2,7 @@
  * program holdfast-watch sends this statement, and gives the numbers to the monitoring system in
  * the text format of Prometheus. Most metrics are variables of SHOW STATUS; status_variables.h says
  * which, and what they mean. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/admin/status_variables.h"
 #include "node/monitor/lag.h"
 #include "node/source/source.h"

@@ -12,7 +12,7 @@
  * be asked causes a warning (node/admin/purge.c). When the node closes, running statements get a
  * reply. */
 #include "node/admin/purge.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 
 #include "protocol/base/mem.h"
 #include "storage/filelist.h"

@@ -6,7 +6,7 @@
  * Failure modes: a member that does not answer in time causes a warning. If a replica has left one
  * node and reads from another one now, only its row at the new node is shown. The same holds for a
  * client that was refused at one node and logged in at another. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/monitor/lag.h"
 

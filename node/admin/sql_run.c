@@ -12,7 +12,7 @@
  * client disconnects while its statement waits for a GTID, the statement is removed within a
  * second. When the node closes, all waiting statements get a reply. */
 #include "node/admin/forward.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/serve/serve.h"
 
 #include "protocol/base/check.h"

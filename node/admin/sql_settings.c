@@ -4,7 +4,7 @@
  * Failure modes: error 1193 for an unknown setting, 1231 with the valid range for an invalid value,
  * and 1229 for SET without GLOBAL, because all settings belong to the cluster. A statement can
  * change only one setting. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "raft/state/settings.h"
 
 #include <stdio.h>

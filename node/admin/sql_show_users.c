@@ -2,7 +2,7 @@
  *
  * SHOW USERS shows no password hashes. SHOW CREATE USER shows them, as other servers do, and needs
  * CLUSTER_ADMIN. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "raft/state/settings.h"
 
 #include <stdio.h>

@@ -13,7 +13,7 @@
  * because ignoring it could do harm. */
 #include "node/admin/control.h"
 #include "node/admin/purge.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/source/client.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"

@@ -1,7 +1,7 @@
 /* sql_status.c: SHOW STATUS and FLUSH STATUS. Each function puts the rows of one topic. The first
  * variable is the verdict on whether commits are protected. Everything runs on the loop. */
 #include "build.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/admin/status_variables.h"
 #include "node/serve/serve.h"
 #include "node/monitor/failover.h"

@@ -16,7 +16,7 @@
  *   have their default value. So the output of SHOW CREATE USER of a real server can be pasted
  *   here. */
 #include "node/admin/control.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/cursor.h"

@@ -7,7 +7,7 @@
  * and a text. No answer contains a password. If a statement is passed on, the session has the
  * privileges for it. */
 #include "node/admin/sql.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/sql/sql_lex.h"
 #include "protocol/base/mem.h"
 #include "tests/fuzz/fuzz.h"

@@ -5,7 +5,7 @@
 #include "tests/unit/node/admin/control_script.h"
 
 #include "node/admin/forward.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/monitor/failover.h"
 #include "node/monitor/monitor.h"

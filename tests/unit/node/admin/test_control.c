@@ -3,7 +3,7 @@
  * part, on the simulator's disk. If the node closes in the middle, every statement still gets an
  * answer. */
 #include "node/admin/control.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/source/source.h"
 #include "tests/sim/disk.h"

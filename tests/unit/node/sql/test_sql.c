@@ -2,7 +2,7 @@
  * up, one for each flavour. The table `exchanges` has statements that real clients send, with the
  * answers that they need. */
 #include "node/admin/sql.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/sql/sql_lex.h"
 #include "tests/unit/unit.h"
 

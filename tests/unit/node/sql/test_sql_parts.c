@@ -2,7 +2,7 @@
  * tokens and patterns. Also the first line of the status, and the limits for the memory of
  * clients. */
 #include "node/admin/sql.h"
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/serve/budget.h"
 #include "node/monitor/verdict.h"
 #include "node/sql/sql_lex.h"

@@ -2,8 +2,8 @@
  *
  * The function only reads its arguments. Call it on the loop, like everything that uses the
  * state. */
-#ifndef HOLDFAST_NODE_ADMIN_UPSTREAM_H
-#define HOLDFAST_NODE_ADMIN_UPSTREAM_H
+#ifndef HOLDFAST_NODE_COMPAT_UPSTREAM_H
+#define HOLDFAST_NODE_COMPAT_UPSTREAM_H
 
 #include "raft/state/state.h"
 

@@ -1,4 +1,4 @@
-/* sql_tables.c: statements about tables and databases: SHOW COLUMNS, SHOW INDEX, SHOW CREATE TABLE,
+/* schema.c: statements about tables and databases: SHOW COLUMNS, SHOW INDEX, SHOW CREATE TABLE,
  * SELECT ... FROM INFORMATION_SCHEMA, and USE.
  *
  * A node has no tables. Some readers of the binlog need the columns of a table, so the node asks
@@ -15,8 +15,8 @@
  * - Error 1146 for a table that the source does not show. If the source shows no tables at all, the
  *   error says what to grant.
  * - The source does not answer: if the question is about columns, the worker gets the error and
- *   looks into the binlog (node/admin/sql_columns.c). */
-#include "node/admin/sql_impl.h"
+ *   looks into the binlog (node/compat/schema_from_binlog.c). */
+#include "node/admin/handler.h"
 #include "node/source/source_tables.h"
 
 #include "protocol/base/check.h"

@@ -1,9 +1,9 @@
-/* sql_select.c: SELECT of expressions, DO and SET, and statements such as COMMIT, which do nothing
+/* select.c: SELECT of expressions, DO and SET, and statements such as COMMIT, which do nothing
  * here but get OK because tools send them.
  *
  * The name of a result column is its alias, or else the text of the expression exactly as the
  * client sent it. Clients find their columns by this name. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 
 #include "protocol/base/mem.h"
 

@@ -7,7 +7,7 @@
  *
  * If the cluster has sent nothing, or has files from an unknown source, it reads the newest era.
  * The follow rule of that cluster then decides whether this history fits its own. */
-#include "node/admin/upstream.h"
+#include "node/compat/upstream.h"
 
 #include <stdio.h>
 #include <stdlib.h>

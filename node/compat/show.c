@@ -1,7 +1,7 @@
-/* sql_show.c: SHOW and KILL for what this node holds and serves: binlog files, replicas and
+/* show.c: SHOW and KILL for what this node holds and serves: binlog files, replicas and
  * connections. Also SHOW statements about tables and plugins, which many clients send. Their result
  * is always empty. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/serve/serve.h"
 
 #include "protocol/base/mem.h"

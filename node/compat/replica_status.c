@@ -1,4 +1,4 @@
-/* sql_replica_status.c: SHOW REPLICA STATUS with the columns of MySQL or MariaDB, and MariaDB's
+/* replica_status.c: SHOW REPLICA STATUS with the columns of MySQL or MariaDB, and MariaDB's
  * SHOW ALL SLAVES STATUS.
  *
  * There is one row if a source is set, and none otherwise. A cluster has only one source, so only
@@ -8,7 +8,7 @@
  * the first thread describe what the cluster receives, and those of the second what a quorum has
  * committed. Columns for features that Holdfast does not have are there, too, because tools look
  * columns up by name. They have the value that a replica without this feature shows. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 #include "node/source/source.h"
 
 #include "protocol/base/mem.h"

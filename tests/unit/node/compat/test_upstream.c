@@ -1,6 +1,6 @@
 /* test_upstream: another cluster follows this node and says what it holds. The node chooses the era
  * that this cluster reads next. */
-#include "node/admin/upstream.h"
+#include "node/compat/upstream.h"
 #include "protocol/base/mem.h"
 #include "tests/unit/unit.h"
 

@@ -1,8 +1,8 @@
-/* sql_impl.h: private to node/admin: what the handlers of statements use, and what the files
+/* handler.h: for node/admin and node/compat: what the handlers of statements use, and what the files
  * sql_*.c give each other. node/sql/sql_call.h describes struct sql_call, which is one run of one
  * statement. */
-#ifndef HOLDFAST_NODE_ADMIN_SQL_IMPL_H
-#define HOLDFAST_NODE_ADMIN_SQL_IMPL_H
+#ifndef HOLDFAST_NODE_ADMIN_HANDLER_H
+#define HOLDFAST_NODE_ADMIN_HANDLER_H
 
 #include "node/admin/control.h"
 #include "node/admin/sql.h"

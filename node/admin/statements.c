@@ -1,5 +1,5 @@
-/* sql_table.c: the table of all statements. node/admin/sql_run.c runs them. */
-#include "node/admin/sql_impl.h"
+/* statements.c: the table of all statements. node/admin/sql_run.c runs them. */
+#include "node/admin/handler.h"
 
 #include <string.h>
 

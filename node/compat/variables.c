@@ -1,4 +1,4 @@
-/* sql_variables.c: SHOW VARIABLES, and the system variables. The table has one row for each
+/* variables.c: SHOW VARIABLES, and the system variables. The table has one row for each
  * variable.
  *
  * A row has:
@@ -11,8 +11,8 @@
  *
  * If a server has a setting that Holdfast does not have, the variable has a value that suits a
  * server with replicas. */
-#include "node/admin/sql_impl.h"
-#include "node/admin/upstream.h"
+#include "node/admin/handler.h"
+#include "node/compat/upstream.h"
 #include "node/monitor/source_variables.h"
 #include "raft/state/settings.h"
 

@@ -1,6 +1,6 @@
-/* sql_functions.c: the SQL functions that clients and tools call. The table at the end has one row
+/* functions.c: the SQL functions that clients and tools call. The table at the end has one row
  * for each. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 
 #include "protocol/base/mem.h"
 #include "storage/reader.h"

@@ -1,4 +1,4 @@
-/* sql_columns.c: finds the columns of a table in the binlog, for clients that ask while the source
+/* schema_from_binlog.c: finds the columns of a table in the binlog, for clients that ask while the source
  * does not answer.
  *
  * Happy path: the loop could not answer a question about columns, and tells this to the session's
@@ -8,7 +8,7 @@
  *
  * Failure modes: there is no such event, it has no names, or a file cannot be read. Then the client
  * gets the loop's error. */
-#include "node/admin/sql_impl.h"
+#include "node/admin/handler.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/table_map.h"
