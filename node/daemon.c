@@ -17,7 +17,7 @@
 #include "node/admin/control.h"
 #include "node/admin/errant.h"
 #include "node/admin/forward.h"
-#include "node/admin/purge.h"
+#include "node/admin/retention.h"
 #include "node/certificate.h"
 #include "node/data_dir.h"
 #include "node/serve/serve.h"
@@ -25,7 +25,7 @@
 #include "node/monitor/lag.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
-#include "node/source/source_tables.h"
+#include "node/source/schema_query.h"
 #include "node/sql/view.h"
 #include "raft/state/settings.h"
 

@@ -12,7 +12,7 @@
  * login with the new ones; everything else is refused. An unknown option is refused by its name,
  * because ignoring it could do harm. */
 #include "node/admin/control.h"
-#include "node/admin/purge.h"
+#include "node/admin/retention.h"
 #include "node/admin/handler.h"
 #include "node/source/client.h"
 #include "node/monitor/monitor.h"

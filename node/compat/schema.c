@@ -2,7 +2,7 @@
  * SELECT ... FROM INFORMATION_SCHEMA, and USE.
  *
  * A node has no tables. Some readers of the binlog need the columns of a table, so the node asks
- * the source (node/source/source_tables.h), which knows the columns as they are now. The cluster's
+ * the source (node/source/schema_query.h), which knows the columns as they are now. The cluster's
  * account at the source needs no right to read rows: with REFERENCES it sees the columns in
  * INFORMATION_SCHEMA. Therefore SHOW COLUMNS is sent as a SELECT.
  *
@@ -17,7 +17,7 @@
  * - The source does not answer: if the question is about columns, the worker gets the error and
  *   looks into the binlog (node/compat/schema_from_binlog.c). */
 #include "node/admin/handler.h"
-#include "node/source/source_tables.h"
+#include "node/source/schema_query.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

@@ -49,7 +49,7 @@ enum formation_phase {
     FORMATION_JOINED,
     FORMATION_JOINING, /* the node asks to join; this phase is never in the file */
     /* The node alone is a new cluster, with a new name. This is decided, but the log may not say so
-     * yet (raft/recover.h). */
+     * yet (raft/new_cluster.h). */
     FORMATION_ALONE,
     /* the node was removed for good; a running node never enters this phase, it is only stored in
      * the file */

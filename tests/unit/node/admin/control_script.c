@@ -10,7 +10,7 @@
 #include "node/monitor/failover.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
-#include "node/source/source_tables.h"
+#include "node/source/schema_query.h"
 #include "tests/unit/unit.h"
 
 #include "protocol/base/check.h"

@@ -9,7 +9,7 @@
 #include "node/monitor/loss.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/semi_sync_start.h"
-#include "node/source/source_tables.h"
+#include "node/source/schema_query.h"
 #include "node/monitor/source_variables.h"
 #include "node/monitor/verdict.h"
 #include "protocol/wire/auth_server.h"

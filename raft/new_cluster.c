@@ -1,4 +1,4 @@
-/* recover.c: see recover.h.
+/* new_cluster.c: see new_cluster.h.
  *
  * Happy path: the snapshot's state and all entries after it are applied in memory. Uncommitted
  * entries count too, because an entry may have been acknowledged although only this node still has
@@ -9,7 +9,7 @@
  * Failure modes: if the log cannot be read, or has entries of a newer version, nothing is changed.
  * After a crash, the phase in the file raft/cluster says what was decided, and the log shows which
  * of the two entries were written. A term that was begun and not used does no harm. */
-#include "raft/recover.h"
+#include "raft/new_cluster.h"
 
 #include "protocol/base/check.h"
 #include "raft/level.h"

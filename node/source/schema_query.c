@@ -1,4 +1,4 @@
-/* source_tables.c: see source_tables.h.
+/* schema_query.c: see schema_query.h.
  *
  * Happy path: the first query opens a connection with the cluster's account. Queries are sent one
  * after the other. The connection is closed after it has been idle for a while.
@@ -6,7 +6,7 @@
  * Failure modes: if the source cannot be reached, or does not answer a query in time, the
  * connection is closed. The query is sent again on a new connection to the next address of the
  * source. If there is no further address, all queries that wait get an error. */
-#include "node/source/source_tables.h"
+#include "node/source/schema_query.h"
 
 #include "node/source/client.h"
 #include "node/source/source.h"

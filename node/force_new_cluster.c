@@ -1,4 +1,4 @@
-/* recover.c: see offline.h.
+/* force_new_cluster.c: see offline.h.
  *
  * Happy path: the process switches to the user that owns the data directory. Otherwise root would
  * leave files that the daemon cannot read. The directory is locked. What it contains is read and
@@ -18,7 +18,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 #include "raft/core/known_logs.h"
-#include "raft/recover.h"
+#include "raft/new_cluster.h"
 
 #include <errno.h>
 #include <grp.h>

@@ -6,7 +6,7 @@
 #include "node/data_dir.h"
 #include "node/offline.h"
 #include "raft/core/known_logs.h"
-#include "raft/recover.h"
+#include "raft/new_cluster.h"
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"

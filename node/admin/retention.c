@@ -1,4 +1,4 @@
-/* purge.c: see purge.h.
+/* retention.c: see retention.h.
  *
  * Happy path: all members have just reported which files their replicas need. The oldest of these
  * files stays, and so do all files after it. A node that has just been started does not know yet
@@ -10,7 +10,7 @@
  *
  * A node forgets its departed replicas when it ends. A replica that does not come back within a
  * minute after the next start (or within replica_grace, if that is shorter) is ignored. */
-#include "node/admin/purge.h"
+#include "node/admin/retention.h"
 
 #include "node/serve/serve.h"
 #include "node/serve/session.h"

@@ -1,12 +1,12 @@
-/* source_tables.h: asks the source about its tables, for clients of this node.
+/* schema_query.h: asks the source about its tables, for clients of this node.
  *
  * A node has no tables. But some readers of the binlog ask the server that they read from for the
  * columns of a table. Each node passes such a query to the source itself, on a connection of its
  * own, which it opens when it is needed. The link that acknowledges commits is not involved.
  *
  * The daemon owns it; everything runs on its loop. */
-#ifndef HOLDFAST_NODE_SOURCE_SOURCE_TABLES_H
-#define HOLDFAST_NODE_SOURCE_SOURCE_TABLES_H
+#ifndef HOLDFAST_NODE_SOURCE_SCHEMA_QUERY_H
+#define HOLDFAST_NODE_SOURCE_SCHEMA_QUERY_H
 
 #include "protocol/wire/result.h"
 #include "raft/cluster.h"

@@ -1,11 +1,11 @@
-/* purge.h: decides which of the oldest binlog files may be removed. A file stays if a replica of
+/* retention.h: decides which of the oldest binlog files may be removed. A file stays if a replica of
  * any node reads it, or has read it a short time ago.
  *
  * The decision is made anew each time. The serving part knows what the replicas of this node read
  * (node/serve/serve.h). What the replicas of the other members read must be asked just before, with
  * cluster_poll. Everything runs on the loop. */
-#ifndef HOLDFAST_NODE_ADMIN_PURGE_H
-#define HOLDFAST_NODE_ADMIN_PURGE_H
+#ifndef HOLDFAST_NODE_ADMIN_RETENTION_H
+#define HOLDFAST_NODE_ADMIN_RETENTION_H
 
 #include "node/admin/control.h"
 
