@@ -53,8 +53,8 @@ in_root() { # COMMAND...
         ${CI:+CI="$CI"} chroot "$ROOT" "$@" </dev/null
 }
 
-# shellcheck source=../tools/apt.sh
-. "$here/tools/apt.sh"
+# shellcheck source=../tools/dev/apt.sh
+. "$here/tools/dev/apt.sh"
 
 # The parts of the suite that this machine's apt knows, as lines of a sources list; of another release than its own, the main part.
 sources() { # BASE

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# apt with a state of its own, for packages of another Debian release; sourced by tools/libraft and tests/e2e/servers/fetch.
+# apt with a state of its own, for packages of another Debian release; sourced by tools/dev/libraft and tests/e2e/servers/fetch.
 #
 # Nothing is installed and nothing of the machine's own apt is changed. Signatures, dates of lists and proxies are treated as apt treats them
 # here. No host is named: the archive's address is the one that apt itself is configured with, or $HOLDFAST_DEBIAN_BASE.
