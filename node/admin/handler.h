@@ -79,7 +79,7 @@ const char *sql_ask(struct sql_call *call, const char *name);
  * table. The value is a SELECT that the worker can answer from the binlog. */
 #define SQL_COLUMNS "columns"
 
-/* ---- sql_variables.c: system variables ---- */
+/* ---- node/compat/variables.c: system variables ---- */
 
 struct sql_variable;
 
@@ -100,12 +100,12 @@ bool sql_names_setting(const struct sql_call *call);
 void sql_set_setting(struct sql_call *call);
 
 /* Does the SELECT read from INFORMATION_SCHEMA? Then sql_select_schema handles it
- * (sql_tables.c). */
+ * (node/compat/schema.c). */
 bool sql_names_schema(const struct sql_call *call);
 void sql_select_schema(struct sql_call *call);
 /* sql_asks_columns: does the SELECT ask only for the columns of one table? The binlog may have
  * them, too. sql_columns_of_binlog looks there, on the worker, and returns false if it finds
- * nothing (sql_columns.c). For both, the next token is the one after SELECT. */
+ * nothing (node/compat/schema_from_binlog.c). For both, the next token is the one after SELECT. */
 bool sql_asks_columns(struct sql_call *call);
 bool sql_columns_of_binlog(struct sql_call *call);
 

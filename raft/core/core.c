@@ -1,5 +1,5 @@
 /* core.c: see core.h. The callbacks of libraft's requests are not used, because they do not always
- * come (docs/raft.md). */
+ * come (docs/internals/raft.md). */
 #include "raft/core/core_impl.h"
 
 #include "raft/core/configuration.h"
@@ -115,7 +115,7 @@ uint64_t core_leader(const struct core *core)
 void core_commit_change(struct core *core)
 {
     struct raft *raft = &core->raft;
-    CHECK(core_uncommitted_change(core)); /* see guard 19 in docs/raft.md */
+    CHECK(core_uncommitted_change(core)); /* see guard 19 in docs/internals/raft.md */
     raft_configuration_close(&raft->configuration_committed);
     configuration_copy(&raft->configuration_committed, &raft->configuration);
     raft->configuration_committed_index = raft->configuration_uncommitted_index;
@@ -134,20 +134,20 @@ int core_transfer(struct core *core, uint64_t to)
 
 int core_add(struct core *core, uint64_t id, const char *address)
 {
-    /* a replaced member's removal must be committed first (docs/raft.md, guard 15) */
+    /* a replaced member's removal must be committed first (docs/internals/raft.md, guard 15) */
     CHECK(!core_uncommitted_change(core));
     return raft_add(&core->raft, &core->change, id, address, NULL);
 }
 
 int core_assign(struct core *core, uint64_t id, int role)
 {
-    CHECK(id != core_id(core)); /* a leader never demotes itself (docs/raft.md, guard 3) */
+    CHECK(id != core_id(core)); /* a leader never demotes itself (docs/internals/raft.md, guard 3) */
     return raft_assign(&core->raft, &core->change, id, role, NULL);
 }
 
 int core_remove(struct core *core, uint64_t id)
 {
-    CHECK(id != core_id(core)); /* a leader never removes itself (docs/raft.md, guard 3) */
+    CHECK(id != core_id(core)); /* a leader never removes itself (docs/internals/raft.md, guard 3) */
     return raft_remove(&core->raft, &core->change, id, NULL);
 }
 

@@ -77,7 +77,7 @@ void core_commit_change(struct core *core);
 /* ---- telling libraft what to do ---- */
 
 /* Call these only on the leader. 0 means that the request was begun. Whether it succeeds is seen in
- * what is applied and in core_members, not by libraft's callbacks (docs/raft.md). */
+ * what is applied and in core_members, not by libraft's callbacks (docs/internals/raft.md). */
 int core_propose(struct core *core, struct raft_buffer *entry);
 int core_transfer(struct core *core, uint64_t to);
 int core_add(struct core *core, uint64_t id, const char *address);

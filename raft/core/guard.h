@@ -1,5 +1,5 @@
 /* guard.h: sits between libraft and the network, and changes or holds back messages where libraft
- * alone would do harm (docs/raft.md has the reasons).
+ * alone would do harm (docs/internals/raft.md has the reasons).
  *
  * - Own disk: nothing is applied before it is on this node's disk. A follower's libraft hears of no
  *   commit beyond that. A leader's libraft hears what the other members have stored only as far as

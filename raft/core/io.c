@@ -360,7 +360,7 @@ bool rio_may_install(const struct rio *rio)
 
 bool rio_install(struct rio *rio, struct raft_message *m, const struct install *install)
 {
-    CHECK(rio_may_install(rio)); /* one snapshot at a time (docs/raft.md, guard 17) */
+    CHECK(rio_may_install(rio)); /* one snapshot at a time (docs/internals/raft.md, guard 17) */
     rio->put.install = install;
     rio->heard = env_now(rio->loop);
     rio_deliver(rio, m);

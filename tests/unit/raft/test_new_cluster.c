@@ -1,4 +1,4 @@
-/* test_recover: a node that has lost the other members becomes a new cluster, alone.
+/* test_new_cluster: a node that has lost the other members becomes a new cluster, alone.
  *
  * It keeps everything in its log, and gets a new list of members and a new cluster name. Whichever
  * call fails, and wherever the process ends, the data directory belongs either to the old cluster,
