@@ -16,8 +16,8 @@ const char *role_text(int role); /* the name of libraft's RAFT_VOTER, ... */
 int inspect_file(const char *path);
 
 /* recover.c: --force-new-cluster: makes the node of a data directory a new cluster of its own
- * (raft/new_cluster.h). The node must be stopped. Shows what it has and what may be lost, and asks for
- * confirmation unless `yes` is set. Returns an exit status. */
+ * (raft/new_cluster.h). The node must be stopped. Shows what it has and what may be lost, and asks
+ * for confirmation unless `yes` is set. Returns an exit status. */
 int recover_data_dir(const char *dir, bool yes);
 
 #endif

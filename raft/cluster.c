@@ -179,7 +179,8 @@ static void cluster_ensure_identity(struct cluster *c)
     char number[16];
     uint32_t server_id;
     /* If cluster_uuid is not this cluster's name, it is left from an old cluster whose last node
-     * has founded this one (raft/new_cluster.h). Then this cluster needs its own UUID and server_id. */
+     * has founded this one (raft/new_cluster.h). Then this cluster needs its own UUID and
+     * server_id. */
     const char *name = state_setting(c->state, "cluster_uuid");
     if (name && !strcmp(name, c->formation.cluster) &&
         state_setting(c->state, "cluster_server_id")) {

@@ -3,9 +3,9 @@
  *
  * Owner: the daemon; everything runs on the loop env. A proposal has succeeded when our own state
  * machine applies it while we lead in the term in which it was proposed. libraft's own callbacks
- * cannot tell that (docs/internals/raft.md). A few proposals may be in flight at a time (given to libraft,
- * but not applied yet), and further ones wait in a queue. All take effect in the order in which
- * they were proposed. */
+ * cannot tell that (docs/internals/raft.md). A few proposals may be in flight at a time (given to
+ * libraft, but not applied yet), and further ones wait in a queue. All take effect in the order in
+ * which they were proposed. */
 #ifndef HOLDFAST_RAFT_CLUSTER_H
 #define HOLDFAST_RAFT_CLUSTER_H
 

@@ -1,5 +1,5 @@
-/* new_cluster.h: a node becomes a new cluster, alone, after its old cluster has lost a majority of the
- * voters for good.
+/* new_cluster.h: a node becomes a new cluster, alone, after its old cluster has lost a majority of
+ * the voters for good.
  *
  * The node must not be running. Everything that it has stays; what only the other nodes had is
  * lost. The new cluster has another name, so that nodes of the old one are refused if they come
@@ -10,8 +10,8 @@
  * recover_finish writes to the log what follows from the decision: a configuration with this node
  * alone, with a new incarnation. If the process crashes before that, the next start does it.
  *
- * Owner: node/force_new_cluster.c, and raft/cluster.c for recover_finish. All calls block. They are made on
- * the loop env before it runs. */
+ * Owner: node/force_new_cluster.c, and raft/cluster.c for recover_finish. All calls block. They are
+ * made on the loop env before it runs. */
 #ifndef HOLDFAST_RAFT_NEW_CLUSTER_H
 #define HOLDFAST_RAFT_NEW_CLUSTER_H
 

@@ -2,8 +2,8 @@
  *
  * Happy path: large reads fill a window over the file. They never pass the limit, which is the
  * watermark or the size of a sealed file. The reader takes each event from the window, checks it,
- * gives it to the transaction tracker (protocol/binlog/txn.h), and returns it or leaves it out. At the
- * limit it reads the watermark again. If the watermark is in a later file, the current file is
+ * gives it to the transaction tracker (protocol/binlog/txn.h), and returns it or leaves it out. At
+ * the limit it reads the watermark again. If the watermark is in a later file, the current file is
  * sealed, and at its end the reader opens the next one.
  *
  * Starting point: the index of the file (storage/index.h) has places where a transaction ends. A

@@ -1,6 +1,6 @@
-/* handler.h: for node/admin and node/compat: what the handlers of statements use, and what the files
- * sql_*.c give each other. node/sql/sql_call.h describes struct sql_call, which is one run of one
- * statement. */
+/* handler.h: for node/admin and node/compat: what the handlers of statements use, and what the
+ * files sql_*.c give each other. node/sql/sql_call.h describes struct sql_call, which is one run of
+ * one statement. */
 #ifndef HOLDFAST_NODE_ADMIN_HANDLER_H
 #define HOLDFAST_NODE_ADMIN_HANDLER_H
 

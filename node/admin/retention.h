@@ -1,5 +1,5 @@
-/* retention.h: decides which of the oldest binlog files may be removed. A file stays if a replica of
- * any node reads it, or has read it a short time ago.
+/* retention.h: decides which of the oldest binlog files may be removed. A file stays if a replica
+ * of any node reads it, or has read it a short time ago.
  *
  * The decision is made anew each time. The serving part knows what the replicas of this node read
  * (node/serve/serve.h). What the replicas of the other members read must be asked just before, with

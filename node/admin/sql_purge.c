@@ -9,8 +9,8 @@
  * asked, and such files are removed, too. DRY RUN only lists what would happen.
  *
  * Failure modes: an unknown file is error 1373, an invalid time is error 1292. A member that cannot
- * be asked causes a warning (node/admin/retention.c). When the node closes, running statements get a
- * reply. */
+ * be asked causes a warning (node/admin/retention.c). When the node closes, running statements get
+ * a reply. */
 #include "node/admin/retention.h"
 #include "node/admin/handler.h"
 

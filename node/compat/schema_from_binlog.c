@@ -1,5 +1,5 @@
-/* schema_from_binlog.c: finds the columns of a table in the binlog, for clients that ask while the source
- * does not answer.
+/* schema_from_binlog.c: finds the columns of a table in the binlog, for clients that ask while the
+ * source does not answer.
  *
  * Happy path: the loop could not answer a question about columns, and tells this to the session's
  * worker (SQL_COLUMNS). The worker searches the newest part of the binlog files backwards, step by

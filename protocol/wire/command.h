@@ -95,7 +95,8 @@ struct binlog_dump {
     uint32_t server_id;
     uint64_t pos;
     char file[DUMP_FILE_MAX + 1]; /* "" if the client named no file */
-    const uint8_t *gtids; /* only with by_gtid: the replica's GTID set, encoded (protocol/binlog/gtid.h) */
+    const uint8_t
+        *gtids; /* only with by_gtid: the replica's GTID set, encoded (protocol/binlog/gtid.h) */
     size_t ngtids;
 };
 

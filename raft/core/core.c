@@ -141,13 +141,15 @@ int core_add(struct core *core, uint64_t id, const char *address)
 
 int core_assign(struct core *core, uint64_t id, int role)
 {
-    CHECK(id != core_id(core)); /* a leader never demotes itself (docs/internals/raft.md, guard 3) */
+    CHECK(id !=
+          core_id(core)); /* a leader never demotes itself (docs/internals/raft.md, guard 3) */
     return raft_assign(&core->raft, &core->change, id, role, NULL);
 }
 
 int core_remove(struct core *core, uint64_t id)
 {
-    CHECK(id != core_id(core)); /* a leader never removes itself (docs/internals/raft.md, guard 3) */
+    CHECK(id !=
+          core_id(core)); /* a leader never removes itself (docs/internals/raft.md, guard 3) */
     return raft_remove(&core->raft, &core->change, id, NULL);
 }
 

@@ -260,7 +260,8 @@ static void status_find_alarms(const struct result *status, struct alarms *alarm
                 source, source);
         }
     } else if (strcasecmp(phase, "not following") == 0) {
-        /* the follow rule (docs/internals/architecture.md) forbids it, so another attempt does not help */
+        /* the follow rule (docs/internals/architecture.md) forbids it, so another attempt does not
+         * help */
         status_add_alarm(alarms, "not following %s: %s", source,
                          error[0] ? error : "the node does not say why");
     } else if (error[0] && !streaming) {

@@ -1,5 +1,6 @@
 /* test_traps: rules of the replication protocol that other implementations have missed. Each
- * test is named after its rule. The numbers are those in docs/internals/mysql-protocol.md, section G. */
+ * test is named after its rule. The numbers are those in docs/internals/mysql-protocol.md, section
+ * G. */
 #include "tests/unit/unit.h"
 
 #include "protocol/wire/auth_client.h"
