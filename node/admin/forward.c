@@ -12,7 +12,7 @@
  * - The reply cannot be read: the client gets an error that says so. */
 #include "node/admin/forward.h"
 
-#include "node/monitor/verdict.h"
+#include "node/monitor/quorum.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

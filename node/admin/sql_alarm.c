@@ -2,7 +2,7 @@
  * the same on all nodes, and survive restarts. */
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
-#include "node/monitor/verdict.h"
+#include "node/monitor/quorum.h"
 
 #include <stdarg.h>
 #include <stdio.h>

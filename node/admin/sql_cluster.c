@@ -1,6 +1,6 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
 #include "node/admin/handler.h"
-#include "node/monitor/verdict.h"
+#include "node/monitor/quorum.h"
 
 static void put_member(struct table *table, const struct cluster_member_info *m,
                        uint64_t leader_applied, bool shut_out)

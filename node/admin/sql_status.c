@@ -7,6 +7,7 @@
 #include "node/monitor/failover.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
+#include "node/monitor/quorum.h"
 #include "node/monitor/verdict.h"
 
 #include <stdio.h>

@@ -20,6 +20,7 @@
 #include "node/monitor/loss.h"
 #include "node/monitor/semi_sync_start.h"
 #include "node/monitor/source_variables.h"
+#include "node/monitor/quorum.h"
 #include "node/monitor/verdict.h"
 #include "raft/state/settings.h"
 

@@ -30,24 +30,4 @@ bool verdict(const struct verdict_facts *facts, char *reason, size_t size);
 void verdict_source_alarm(const struct source_status *source, const struct monitor_report *report,
                           char *text, size_t size);
 
-/* ---- does a majority of the voters answer, and which ones do not? ---- */
-
-/* The text while no leader is known: "quorum lost since 03:12:07: 1 of 3 voters answers (2
- * 10.0.0.2:4307 connection refused; ...)", or that an election is under way. `with_time`: with the
- * time since when. */
-void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time, char *text,
-                 size_t size);
-
-/* What weakens a cluster that is protected, such as "node 3 has been unreachable for 40 s: the next
- * failure stops commits". "": nothing, or the cluster has only one voter. */
-void quorum_weakness(const struct cluster *cluster, char *text, size_t size);
-
-/* Has the member been unreachable for longer than a restart takes? Also true if it is unreachable
- * and has never reported to this node. */
-bool quorum_is_missing(const struct cluster_member_info *member);
-
-/* True: another voter can log in at the source, and the voter infos[which] cannot. If it became the
- * leader, commits would stop. */
-bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which);
-
 #endif

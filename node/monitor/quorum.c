@@ -1,0 +1,130 @@
+/* quorum.c: puts the health of the quorum into words; see quorum.h. */
+#include "node/monitor/quorum.h"
+
+#include "protocol/base/buf.h"
+
+#include <stdio.h>
+#include <time.h>
+
+enum {
+    RESTART_S = 5,      /* seconds; a member that restarts is back by then */
+    LOST_S = 600,       /* seconds; after so long without a quorum, machines may be lost for good */
+    TEXT_MAX = 64 << 10 /* bytes */
+};
+
+static void add_join_hint(struct buf *b, const struct cluster_member_info *infos, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (infos[i].self) {
+            buf_printf(b, "not a member yet: on any member run holdfast member add %llu %s",
+                       (unsigned long long)infos[i].id,
+                       infos[i].address[0] ? infos[i].address : "HOST:PORT");
+        }
+    }
+}
+
+static void add_missing_voters(struct buf *b, const struct cluster_member_info *infos, size_t n)
+{
+    const char *between = " (";
+    for (size_t i = 0; i < n; i++) {
+        if (infos[i].role == CLUSTER_VOTER && !infos[i].up) {
+            buf_printf(b, "%s%llu %s %s", between, (unsigned long long)infos[i].id,
+                       infos[i].address, infos[i].trouble);
+            between = "; ";
+        }
+    }
+    buf_str(b, *between == ';' ? ")" : "");
+}
+
+void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time, char *text,
+                 size_t size)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX), voters = 0, up = 0;
+    uint64_t now = env_wall(loop), since = cluster_leaderless_since(cluster);
+    char when[24] = "";
+    LOCAL_BUF(b, TEXT_MAX);
+    for (size_t i = 0; i < n; i++) {
+        voters += infos[i].role == CLUSTER_VOTER;
+        up += infos[i].role == CLUSTER_VOTER && infos[i].up;
+    }
+    if (with_time) {
+        time_t seconds = (time_t)((since ? since : now) / 1000000);
+        struct tm tm;
+        strftime(when, sizeof when, " since %H:%M:%SZ", gmtime_r(&seconds, &tm));
+    }
+    if (cluster_joining(cluster)) {
+        add_join_hint(&b, infos, n);
+    } else if (!cluster_formed(cluster)) {
+        buf_printf(&b, "the cluster is being formed: %zu of %zu members answer", up, n);
+        add_missing_voters(&b, infos, n);
+    } else if (up > voters / 2) {
+        buf_printf(&b, "no leader%s: %zu of %zu voters answer, an election is running", when, up,
+                   voters);
+    } else {
+        buf_printf(&b, "quorum lost%s: %zu of %zu voters answer%s", when, up, voters,
+                   up == 1 ? "s" : "");
+        add_missing_voters(&b, infos, n);
+        if (since && now - since > LOST_S * UINT64_C(1000000)) {
+            buf_str(&b, "; if those machines are lost for good: holdfast recover --help");
+        }
+    }
+    snprintf(text, size, "%s", buf_cstr(&b));
+}
+
+bool quorum_is_missing(const struct cluster_member_info *m)
+{
+    return m->role != CLUSTER_INVITED && !m->up && (!m->reported || m->age >= RESTART_S * ENV_S);
+}
+
+bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which)
+{
+    bool another = false;
+    for (size_t i = 0; i < n; i++) {
+        another = another ||
+                  (infos[i].role == CLUSTER_VOTER && infos[i].reach == CLUSTER_REACH_YES);
+    }
+    return another && infos[which].role == CLUSTER_VOTER && infos[which].up &&
+           infos[which].reach >= CLUSTER_REACH_NO;
+}
+
+void quorum_weakness(const struct cluster *cluster, char *text, size_t size)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX), voters = 0, missing = 0;
+    LOCAL_BUF(b, TEXT_MAX);
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_member_info *m = &infos[i];
+        if (m->role != CLUSTER_VOTER) {
+            continue;
+        }
+        voters++;
+        if (quorum_is_missing(m)) {
+            missing++;
+            buf_printf(&b, "%snode %llu has been unreachable", missing > 1 ? ", " : "",
+                       (unsigned long long)m->id);
+            if (m->reported) {
+                buf_printf(&b, " for %llu s", (unsigned long long)(m->age / ENV_S));
+            }
+        }
+    }
+    size_t majority = voters / 2 + 1, up = voters - missing,
+           spare = up > majority ? up - majority : 0;
+    if (missing && spare) {
+        buf_printf(&b, ": the cluster survives %zu more failure%s", spare, spare == 1 ? "" : "s");
+    } else if (missing) {
+        buf_printf(&b, ": the next failure stops commits");
+    } else if (voters == 2) {
+        buf_printf(
+            &b,
+            "with two voters the failure of either stops commits; add a third one: holdfast member add ID ADDR");
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (quorum_is_shut_out(infos, n, i)) {
+            buf_printf(&b,
+                       "%snode %llu cannot log in to the source: commits stop if it has to lead",
+                       b.len ? "; " : "", (unsigned long long)infos[i].id);
+        }
+    }
+    snprintf(text, size, "%s", buf_cstr(&b));
+}
