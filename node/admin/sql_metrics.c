@@ -3,7 +3,7 @@
  * the text format of Prometheus. Most metrics are variables of SHOW STATUS; status_variables.h says
  * which, and what they mean. */
 #include "node/admin/handler.h"
-#include "node/admin/status_variables.h"
+#include "protocol/admin/status_variables.h"
 #include "node/monitor/lag.h"
 #include "node/source/source.h"
 

@@ -2,7 +2,7 @@
  * variable is the verdict on whether commits are protected. Everything runs on the loop. */
 #include "build.h"
 #include "node/admin/handler.h"
-#include "node/admin/status_variables.h"
+#include "protocol/admin/status_variables.h"
 #include "node/serve/serve.h"
 #include "node/monitor/failover.h"
 #include "node/monitor/monitor.h"

@@ -1,8 +1,8 @@
 /* status_variables.h: what SHOW STATUS and SHOW METRICS tell of a node, and what it means. The
- * manual pages holdfastd(8) and holdfast-watch(8) have the same sentences; test_status_variables
+ * manual pages holdfastd(8) and holdfast-watch(8) have the same sentences; test_admin
  * compares them, and prints what they should say. */
-#ifndef HOLDFAST_NODE_ADMIN_STATUS_VARIABLES_H
-#define HOLDFAST_NODE_ADMIN_STATUS_VARIABLES_H
+#ifndef HOLDFAST_PROTOCOL_ADMIN_STATUS_VARIABLES_H
+#define HOLDFAST_PROTOCOL_ADMIN_STATUS_VARIABLES_H
 
 /* clang-format off */
 

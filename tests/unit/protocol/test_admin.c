@@ -1,6 +1,6 @@
-/* test_status_variables: the manual pages list the status variables and the metrics as
+/* test_admin: the manual pages list the status variables and the metrics as
  * status_variables.h does. If a list differs, the test prints what the page should have. */
-#include "node/admin/status_variables.h"
+#include "protocol/admin/status_variables.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 #include "tests/unit/unit.h"
@@ -73,5 +73,5 @@ static void the_manual_has_the_metrics(void)
     }
 }
 
-UNIT_MAIN("status_variables", UNIT_TEST(the_manual_has_the_variables),
+UNIT_MAIN("admin", UNIT_TEST(the_manual_has_the_variables),
           UNIT_TEST(the_manual_has_the_metrics))
