@@ -97,19 +97,20 @@ static void reply_change_status(const struct control *control, struct reply *rep
     }
     reply_free(reply);
     if (status == E_NOTLEADER && leader && leader != self) {
-        reply_fail(reply, "node %llu is not the leader; run this on node %llu", self, leader);
+        reply_fail_as(reply, ADMIN_NO_LEADER, "node %llu is not the leader; run this on node %llu",
+                      self, leader);
     } else if (status == E_NOTLEADER) {
-        reply_fail(
-            reply,
+        reply_fail_as(
+            reply, ADMIN_NO_LEADER,
             "nothing was changed: node %llu is not the leader, and no leader is known; try again in a moment",
             self);
     } else if (status == E_CANCELED) {
-        reply_fail(
-            reply,
+        reply_fail_as(
+            reply, ADMIN_OUTCOME_UNKNOWN,
             "node %llu lost the leadership before the change was committed: it may or may not take effect; check the result, and run the statement again if needed",
             self);
     } else {
-        reply_fail(reply, "nothing was changed: %s", err_text(status));
+        reply_fail_as(reply, ADMIN_BUSY, "nothing was changed: %s", err_text(status));
     }
 }
 

@@ -45,9 +45,9 @@ static void ask_source(struct sql_call *call, enum monitor_question question)
     const struct control *control = call->control;
     const struct state *state = cluster_state(control->cluster);
     if (!cluster_leading(control->cluster)) {
-        sql_fail(call, "node %llu is not the leader; node %llu is",
-                 (unsigned long long)cluster_id(control->cluster),
-                 (unsigned long long)cluster_leader(control->cluster));
+        sql_fail_as(call, ADMIN_NO_LEADER, "node %llu is not the leader; node %llu is",
+                    (unsigned long long)cluster_id(control->cluster),
+                    (unsigned long long)cluster_leader(control->cluster));
     } else if (!state->has_source || !state->source.host[0]) {
         sql_error(
             call, 1200, "HY000",

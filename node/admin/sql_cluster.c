@@ -139,14 +139,15 @@ static void watch_switchover(struct sql_call *call, uint64_t to)
     bool over = env_now(call->control->loop) >= call->request->move.until;
     if (leader && leader != from) {
         if (to && leader != to) {
-            sql_fail(call, "node %llu did not become the leader: node %llu leads now",
-                     (unsigned long long)to, (unsigned long long)leader);
+            sql_fail_as(call, ADMIN_OTHER_LEADER,
+                        "node %llu did not become the leader: node %llu leads now",
+                        (unsigned long long)to, (unsigned long long)leader);
         }
     } else if (leader && ((cluster_leading(cluster) && !cluster_transferring(cluster)) || over)) {
         switchover_failed(call, to);
     } else if (over) {
-        sql_fail(
-            call,
+        sql_fail_as(
+            call, ADMIN_NO_LEADER,
             "node %llu stepped down, and no other node leads yet; holdfast status shows which members are reachable",
             (unsigned long long)from);
     } else {

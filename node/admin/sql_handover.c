@@ -10,17 +10,14 @@
 #include <stdio.h>
 #include <strings.h>
 
-/* MySQL error number for a step that the handover's record does not allow. A retry does not
- * help. */
-enum { STEP_REFUSED = 1210 };
-
 /* True: a majority has confirmed that this node is up to date. False: the handler must return; the
  * statement has failed, or will run again when the confirmation has come. */
 static bool majority_confirms(struct sql_call *call)
 {
     sql_wants_current(call);
     if (call->request->current < 0) {
-        sql_fail(call, "no majority of the cluster answers, so the master may have changed");
+        sql_fail_as(call, ADMIN_NO_MAJORITY,
+                    "no majority of the cluster answers, so the master may have changed");
     }
     return call->request->current > 0;
 }
@@ -97,7 +94,8 @@ static bool build_handover(struct control *control, const void *what, struct rep
     const struct handover *h = handover_find(state, e.with.number);
     const char *obstacle = handover_obstacle(state, &e);
     if (!cluster_leading(control->cluster)) {
-        return reply_fail(reply, "this node is not the leader any more; try again");
+        return reply_fail_as(reply, ADMIN_NO_LEADER,
+                             "this node is not the leader any more; try again");
     }
     if (h && e.verb != HANDOVER_CUT && h->runner == e.with.runner &&
         (e.verb != HANDOVER_STEP || h->step == e.with.step)) {
@@ -109,12 +107,13 @@ static bool build_handover(struct control *control, const void *what, struct rep
         obstacle = "a failover is not due any more";
     }
     if (obstacle) {
-        return reply_error(reply, STEP_REFUSED, "HY000", "%s", obstacle);
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "%s", obstacle);
     }
     bool takes = e.verb == HANDOVER_TAKE ||
                  (e.verb == HANDOVER_BEGIN && handover_unfinished(state));
     if (takes && !failover_runner_is_gone(control->failover)) {
-        return reply_fail(reply, "another program is still working on a change of the master");
+        return reply_fail_as(reply, ADMIN_BUSY,
+                             "another program is still working on a change of the master");
     }
     e.with.since = env_wall(control->loop);
     failover_judge_end(control->failover, &e.with.end);
@@ -141,7 +140,7 @@ static bool read_server_address(struct sql_call *call, struct env_addr *addr)
     *addr = (struct env_addr){0};
     return text &&
            ((!env_addr_parse(text, 3306, addr, NULL) && !addr->is_path && !strchr(text, ',')) ||
-            sql_error(call, STEP_REFUSED, "HY000", "invalid address '%.64s'", text));
+            sql_fail_as(call, ADMIN_STEP_REFUSED, "invalid address '%.64s'", text));
 }
 
 /* Refuses a promotion while the cluster receives a master's binlog. The runner has checked that
@@ -151,7 +150,7 @@ static void refuse_if_master_answers(struct sql_call *call)
     struct source_status link;
     source_get_status(call->control->source, &link);
     if (link.phase == SOURCE_STREAMING) {
-        sql_error(call, STEP_REFUSED, "HY000", "the master %s answers", link.address);
+        sql_fail_as(call, ADMIN_STEP_REFUSED, "the master %s answers", link.address);
     }
 }
 
@@ -207,7 +206,7 @@ void sql_start_drill(struct sql_call *call)
     if (obstacle) {
         sql_fail(call, "a failover would not be possible: %s", obstacle);
     } else if (!failover_ask_drill(call->control->failover, dry)) {
-        sql_fail(call, "another drill is running");
+        sql_fail_as(call, ADMIN_BUSY, "another drill is running");
     } else {
         reply_ok(call->reply);
     }

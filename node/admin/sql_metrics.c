@@ -150,22 +150,22 @@ static void put_replica(void *arg, const struct serve_replica *replica)
                                               replica->file, replica->position)
                                   : UINT64_MAX;
     if (replica->registered && bytes != UINT64_MAX && r->n < REPLICAS_MAX) {
-        bool seconds = !strcmp(r->metric->name, "holdfast_replica_behind_seconds");
+        bool seconds = !strcmp(r->metric->name, "holdfast_replica_lag_seconds");
         begin_sample(r, NULL, "{replica=\"%lu\"}", (unsigned long)replica->server_id);
         table_number(r->table, seconds ? lag_seconds(r->control->lag, bytes) : bytes);
         r->n++;
     }
 }
 
-static void put_replica_behind_bytes(struct metric_rows *r)
+static void put_replica_lag_bytes(struct metric_rows *r)
 {
     r->n = 0;
     serve_each_replica(r->control->serve, put_replica, r);
 }
 
-static void put_replica_behind_seconds(struct metric_rows *r)
+static void put_replica_lag_seconds(struct metric_rows *r)
 {
-    put_replica_behind_bytes(r);
+    put_replica_lag_bytes(r);
 }
 
 /* The limits of the buckets are 128 ns times powers of two: from 66 microseconds to 17 seconds. */

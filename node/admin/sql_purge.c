@@ -47,7 +47,7 @@ static bool reply_unknown_file(struct reply *reply, const char *name)
 static void warn_kept_files(struct reply *reply, const struct purge_plan *plan)
 {
     if (plan->n < plan->wanted) {
-        reply_note(reply, "Warning", WARN_PURGE_LOG_IN_USE,
+        reply_note(reply, "Warning", plan->n ? WARN_PURGE_LOG_IN_USE : ADMIN_NOTHING_PURGED,
                    "file %s was not purged because %s; purged %zu of %zu files%s", plan->file,
                    plan->why, plan->n, plan->wanted,
                    strstr(plan->why, "try again")

@@ -192,8 +192,8 @@ static void member_replied(void *arg, int status, struct cur *answer)
     if (reply.kind == REPLY_ROWS && table_columns(reply.table) == N_COLUMNS) {
         copy_rows(g->all, reply.table, NULL);
     } else {
-        reply_note(&g->request->reply, "Warning", 1105, "cannot list the replicas of node %llu: %s",
-                   (unsigned long long)m->id,
+        reply_note(&g->request->reply, "Warning", ADMIN_MEMBER_SILENT,
+                   "cannot list the replicas of node %llu: %s", (unsigned long long)m->id,
                    reply.kind == REPLY_ERROR ? reply.message : "it runs another version");
     }
     reply_free(&reply);

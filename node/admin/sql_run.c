@@ -338,7 +338,7 @@ static void wait_on_loop(struct sql_call *call, const struct gtid *gtid, uint64_
         env_timer_open(control->loop, &w->timer, check_waiters);
     }
     if (!may_add_waiter(w, call->request)) {
-        sql_fail(call, "too many statements are waiting; try again later");
+        sql_fail_as(call, ADMIN_BUSY, "too many statements are waiting; try again later");
         return;
     }
     w->waiters[w->n++] = (struct waiter){
@@ -382,7 +382,7 @@ static bool reply_must_wait(struct sql_call *call)
     if (!request->wants_current || request->current || call->failed) {
         if (request->current < 0) {
             reply_note(
-                &request->reply, "Warning", 1105,
+                &request->reply, "Warning", ADMIN_NO_MAJORITY,
                 "no majority of the cluster answered in time: the newest transactions may be missing in this result");
         }
         return false;

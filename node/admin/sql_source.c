@@ -398,11 +398,11 @@ static bool refuse_while_running(const struct control *control, struct reply *re
     const struct state_era *era = state_era(cluster_state(control->cluster));
     if (era && era->origin.flavour == FLAVOUR_MARIADB) {
         return reply_error(
-            reply, 1198, "HY000",
+            reply, ADMIN_SOURCE_RUNS_MARIADB, "HY000",
             "This operation cannot be performed as you have a running replica; run STOP SLAVE first");
     }
     return reply_error(
-        reply, 3021, "HY000",
+        reply, ADMIN_SOURCE_RUNS_MYSQL, "HY000",
         "This operation cannot be performed with a running replica io thread; run STOP REPLICA first.");
 }
 

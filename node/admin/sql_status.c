@@ -18,14 +18,7 @@ enum {
     VALUE_MAX = 64 << 20 /* maximum length of a value, bytes */
 };
 
-/* NAME(x) is "Holdfast_x". It does not compile if status_variables.h has no variable x. */
-#define VARIABLE(name, ...) VARIABLE_##name,
-enum { STATUS_VARIABLES(VARIABLE) };
-#undef VARIABLE
-#define VARIABLE(name, ...) "Holdfast_" #name,
-static const char *const names[] = {STATUS_VARIABLES(VARIABLE)};
-#undef VARIABLE
-#define NAME(name) names[VARIABLE_##name]
+#define NAME(name) STATUS_NAMES[STATUS_##name]
 
 struct status_facts {
     struct control *control;
@@ -43,6 +36,16 @@ static void put_place(struct table *t, const char *name, const char *file, uint6
         snprintf(text, sizeof text, "%s:%llu", file, (unsigned long long)position);
     }
     TABLE_ROW(t, name, text);
+}
+
+/* The value is empty if the number is unknown. */
+static void put_number_if(struct table *t, const char *name, bool known, uint64_t value)
+{
+    if (known) {
+        TABLE_ROW(t, name, value);
+    } else {
+        TABLE_ROW(t, name, "");
+    }
 }
 
 static void put_time(struct table *t, const char *name, uint64_t wall)
@@ -143,41 +146,29 @@ static void put_limits(const struct control *control, struct table *t)
 
 /* ---- the source ---- */
 
-/* Puts what the source counts. The value is empty as long as the source has not told it. */
-static void put_source_counter(const struct status_facts *f, struct table *t, const char *name,
-                               uint64_t value)
-{
-    if (f->report.counters.known) {
-        TABLE_ROW(t, name, value);
-    } else {
-        TABLE_ROW(t, name, "");
-    }
-}
-
 static void put_checks(const struct checks *checks, struct table *t)
 {
-    TABLE_ROW(t, NAME(source_checks));
-    if (checks->n) {
-        table_printf(t, "%zu critical, %zu warn, %zu unknown, %zu ok",
-                     checks_count(checks, CHECK_CRITICAL), checks_count(checks, CHECK_WARN),
-                     checks_count(checks, CHECK_UNKNOWN), checks_count(checks, CHECK_OK));
-    } else {
-        table_text(t, "");
+    static const struct {
+        enum status_variable variable;
+        enum check_state state;
+    } counts[] = {{STATUS_source_checks_critical, CHECK_CRITICAL},
+                  {STATUS_source_checks_warn, CHECK_WARN},
+                  {STATUS_source_checks_unknown, CHECK_UNKNOWN},
+                  {STATUS_source_checks_ok, CHECK_OK}};
+    for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
+        put_number_if(t, STATUS_NAMES[counts[i].variable], checks->n,
+                      checks_count(checks, counts[i].state));
     }
 }
 
-/* After which time does the source give up waiting for an ACK? */
-static void put_patience(const struct status_facts *f, struct table *t)
+static void put_timeout(const struct status_facts *f, struct table *t)
 {
-    uint64_t seconds;
-    TABLE_ROW(t, NAME(source_gives_up));
-    if (!semi_sync_timeout(f, &seconds)) {
-        table_text(t, "");
-    } else if (seconds >= UINT32_MAX / 1000) {
-        table_text(t, "never");
+    uint64_t seconds = 0;
+    bool known = semi_sync_timeout(f, &seconds);
+    if (known && seconds >= UINT32_MAX / 1000) {
+        TABLE_ROW(t, NAME(source_timeout), STATUS_TIMEOUT_NEVER);
     } else {
-        table_printf(t, "after %llu s; then commits return without an ACK",
-                     (unsigned long long)seconds);
+        put_number_if(t, NAME(source_timeout), known, seconds);
     }
 }
 
@@ -188,27 +179,22 @@ static void put_source(const struct status_facts *f, struct table *t)
     char alarm[1024] = "";
     verdict_source_alarm(source, &f->report, alarm, sizeof alarm);
     TABLE_ROW(t, NAME(source), set && source->addr.host[0] ? source->address : "");
-    TABLE_ROW(t, NAME(source_phase), source_phase_text(source->phase));
+    TABLE_ROW(t, NAME(source_phase), SOURCE_PHASE_NAMES[source->phase]);
     TABLE_ROW(t, NAME(source_error), source->error);
     TABLE_ROW(t, NAME(source_semi_sync), source->semi_sync ? "yes" : "no");
-    /* In which sense are the nodes' binlog files identical to the source's? */
-    TABLE_ROW(t, NAME(source_identity),
-              !set ? ""
-              : source->encrypted
-                  ? "event for event (the source's files are encrypted, and arrive decrypted)"
-                  : "byte for byte");
+    TABLE_ROW(t, NAME(source_encrypted), source->encrypted ? "yes" : "no");
     put_checks(f->report.checks, t);
     put_time(t, NAME(source_checked), f->report.checked_wall);
     TABLE_ROW(t, NAME(source_status),
               !f->report.counters.known ? ""
               : f->report.counters.on   ? "ON"
                                         : "OFF");
-    put_source_counter(f, t, NAME(source_clients), f->report.counters.clients);
-    put_source_counter(f, t, NAME(source_yes_tx), f->report.counters.yes_tx);
-    put_source_counter(f, t, NAME(source_no_tx), f->report.counters.no_tx);
+    put_number_if(t, NAME(source_clients), f->report.counters.known, f->report.counters.clients);
+    put_number_if(t, NAME(source_yes_tx), f->report.counters.known, f->report.counters.yes_tx);
+    put_number_if(t, NAME(source_no_tx), f->report.counters.known, f->report.counters.no_tx);
     /* While the cluster catches up: bytes that the source has and the cluster lacks. */
-    TABLE_ROW(t, NAME(source_behind), source->catching_up ? source->behind : 0);
-    put_patience(f, t);
+    TABLE_ROW(t, NAME(source_lag), source->catching_up ? source->behind : 0);
+    put_timeout(f, t);
     uint64_t stalled = source->stalled / ENV_S, hanging = f->report.hanging_s;
     TABLE_ROW(t, NAME(source_waits), stalled > hanging ? stalled : hanging); /* seconds */
     TABLE_ROW(t, NAME(source_alarm), alarm);
@@ -223,14 +209,17 @@ static void put_newest_handover(const struct status_facts *f, struct table *t)
     enum { TELL_S = 60 };
     const struct handover *h = handover_newest(f->state), *untold = handover_untold(f->state);
     const struct control *control = f->control;
-    char text[1024] = "", since[SQL_TIME_SIZE];
+    char from[MEMBER_ADDRESS_SIZE] = "", to[MEMBER_ADDRESS_SIZE] = "";
     if (h) {
-        sql_time_text(h->since, since);
-        snprintf(text, sizeof text, "%llu, %s from %s:%u to %s:%u at %s: %s",
-                 (unsigned long long)h->number, HANDOVER_KIND_NAMES[h->kind], h->from_host,
-                 h->from_port, h->to_host, h->to_port, since, HANDOVER_STEP_NAMES[h->step]);
+        handover_address(h->from_host, h->from_port, from);
+        handover_address(h->to_host, h->to_port, to);
     }
-    TABLE_ROW(t, NAME(change), text);
+    put_number_if(t, NAME(change_number), h, h ? h->number : 0);
+    TABLE_ROW(t, NAME(change_kind), h ? HANDOVER_KIND_NAMES[h->kind] : "");
+    TABLE_ROW(t, NAME(change_step), h ? HANDOVER_STEP_NAMES[h->step] : "");
+    TABLE_ROW(t, NAME(change_from), from);
+    TABLE_ROW(t, NAME(change_to), to);
+    put_time(t, NAME(change_since), h ? h->since : 0);
     TABLE_ROW(
         t, NAME(change_alarm),
         !cluster_leading(control->cluster) ? ""
@@ -246,9 +235,10 @@ static void put_handovers(const struct status_facts *f, struct table *t)
 {
     const struct control *control = f->control;
     const struct state_era *era = state_era(f->state);
-    char text[1024], address[MEMBER_ADDRESS_SIZE] = "";
+    char address[MEMBER_ADDRESS_SIZE] = "";
     struct era_end end;
-    failover_text(control->failover, text, sizeof text);
+    struct failover_report failover;
+    failover_get_report(control->failover, &failover);
     failover_judge_end(control->failover, &end);
     if (control->address.host[0]) {
         env_addr_format(&control->address, address, sizeof address);
@@ -256,13 +246,16 @@ static void put_handovers(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(source_server_id), era ? era->origin.server_id : 0);
     TABLE_ROW(t, NAME(source_registered), f->source.registered ? "yes" : "no");
     const char *fault = failover_fence_fault(control->failover);
-    TABLE_ROW(t, NAME(source_fence_fault), fault ? fault : "");
-    TABLE_ROW(t, NAME(source_rewindable));
-    table_printf(t, "%s%s", end.doubt[0] ? "no: " : "yes", end.doubt);
+    TABLE_ROW(t, NAME(source_fenced), fault ? "no" : "yes");
+    TABLE_ROW(t, NAME(source_fenced_reason), fault ? fault : "");
+    TABLE_ROW(t, NAME(source_rewindable), end.doubt[0] ? "no" : "yes");
+    TABLE_ROW(t, NAME(source_rewindable_reason), end.doubt);
     put_newest_handover(f, t);
-    TABLE_ROW(t, NAME(failover), text);
+    TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
+    TABLE_ROW(t, NAME(failover_reason), failover.reason);
     TABLE_ROW(t, NAME(failover_account), control->config->failover_user[0] ? "yes" : "no");
-    TABLE_ROW(t, NAME(drill), failover_drill_text(control->failover));
+    TABLE_ROW(t, NAME(drill), DRILL_STATE_NAMES[failover.drill]);
+    TABLE_ROW(t, NAME(drill_result), failover.drill_result);
     TABLE_ROW(t, NAME(address), address);
 }
 
@@ -292,14 +285,13 @@ static void put_alarms(const struct status_facts *f, struct table *t)
 static void put_ack_times(const struct source *source, struct table *t)
 {
     static const unsigned percents[] = {50, 99};
+    _Static_assert(STATUS_ack_total_us_p99 - STATUS_ack_receive_us_p50 == 2 * STAGES - 1,
+                   "two variables for each stage");
     for (size_t i = 0; i < STAGES; i++) {
         for (size_t k = 0; k < 2; k++) {
-            char variable[64];
             uint64_t ns = latency_quantile(source_latency(source, (enum source_stage)i),
                                            percents[k] * 10);
-            snprintf(variable, sizeof variable, "Holdfast_ack_%s_us_p%u", SOURCE_STAGES[i],
-                     percents[k]);
-            TABLE_ROW(t, variable, (ns + 500) / 1000);
+            TABLE_ROW(t, STATUS_NAMES[STATUS_ack_receive_us_p50 + 2 * i + k], (ns + 500) / 1000);
         }
     }
 }

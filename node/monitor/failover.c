@@ -59,7 +59,9 @@ struct failover {
      * restarted. */
     uint64_t link_seen;
     char refusal[512]; /* why the last JOB_PROMOTE failed */
-    char obstacle[400], logged[1024], drill_text[600];
+    char obstacle[400], logged[1200];
+    enum drill_state drill_state;
+    char drill_result[512];
 };
 
 static bool setting_is(const struct failover *f, enum setting_id id, const char *value)
@@ -340,36 +342,44 @@ bool failover_is_due(struct failover *f)
            !failover_obstacle_or_pause(f);
 }
 
-void failover_text(struct failover *f, char *text, size_t size)
+void failover_get_report(struct failover *f, struct failover_report *report)
 {
-    const char *obstacle = failover_obstacle_or_pause(f);
+    const char *obstacle = failover_obstacle_or_pause(f), *reason = "";
+    *report = (struct failover_report){
+        .finding = f->finding, .drill = f->drill_state, .drill_result = f->drill_result};
     if (!setting_is(f, SETTING_ID_failover, "auto")) {
-        snprintf(text, size, "off");
+        report->state = FAILOVER_OFF;
     } else if (!cluster_leading(f->cluster)) {
-        snprintf(text, size, "auto; only a leader can decide");
+        report->state = FAILOVER_UNKNOWN;
     } else if (obstacle) {
-        snprintf(text, size, "not possible: %s%s%s", obstacle, f->finding[0] ? "; and " : "",
-                 f->finding);
+        report->state = FAILOVER_NOT_POSSIBLE;
+        reason = obstacle;
     } else if (!failover_is_silent(f)) {
-        snprintf(text, size, "ready%s%s", f->finding[0] ? ", but " : "", f->finding);
+        report->state = FAILOVER_READY;
     } else if (!majority_hears_nothing(f)) {
-        snprintf(text, size,
-                 "waiting: the master does not answer the leader, but may answer others");
+        report->state = FAILOVER_WAITING;
+        reason = "the source does not answer the leader, but may answer other members";
     } else if (f->refusal[0]) {
-        snprintf(text, size, "not possible: the master is gone, but %s", f->refusal);
+        report->state = FAILOVER_NOT_POSSIBLE;
+        reason = f->refusal;
     } else {
-        snprintf(text, size, "promoting a replica: the master does not answer a majority");
+        report->state = FAILOVER_PROMOTING;
+        reason = "the source does not answer a majority";
     }
+    snprintf(report->reason, sizeof report->reason, "%s", reason);
 }
 
 static void failover_log_decision(void *arg)
 {
     struct failover *f = arg;
+    struct failover_report r;
     char text[sizeof f->logged];
     if (!f->ticking || !setting_is(f, SETTING_ID_failover, "auto")) {
         return;
     }
-    failover_text(f, text, sizeof text);
+    failover_get_report(f, &r);
+    snprintf(text, sizeof text, "%s%s%s%s%s", FAILOVER_STATE_NAMES[r.state],
+             r.reason[0] ? ": " : "", r.reason, r.finding[0] ? "; " : "", r.finding);
     if (strcmp(text, f->logged) != 0) {
         env_log(f->loop, failover_is_silent(f) ? ENV_WARN : ENV_INFO, "failover: %s", text);
         memcpy(f->logged, text, sizeof text);
@@ -438,8 +448,8 @@ enum failover_job failover_take_job(struct failover *f)
 void failover_job_ended(struct failover *f, bool ok, const char *last_line)
 {
     if (f->running == f->drill) {
-        snprintf(f->drill_text, sizeof f->drill_text, "%s: %s", ok ? "passed" : "failed",
-                 last_line);
+        f->drill_state = ok ? DRILL_PASSED : DRILL_FAILED;
+        snprintf(f->drill_result, sizeof f->drill_result, "%s", last_line);
         f->drill = JOB_NONE;
     } else if (f->running == JOB_INSPECT) {
         snprintf(f->finding, sizeof f->finding, "%s", ok ? "" : last_line);
@@ -458,13 +468,9 @@ bool failover_ask_drill(struct failover *f, bool dry)
         return false;
     }
     f->drill = dry ? JOB_DRY_DRILL : JOB_DRILL;
-    snprintf(f->drill_text, sizeof f->drill_text, "running");
+    f->drill_state = DRILL_RUNNING;
+    f->drill_result[0] = 0;
     return true;
-}
-
-const char *failover_drill_text(const struct failover *f)
-{
-    return f->drill_text;
 }
 
 /* ---- start, stop and settings ---- */
@@ -498,7 +504,7 @@ void failover_leading(struct failover *f)
      * would start unexpectedly when this node leads again. */
     if (f->drill != f->running) {
         f->drill = JOB_NONE;
-        f->drill_text[0] = 0;
+        f->drill_state = DRILL_NONE;
     }
 }
 

@@ -37,8 +37,19 @@ bool failover_is_silent(const struct failover *f);
 const char *failover_obstacle(struct failover *f);
 /* On the leader: is the master gone, and does nothing speak against a failover? */
 bool failover_is_due(struct failover *f);
-/* Writes one line for `status`: what the leader has decided, or why it does nothing. */
-void failover_text(struct failover *f, char *text, size_t size);
+
+struct failover_report {
+    enum failover_state state;
+    /* why a failover is not possible, or what it waits for; "": nothing */
+    char reason[600];
+    /* what the last inspection of the candidates has found; "": all is well */
+    const char *finding;
+    enum drill_state drill;
+    const char *drill_result; /* the last message of the drill */
+};
+
+/* The pointers are valid until the loop runs its next callback. */
+void failover_get_report(struct failover *f, struct failover_report *report);
 
 /* Call it when the runner of the unfinished handover gives a sign of life. */
 void failover_runner_lives(struct failover *f);
@@ -55,7 +66,5 @@ enum failover_job failover_take_job(struct failover *f);
 void failover_job_ended(struct failover *f, bool ok, const char *last_line);
 /* requests a drill; false: one is pending or running */
 bool failover_ask_drill(struct failover *f, bool dry);
-/* "" before the first drill on this node, then "running", "passed: ..." or "failed: ...". */
-const char *failover_drill_text(const struct failover *f);
 
 #endif

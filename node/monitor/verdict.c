@@ -68,7 +68,7 @@ static void add_link_problems(struct buf *r, const struct source_status *link,
 {
     if (link->phase != SOURCE_STREAMING) {
         buf_printf(next_reason(r), "not following %s (%s%s%s)", link->address,
-                   source_phase_text(link->phase), link->error[0] ? ": " : "", link->error);
+                   SOURCE_PHASE_NAMES[link->phase], link->error[0] ? ": " : "", link->error);
         return;
     }
     if (link->catching_up) {

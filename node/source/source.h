@@ -6,24 +6,11 @@
 #ifndef HOLDFAST_NODE_SOURCE_SOURCE_H
 #define HOLDFAST_NODE_SOURCE_SOURCE_H
 
+#include "protocol/admin/states.h"
 #include "protocol/base/latency.h"
 #include "raft/cluster.h"
 
 struct source;
-
-enum source_phase {
-    SOURCE_OFF,     /* this node does not lead, or no source is set, or following it is stopped */
-    SOURCE_WAITING, /* waits for the next attempt to connect */
-    /* The leader commits a NOOP entry. That proves its leadership, settles its earlier proposals,
-     * and cuts off an unfinished transaction. */
-    SOURCE_PREPARING,
-    SOURCE_CONNECTING,
-    SOURCE_ASKING, /* logged in; queries the source's settings */
-    /* Short dumps compare the source's history with ours, or find the file to begin with. */
-    SOURCE_PROVING,
-    SOURCE_STREAMING,
-    SOURCE_REFUSED, /* the source must not be followed; normally an operator has to act */
-};
 
 /* The stages of an acknowledgement, for latency measurements. */
 enum source_stage {
@@ -114,6 +101,5 @@ void source_set_address(struct source_status *status, const char *host, uint16_t
 extern const char *const SOURCE_STAGES[STAGES]; /* the names of the stages */
 const struct latency *source_latency(const struct source *source, enum source_stage stage);
 void source_latency_reset(struct source *source);
-const char *source_phase_text(enum source_phase phase);
 
 #endif

@@ -15,21 +15,6 @@ enum {
     UNREACHABLE_MAX_MS = 1000
 };
 
-const char *source_phase_text(enum source_phase phase)
-{
-    switch (phase) {
-    case SOURCE_OFF: return "off";
-    case SOURCE_WAITING: return "waiting to reconnect";
-    case SOURCE_PREPARING: return "preparing";
-    case SOURCE_CONNECTING: return "connecting";
-    case SOURCE_ASKING: return "asking";
-    case SOURCE_PROVING: return "comparing histories";
-    case SOURCE_STREAMING: return "streaming";
-    case SOURCE_REFUSED: return "not following";
-    }
-    return "unknown";
-}
-
 /* For each phase, the phases that may follow it, as bits. Besides these, the link can be switched
  * off, or begin again with SOURCE_PREPARING, in every phase. */
 static const unsigned next_phases[] = {

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_NODE_SQL_TABLE_H
 #define HOLDFAST_NODE_SQL_TABLE_H
 
+#include "protocol/admin/errors.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 
@@ -111,7 +112,9 @@ void reply_ok(struct reply *reply);
 /* Always returns false. */
 bool reply_error(struct reply *reply, uint16_t code, const char *state, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
-/* an error for which MySQL has no number */
+/* an error that has a number in protocol/admin/errors.h: reply_fail_as(reply, ADMIN_BUSY, ...) */
+#define reply_fail_as(reply, number, ...) reply_error(reply, number, "HY000", __VA_ARGS__)
+/* an error that no caller can act on */
 #define reply_fail(reply, ...) reply_error(reply, 1105, "HY000", __VA_ARGS__)
 void reply_rows(struct reply *reply, struct table *table); /* takes the table */
 void reply_note(struct reply *reply, const char *level, uint16_t code, const char *fmt, ...)

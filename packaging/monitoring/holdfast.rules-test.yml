@@ -12,7 +12,7 @@ tests:
       - {series: 'holdfast_member_up{instance="b",member="2"}', values: '0x40'}
       - {series: 'holdfast_disk_size_bytes{instance="a"}', values: '100x40'}
       - {series: 'holdfast_disk_free_bytes{instance="a"}', values: '50x40'}
-      - {series: 'holdfast_replica_behind_seconds{instance="a",replica="7"}', values: '2x40'}
+      - {series: 'holdfast_replica_lag_seconds{instance="a",replica="7"}', values: '2x40'}
       - {series: 'holdfast_leader{instance="a"}', values: '1x40'}
       - {series: 'holdfast_leader{instance="b"}', values: '0x40'}
       - {series: 'holdfast_alarms{instance="a"}', values: '0x40'}
@@ -58,7 +58,7 @@ tests:
       - {series: 'holdfast_disk_free_bytes{instance="b"}', values: '40x90'}
       - {series: 'holdfast_disk_size_bytes{instance="b"}', values: '1000x90'}
       - {series: 'holdfast_certificate_expiry_timestamp_seconds{instance="a",certificate="members"}', values: '864000x90'}
-      - {series: 'holdfast_replica_behind_seconds{instance="a",replica="7"}', values: '400x90'}
+      - {series: 'holdfast_replica_lag_seconds{instance="a",replica="7"}', values: '400x90'}
       - {series: 'holdfast_alarms{instance="a"}', values: '1x90'}
       - {series: 'holdfast_damaged_files{instance="b"}', values: '1x90'}
     promql_expr_test:

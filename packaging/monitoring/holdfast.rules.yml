@@ -36,7 +36,7 @@ groups:
           summary: The disk of {{ $labels.instance }} will be full within four hours, or has less than 5 % left.
           action: Set a limit with holdfast setting set max_binlog_total_size=SIZE, or enlarge the disk.
       - alert: HoldfastReplicaBehind
-        expr: holdfast_replica_behind_seconds > 300
+        expr: holdfast_replica_lag_seconds > 300
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -16,10 +16,6 @@
 #include <stdio.h>
 #include <string.h>
 
-const char *const HANDOVER_KIND_NAMES[HANDOVER_KINDS] = {"switch", "promote", "auto"};
-const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS] = {
-    "begun", "closed", "following", "final", "writable", "done", "undoing", "undone"};
-
 /* For each step, a bit mask of the steps that may follow it. 0: the handover has ended. */
 static const unsigned next_steps[HANDOVER_STEPS] = {
     [HANDOVER_BEGUN] = 1u << HANDOVER_CLOSED | 1u << HANDOVER_UNDOING,

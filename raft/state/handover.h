@@ -13,33 +13,12 @@
 #ifndef HOLDFAST_RAFT_HANDOVER_H
 #define HOLDFAST_RAFT_HANDOVER_H
 
+#include "protocol/admin/states.h"
 #include "raft/state/entry.h"
 
 struct state;
 
 enum { HANDOVERS_MAX = 64 /* max handovers that the replicated state remembers */ };
-
-enum handover_kind {
-    HANDOVER_SWITCH,  /* a planned change, while the old master is running */
-    HANDOVER_PROMOTE, /* the master was lost, and an operator promotes another server */
-    HANDOVER_AUTO,    /* the master was lost, and the cluster promotes a server by itself */
-    HANDOVER_KINDS
-};
-
-enum handover_step {
-    HANDOVER_BEGUN,
-    HANDOVER_CLOSED,    /* the end of the old master's era is fixed; no source is followed */
-    HANDOVER_FOLLOWING, /* the cluster follows the new master, which is still read-only */
-    HANDOVER_FINAL,     /* no way back: the new master may become writable at any moment */
-    HANDOVER_WRITABLE,  /* clients can write on the new master */
-    HANDOVER_DONE,
-    HANDOVER_UNDOING, /* the cluster follows the old master again, which may still be read-only */
-    HANDOVER_UNDONE,
-    HANDOVER_STEPS
-};
-
-extern const char *const HANDOVER_KIND_NAMES[HANDOVER_KINDS];
-extern const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS];
 
 /* Where the old master's era ends, and whether its binlog may be cut there. */
 struct era_end {

@@ -14,7 +14,15 @@ now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
 mariadb() { [ "${flavour%%-*}" = mariadb ]; }
 # Like sql, but much faster, and without translation for old servers.
 on() { "$CLIENT" --no-defaults -u root -S "$SCRATCH/$1/sock" -N -e "$2"; } # NAME SQL
-value() { on node1 "SHOW CLUSTER STATUS LIKE 'Holdfast_$1'" | cut -f 2; } # VARIABLE
+variable() { on node1 "SHOW CLUSTER STATUS LIKE 'Holdfast_$1'" | cut -f 2; } # VARIABLE
+value() { # VARIABLE: with its reason, if it has one
+    local reason
+    case $1 in
+    change) echo "$(variable change_number), $(variable change_kind) from $(variable change_from) to $(variable change_to): $(variable change_step)" ;;
+    failover | source_rewindable) reason=$(variable "$1_reason"); echo "$(variable "$1")${reason:+: $reason}" ;;
+    *) variable "$1" ;;
+    esac
+}
 value_has() { # VARIABLE PATTERN
     local now
     now=$(value "$1")

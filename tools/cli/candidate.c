@@ -551,9 +551,9 @@ static void drill_on_leader(struct run *r)
             r,
             "the leader has changed meanwhile; holdfast source changes shows what became of the drill");
     } else if (strncmp(run_status(r, "drill"), "passed", strlen("passed")) != 0) {
-        run_fail(r, "the drill has %s", run_status(r, "drill"));
+        run_fail(r, "the drill has failed: %s", run_status(r, "drill_result"));
     }
-    run_done(r, "The drill has %s", run_status(r, "drill"));
+    run_done(r, "The drill has passed: %s", run_status(r, "drill_result"));
 }
 
 int cmd_source_drill(struct cli *cli)

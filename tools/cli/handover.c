@@ -402,8 +402,8 @@ static void handover_check(struct handover_run *h)
     }
     candidate_choose(r, &h->new, h->planned);
     if (!h->planned) {
-        const char *fault = run_status(r, "source_fence_fault");
-        if (run_ok(r) && fault[0] &&
+        const char *fault = run_status(r, "source_fenced_reason");
+        if (run_ok(r) && !status_yes(run_status(r, "source_fenced")) &&
             !cli_confirm(
                 r->cli,
                 "Careful: %s. It may have commits that the cluster lacks. Is %s dead, or out of the clients' reach?",

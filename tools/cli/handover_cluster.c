@@ -95,7 +95,9 @@ static bool run_query(struct run *r, const char *sql, struct result *result)
         struct errmsg em = {"no node can be reached"};
         int rv = cli_try(r->cli, sql, result, &em);
         /* 1105: no leader, or no majority; 1053: the node is stopping */
-        bool passing = strstr(em.text, "(1105)") || strstr(em.text, "(1053)");
+        bool passing = strstr(em.text, "(1105)") ||
+                       (strstr(em.text, "(5000") && !strstr(em.text, "(50005)")) ||
+                       strstr(em.text, "(1053)");
         if (!rv) {
             return true;
         }

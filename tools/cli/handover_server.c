@@ -293,7 +293,7 @@ bool server_await_followed(struct run *r, struct target *t)
             return run_fail(r, "the cluster cannot follow %s: %s", t->name, error);
         }
         /* the cluster is still copying the server's binlog: extend the time limit */
-        if (strcmp(run_status(r, "source_behind"), "0") != 0) {
+        if (strcmp(run_status(r, "source_lag"), "0") != 0) {
             p.limit = cli_clock_s() - p.began + FOLLOW_S;
         }
         run_wait(r, &p, "the cluster does not follow %s yet (%s)", t->name,

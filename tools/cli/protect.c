@@ -486,7 +486,7 @@ static int protect_await_level(struct protection *p)
         rv = rv ? rv : protect_ask_acks(p, &a);
         const char *phase = status_get_text(&r, "source_phase"),
                    *error = status_get_text(&r, "source_error"),
-                   *behind = status_get_text(&r, "source_behind");
+                   *behind = status_get_text(&r, "source_lag");
         bool streams = !strcmp(phase, "streaming"), level = !strcmp(behind, "0");
         failing = streams || !error[0] ? 0 : failing > 0 ? failing : cli_clock_s();
         if (!rv && !strcmp(phase, "not following")) {

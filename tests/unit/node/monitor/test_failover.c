@@ -67,7 +67,9 @@ static bool is_due(struct world *world)
 static void status_says(const char *wanted)
 {
     char text[1024];
-    failover_text(leaders_failover(), text, sizeof text);
+    struct failover_report r;
+    failover_get_report(leaders_failover(), &r);
+    snprintf(text, sizeof text, "%s: %s", FAILOVER_STATE_NAMES[r.state], r.reason);
     UNIT_STR(strstr(text, wanted) ? wanted : text, wanted);
 }
 
@@ -124,7 +126,7 @@ static void a_master_that_is_gone_is_replaced_after_five_seconds(void)
         UNIT_TRUE(world_until(&w, is_due, 1600 * ENV_MS));
         UNIT_INT(failover_take_job(leaders_failover()), JOB_PROMOTE);
         failover_job_ended(leaders_failover(), false, "there is no candidate");
-        status_says("the master is gone, but there is no candidate");
+        status_says("not possible: there is no candidate");
         world_free(&w);
     }
 }

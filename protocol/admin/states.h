@@ -1,0 +1,69 @@
+/* states.h: the states that a node reports by name, in status variables and in the columns of its
+ * statements: the kinds and steps of a source change, the phases of the link, and the states of the
+ * failover and of a drill. The node prints NAMES[value]; a client reads it with state_name_find. */
+#ifndef HOLDFAST_PROTOCOL_ADMIN_STATES_H
+#define HOLDFAST_PROTOCOL_ADMIN_STATES_H
+
+#include <stddef.h>
+
+/* A handover is a source change: raft/state/handover.h describes its record. */
+enum handover_kind {
+    HANDOVER_SWITCH,  /* a switchover: planned, while the old source is running */
+    HANDOVER_PROMOTE, /* a failover: the source was lost, and an operator promotes another server */
+    HANDOVER_AUTO,    /* a failover that the cluster makes by itself */
+    HANDOVER_KINDS
+};
+
+enum handover_step {
+    HANDOVER_BEGUN,
+    HANDOVER_CLOSED,    /* the end of the old source's era is fixed; no source is followed */
+    HANDOVER_FOLLOWING, /* the cluster follows the new source, which is still read-only */
+    HANDOVER_FINAL,     /* no way back: the new source may become writable at any moment */
+    HANDOVER_WRITABLE,  /* clients can write on the new source */
+    HANDOVER_DONE,
+    HANDOVER_UNDOING, /* the cluster follows the old source again, which may still be read-only */
+    HANDOVER_UNDONE,
+    HANDOVER_STEPS
+};
+
+/* What the link to the source does: Holdfast_source_phase. */
+enum source_phase {
+    SOURCE_OFF,     /* this node does not lead, or no source is set, or following it is stopped */
+    SOURCE_WAITING, /* waits for the next attempt to connect */
+    /* The leader commits a NOOP entry. That proves its leadership, settles its earlier proposals,
+     * and cuts off an unfinished transaction. */
+    SOURCE_PREPARING,
+    SOURCE_CONNECTING,
+    SOURCE_ASKING, /* logged in; queries the source's settings */
+    /* Short dumps compare the source's history with ours, or find the file to begin with. */
+    SOURCE_PROVING,
+    SOURCE_STREAMING,
+    SOURCE_REFUSED, /* the source must not be followed; normally an operator has to act */
+};
+enum { SOURCE_PHASES = SOURCE_REFUSED + 1 };
+
+/* What the leader has decided about an automatic failover: Holdfast_failover. */
+enum failover_state {
+    FAILOVER_OFF,
+    FAILOVER_UNKNOWN, /* failover=auto, but this node does not lead */
+    FAILOVER_NOT_POSSIBLE,
+    FAILOVER_READY,
+    FAILOVER_WAITING, /* the source does not answer the leader, but may answer other members */
+    FAILOVER_PROMOTING,
+    FAILOVER_STATES
+};
+
+/* The last drill that a node ran: Holdfast_drill. */
+enum drill_state { DRILL_NONE, DRILL_RUNNING, DRILL_PASSED, DRILL_FAILED, DRILL_STATES };
+
+extern const char *const HANDOVER_KIND_NAMES[HANDOVER_KINDS];
+extern const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS];
+extern const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES];
+extern const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES];
+extern const char *const DRILL_STATE_NAMES[DRILL_STATES];
+
+/* Returns the index of `name` in one of the lists above. -1: it is unknown or NULL, which the
+ * caller must treat as an error: the node runs another version. */
+int state_name_find(const char *const *names, size_t n, const char *name);
+
+#endif
