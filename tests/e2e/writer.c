@@ -5,7 +5,7 @@
  * Each client inserts one row after the other into hf_load.commits, as the account app. After an
  * error it connects to the next port, and sends the same row again. For each commit that has
  * returned it prints the row's id, the time in milliseconds, and its own number. */
-#include "tools/cli/conn.h"
+#include "tools/client/conn.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

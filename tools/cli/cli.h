@@ -12,8 +12,8 @@
 #include "protocol/base/err.h"
 #include "protocol/wire/result.h"
 #include "protocol/wire/tls.h"
-#include "tools/cli/conn.h"
-#include "tools/cli/out.h"
+#include "tools/client/conn.h"
+#include "tools/client/out.h"
 
 #include <stdbool.h>
 

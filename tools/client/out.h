@@ -1,7 +1,7 @@
 /* out.h: the output of the CLI: aligned text for people, JSON for programs. Both are built in a
  * buffer and written at the end. Only out_write has side effects. */
-#ifndef HOLDFAST_CLI_OUT_H
-#define HOLDFAST_CLI_OUT_H
+#ifndef HOLDFAST_TOOLS_CLIENT_OUT_H
+#define HOLDFAST_TOOLS_CLIENT_OUT_H
 
 #include "protocol/base/buf.h"
 #include "protocol/base/err.h"

@@ -4,7 +4,7 @@
  * move the terminal's cursor. JSON output replaces invalid UTF-8 by U+FFFD.
  *
  * Failure mode: the buffer is full. Its error is sticky, and out_write reports it. */
-#include "tools/cli/out.h"
+#include "tools/client/out.h"
 
 #include "protocol/base/mem.h"
 

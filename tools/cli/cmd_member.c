@@ -1,4 +1,4 @@
-/* member.c: changes the members of the cluster.
+/* cmd_member.c: changes the members of the cluster.
  *
  * Happy path: one statement says what is wanted. The cluster then does it by itself, and this
  * program only watches. Whenever the member's role changes, or what it waits for, the program

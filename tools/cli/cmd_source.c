@@ -1,4 +1,4 @@
-/* source.c: `holdfast source …`: sets, starts, resets, shows and checks the source.
+/* cmd_source.c: `holdfast source …`: sets, starts, resets, shows and checks the source.
  *
  * Happy path of set: the KEY=VALUE arguments become one CHANGE REPLICATION SOURCE TO. Keys that are
  * not given keep their values. No message contains the password.

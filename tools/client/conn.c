@@ -8,7 +8,7 @@
  * (E_CLOSED), or sends something that is not MySQL protocol (E_MALFORMED, E_TLS). After each of
  * these the connection is unusable. Only an ERR packet in answer to a statement leaves it
  * usable. */
-#include "tools/cli/conn.h"
+#include "tools/client/conn.h"
 
 #include "build.h"
 #include "protocol/wire/auth_client.h"

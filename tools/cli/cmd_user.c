@@ -1,4 +1,4 @@
-/* user.c: `holdfast user …`: the cluster's accounts.
+/* cmd_user.c: `holdfast user …`: the cluster's accounts.
  *
  * Happy path of add: CREATE USER, and then GRANT with the privileges of the roles.
  *

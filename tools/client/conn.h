@@ -6,8 +6,8 @@
  *
  * The caller of conn_open owns the connection, uses it on one thread and frees it with
  * conn_close. */
-#ifndef HOLDFAST_CLI_CONN_H
-#define HOLDFAST_CLI_CONN_H
+#ifndef HOLDFAST_TOOLS_CLIENT_CONN_H
+#define HOLDFAST_TOOLS_CLIENT_CONN_H
 
 #include "protocol/base/env.h"
 #include "protocol/base/err.h"

@@ -1,4 +1,4 @@
-/* offline.c: `holdfast recover` and `holdfast debug`. They work on files that only the daemon can
+/* cmd_offline.c: `holdfast recover` and `holdfast debug`. They work on files that only the daemon can
  * read. So this program replaces itself by holdfastd: the one in the same directory, the one of the
  * same installation, or the first one in PATH. */
 #include "tools/cli/cli.h"
