@@ -4,7 +4,7 @@
  * Then the parts that may hold a secret (-pPASSWORD, password=…, the text of `sql`) are overwritten
  * in argv, because `ps` shows it.
  *
- * Failure mode: the command line is wrong: CLI_USAGE, and a message that says what is wrong and
+ * Failure mode: the command line is wrong: OUTCOME_USAGE, and a message that says what is wrong and
  * what would be right. */
 #include "tools/cli/cli.h"
 
@@ -36,23 +36,23 @@ static void *args_member(struct cli *cli, const struct option_row *row)
 static int args_set_text(struct cli *cli, const struct option_row *row, const char *value)
 {
     *(const char **)args_member(cli, row) = value;
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 static int args_set_flag(struct cli *cli, const struct option_row *row, const char *value)
 {
     (void)value;
     *(bool *)args_member(cli, row) = true;
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* Reads the value of an option that is a number from 1 to `max`. */
 static int args_set_number(const struct option_row *row, const char *what, const char *value,
                            unsigned long max, unsigned long *number)
 {
-    return cli_read_number(value, max, number)
-               ? cli_usage_error("--%s: invalid %s '%s' (1-%lu)", row->name, what, value, max)
-               : CLI_OK;
+    return input_read_number(value, max, number)
+               ? report_usage("--%s: invalid %s '%s' (1-%lu)", row->name, what, value, max)
+               : OUTCOME_OK;
 }
 
 static int args_set_seconds(struct cli *cli, const struct option_row *row, const char *value)
@@ -66,23 +66,23 @@ static int args_set_seconds(struct cli *cli, const struct option_row *row, const
 static int args_set_tls_mode(struct cli *cli, const struct option_row *row, const char *value)
 {
     struct tls_choice *choice = args_member(cli, row);
-    choice->given = true;
+    choice->has_mode = true;
     return tls_mode_parse(value, &choice->mode)
-               ? cli_usage_error(
+               ? report_usage(
                      "--%s: unknown mode '%s'; valid modes: disabled, preferred, required, verify_ca, verify_identity",
                      row->name, value)
-               : CLI_OK;
+               : OUTCOME_OK;
 }
 
 static int args_set_port(struct cli *cli, const struct option_row *row, const char *value)
 {
     unsigned long number;
-    if (cli_read_number(value, UINT16_MAX, &number)) {
-        return cli_usage_error("--%s: invalid port %s (1-65535)", row->name, value);
+    if (input_read_number(value, UINT16_MAX, &number)) {
+        return report_usage("--%s: invalid port %s (1-65535)", row->name, value);
     }
     cli->port = (uint16_t)number;
     cli->has_port = true;
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 static int args_set_password(struct cli *cli, const struct option_row *row, const char *value)
@@ -91,28 +91,28 @@ static int args_set_password(struct cli *cli, const struct option_row *row, cons
     cli->has_password = value != NULL;
     if (value) {
         size_t n = strlen(value);
-        if (n >= sizeof cli->password) {
-            return cli_usage_error("--%s: longer than %zu bytes", row->name,
-                                   sizeof cli->password - 1);
+        if (n >= sizeof cli->node.password) {
+            return report_usage("--%s: longer than %zu bytes", row->name,
+                                sizeof cli->node.password - 1);
         }
-        memcpy(cli->password, value, n + 1);
+        memcpy(cli->node.password, value, n + 1);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 static int args_set_format(struct cli *cli, const struct option_row *row, const char *value)
 {
     cli->json = strcmp(value, "json") == 0;
     return cli->json || strcmp(value, "table") == 0
-               ? CLI_OK
-               : cli_usage_error("--%s: '%s' is neither table nor json", row->name, value);
+               ? OUTCOME_OK
+               : report_usage("--%s: '%s' is neither table nor json", row->name, value);
 }
 
 static int args_set_from(struct cli *cli, const struct option_row *row, const char *value)
 {
-    return cli_read_number(value, LONG_MAX, &cli->from)
-               ? cli_usage_error("--%s: invalid position '%s'", row->name, value)
-               : CLI_OK;
+    return input_read_number(value, LONG_MAX, &cli->from)
+               ? report_usage("--%s: invalid position '%s'", row->name, value)
+               : OUTCOME_OK;
 }
 
 static int args_set_limit(struct cli *cli, const struct option_row *row, const char *value)
@@ -123,10 +123,10 @@ static int args_set_limit(struct cli *cli, const struct option_row *row, const c
 static int args_set_rate(struct cli *cli, const struct option_row *row, const char *value)
 {
     cli->has_rate = true;
-    return strcmp(value, "0") != 0 && cli_read_number(value, RATE_MAX, &cli->rate)
-               ? cli_usage_error("--%s: invalid number of MiB per second '%s' (0-%d; 0: no limit)",
-                                 row->name, value, RATE_MAX)
-               : CLI_OK;
+    return strcmp(value, "0") != 0 && input_read_number(value, RATE_MAX, &cli->rate)
+               ? report_usage("--%s: invalid number of MiB per second '%s' (0-%d; 0: no limit)",
+                              row->name, value, RATE_MAX)
+               : OUTCOME_OK;
 }
 
 /* Accepts "60" and "60s". */
@@ -136,10 +136,10 @@ static int args_set_give_up_after(struct cli *cli, const struct option_row *row,
     char text[16];
     size_t n = strlen(value);
     snprintf(text, sizeof text, "%.*s", (int)(n && value[n - 1] == 's' ? n - 1 : n), value);
-    return n >= sizeof text || cli_read_number(text, GIVE_UP_MAX, &cli->give_up_after)
-               ? cli_usage_error("--%s: invalid number of seconds '%s' (1-%d)", row->name, value,
-                                 GIVE_UP_MAX)
-               : CLI_OK;
+    return n >= sizeof text || input_read_number(text, GIVE_UP_MAX, &cli->give_up_after)
+               ? report_usage("--%s: invalid number of seconds '%s' (1-%d)", row->name, value,
+                              GIVE_UP_MAX)
+               : OUTCOME_OK;
 }
 
 /* Each macro fills two members of a row in OPTIONS: the function that stores the value, and the
@@ -159,7 +159,7 @@ const struct option_row OPTIONS[] = {
     {'h', "host", "HOST[:P],...", "nodes to try in this order; the first that answers is used",
      NULL, "", TEXT(hosts)},
     {'P', "port", "PORT", "port for hosts without one (3307)", NULL, "", args_set_port, 0},
-    {'u', "user", "USER", "account (root on the local socket)", NULL, "", TEXT(user)},
+    {'u', "user", "USER", "account (root on the local socket)", NULL, "", TEXT(node.user)},
     {'p', "password", "PASSWORD",
      "its password; without value: ask for it, or read it from standard input", NULL, "",
      args_set_password, 0},
@@ -167,13 +167,14 @@ const struct option_row OPTIONS[] = {
     {0, "format", "table|json", "format of the output (table)", NULL, "table json", args_set_format,
      0},
     {0, "timeout", "SECONDS", "time limit for each connect and each answer (10)", NULL, "",
-     SECONDS(timeout)},
+     SECONDS(node.timeout)},
     {0, "ssl-mode", "MODE", "disabled, preferred (default), required, verify_ca, verify_identity",
-     NULL, "disabled preferred required verify_ca verify_identity", TLS_MODE(tls)},
-    {0, "ssl-ca", "FILE", "certificates to trust (PEM); implies verify_ca", NULL, "", TEXT(ssl_ca)},
+     NULL, "disabled preferred required verify_ca verify_identity", TLS_MODE(node.tls)},
+    {0, "ssl-ca", "FILE", "certificates to trust (PEM); implies verify_ca", NULL, "",
+     TEXT(node.tls.ca)},
     {0, "get-server-public-key", NULL,
      "without TLS: send the password encrypted with a key that the server itself sends", NULL, "",
-     FLAG(public_key)},
+     FLAG(node.public_key)},
     {0, "defaults-file", "FILE", "read options from FILE instead of ~/.holdfast.cnf", NULL, "",
      TEXT(defaults_file)},
     {0, "role", "ROLE,...", "replica (default), monitor, admin", "user add",
@@ -250,7 +251,7 @@ const struct option_row OPTIONS[] = {
     {0, "target-ssl-mode", "MODE", "like --ssl-mode, for the server", LOGS_IN_TO_SERVER,
      "disabled preferred required verify_ca verify_identity", TLS_MODE(target_tls)},
     {0, "target-ssl-ca", "FILE", "like --ssl-ca, for the server", LOGS_IN_TO_SERVER, "",
-     TEXT(target_ssl_ca)},
+     TEXT(target_tls.ca)},
     {0, "help", NULL, "show this help, or that of a command", NULL, "", FLAG(help)},
     {'V', "version", NULL, "show the version of this program", NULL, "", FLAG(version)},
 };
@@ -359,15 +360,15 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
     }
     if (!row) {
         /* do not print what follows the '=', because it may be a secret */
-        return cli_usage_error("unknown option '%.*s'; holdfast --help lists the options",
-                               equals ? (int)(equals - arg) : 64, arg);
+        return report_usage("unknown option '%.*s'; holdfast --help lists the options",
+                            equals ? (int)(equals - arg) : 64, arg);
     }
     if (value && !row->value) {
-        return cli_usage_error("--%s takes no value", row->name);
+        return report_usage("--%s takes no value", row->name);
     }
     if (!value && option_needs_value(row)) {
         if (*at + 1 == nargs) {
-            return cli_usage_error("--%s needs a value: %s", row->name, row->value);
+            return report_usage("--%s needs a value: %s", row->name, row->value);
         }
         value = cli->args[++*at];
     }
@@ -380,7 +381,7 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
 static int args_copy(struct cli *cli, int argc, char **argv)
 {
     if (argc - 1 > CLI_WORDS_MAX * 2) {
-        return cli_usage_error("too many arguments");
+        return report_usage("too many arguments");
     }
     bool in_sql = false, in_options = true;
     for (int i = 1; i < argc; i++) {
@@ -390,7 +391,7 @@ static int args_copy(struct cli *cli, int argc, char **argv)
         args_hide_secret(argv[i], in_sql, in_options);
         in_sql = in_sql || is_sql;
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* ---- the options in a file ---- */
@@ -405,8 +406,8 @@ static int args_copy(struct cli *cli, int argc, char **argv)
  * Only the section [client] is read. Lines that begin with # or ; are comments. The command line is
  * read later, so its values replace those of the file.
  *
- * Failure mode: a line is invalid: CLI_USAGE, with the file and the line number. The value is never
- * printed, because it may be secret. */
+ * Failure mode: a line is invalid: OUTCOME_USAGE, with the file and the line number. The value is
+ * never printed, because it may be secret. */
 
 /* LINE_SIZE: bytes. OPTIONS_IN_FILE: struct cli has room for this many values from a file. */
 enum { LINE_SIZE = 2048, OPTIONS_IN_FILE = 32 };
@@ -447,12 +448,12 @@ static int optfile_read_line(struct cli *cli, char *line, const char *path, unsi
     }
     const struct option_row *row = optfile_find_option(optfile_trim(line));
     if (!row || !row->value || row->only || strcmp(row->name, "defaults-file") == 0) {
-        return cli_usage_error("%s:%u: option '%.64s' is unknown, or not allowed in a file", path,
-                               number, optfile_trim(line));
+        return report_usage("%s:%u: option '%.64s' is unknown, or not allowed in a file", path,
+                            number, optfile_trim(line));
     }
     if (!value) {
-        return cli_usage_error("%s:%u: '%s' needs a value: %s = %s", path, number, row->name,
-                               row->name, row->value);
+        return report_usage("%s:%u: '%s' needs a value: %s = %s", path, number, row->name,
+                            row->name, row->value);
     }
     cli->args[cli->nargs] = mem_str(value);
     return row->set(cli, row, cli->args[cli->nargs++]);
@@ -463,17 +464,17 @@ static int optfile_read_lines(struct cli *cli, FILE *file, const char *path)
     char line[LINE_SIZE];
     bool ours = false;
     unsigned taken = 0;
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     for (unsigned number = 1; !rv && fgets(line, sizeof line, file); number++) {
         char *text = optfile_trim(line);
         if (strlen(line) + 1 == sizeof line) {
-            rv = cli_usage_error("%s:%u: the line is too long", path, number);
+            rv = report_usage("%s:%u: the line is too long", path, number);
         } else if (text[0] == '[') {
             ours = strcmp(text, "[client]") == 0;
         } else if (!ours || !text[0] || text[0] == '#' || text[0] == ';') {
             continue;
         } else if (++taken > OPTIONS_IN_FILE) {
-            rv = cli_usage_error("%s:%u: more than %d options", path, number, OPTIONS_IN_FILE);
+            rv = report_usage("%s:%u: more than %d options", path, number, OPTIONS_IN_FILE);
         } else {
             rv = optfile_read_line(cli, text, path, number);
         }
@@ -486,18 +487,18 @@ static int optfile_check_mode(const struct cli *cli, FILE *file, const char *pat
 {
     struct stat st;
     if (fstat(fileno(file), &st)) {
-        return cli_usage_error("cannot read %s: %s", path, strerror(errno));
+        return report_usage("cannot read %s: %s", path, strerror(errno));
     }
     if (st.st_mode & (S_IWGRP | S_IWOTH)) {
-        return cli_usage_error("%s is writable by others, so it is not used; run: chmod 600 %s",
-                               path, path);
+        return report_usage("%s is writable by others, so it is not used; run: chmod 600 %s", path,
+                            path);
     }
     if (cli->has_password && st.st_mode & (S_IRGRP | S_IROTH)) {
-        return cli_usage_error(
+        return report_usage(
             "%s contains a password and is readable by others, so it is not used; run: chmod 600 %s",
             path, path);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* Reads options from the file `given`. NULL: from ~/.holdfast.cnf, if that exists. */
@@ -506,15 +507,15 @@ static int optfile_read(struct cli *cli, const char *given)
     char path[1024];
     const char *home = getenv("HOME");
     if (!given && !home) {
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     snprintf(path, sizeof path, "%s%s", given ? given : home, given ? "" : "/.holdfast.cnf");
     FILE *file = fopen(path, "re");
     if (!file && !given && (errno == ENOENT || errno == EACCES || errno == ENOTDIR)) {
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     if (!file) {
-        return cli_usage_error("cannot read %s: %s", path, strerror(errno));
+        return report_usage("cannot read %s: %s", path, strerror(errno));
     }
     int rv = optfile_read_lines(cli, file, path);
     rv = rv ? rv : optfile_check_mode(cli, file, path);
@@ -532,14 +533,13 @@ static int args_fail_unknown_command(const struct cli *cli)
     if (group && cli->nwords == 1) {
         LOCAL_BUF(b, 65536);
         help_group(&b, first);
-        cli_usage_error("'%s' needs a subcommand:\n%s", first, buf_cstr(&b));
-        return CLI_USAGE;
+        report_usage("'%s' needs a subcommand:\n%s", first, buf_cstr(&b));
+        return OUTCOME_USAGE;
     }
     snprintf(typed, sizeof typed, "%s%s%s", first, group ? " " : "", group ? cli->words[1] : "");
     const char *guess = command_guess(typed);
-    return guess
-               ? cli_usage_error("unknown command '%s'; did you mean '%s'?", typed, guess)
-               : cli_usage_error("unknown command '%s'; holdfast --help lists the commands", typed);
+    return guess ? report_usage("unknown command '%s'; did you mean '%s'?", typed, guess)
+                 : report_usage("unknown command '%s'; holdfast --help lists the commands", typed);
 }
 
 static int args_find_command(struct cli *cli, const struct scoped_options *scoped)
@@ -547,13 +547,13 @@ static int args_find_command(struct cli *cli, const struct scoped_options *scope
     size_t used = 0;
     if (cli->nwords == 0) {
         return cli->help || cli->version
-                   ? CLI_OK
-                   : cli_usage_error("no command given; try holdfast status, or holdfast --help");
+                   ? OUTCOME_OK
+                   : report_usage("no command given; try holdfast status, or holdfast --help");
     }
     cli->command = command_find(cli->words, cli->nwords, &used);
     if (!cli->command) {
         return cli->help && command_is_group(cli->words[0]) && cli->nwords == 1
-                   ? CLI_OK
+                   ? OUTCOME_OK
                    : args_fail_unknown_command(cli);
     }
     const struct command *c = cli->command;
@@ -561,15 +561,15 @@ static int args_find_command(struct cli *cli, const struct scoped_options *scope
     memmove(cli->words, cli->words + used, cli->nwords * sizeof cli->words[0]);
     for (size_t i = 0; i < scoped->n; i++) {
         if (!args_option_fits(scoped->rows[i], c)) {
-            return cli_usage_error("--%s is for '%s' only, not for '%s'", scoped->rows[i]->name,
-                                   scoped->rows[i]->only, c->name);
+            return report_usage("--%s is for '%s' only, not for '%s'", scoped->rows[i]->name,
+                                scoped->rows[i]->only, c->name);
         }
     }
     if (!cli->help && (cli->nwords < c->min_words || cli->nwords > c->max_words)) {
-        return cli_usage_error("usage: holdfast %s%s%s\nholdfast %s --help says more", c->name,
-                               c->args[0] ? " " : "", c->args, c->name);
+        return report_usage("usage: holdfast %s%s%s\nholdfast %s --help says more", c->name,
+                            c->args[0] ? " " : "", c->args, c->name);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* ---- where to connect ---- */
@@ -577,13 +577,13 @@ static int args_find_command(struct cli *cli, const struct scoped_options *scope
 static int args_read_hosts(struct cli *cli)
 {
     char *list = mem_str(cli->hosts), *next = list, *one;
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     while (!rv && (one = strsep(&next, ","))) {
         struct errmsg em;
-        if (cli->naddrs == CLI_HOSTS_MAX) {
-            rv = cli_usage_error("--host: more than %d hosts", CLI_HOSTS_MAX);
-        } else if (env_addr_parse(one, cli->port, &cli->addrs[cli->naddrs++], &em)) {
-            rv = cli_usage_error("--host: %s", em.text);
+        if (cli->node.naddrs == NODE_ADDRS_MAX) {
+            rv = report_usage("--host: more than %d hosts", NODE_ADDRS_MAX);
+        } else if (env_addr_parse(one, cli->port, &cli->node.addrs[cli->node.naddrs++], &em)) {
+            rv = report_usage("--host: %s", em.text);
         }
     }
     mem_free(list);
@@ -592,14 +592,14 @@ static int args_read_hosts(struct cli *cli)
 
 static int args_read_socket(struct cli *cli, const char *path)
 {
-    struct env_addr *addr = &cli->addrs[cli->naddrs++];
+    struct env_addr *addr = &cli->node.addrs[cli->node.naddrs++];
     *addr = (struct env_addr){.is_path = true};
     size_t n = strlen(path);
     if (n == 0 || n >= sizeof addr->host) {
-        return cli_usage_error("--socket: the path is %s", n ? "too long" : "empty");
+        return report_usage("--socket: the path is %s", n ? "too long" : "empty");
     }
     memcpy(addr->host, path, n + 1);
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* Returns the file that --defaults-file names; NULL: the option is not there. */
@@ -633,19 +633,19 @@ static void args_override_file(struct cli *cli, const char *hosts, const char *s
 static int args_find_addresses(struct cli *cli)
 {
     if (cli->hosts && cli->socket) {
-        return cli_usage_error("--host and --socket exclude each other");
+        return report_usage("--host and --socket exclude each other");
     }
     if (cli->has_port && cli->socket) {
-        return cli_usage_error("--port and --socket exclude each other");
+        return report_usage("--port and --socket exclude each other");
     }
     if (cli->has_port && !cli->hosts) {
         cli->hosts = "127.0.0.1";
     }
     int rv = cli->hosts ? args_read_hosts(cli)
                         : args_read_socket(cli, cli->socket ? cli->socket : HOLDFAST_SOCKET);
-    for (size_t i = 0; !rv && !cli->user && i < cli->naddrs; i++) {
-        if (!cli->addrs[i].is_path) {
-            rv = cli_usage_error("--user is missing: over the network a node wants an account");
+    for (size_t i = 0; !rv && !cli->node.user && i < cli->node.naddrs; i++) {
+        if (!cli->node.addrs[i].is_path) {
+            rv = report_usage("--user is missing: over the network a node wants an account");
         }
     }
     return rv;
@@ -655,8 +655,8 @@ int args_parse(struct cli *cli, int argc, char **argv)
 {
     struct scoped_options scoped = {.n = 0};
     bool options = true;
-    cli->port = CLI_PORT;
-    cli->timeout = TIMEOUT_DEFAULT;
+    cli->port = NODE_PORT;
+    cli->node.timeout = TIMEOUT_DEFAULT;
     int rv = args_copy(cli, argc, argv);
     size_t nargs = cli->nargs;
     rv = rv ? rv : optfile_read(cli, args_find_defaults_file(cli, nargs));
@@ -669,7 +669,7 @@ int args_parse(struct cli *cli, int argc, char **argv)
         } else if (options && arg[0] == '-' && arg[1]) {
             rv = args_take_option(cli, &i, nargs, &scoped);
         } else if (cli->nwords == CLI_WORDS_MAX) {
-            rv = cli_usage_error("too many arguments");
+            rv = report_usage("too many arguments");
         } else {
             cli->words[cli->nwords++] = arg;
         }
@@ -692,5 +692,5 @@ void args_free(struct cli *cli)
         mem_free(cli->args[i]);
     }
     cli->nargs = 0;
-    explicit_bzero(cli->password, sizeof cli->password);
+    explicit_bzero(cli->node.password, sizeof cli->node.password);
 }

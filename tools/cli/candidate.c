@@ -69,7 +69,7 @@ static void check_privileges(struct run *r, struct target *t, enum purpose purpo
 {
     bool mysql = t->flavour == FLAVOUR_MYSQL, planned = purpose != FOR_PROMOTE,
          keeps = t->persists &&
-                 (r->cli->automatic || status_yes(run_setting(r, "start_read_only")));
+                 (r->cli->automatic || value_is_yes(run_setting(r, "start_read_only")));
     /* Enabling a scheduled event whose definer is another account, maybe root, needs more
      * privileges. */
     bool events = t->persists && planned &&
@@ -111,7 +111,7 @@ static void check_cluster_account(struct run *r, struct target *t, struct buf *a
     }
     run_sql(r, "SHOW REPLICA STATUS");
     buf_reset(&sql);
-    sql_literal(&sql, "", cli_either(&r->rows, "Source_User", "Master_User"));
+    sql_literal(&sql, "", rows_either(&r->rows, "Source_User", "Master_User"));
     if (!server_value(r, t, "SELECT 1 FROM mysql.user WHERE Repl_slave_priv = 'Y' AND User = %s",
                       buf_cstr(&sql))[0]) {
         object_that(against, "the cluster's account %s lacks REPLICATION SLAVE there",
@@ -123,18 +123,19 @@ static void check_binlog(struct run *r, struct target *t, struct buf *against)
 {
     const char *name = t->flavour == FLAVOUR_MYSQL && t->version >= 80026 ? "log_replica_updates"
                                                                           : "log_slave_updates";
-    if (!status_yes(server_value(r, t, "SELECT @@GLOBAL.log_bin AND @@GLOBAL.%s", name))) {
+    if (!value_is_yes(server_value(r, t, "SELECT @@GLOBAL.log_bin AND @@GLOBAL.%s", name))) {
         object_that(against, "log_bin and %s must be ON", name);
     }
     server_ask(r, t, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%\\_count'");
-    if (strtoul(cli_cell(&r->rows, 0, "Value"), NULL, 10) > 1) {
+    if (strtoul(rows_cell(&r->rows, 0, "Value"), NULL, 10) > 1) {
         object_that(against, "its commits would wait for more than one ACK (%s)",
-                    cli_cell(&r->rows, 0, "Variable_name"));
+                    rows_cell(&r->rows, 0, "Variable_name"));
     }
     server_ask(r, t,
                t->flavour == FLAVOUR_MYSQL && t->version >= 80200 ? "SHOW BINARY LOG STATUS"
                                                                   : "SHOW MASTER STATUS");
-    if (cli_cell(&r->rows, 0, "Binlog_Do_DB")[0] || cli_cell(&r->rows, 0, "Binlog_Ignore_DB")[0]) {
+    if (rows_cell(&r->rows, 0, "Binlog_Do_DB")[0] ||
+        rows_cell(&r->rows, 0, "Binlog_Ignore_DB")[0]) {
         object_that(against, "it has binlog filters");
     }
 }
@@ -149,7 +150,7 @@ static struct gtid_set *own_transactions(struct run *r, const struct target *t)
     struct gtid gtid;
     if (t->flavour == FLAVOUR_MYSQL && run_sql(r, "SHOW REPLICA STATUS")) {
         char all[GTID_TEXT_SIZE];
-        snprintf(all, sizeof all, "%.36s:1-%" PRIu64, cli_cell(&r->rows, 0, "Source_UUID"),
+        snprintf(all, sizeof all, "%.36s:1-%" PRIu64, rows_cell(&r->rows, 0, "Source_UUID"),
                  GTID_GNO_MAX);
         (void)gtid_set_parse(of_master, all, strlen(all), NULL);
     }
@@ -242,13 +243,13 @@ static int64_t check_candidate(struct run *r, struct target *t, enum purpose pur
                     t->stop_error);
     }
     size_t row;
-    if (run_find_change(r, t->server_id, &row) && cli_cell(&r->changes, row, "Tables")[0]) {
+    if (run_find_change(r, t->server_id, &row) && rows_cell(&r->changes, row, "Tables")[0]) {
         object_that(
             &against,
             "it was rewound, and is not known to equal the master (holdfast source rejoin %s)",
             t->name);
     } else if (t->flavour == FLAVOUR_MYSQL
-                   ? status_yes(server_value(r, t, "SELECT @@GLOBAL.offline_mode"))
+                   ? value_is_yes(server_value(r, t, "SELECT @@GLOBAL.offline_mode"))
                    : !strcmp(server_value(r, t, "SELECT @@GLOBAL.max_user_connections"), "-1")) {
         object_that(&against, "it is closed to clients (holdfast source rejoin %s)", t->name);
     }
@@ -285,8 +286,8 @@ bool candidate_check_master(struct run *r, struct target *t)
                LONG_STATEMENT_S);
     for (size_t i = 0; i < r->rows.nrows; i++) {
         object_that(&against, "a statement has been running for %s s (id %s: %s)",
-                    cli_cell(&r->rows, i, "TIME"), cli_cell(&r->rows, i, "ID"),
-                    cli_cell(&r->rows, i, "Info"));
+                    rows_cell(&r->rows, i, "TIME"), rows_cell(&r->rows, i, "ID"),
+                    rows_cell(&r->rows, i, "Info"));
     }
     if (against.len) {
         run_fail(r, "%s cannot hand over now: %s", t->name, buf_cstr(&against));
@@ -421,15 +422,15 @@ static void prepare_remember_own(struct run *r)
 static void prepare_servers(struct run *r)
 {
     struct work *w = &r->work;
-    bool automatic = r->cli->automatic || status_yes(run_setting(r, "start_read_only"));
+    bool automatic = r->cli->automatic || value_is_yes(run_setting(r, "start_read_only"));
     LOCAL_BUF(list, RUN_TEXT_MAX);
     LOCAL_BUF(against, RUN_TEXT_MAX);
-    if (automatic && !status_yes(run_status(r, "failover_account"))) {
+    if (automatic && !value_is_yes(run_status(r, "failover_account"))) {
         run_fail(
             r,
             "the nodes need an account on the servers: set user and password_file in the section [failover] of each node, and restart one node after the other");
     }
-    if (automatic && (!status_yes(run_setting(r, "protect")) ||
+    if (automatic && (!value_is_yes(run_setting(r, "protect")) ||
                       strcmp(run_setting(r, "give_up_after"), "0") != 0)) {
         run_fail(
             r,
@@ -500,7 +501,7 @@ static void inspect_candidates(struct run *r)
     r->cli->best = true;
     candidate_each(r, 0, inspect_read_only, NULL);
     candidate_choose(r, &best, false);
-    if (!strcmp(cli_cell(&r->changes, 0, "Kind"), "auto") &&
+    if (!strcmp(rows_cell(&r->changes, 0, "Kind"), "auto") &&
         server_open(r, &master, run_status(r, "source"))) {
         const char *event = server_value(
             r, &master,
@@ -519,7 +520,7 @@ static void inspect_candidates(struct run *r)
 int cmd_source_prepare(struct cli *cli)
 {
     if (cli->automatic && !cli->nwords) {
-        return cli_usage_error("source prepare --auto: name the replicas that may take over");
+        return report_usage("source prepare --auto: name the replicas that may take over");
     }
     return run_command(cli, true, cli->nwords ? prepare_servers : inspect_candidates);
 }

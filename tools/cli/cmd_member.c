@@ -28,7 +28,7 @@ struct watch {
 static size_t member_find_row(const struct result *r, const char *id)
 {
     size_t row = 0;
-    while (row < r->nrows && strcmp(cli_cell(r, row, "Id"), id) != 0) {
+    while (row < r->nrows && strcmp(rows_cell(r, row, "Id"), id) != 0) {
         row++;
     }
     return row;
@@ -38,8 +38,8 @@ static void member_print_state(const struct cli *cli, struct watch *w, const str
                                size_t row)
 {
     char text[TEXT_SIZE];
-    const char *note = cli_cell(r, row, "Note");
-    snprintf(text, sizeof text, "node %s: %s%s%.400s", w->id, cli_cell(r, row, "Role"),
+    const char *note = rows_cell(r, row, "Note");
+    snprintf(text, sizeof text, "node %s: %s%s%.400s", w->id, rows_cell(r, row, "Role"),
              note[0] ? ": " : "", note);
     if (!cli->json && strcmp(text, w->printed) != 0) {
         fprintf(stderr, "%s\n", text);
@@ -52,18 +52,18 @@ static void member_print_state(const struct cli *cli, struct watch *w, const str
 static int member_read_state(struct cli *cli, struct watch *w, int *state)
 {
     LOCAL_RESULT(r);
-    int rv = cli_query(cli, "SHOW CLUSTER MEMBERS", &r);
+    int rv = node_query(&cli->node, "SHOW CLUSTER MEMBERS", &r);
     if (!rv) {
         size_t row = member_find_row(&r, w->id);
-        bool there = row < r.nrows, goes_on = there && cli_cell(&r, row, "Goal")[0];
+        bool there = row < r.nrows, goes_on = there && rows_cell(&r, row, "Goal")[0];
         *state = !there                ? !w->role
-                 : !goes_on && w->role ? !strcmp(cli_cell(&r, row, "Role"), w->role)
+                 : !goes_on && w->role ? !strcmp(rows_cell(&r, row, "Role"), w->role)
                                        : 0;
         if (!*state && there) {
             member_print_state(cli, w, &r, row);
-            *state = !strcmp(cli_cell(&r, row, "State"), "awaited")          ? 2
-                     : !w->role && !strcmp(cli_cell(&r, row, "Self"), "yes") ? 3
-                                                                             : 0;
+            *state = !strcmp(rows_cell(&r, row, "State"), "awaited")          ? 2
+                     : !w->role && !strcmp(rows_cell(&r, row, "Self"), "yes") ? 3
+                                                                              : 0;
         }
     }
     return rv;
@@ -76,12 +76,13 @@ static int member_read_state(struct cli *cli, struct watch *w, int *state)
 static void member_check_login(struct cli *cli, const struct watch *w)
 {
     bool shut_out = false;
-    for (double begin = cli_clock_s(); !shut_out && cli_clock_s() - begin < LOGIN_S; cli_nap()) {
+    for (double begin = clock_seconds(); !shut_out && clock_seconds() - begin < LOGIN_S;
+         clock_nap()) {
         LOCAL_RESULT(r);
         size_t row = cli_try(cli, "SHOW CLUSTER MEMBERS", &r, NULL) ? r.nrows
                                                                     : member_find_row(&r, w->id);
         shut_out = row < r.nrows &&
-                   strstr(cli_cell(&r, row, "Note"), "cannot log in to the source");
+                   strstr(rows_cell(&r, row, "Note"), "cannot log in to the source");
     }
     if (shut_out) {
         fprintf(
@@ -93,11 +94,11 @@ static void member_check_login(struct cli *cli, const struct watch *w)
 
 static int member_watch(struct cli *cli, struct watch *w, const char *done)
 {
-    double begin = cli_clock_s();
+    double begin = clock_seconds();
     int state = 0;
     for (;;) {
         int rv = member_read_state(cli, w, &state);
-        double spent = cli_clock_s() - begin;
+        double spent = clock_seconds() - begin;
         if (rv) {
             return rv;
         }
@@ -106,18 +107,18 @@ static int member_watch(struct cli *cli, struct watch *w, const char *done)
             if (w->role && !strcmp(w->role, "voter")) {
                 member_check_login(cli, w);
             }
-            return CLI_OK;
+            return OUTCOME_OK;
         }
         if ((cli->wait && spent > (double)cli->wait) ||
             (state == 2 && !cli->wait && spent > COME_S)) {
-            return cli_server_error(
+            return report_error(
                 "the change of node %s is not complete yet; the cluster continues by itself. To see the progress: holdfast member list%s",
                 w->id,
                 state == 2
                     ? "\nThe node has not joined: start holdfastd there, with an empty data directory and join = in its configuration"
                     : "");
         }
-        cli_nap();
+        clock_nap();
     }
 }
 
@@ -128,12 +129,12 @@ static void member_warn_replicas(struct cli *cli, const char *id)
     LOCAL_RESULT(r);
     (void)cli_try(cli, "SHOW CLUSTER REPLICAS", &r, NULL);
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *state = cli_cell(&r, i, "State");
-        if (!strcmp(cli_cell(&r, i, "Node"), id) && strcmp(state, "gone") != 0 &&
+        const char *state = rows_cell(&r, i, "State");
+        if (!strcmp(rows_cell(&r, i, "Node"), id) && strcmp(state, "gone") != 0 &&
             strcmp(state, "refused") != 0) {
-            cli_warn("server %s at %s (account %s) reads from node %s; point it at another node",
-                     cli_cell(&r, i, "Server_id"), cli_cell(&r, i, "Address"),
-                     cli_cell(&r, i, "Account"), id);
+            report_warn("server %s at %s (account %s) reads from node %s; point it at another node",
+                        rows_cell(&r, i, "Server_id"), rows_cell(&r, i, "Address"),
+                        rows_cell(&r, i, "Account"), id);
         }
     }
 }
@@ -160,9 +161,9 @@ int cmd_member_change(struct cli *cli)
     LOCAL_BUF(sql, STATEMENT_MAX);
     char done[80];
     unsigned long id;
-    if (w.id[0] == '0' || cli_read_number(w.id, UINT32_MAX, &id)) {
-        return cli_usage_error("member: invalid node id '%s'; holdfast member list shows the ids",
-                               w.id);
+    if (w.id[0] == '0' || input_read_number(w.id, UINT32_MAX, &id)) {
+        return report_usage("member: invalid node id '%s'; holdfast member list shows the ids",
+                            w.id);
     }
     if (!w.role) {
         member_warn_replicas(cli, w.id);
@@ -174,7 +175,7 @@ int cmd_member_change(struct cli *cli)
     buf_str(&sql, cli->standby ? " AS STANDBY" : "");
     buf_str(&sql, cli->dry_run ? " DRY RUN" : "");
     snprintf(done, sizeof done, "Node %s is %s.", w.id, cli->standby ? "a standby" : change->done);
-    int rv = sql.err        ? cli_usage_error("member: the address is too long")
+    int rv = sql.err        ? report_usage("member: the address is too long")
              : cli->dry_run ? cli_list(cli, buf_cstr(&sql), "Nothing would be changed.")
                             : cli_change(cli, buf_cstr(&sql), NULL);
     if (rv || cli->dry_run) {
@@ -182,7 +183,7 @@ int cmd_member_change(struct cli *cli)
     }
     if (cli->no_wait) {
         cli_done(cli, "The cluster continues by itself. To see the progress: holdfast member list");
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     return member_watch(cli, &w, done);
 }

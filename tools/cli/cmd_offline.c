@@ -1,6 +1,6 @@
-/* cmd_offline.c: `holdfast recover` and `holdfast debug`. They work on files that only the daemon can
- * read. So this program replaces itself by holdfastd: the one in the same directory, the one of the
- * same installation, or the first one in PATH. */
+/* cmd_offline.c: `holdfast recover` and `holdfast debug`. They work on files that only the daemon
+ * can read. So this program replaces itself by holdfastd: the one in the same directory, the one of
+ * the same installation, or the first one in PATH. */
 #include "tools/cli/cli.h"
 
 #include <errno.h>
@@ -30,14 +30,14 @@ static int recover_exec(const char *command, char *const *args)
 {
     recover_exec_installed(args);
     execvp(args[0], args);
-    return cli_server_error("%s: cannot run holdfastd: %s; install it on this machine", command,
-                            strerror(errno));
+    return report_error("%s: cannot run holdfastd: %s; install it on this machine", command,
+                        strerror(errno));
 }
 
 int cmd_recover(struct cli *cli)
 {
     if (!cli->data_dir || !cli->force_new_cluster) {
-        return cli_usage_error(
+        return report_usage(
             "recover: --data-dir DIR and --force-new-cluster are both needed; see: holdfast recover --help");
     }
     char *dir = (char *)(uintptr_t)cli->data_dir; /* execv does not change its arguments */

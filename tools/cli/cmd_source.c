@@ -63,12 +63,12 @@ static int source_find_key(const char *word, size_t *key, const char **value)
         if (strlen(KEYS[i].key) == n && strncasecmp(word, KEYS[i].key, n) == 0) {
             *key = i;
             *value = equals ? equals + 1 : NULL;
-            return *value ? CLI_OK
-                          : cli_usage_error("source set: %s needs a value: %s=...", KEYS[i].key,
-                                            KEYS[i].key);
+            return *value ? OUTCOME_OK
+                          : report_usage("source set: %s needs a value: %s=...", KEYS[i].key,
+                                         KEYS[i].key);
         }
     }
-    return cli_usage_error(
+    return report_usage(
         "source set: unknown key '%.*s'; valid keys: host, port, user, password, ssl_mode, ssl_ca, ssl_cert, "
         "ssl_key, compression, get_public_key, start, follow",
         (int)n, word);
@@ -80,31 +80,31 @@ static int source_check_value(enum key_kind kind, const char *value)
     struct compress_choice compression;
     if (kind == KEY_PORT) {
         unsigned long port;
-        if (cli_read_number(value, UINT16_MAX, &port)) {
-            return cli_usage_error("source set: invalid port %s (1-65535)", value);
+        if (input_read_number(value, UINT16_MAX, &port)) {
+            return report_usage("source set: invalid port %s (1-65535)", value);
         }
     } else if (kind == KEY_SSL_MODE && tls_mode_parse(value, &mode)) {
-        return cli_usage_error(
+        return report_usage(
             "source set: unknown ssl_mode %s; valid modes: disabled, preferred, required, verify_ca, verify_identity",
             value);
     } else if (kind == KEY_PATH && value[0] && value[0] != '/') {
-        return cli_usage_error(
-            "source set: %s is not an absolute path (of a PEM file on each node)", value);
+        return report_usage("source set: %s is not an absolute path (of a PEM file on each node)",
+                            value);
     } else if (kind == KEY_COMPRESSION && compress_parse(value, &compression)) {
-        return cli_usage_error(
+        return report_usage(
             "source set: unknown compression %s; valid values: none, zlib, zstd, zstd:LEVEL (1-%d)",
             value, COMPRESS_ZSTD_LEVEL_MAX);
     } else if (kind == KEY_YES_NO && strcasecmp(value, "yes") != 0 &&
                strcasecmp(value, "no") != 0) {
-        return cli_usage_error("source set: get_public_key=%s is neither yes nor no", value);
+        return report_usage("source set: get_public_key=%s is neither yes nor no", value);
     } else if (kind == KEY_FOLLOW && strcasecmp(value, "auto") != 0 &&
                strcasecmp(value, "manual") != 0) {
-        return cli_usage_error("source set: follow=%s is neither manual nor auto", value);
+        return report_usage("source set: follow=%s is neither manual nor auto", value);
     } else if (kind == KEY_TEXT && !value[0]) {
-        return cli_usage_error(
+        return report_usage(
             "source set: a value is empty; leave the key out to keep what is there");
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 static int source_read_keys(const struct cli *cli, const char *values[NKEYS])
@@ -114,7 +114,7 @@ static int source_read_keys(const struct cli *cli, const char *values[NKEYS])
         const char *value;
         int rv = source_find_key(cli->words[i], &key, &value);
         if (!rv && values[key]) {
-            rv = cli_usage_error("source set: %s is given twice", KEYS[key].key);
+            rv = report_usage("source set: %s is given twice", KEYS[key].key);
         }
         rv = rv ? rv : source_check_value(KEYS[key].kind, value);
         if (rv) {
@@ -122,7 +122,7 @@ static int source_read_keys(const struct cli *cli, const char *values[NKEYS])
         }
         values[key] = value;
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 static void source_put_change(struct buf *sql, const char *const values[NKEYS])
@@ -137,7 +137,7 @@ static void source_put_change(struct buf *sql, const char *const values[NKEYS])
         if (KEYS[i].kind == KEY_PORT) {
             buf_str(sql, values[i]);
         } else if (KEYS[i].kind == KEY_YES_NO) {
-            buf_str(sql, status_yes(values[i]) ? "1" : "0");
+            buf_str(sql, value_is_yes(values[i]) ? "1" : "0");
         } else {
             sql_literal(sql, "", values[i]);
         }
@@ -150,12 +150,13 @@ int cmd_source_set(struct cli *cli)
     const char *values[NKEYS] = {NULL};
     char password[PASSWORD_SIZE] = "";
     int rv = source_read_keys(cli, values);
-    rv = rv ? rv : cli_connect(cli); /* connect first, so that nobody types a password in vain */
+    rv = rv ? rv
+            : node_connect(&cli->node); /* connect first, so that nobody types a password in vain */
     if (!rv && values[PASSWORD] && strcmp(values[PASSWORD], "-") == 0) {
         struct errmsg em;
         rv = password_ask("Password of the source's account", password, &em)
-                 ? cli_usage_error("source set: %s", em.text)
-                 : CLI_OK;
+                 ? report_usage("source set: %s", em.text)
+                 : OUTCOME_OK;
         values[PASSWORD] = password;
     }
     if (!rv && cli->nwords > (values[FOLLOW] != NULL)) {
@@ -192,7 +193,7 @@ int cmd_source_reset(struct cli *cli)
     enum { RESET_MAX = 4096 };
     LOCAL_BUF(sql, RESET_MAX);
     if (!cli->keep_old) {
-        return cli_usage_error(
+        return report_usage(
             "source reset: --keep-old DIR is missing: the directory for the old files");
     }
     sql_literal(&sql, "RESET REPLICA KEEP OLD ", cli->keep_old);
@@ -206,8 +207,8 @@ int cmd_source_show(struct cli *cli)
 {
     LOCAL_RESULT(status);
     LOCAL_RESULT(replica);
-    int rv = cli_query(cli, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &status);
-    rv = rv ? rv : cli_query(cli, "SHOW REPLICA STATUS", &replica);
+    int rv = node_query(&cli->node, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &status);
+    rv = rv ? rv : node_query(&cli->node, "SHOW REPLICA STATUS", &replica);
     if (!rv && replica.nrows == 0) {
         buf_str(&cli->out,
                 cli->json
@@ -231,15 +232,15 @@ static void source_print_advice(struct buf *b, const struct result *r)
     size_t wrong = 0;
     bool global = false;
     for (size_t i = 0; i < r->nrows; i++) {
-        const char *name = cli_cell(r, i, "Name"), *state = cli_cell(r, i, "State");
-        const char *sql = cli_cell(r, i, "Statement"), *run = cli_cell(r, i, "Run");
+        const char *name = rows_cell(r, i, "Name"), *state = rows_cell(r, i, "State");
+        const char *sql = rows_cell(r, i, "Statement"), *run = rows_cell(r, i, "Run");
         if (strcmp(state, "ok") == 0) {
             continue;
         }
         wrong++;
         out_text(b, "\n", name, "");
         buf_printf(b, " (%s): ", state);
-        out_text(b, "", cli_cell(r, i, "Why"), "\n");
+        out_text(b, "", rows_cell(r, i, "Why"), "\n");
         if (run[0]) {
             out_text(b, "  ", run, sql[0] ? ":\n" : "\n");
         }
@@ -266,7 +267,7 @@ int cmd_source_check(struct cli *cli)
     if (cli->nwords) {
         return work_run(cli, true, examine_server);
     }
-    int rv = cli_query(cli, "CHECK REPLICATION SOURCE", &r);
+    int rv = node_query(&cli->node, "CHECK REPLICATION SOURCE", &r);
     if (!rv && cli->json) {
         out_json_rows(&cli->out, &r);
     } else if (!rv) {

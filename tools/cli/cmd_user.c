@@ -32,24 +32,24 @@ static int user_read_name(const char *text, struct account_name *account)
     const char *at = strrchr(text, '@');
     size_t n = at ? (size_t)(at - text) : strlen(text);
     if (n == 0 || n > USER_NAME_MAX) {
-        return cli_usage_error("invalid user name: it must have 1 to %d characters", USER_NAME_MAX);
+        return report_usage("invalid user name: it must have 1 to %d characters", USER_NAME_MAX);
     }
     if (at && !at[1]) {
-        return cli_usage_error(
+        return report_usage(
             "'%s': the host after @ is missing: an address, 10.1.%%, 10.1.0.0/16 or localhost",
             text);
     }
     memcpy(account->name, text, n);
     account->name[n] = 0;
     account->host = at ? at + 1 : "%";
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* *grants: one bit for each element of ROLES. */
 static int user_read_roles(const char *text, unsigned *grants)
 {
     char *list = mem_str(text ? text : "replica"), *next = list, *one;
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     *grants = 0;
     while (!rv && (one = strsep(&next, ","))) {
         size_t i = 0;
@@ -57,8 +57,8 @@ static int user_read_roles(const char *text, unsigned *grants)
             i++;
         }
         if (i == NROLES) {
-            rv = cli_usage_error("--role: unknown role '%s'; valid roles: replica, monitor, admin",
-                                 one);
+            rv = report_usage("--role: unknown role '%s'; valid roles: replica, monitor, admin",
+                              one);
         } else {
             *grants |= 1u << i;
         }
@@ -102,8 +102,8 @@ static int user_read_auth(const struct cli *cli, const char **plugin)
     *plugin = cli->auth && strcmp(cli->auth, "default") != 0 ? cli->auth : NULL;
     return !*plugin || !strcmp(*plugin, "caching_sha2_password") ||
                    !strcmp(*plugin, "mysql_native_password")
-               ? CLI_OK
-               : cli_usage_error(
+               ? OUTCOME_OK
+               : report_usage(
                      "--auth: unknown plugin '%s'; valid plugins: default, caching_sha2_password, mysql_native_password",
                      *plugin);
 }
@@ -115,10 +115,10 @@ static int user_set_password(struct cli *cli, const char *verb, const struct acc
 {
     char password[PASSWORD_SIZE] = "", prompt[128];
     struct errmsg em;
-    int rv = cli_connect(cli);
+    int rv = node_connect(&cli->node);
     snprintf(prompt, sizeof prompt, "New password for %s", account->name);
     if (!rv && password_ask_new(prompt, password, &em)) {
-        rv = cli_usage_error("%s", em.text);
+        rv = report_usage("%s", em.text);
     }
     rv = rv ? rv : user_run_statement(cli, verb, account, plugin, password, done);
     explicit_bzero(password, sizeof password);
@@ -138,9 +138,9 @@ int cmd_user_add(struct cli *cli)
         return rv;
     }
     rv = user_grant_roles(cli, &account, grants);
-    if (rv == CLI_SERVER) {
+    if (rv == OUTCOME_FAILED) {
         int dropped = user_run_statement(cli, "DROP USER", &account, NULL, NULL, NULL);
-        return cli_fail(
+        return report_fail(
             rv,
             dropped
                 ? "the account was created, but has no role; remove it with holdfast user drop, and try again"
@@ -160,13 +160,12 @@ static void user_warn_replicas(struct cli *cli, const struct account_name *accou
     size_t n = 0;
     (void)cli_try(cli, "SHOW CLUSTER REPLICAS", &r, NULL);
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *state = cli_cell(&r, i, "State");
-        n += !strcmp(cli_cell(&r, i, "Account"), account->name) && strcmp(state, "gone") != 0 &&
+        const char *state = rows_cell(&r, i, "State");
+        n += !strcmp(rows_cell(&r, i, "Account"), account->name) && strcmp(state, "gone") != 0 &&
              strcmp(state, "refused") != 0;
     }
     if (n) {
-        cli_fail(
-            0,
+        report_note(
             "%zu connected replica%s logged in with the old password, and will be refused at the next login: set the new one there (holdfast replica list shows %s)",
             n, n == 1 ? "" : "s", n == 1 ? "it" : "them");
     }

@@ -45,16 +45,16 @@ static int compensate_read_servers(struct work *w)
     struct cli *cli = w->cli;
     for (size_t i = 0; i < cli->nwords; i++) {
         if (w->n == TARGETS_MAX) {
-            return cli_usage_error("%s: more than %d servers", cli->command->name, TARGETS_MAX);
+            return report_usage("%s: more than %d servers", cli->command->name, TARGETS_MAX);
         }
         if (env_addr_parse(cli->words[i], TARGET_PORT, &w->addrs[w->n], NULL) ||
             w->addrs[w->n].is_path) {
-            return cli_usage_error("%s: '%s' is not HOST or HOST:PORT", cli->command->name,
-                                   cli->words[i]);
+            return report_usage("%s: '%s' is not HOST or HOST:PORT", cli->command->name,
+                                cli->words[i]);
         }
         w->n++;
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* Finds the password of the account on the servers. It is in the first line of a file, in the
@@ -66,19 +66,19 @@ static int compensate_find_password(struct work *w)
     struct errmsg em;
     if (!w->cli->target_password_file && !given) {
         return password_ask("Password of the account on the server", w->password, &em)
-                   ? cli_usage_error("%s: %s", w->cli->command->name, em.text)
-                   : CLI_OK;
+                   ? report_usage("%s: %s", w->cli->command->name, em.text)
+                   : OUTCOME_OK;
     }
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     if (w->cli->target_password_file) {
-        rv = cli_read_file("target-password-file", w->cli->target_password_file, "", &text);
+        rv = input_read_file("target-password-file", w->cli->target_password_file, "", &text);
     } else {
         buf_str(&text, given);
     }
     size_t n = strcspn(buf_cstr(&text), "\r\n");
     if (!rv && n >= PASSWORD_SIZE) {
-        rv = cli_usage_error("the password of the account on the server is longer than %d bytes",
-                             PASSWORD_SIZE - 1);
+        rv = report_usage("the password of the account on the server is longer than %d bytes",
+                          PASSWORD_SIZE - 1);
     } else if (!rv) {
         memcpy(w->password, buf_cstr(&text), n);
         w->password[n] = 0;
@@ -92,18 +92,18 @@ static int compensate_find_member(struct work *w)
 {
     struct cli *cli = w->cli;
     if (cli->via) {
-        return env_addr_parse(cli->via, CLI_PORT, &w->via, NULL) || w->via.is_path
-                   ? cli_usage_error("--via: '%s' is not HOST or HOST:PORT", cli->via)
-                   : CLI_OK;
+        return env_addr_parse(cli->via, NODE_PORT, &w->via, NULL) || w->via.is_path
+                   ? report_usage("--via: '%s' is not HOST or HOST:PORT", cli->via)
+                   : OUTCOME_OK;
     }
-    w->via = cli->conn_addr;
+    w->via = cli->node.conn_addr;
     if (w->via.is_path ||
         (env_host_is_loopback(w->via.host) && !env_host_is_loopback(w->addrs[0].host))) {
-        return cli_usage_error(
+        return report_usage(
             "compensate: the address at which %s reaches a node is unknown; give it, for example: --via 10.0.0.1:3307",
             w->targets[0].name);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* ---- comparing a server with the cluster ---- */
@@ -113,15 +113,15 @@ static int compensate_ask_cluster(struct work *w, enum flavour flavour)
 {
     LOCAL_RESULT(r);
     struct errmsg em;
-    int rv = cli_query(w->cli, "SHOW CLUSTER STATUS LIKE 'Holdfast_gtid_executed'", &r);
+    int rv = node_query(&w->cli->node, "SHOW CLUSTER STATUS LIKE 'Holdfast_gtid_executed'", &r);
     const char *text = rv ? NULL : status_get(&r, "gtid_executed");
     gtid_set_free(w->held);
     w->held = gtid_set_new(flavour);
     if (!rv && (!text || gtid_set_parse(w->held, text, strlen(text), &em))) {
-        rv = cli_server_error("the cluster's GTIDs are not those of a %s: %s",
-                              flavour_name(flavour), text ? text : "nothing");
+        rv = report_error("the cluster's GTIDs are not those of a %s: %s", flavour_name(flavour),
+                          text ? text : "nothing");
     } else if (!rv && gtid_set_is_empty(w->held)) {
-        rv = cli_server_error(
+        rv = report_error(
             "the cluster holds no transaction with a GTID, so there is nothing to compare. To let it follow a master and protect it: holdfast source protect HOST");
     }
     return rv;
@@ -279,7 +279,7 @@ static int compensate_compare_all(struct work *w)
     for (size_t i = 0; i < w->n; i++) {
         difference_free(&d[i]);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* ---- one server ---- */
@@ -288,20 +288,20 @@ static int compensate_compare_all(struct work *w)
 static int compensate_check_replica(const struct target *t)
 {
     if (!t->channels) {
-        return cli_server_error(
+        return report_error(
             "%s is not a replica, so it has no replication account. Set an account, and a node of the cluster as its source, with %s",
             t->name, t->replica_words ? "CHANGE REPLICATION SOURCE TO" : "CHANGE MASTER TO");
     }
     if (t->channels > 1) {
-        return cli_server_error(
+        return report_error(
             "%s replicates over %zu channels; point the right one at the cluster by hand", t->name,
             t->channels);
     }
     if (t->delay) {
-        cli_warn("%s applies transactions with a delay of %lu s, also those that it lacks", t->name,
-                 t->delay);
+        report_warn("%s applies transactions with a delay of %lu s, also those that it lacks",
+                    t->name, t->delay);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* Appends the value that a SELECT returns; nothing if it fails. */
@@ -325,12 +325,12 @@ int work_check_own_id(const struct work *w, const struct target *t, struct errms
     /* Ask again: a server that is still the master has committed more since t->has was read. */
     int rv = conn_query(
         t->conn, "SELECT @@GLOBAL.server_id AS id, @@GLOBAL.gtid_binlog_state AS state", &r, em);
-    const char *state = cli_cell(&r, 0, "state");
+    const char *state = rows_cell(&r, 0, "state");
     LOCAL_GTIDS(has) = gtid_set_new(FLAVOUR_MARIADB);
     rv = rv ? rv : gtid_set_parse(has, state, strlen(state), em);
     LOCAL_GTIDS(lacking) = gtid_lacking(w->held, has, t->applied);
     for (size_t at = 0; !rv && gtid_set_next(lacking, &at, &gtid, NULL);) {
-        if (gtid.server == strtoul(cli_cell(&r, 0, "id"), NULL, 10)) {
+        if (gtid.server == strtoul(rows_cell(&r, 0, "id"), NULL, 10)) {
             rv = err_set(
                 em, E_INVALID,
                 "%s lacks transactions that have its own server_id %" PRIu32
@@ -349,14 +349,14 @@ static int compensate_check_purged(const struct difference *d)
 {
     const struct target *t = d->t;
     LOCAL_BUF(text, CA_MAX);
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     compensate_ask_value(t, "SELECT @@GLOBAL.gtid_purged", &text);
     LOCAL_GTIDS(gone) = gtid_set_new(t->flavour);
     if (!gtid_set_parse(gone, buf_cstr(&text), text.len, NULL) &&
         !gtid_set_intersect(gone, d->errant) && !gtid_set_is_empty(gone)) {
         buf_reset(&text);
         gtid_set_print(gone, &text);
-        rv = cli_server_error(
+        rv = report_error(
             "%s has transactions that the cluster does not hold and that are no longer in its binlogs: %s. The cluster could not follow it as a master. Remove their GTIDs there (the data stays), then run this command again. On %s:\n"
             "  STOP %s;\n"
             "  SET @keep = GTID_SUBTRACT(@@GLOBAL.gtid_executed, '%s');\n"
@@ -376,7 +376,7 @@ static void compensate_warn_unlogged(const struct target *t)
         compensate_ask_value(t, "SELECT @@GLOBAL.log_slave_updates", &value);
     }
     if (!strcmp(buf_cstr(&value), "0")) {
-        cli_warn(
+        report_warn(
             "%s runs with log_slave_updates=OFF. If its binlog contains the load of a dump, the cluster cannot follow it as a master. Choose a server that has it ON, if there is one",
             t->name);
     }
@@ -386,37 +386,37 @@ static void compensate_warn_unlogged(const struct target *t)
 static int compensate_await_all(struct work *w, struct target *t)
 {
     unsigned limit = w->cli->wait ? w->cli->wait : WAIT_DEFAULT;
-    double end = cli_clock_s() + limit, shown_at = 0;
+    double end = clock_seconds() + limit, shown_at = 0;
     uint64_t shown = 0;
     for (;;) {
         struct errmsg em;
         if (target_look(t, &em)) {
-            return cli_fail(CLI_CONNECT, "%s\nIt continues to replicate from %s.", em.text,
-                            w->via.host);
+            return report_fail(OUTCOME_UNREACHABLE, "%s\nIt continues to replicate from %s.",
+                               em.text, w->via.host);
         }
         struct difference d = work_compare(w, t);
         uint64_t lacks = d.n_lacking;
         difference_free(&d);
-        if (lacks != shown && (cli_clock_s() >= shown_at + 1 || !lacks)) {
+        if (lacks != shown && (clock_seconds() >= shown_at + 1 || !lacks)) {
             fprintf(stderr, "%s lacks %" PRIu64 " transactions\n", t->name, lacks);
             shown = lacks;
-            shown_at = cli_clock_s();
+            shown_at = clock_seconds();
         }
         if (!lacks) {
-            return CLI_OK;
+            return OUTCOME_OK;
         }
         if (t->stop_error[0]) {
-            return cli_server_error("%s still lacks %" PRIu64
-                                    " transactions, and its replication stopped: %s",
-                                    t->name, lacks, t->stop_error);
+            return report_error("%s still lacks %" PRIu64
+                                " transactions, and its replication stopped: %s",
+                                t->name, lacks, t->stop_error);
         }
-        if (cli_clock_s() >= end) {
-            return cli_server_error(
+        if (clock_seconds() >= end) {
+            return report_error(
                 "%s still lacks %" PRIu64
                 " transactions after %u s. It continues to replicate from the cluster; to keep waiting, run this command again.%s%s",
                 t->name, lacks, limit, t->io_error[0] ? " Its last error: " : "", t->io_error);
         }
-        cli_nap();
+        clock_nap();
     }
 }
 
@@ -490,12 +490,12 @@ static int compensate_catch_up(struct work *w, struct target *t, struct buf *poi
     rv = rv ? rv : target_run(t, stop);
     rv = rv ? rv : compensate_ask_cluster(w, t->flavour);
     if (!rv && target_look(t, &em)) {
-        rv = cli_fail(CLI_CONNECT, "%s", em.text);
+        rv = report_fail(OUTCOME_UNREACHABLE, "%s", em.text);
     }
     if (!rv) {
         struct difference d = work_compare(w, t);
         if (d.n_lacking) {
-            rv = cli_server_error(
+            rv = report_error(
                 "%s has everything that the cluster held at the beginning; meanwhile %" PRIu64
                 " transactions came from the source, which is still followed (to stop that: holdfast source stop). Run this command again",
                 t->name, d.n_lacking);
@@ -508,7 +508,7 @@ static int compensate_catch_up(struct work *w, struct target *t, struct buf *poi
 /* Prints the output so far, before the command asks or waits. */
 static int compensate_flush(struct cli *cli)
 {
-    int rv = out_write(STDOUT_FILENO, &cli->out, NULL) ? CLI_SERVER : CLI_OK;
+    int rv = out_write(STDOUT_FILENO, &cli->out, NULL) ? OUTCOME_FAILED : OUTCOME_OK;
     buf_reset(&cli->out);
     return rv;
 }
@@ -521,11 +521,11 @@ static int compensate_one(struct work *w)
     LOCAL_BUF(point, STATEMENTS_MAX);
     LOCAL_BUF(stop, STATEMENTS_MAX);
     bool lacks = d.n_lacking > 0;
-    int rv = t->flavour == FLAVOUR_MYSQL && d.n_errant ? compensate_check_purged(&d) : CLI_OK;
+    int rv = t->flavour == FLAVOUR_MYSQL && d.n_errant ? compensate_check_purged(&d) : OUTCOME_OK;
     compensate_warn_unlogged(t);
     if (!rv && lacks) {
         struct errmsg em;
-        rv = work_check_own_id(w, t, &em) ? cli_server_error("%s", em.text)
+        rv = work_check_own_id(w, t, &em) ? report_error("%s", em.text)
                                           : compensate_check_replica(t);
         rv = rv ? rv : compensate_find_member(w);
         if (!rv) {
@@ -548,7 +548,7 @@ static int compensate_one(struct work *w)
                                 "%s has %" PRIu64
                                 " transactions that the cluster does not hold. Continue?",
                                 t->name, d.n_errant)) {
-            rv = cli_server_error("nothing was changed; --yes continues without asking");
+            rv = report_error("nothing was changed; --yes continues without asking");
         }
     }
     if (!rv && lacks && !w->cli->json) {
@@ -584,11 +584,11 @@ struct conn_opts work_conn_options(struct work *w, size_t i)
         .addr = w->addrs[i],
         .user = cli->target_user ? cli->target_user : "root",
         .password = w->password,
-        .tls_mode = cli_tls_mode(&cli->target_tls, cli->target_ssl_ca),
-        .ssl_ca = cli->target_ssl_ca ? buf_cstr(&w->ca) : NULL,
-        .public_key = cli->public_key,
-        .connect_ms = cli->timeout * 1000,
-        .answer_ms = cli->timeout * 1000,
+        .tls_mode = tls_choice_mode(&cli->target_tls),
+        .ssl_ca = cli->target_tls.ca ? buf_cstr(&w->ca) : NULL,
+        .public_key = cli->node.public_key,
+        .connect_ms = cli->node.timeout * 1000,
+        .answer_ms = cli->node.timeout * 1000,
     };
 }
 
@@ -601,7 +601,7 @@ int work_connect(struct work *w, struct conn **conn, struct errmsg *em)
 
 static int compensate_open_servers(struct work *w, bool by_gtid)
 {
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     for (size_t i = 0; !rv && i < w->n; i++) {
         struct errmsg em;
         bool refused = false;
@@ -611,10 +611,10 @@ static int compensate_open_servers(struct work *w, bool by_gtid)
         if (code) {
             bool answered = refused || code == E_PEER || code == E_DENIED ||
                             code == E_UNSUPPORTED || code == E_INVALID;
-            rv = cli_fail(answered ? CLI_SERVER : CLI_CONNECT, "%s", em.text);
+            rv = report_fail(answered ? OUTCOME_FAILED : OUTCOME_UNREACHABLE, "%s", em.text);
         } else if (w->targets[i].flavour != w->targets[0].flavour) {
-            rv = cli_server_error("%s and %s are not of the same flavour (MySQL, MariaDB)",
-                                  w->targets[0].name, w->targets[i].name);
+            rv = report_error("%s and %s are not of the same flavour (MySQL, MariaDB)",
+                              w->targets[0].name, w->targets[i].name);
         }
     }
     return rv;
@@ -623,8 +623,8 @@ static int compensate_open_servers(struct work *w, bool by_gtid)
 static bool compensate_has_alarm(const struct result *alarms, const char *name)
 {
     for (size_t i = 0; i < alarms->nrows; i++) {
-        if (!strcmp(cli_cell(alarms, i, "Kind"), "errant_replica") &&
-            !strcmp(cli_cell(alarms, i, "Source"), name)) {
+        if (!strcmp(rows_cell(alarms, i, "Kind"), "errant_replica") &&
+            !strcmp(rows_cell(alarms, i, "Source"), name)) {
             return true;
         }
     }
@@ -636,7 +636,7 @@ static bool compensate_is_candidate(struct cli *cli, const char *name)
 {
     LOCAL_RESULT(settings);
     (void)cli_try(cli, "SHOW SETTINGS", &settings, NULL);
-    const char *candidates = status_find(&settings, "", "candidates");
+    const char *candidates = rows_find(&settings, "", "candidates");
     LOCAL_STR(list) = mem_printf(",%s,", candidates ? candidates : "");
     LOCAL_STR(item) = mem_printf(",%s,", name);
     return strstr(list, item) != NULL;
@@ -650,7 +650,7 @@ static bool compensate_is_candidate(struct cli *cli, const char *name)
 static int compensate_confirm_unverified(struct work *w)
 {
     LOCAL_RESULT(alarms);
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     bool look = work_conn_options(w, 0).tls_mode < TLS_VERIFY_CA &&
                 !cli_try(w->cli, "SHOW ALARMS", &alarms, NULL);
     for (size_t i = 0; look && !rv && i < w->n; i++) {
@@ -661,7 +661,7 @@ static int compensate_confirm_unverified(struct work *w)
                 w->cli,
                 "%s is known only from an alarm, and its certificate is not verified. Is it your server, and may it receive the password?",
                 name)) {
-            rv = cli_usage_error(
+            rv = report_usage(
                 "no password was sent to %s: it is known only from an alarm, and its certificate is not verified. Verify it with --target-ssl-ca, or confirm with --yes that it is your server",
                 name);
         }
@@ -671,13 +671,15 @@ static int compensate_confirm_unverified(struct work *w)
 
 int work_begin(struct work *w)
 {
-    const char *ca = w->cli->target_ssl_ca;
+    const char *ca = w->cli->target_tls.ca;
     buf_init(&w->ca, CA_MAX);
     int rv = compensate_read_servers(w);
-    rv = rv ? rv : cli_connect(w->cli); /* connect first, so that nobody types a password in vain */
+    rv = rv ? rv
+            : node_connect(
+                  &w->cli->node); /* connect first, so that nobody types a password in vain */
     rv = rv ? rv : compensate_confirm_unverified(w);
     rv = rv ? rv : compensate_find_password(w);
-    return rv || !ca ? rv : cli_read_file("target-ssl-ca", ca, "", &w->ca);
+    return rv || !ca ? rv : input_read_file("target-ssl-ca", ca, "", &w->ca);
 }
 
 void work_end(struct work *w)

@@ -215,9 +215,9 @@ static int examine_list_by_dump(struct listing *l, struct errmsg *em)
 static bool examine_read_gtid(const struct target *t, const struct result *r, size_t row,
                               struct gtid *gtid)
 {
-    const char *type = cli_cell(r, row, "Event_type");
+    const char *type = rows_cell(r, row, "Event_type");
     const char *before = t->flavour == FLAVOUR_MARIADB ? "GTID " : "'";
-    const char *at = strstr(cli_cell(r, row, "Info"), before);
+    const char *at = strstr(rows_cell(r, row, "Info"), before);
     char text[GTID_TEXT_SIZE];
     if (!at || strncasecmp(type, "Gtid", 4) != 0 || strcasecmp(type, "Gtid_list") == 0) {
         return false;
@@ -240,12 +240,12 @@ static void examine_list_file(struct listing *l, const char *file)
     }
     l->errant = false;
     for (size_t i = 0; i < r.nrows && l->left; i++) {
-        const char *type = cli_cell(&r, i, "Event_type"), *info = cli_cell(&r, i, "Info");
+        const char *type = rows_cell(&r, i, "Event_type"), *info = rows_cell(&r, i, "Info");
         bool of_file = !strcasecmp(type, "Rotate") || !strcasecmp(type, "Stop");
         l->errant = examine_read_gtid(l->d->t, &r, i, &gtid) ? examine_is_errant(l, &gtid)
                                                              : l->errant && !of_file;
         if (l->errant) {
-            examine_list_event(l, file, cli_cell(&r, i, "Pos"), type, info, strlen(info));
+            examine_list_event(l, file, rows_cell(&r, i, "Pos"), type, info, strlen(info));
         }
     }
 }
@@ -315,10 +315,10 @@ static void examine_put_empty_transactions(const struct gtid_set *errant, struct
 
 static void examine_put_statements(const struct work *w, struct target *t, struct buf *sql)
 {
-    struct env_addr via = w->cli->conn_addr;
-    bool known = w->cli->via ? env_addr_parse(w->cli->via, CLI_PORT, &via, NULL) == 0
+    struct env_addr via = w->cli->node.conn_addr;
+    bool known = w->cli->via ? env_addr_parse(w->cli->via, NODE_PORT, &via, NULL) == 0
                              : !via.is_path;
-    target_rejoin(t, known ? via.host : "a-node", known ? via.port : CLI_PORT, sql);
+    target_rejoin(t, known ? via.host : "a-node", known ? via.port : NODE_PORT, sql);
 }
 
 /* Would the nodes refuse this server as a replica? node/admin/errant.c decides in the same way. A
@@ -425,7 +425,7 @@ static int examine_refuse_waiting(const struct target *t)
     if (rv || clients || !waiting) {
         return rv;
     }
-    return cli_server_error(
+    return report_error(
         "%lu commit%s on %s wait%s for an acknowledgement that nobody sends, and no other server has %s. Do not switch semi-sync off there: the clients would hear that their commits succeeded. Keep clients away from this server, and end it with SIGKILL. If holdfast source promote has replaced it, run holdfast source rewind on its machine before it starts. Otherwise start it again, and run this command once more",
         waiting, waiting == 1 ? "" : "s", t->name, waiting == 1 ? "s" : "",
         waiting == 1 ? "it" : "them");
@@ -439,7 +439,7 @@ int examine_server(struct work *w)
         return rv;
     }
     if (work_check_own_id(w, &w->targets[0], &em)) {
-        return cli_server_error("%s", em.text);
+        return report_error("%s", em.text);
     }
     struct difference d = work_compare(w, &w->targets[0]);
     LOCAL_BUF(sql, STATEMENTS_MAX);
@@ -456,5 +456,5 @@ int examine_server(struct work *w)
         examine_print_verdict(&w->cli->out, w, &d, &sql);
     }
     difference_free(&d);
-    return CLI_OK;
+    return OUTCOME_OK;
 }

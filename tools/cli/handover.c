@@ -37,7 +37,7 @@ struct handover_run {
     /* planned: this is a switch, not a promotion. scheduler: the old master's event scheduler was
      * on. */
     bool planned, scheduler;
-    /* when the writes were stopped (cli_clock_s), and for how many seconds */
+    /* when the writes were stopped (clock_seconds), and for how many seconds */
     double stopped_at, pause;
 };
 
@@ -63,7 +63,7 @@ static void handover_close_era(struct handover_run *h)
     if (h->planned) {
         run_say(r, "Stop the writes on the old master:");
         handover_reach(r, &h->old, h->from);
-        h->stopped_at = cli_clock_s();
+        h->stopped_at = clock_seconds();
         server_stop_writes(r, &h->old);
         server_await_followed(r, &h->old);
     }
@@ -73,8 +73,9 @@ static void handover_close_era(struct handover_run *h)
 static void handover_complete_new(struct handover_run *h)
 {
     struct run *r = h->r;
-    struct patience p = h->planned ? (struct patience){.began = cli_clock_s(), .limit = LAST_BIT_S}
-                                   : run_patience(r, CATCH_UP_S);
+    struct patience p = h->planned
+                            ? (struct patience){.began = clock_seconds(), .limit = LAST_BIT_S}
+                            : run_patience(r, CATCH_UP_S);
     run_look(r);
     run_say(r, "The binlog of %s ends at %s: no node acknowledges anything after that.", h->from,
             run_status(r, "committed_position"));
@@ -94,7 +95,7 @@ static void handover_decide(struct handover_run *h)
     server_await_followed(r, &h->new);
     /* Somebody may have made the old master writable again. */
     if (h->planned && !r->cli->dry_run && server_ask(r, &h->old, "SELECT @@GLOBAL.read_only")) {
-        if (!status_yes(result_value(&r->rows, 0, 0, NULL)) ||
+        if (!value_is_yes(result_value(&r->rows, 0, 0, NULL)) ||
             (server_look(r, &h->old) && gtid_brings_more(r->work.held, h->old.has))) {
             run_fail(r, "%s has not stayed read-only", h->from);
         }
@@ -110,7 +111,7 @@ static void handover_skip_cut_numbers(struct run *r, struct target *t)
     struct gtid first, newest;
     uint64_t last;
     for (size_t i = 0; t->flavour == FLAVOUR_MARIADB && i < r->changes.nrows; i++) {
-        const char *cut = cli_cell(&r->changes, i, "Cut");
+        const char *cut = rows_cell(&r->changes, i, "Cut");
         while (gtid_next_cut(&cut, &first, &last) && first.server == t->server_id &&
                server_look(r, t)) {
             if (!gtid_set_newest(t->has, first.domain, &newest) || newest.gno < last) {
@@ -132,8 +133,8 @@ static void handover_open(struct run *r, struct target *t)
     }
     /* Replicas often do not sync at each commit, so make the new master sync. Skip that if the
      * cluster has recorded a doubt that the old master was safe (see era_end.doubt). */
-    if (!cli_cell(&r->changes, 0, "Doubt")[0] &&
-        !status_yes(server_value(
+    if (!rows_cell(&r->changes, 0, "Doubt")[0] &&
+        !value_is_yes(server_value(
             r, t, "SELECT @@sync_binlog = 1 AND @@innodb_flush_log_at_trx_commit = 1"))) {
         server_change(r, t, "SET %s sync_binlog = 1, innodb_flush_log_at_trx_commit = 1",
                       t->persists ? "PERSIST" : "GLOBAL");
@@ -157,17 +158,17 @@ static void handover_move_events(struct handover_run *h)
                h->planned ? "ENABLED" : "%SIDE_DISABLED");
     for (size_t i = 0; i < r->rows.nrows; i++) {
         /* without DEFINER the event would run with our privileges from now on */
-        sql_literal(&all, "ALTER DEFINER = ", cli_cell(&r->rows, i, "User"));
-        sql_literal(&all, "@", cli_cell(&r->rows, i, "Host"));
-        sql_name(&all, " EVENT ", cli_cell(&r->rows, i, "EVENT_SCHEMA"));
-        sql_name(&all, ".", cli_cell(&r->rows, i, "EVENT_NAME"));
+        sql_literal(&all, "ALTER DEFINER = ", rows_cell(&r->rows, i, "User"));
+        sql_literal(&all, "@", rows_cell(&r->rows, i, "Host"));
+        sql_name(&all, " EVENT ", rows_cell(&r->rows, i, "EVENT_SCHEMA"));
+        sql_name(&all, ".", rows_cell(&r->rows, i, "EVENT_NAME"));
         buf_str_nul(&all, " ENABLE");
     }
     for (size_t at = 0; !all.err && at < all.len; at += strlen((char *)all.data + at) + 1) {
         const char *sql = (char *)all.data + at;
         if (!h->planned || !server_change(r, &h->new, "%s", sql)) {
             run_recover(r, "cannot enable an event");
-            cli_warn("an event does not run on %s. If it should, run there: %s", h->to, sql);
+            report_warn("an event does not run on %s. If it should, run there: %s", h->to, sql);
         }
     }
     if (h->scheduler) {
@@ -176,7 +177,8 @@ static void handover_move_events(struct handover_run *h)
                server_value(
                    r, &h->new,
                    "SELECT 1 FROM information_schema.EVENTS WHERE @@event_scheduler = 'OFF'")[0]) {
-        cli_warn("no event runs on %s until you run there: SET GLOBAL event_scheduler = ON", h->to);
+        report_warn("no event runs on %s until you run there: SET GLOBAL event_scheduler = ON",
+                    h->to);
     }
 }
 
@@ -250,7 +252,7 @@ static void handover_say_result(struct handover_run *h, bool demoted)
         return;
     }
     run_say(r, "%s", "");
-    if (!h->new.persists && !status_yes(run_setting(r, "start_read_only"))) {
+    if (!h->new.persists && !value_is_yes(run_setting(r, "start_read_only"))) {
         run_say(
             r,
             "For their next start, set read_only = OFF in the configuration file of %s, and ON in that of %s.",
@@ -283,7 +285,7 @@ static void handover_undo(struct handover_run *h)
     run_look(r);
     /* Open new connections, because the existing ones may be broken. Restore the old master first,
      * because clients are waiting for it. */
-    if (status_yes(cli_cell(&r->changes, 0, "Stops_old")) && server_open(r, &h->old, h->from) &&
+    if (value_is_yes(rows_cell(&r->changes, 0, "Stops_old")) && server_open(r, &h->old, h->from) &&
         server_claim(r, &h->old, true)) {
         if (!h->planned) { /* an earlier, unfinished handover left it read-only */
             handover_open(r, &h->old);
@@ -332,7 +334,7 @@ static void handover_drive(struct handover_run *h)
         run_say(r, "Let the clients in; from here on there is no way back:");
         handover_open(r, &h->new);
         run_record(r, "writable");
-        h->pause = cli_clock_s() - h->stopped_at;
+        h->pause = clock_seconds() - h->stopped_at;
     }
     if (step_is(h, "writable")) {
         handover_say_result(h, handover_tidy_up(h));
@@ -372,9 +374,9 @@ static void handover_await_level(struct run *r, struct target *t)
         return;
     }
     do {
-        began = cli_clock_s();
+        began = clock_seconds();
     } while (run_look_at_status(r) && server_catch_up(r, t, &p, false) &&
-             cli_clock_s() - began > CLOSE_S && run_wait(r, &p, "%s does not keep up", t->name));
+             clock_seconds() - began > CLOSE_S && run_wait(r, &p, "%s does not keep up", t->name));
     if (run_recover(r, "it does not catch up")) {
         run_fail(r, "%s is behind; --wait SECONDS waits longer for it", t->name);
     }
@@ -391,8 +393,8 @@ static void handover_check(struct handover_run *h)
             r,
             "the cluster does not get the binlog of %s. If that server is lost: holdfast source promote",
             h->from);
-    } else if (h->planned && !status_yes(run_setting(r, "protect")) &&
-               !status_yes(run_status(r, "source_status"))) {
+    } else if (h->planned && !value_is_yes(run_setting(r, "protect")) &&
+               !value_is_yes(run_status(r, "source_status"))) {
         run_fail(r, "%s is not protected. Run first: holdfast source protect %s", h->from, h->from);
     } else if (!h->planned && answers && !r->cli->force && !r->cli->unattended) {
         run_fail(
@@ -403,7 +405,7 @@ static void handover_check(struct handover_run *h)
     candidate_choose(r, &h->new, h->planned);
     if (!h->planned) {
         const char *fault = run_status(r, "source_fenced_reason");
-        if (run_ok(r) && !status_yes(run_status(r, "source_fenced")) &&
+        if (run_ok(r) && !value_is_yes(run_status(r, "source_fenced")) &&
             !cli_confirm(
                 r->cli,
                 "Careful: %s. It may have commits that the cluster lacks. Is %s dead, or out of the clients' reach?",
@@ -415,7 +417,7 @@ static void handover_check(struct handover_run *h)
         }
         return;
     }
-    if (run_ok(r) && !r->cli->dry_run && !status_yes(run_status(r, "failover_account")) &&
+    if (run_ok(r) && !r->cli->dry_run && !value_is_yes(run_status(r, "failover_account")) &&
         !cli_confirm(
             r->cli,
             "The nodes have no [failover] account. If this command is killed, clients cannot write until somebody runs holdfast source resume. Continue?")) {
@@ -425,7 +427,7 @@ static void handover_check(struct handover_run *h)
     }
     server_open(r, &h->old, h->from);
     candidate_check_master(r, &h->old);
-    h->scheduler = status_yes(server_value(r, &h->old, "SELECT @@GLOBAL.event_scheduler"));
+    h->scheduler = value_is_yes(server_value(r, &h->old, "SELECT @@GLOBAL.event_scheduler"));
     handover_await_level(r, &h->new);
 }
 
@@ -435,7 +437,7 @@ static void handover_begin(struct run *r)
     struct steps signals;
     LOCAL_BUF(address, RUN_TEXT_MAX);
     snprintf(h.from, sizeof h.from, "%s", run_status(r, "source"));
-    r->number = strtoull(cli_cell(&r->changes, 0, "Number"), NULL, 10) + 1;
+    r->number = strtoull(rows_cell(&r->changes, 0, "Number"), NULL, 10) + 1;
     handover_check(&h);
     snprintf(h.to, sizeof h.to, "%s", h.new.name);
     sql_literal(&address, "", h.to);
@@ -467,7 +469,7 @@ static void handover_begin(struct run *r)
 int cmd_source_handover(struct cli *cli)
 {
     if (!cli->best && cli->nwords != 1) {
-        return cli_usage_error("%s: name one server, or give --best", cli->command->name);
+        return report_usage("%s: name one server, or give --best", cli->command->name);
     }
     return run_command(cli, true, handover_begin);
 }
@@ -477,10 +479,10 @@ int cmd_source_handover(struct cli *cli)
 static void resume_restarted_master(struct run *r)
 {
     LOCAL_TARGET(t);
-    if (status_yes(run_setting(r, "start_read_only")) && status_yes(run_setting(r, "protect")) &&
-        server_open(r, &t, run_status(r, "source")) && server_was_restarted(r, &t) &&
-        server_claim(r, &t, false) && run_look(r) && !run_is_changing(r) &&
-        server_is_source(r, &t)) {
+    if (value_is_yes(run_setting(r, "start_read_only")) &&
+        value_is_yes(run_setting(r, "protect")) && server_open(r, &t, run_status(r, "source")) &&
+        server_was_restarted(r, &t) && server_claim(r, &t, false) && run_look(r) &&
+        !run_is_changing(r) && server_is_source(r, &t)) {
         server_await_followed(r, &t);
         server_wait_for_acks(r, &t, true);
         server_allow_writes(r, &t);
@@ -498,17 +500,17 @@ static void handover_resume(struct run *r)
         resume_restarted_master(r);
         return;
     }
-    r->number = strtoull(cli_cell(&r->changes, 0, "Number"), NULL, 10);
+    r->number = strtoull(rows_cell(&r->changes, 0, "Number"), NULL, 10);
     run_sql(r, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " TAKE", r->number, r->runner);
     if (!run_look(r)) { /* the old runner may have recorded another step before it was replaced */
         return;
     }
     steps_begin(&signals, r->cli, NULL);
-    snprintf(r->step, sizeof r->step, "%s", cli_cell(&r->changes, 0, "Step"));
-    snprintf(h.from, sizeof h.from, "%s", cli_cell(&r->changes, 0, "Old"));
-    snprintf(h.to, sizeof h.to, "%s", cli_cell(&r->changes, 0, "New"));
-    h.planned = !strcmp(cli_cell(&r->changes, 0, "Kind"), "switch");
-    h.scheduler = status_yes(cli_cell(&r->changes, 0, "Scheduler"));
+    snprintf(r->step, sizeof r->step, "%s", rows_cell(&r->changes, 0, "Step"));
+    snprintf(h.from, sizeof h.from, "%s", rows_cell(&r->changes, 0, "Old"));
+    snprintf(h.to, sizeof h.to, "%s", rows_cell(&r->changes, 0, "New"));
+    h.planned = !strcmp(rows_cell(&r->changes, 0, "Kind"), "switch");
+    h.scheduler = value_is_yes(rows_cell(&r->changes, 0, "Scheduler"));
     bool final = step_is(&h, "final") || step_is(&h, "writable"), undoing = step_is(&h, "undoing");
     run_say(r, "Change %" PRIu64 " from %s to %s was left at the step \"%s\".", r->number, h.from,
             h.to, r->step);
@@ -535,7 +537,7 @@ int cmd_source_changes(struct cli *cli)
 {
     enum { FOR_PEOPLE = 9 }; /* columns in the table for people; the later ones are for programs */
     LOCAL_RESULT(r);
-    int rv = cli_query(cli, "SHOW SOURCE CHANGES", &r);
+    int rv = node_query(&cli->node, "SHOW SOURCE CHANGES", &r);
     if (!rv && r.nrows && !cli->json) {
         out_columns(&cli->out, &r, FOR_PEOPLE, TITLES_HUMAN, 0);
     } else if (!rv) {

@@ -10,15 +10,13 @@
 
 #include "tools/cli/target.h"
 
-#define PRINTF_LIKE(n) __attribute__((format(printf, n, n + 1)))
-
 enum { RUN_TEXT_MAX = 1 << 20 /* bytes of a statement or a list */ };
 
 struct run {
     struct cli *cli;
     struct work work; /* the account on the servers, and what the cluster holds */
     char error[1600]; /* "": nothing has failed */
-    int exit;         /* exit status for `error`: an enum cli_exit */
+    int exit;         /* exit status for `error`: an enum outcome */
     /* The last answer of a server or of the cluster. The next statement overwrites it. */
     struct result rows;
     struct result status, settings, changes; /* the cluster's answers, as run_look last read them */
@@ -28,14 +26,14 @@ struct run {
     uint64_t number, runner;
     /* the last step that was recorded in the cluster; "": no handover is being run */
     char step[16];
-    double recorded_at; /* when the cluster last heard from this program (cli_clock_s) */
+    double recorded_at; /* when the cluster last heard from this program (clock_seconds) */
     bool must_finish;   /* signals are ignored: the handover is being finished or undone */
 };
 
 /* ---- handover_cluster.c: errors, waiting, and the cluster ---- */
 
 /* Connects to a node, calls run_look and then `body`, and prints the error. Returns an enum
- * cli_exit. logs_in: `body` logs in to database servers, so their password is needed. */
+ * outcome. logs_in: `body` logs in to database servers, so their password is needed. */
 int run_command(struct cli *cli, bool logs_in, void (*body)(struct run *r));
 
 static inline bool run_ok(const struct run *r)
@@ -51,7 +49,7 @@ void run_say(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* one l
 void run_done(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 
 struct patience {
-    /* In seconds. began: start of the wait (cli_clock_s). limit: how long it may take. shown_at:
+    /* In seconds. began: start of the wait (clock_seconds). limit: how long it may take. shown_at:
      * how long it had taken when progress was last printed. */
     double began, limit, shown_at;
 };
@@ -96,8 +94,6 @@ bool server_change(struct run *r, struct target *t, const char *fmt, ...) PRINTF
 /* Runs a statement that makes the server's clients wait until it gets its lock. It is cancelled
  * after 200 ms, and tried a few times. */
 bool server_lock_quickly(struct run *r, struct target *t, const char *sql);
-/* appends `before`, then the name in backquotes */
-void sql_name(struct buf *b, const char *before, const char *name);
 
 /* Takes a named lock on the server, so that no other holdfast process changes the server's role.
  * by_force: if another process holds the lock, kills its connection. */

@@ -26,7 +26,7 @@ bool run_fail(struct run *r, const char *fmt, ...)
         va_start(ap, fmt);
         vsnprintf(r->error, sizeof r->error, fmt, ap);
         va_end(ap);
-        r->exit = CLI_SERVER;
+        r->exit = OUTCOME_FAILED;
     }
     return false;
 }
@@ -35,7 +35,7 @@ bool run_recover(struct run *r, const char *what)
 {
     bool failed = !run_ok(r);
     if (failed && what) {
-        cli_warn("%s: %s", what, r->error);
+        report_warn("%s: %s", what, r->error);
     }
     r->error[0] = 0;
     return failed;
@@ -65,14 +65,14 @@ void run_done(const struct run *r, const char *fmt, ...)
 
 struct patience run_patience(const struct run *r, double seconds)
 {
-    return (struct patience){.began = cli_clock_s(),
+    return (struct patience){.began = clock_seconds(),
                              .limit = r->cli->wait ? r->cli->wait : seconds};
 }
 
 bool run_wait(struct run *r, struct patience *p, const char *what, ...)
 {
     enum { SOON_US = 4000, LATER_US = 100000 }; /* clients may be waiting, so look often at first */
-    double waited = cli_clock_s() - p->began;
+    double waited = clock_seconds() - p->began;
     LOCAL_BUF(text, RUN_TEXT_MAX);
     BUF_FORMAT(&text, what);
     if (waited >= p->limit) {
@@ -90,8 +90,8 @@ bool run_wait(struct run *r, struct patience *p, const char *what, ...)
 
 static bool run_query(struct run *r, const char *sql, struct result *result)
 {
-    double end = cli_clock_s() + (r->runner ? LEADER_S : 3);
-    for (unsigned lost = 0; run_ok(r); cli_nap()) {
+    double end = clock_seconds() + (r->runner ? LEADER_S : 3);
+    for (unsigned lost = 0; run_ok(r); clock_nap()) {
         struct errmsg em = {"no node can be reached"};
         int rv = cli_try(r->cli, sql, result, &em);
         /* 1105: no leader, or no majority; 1053: the node is stopping */
@@ -101,7 +101,8 @@ static bool run_query(struct run *r, const char *sql, struct result *result)
         if (!rv) {
             return true;
         }
-        if (rv == CLI_CONNECT ? ++lost == CONNECT_TRIES : !passing || cli_clock_s() >= end) {
+        if (rv == OUTCOME_UNREACHABLE ? ++lost == CONNECT_TRIES
+                                      : !passing || clock_seconds() >= end) {
             run_fail(r, "%s", em.text);
             r->exit = rv;
         }
@@ -131,7 +132,7 @@ const char *run_status(const struct run *r, const char *name)
 
 const char *run_setting(const struct run *r, const char *name)
 {
-    const char *value = status_find(&r->settings, "", name);
+    const char *value = rows_find(&r->settings, "", name);
     return value ? value : "";
 }
 
@@ -163,8 +164,8 @@ bool run_look(struct run *r)
 bool run_find_change(const struct run *r, uint32_t server_id, size_t *row)
 {
     for (*row = 0; *row < r->changes.nrows; ++*row) {
-        const char *step = cli_cell(&r->changes, *row, "Step");
-        if (strtoul(cli_cell(&r->changes, *row, "Server_id"), NULL, 10) == server_id &&
+        const char *step = rows_cell(&r->changes, *row, "Step");
+        if (strtoul(rows_cell(&r->changes, *row, "Server_id"), NULL, 10) == server_id &&
             (!strcmp(step, "final") || !strcmp(step, "writable") || !strcmp(step, "done"))) {
             return true;
         }
@@ -174,14 +175,14 @@ bool run_find_change(const struct run *r, uint32_t server_id, size_t *row)
 
 bool run_is_changing(const struct run *r)
 {
-    const char *step = cli_cell(&r->changes, 0, "Step");
+    const char *step = rows_cell(&r->changes, 0, "Step");
     return step[0] && strcmp(step, "done") != 0 && strcmp(step, "undone") != 0;
 }
 
 struct gtid_set *run_find_cut(const struct run *r, const struct gtid_set *has)
 {
     for (size_t i = 0; has && i < r->changes.nrows; i++) {
-        LOCAL_GTIDS(cut) = gtid_find_cut(cli_cell(&r->changes, i, "Cut"), has);
+        LOCAL_GTIDS(cut) = gtid_find_cut(rows_cell(&r->changes, i, "Cut"), has);
         /* On MySQL, ignore cut GTIDs that the cluster holds: a person may have committed empty
          * transactions with these GTIDs on all servers. */
         if (cut &&
@@ -198,7 +199,7 @@ static bool run_send_step(struct run *r, const char *step)
     char sql[128];
     snprintf(sql, sizeof sql, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " STEP %s",
              r->number, r->runner, step);
-    r->recorded_at = cli_clock_s();
+    r->recorded_at = clock_seconds();
     return r->cli->dry_run ? run_ok(r) : run_query(r, sql, &answer);
 }
 
@@ -220,19 +221,19 @@ bool run_show_life(struct run *r)
     if (!r->must_finish && steps_interrupted()) {
         return run_fail(r, "interrupted");
     }
-    return r->step[0] && cli_clock_s() >= r->recorded_at + 1 ? run_send_step(r, r->step)
-                                                             : run_ok(r);
+    return r->step[0] && clock_seconds() >= r->recorded_at + 1 ? run_send_step(r, r->step)
+                                                               : run_ok(r);
 }
 
 int run_command(struct cli *cli, bool logs_in, void (*body)(struct run *r))
 {
     struct run r = {.cli = cli,
                     .work = {.cli = cli},
-                    .rows = cli_result(),
-                    .status = cli_result(),
-                    .settings = cli_result(),
-                    .changes = cli_result()};
-    int rv = logs_in ? work_begin(&r.work) : cli_connect(cli);
+                    .rows = rows_new(),
+                    .status = rows_new(),
+                    .settings = rows_new(),
+                    .changes = rows_new()};
+    int rv = logs_in ? work_begin(&r.work) : node_connect(&cli->node);
     if (!rv && run_look(&r)) {
         if (getrandom(&r.runner, sizeof r.runner, 0) != sizeof r.runner) {
             run_fail(&r, "no random numbers are available");
@@ -244,5 +245,5 @@ int run_command(struct cli *cli, bool logs_in, void (*body)(struct run *r))
     result_free(&r.status);
     result_free(&r.settings);
     result_free(&r.changes);
-    return run_ok(&r) ? rv : cli_fail(r.exit, "%s", r.error);
+    return run_ok(&r) ? rv : report_fail(r.exit, "%s", r.error);
 }

@@ -25,15 +25,6 @@ enum {
 
 /* ---- statements ---- */
 
-void sql_name(struct buf *b, const char *before, const char *name)
-{
-    buf_printf(b, "%s`", before);
-    for (; *name; name++) {
-        buf_printf(b, "%s%c", *name == '`' ? "`" : "", *name);
-    }
-    buf_str(b, "`");
-}
-
 static bool server_failed(struct run *r, struct target *t, int rv, const struct errmsg *em)
 {
     if (rv != E_PEER && rv != E_DENIED) {
@@ -51,13 +42,14 @@ static bool server_is_usable(struct run *r, const struct target *t)
 
 static bool server_run(struct run *r, struct target *t, const char *sql)
 {
-    unsigned limit = strncmp(sql, "STOP ", 5) ? r->cli->timeout + r->cli->patience : STOP_S;
+    unsigned limit = strncmp(sql, "STOP ", 5) ? r->cli->node.timeout + r->cli->node.extra_time
+                                              : STOP_S;
     struct errmsg em;
     result_reset(&r->rows);
     if (!server_is_usable(r, t)) {
         return false;
     }
-    conn_set_patience(t->conn, 1000);
+    conn_set_timeout(t->conn, 1000);
     int rv = conn_query(t->conn, sql, &r->rows, &em);
     for (unsigned s = 1; rv == E_TIMEOUT && s < limit && run_show_life(r); s++) {
         rv = conn_await(t->conn, &r->rows, &em);
@@ -65,7 +57,7 @@ static bool server_run(struct run *r, struct target *t, const char *sql)
     if (rv == E_TIMEOUT) {
         (void)err_set(&em, rv, "no answer within %u s", limit);
     }
-    conn_set_patience(t->conn, r->cli->timeout * 1000);
+    conn_set_timeout(t->conn, r->cli->node.timeout * 1000);
     return !rv || server_failed(r, t, rv, &em);
 }
 
@@ -117,9 +109,9 @@ static bool server_connect(struct run *r, struct target *t, const char *address)
 static void server_find_plugin(struct run *r, struct target *t)
 {
     server_ask(r, t, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%\\_enabled'");
-    t->plugin = status_find(&r->rows, "", "rpl_semi_sync_source_enabled")   ? "rpl_semi_sync_source"
-                : status_find(&r->rows, "", "rpl_semi_sync_master_enabled") ? "rpl_semi_sync_master"
-                                                                            : NULL;
+    t->plugin = rows_find(&r->rows, "", "rpl_semi_sync_source_enabled")   ? "rpl_semi_sync_source"
+                : rows_find(&r->rows, "", "rpl_semi_sync_master_enabled") ? "rpl_semi_sync_master"
+                                                                          : NULL;
 }
 
 bool server_open(struct run *r, struct target *t, const char *address)
@@ -138,7 +130,7 @@ bool server_open(struct run *r, struct target *t, const char *address)
         "SET SESSION lock_wait_timeout = 1, autocommit = 1, sql_mode = '', time_zone = '+00:00'");
     t->server_id = (uint32_t)strtoul(server_value(r, t, "SELECT @@GLOBAL.server_id"), NULL, 10);
     if (t->flavour == FLAVOUR_MARIADB && server_ask(r, t, "SHOW ALL SLAVES STATUS") &&
-        (r->rows.nrows > 1 || cli_cell(&r->rows, 0, "Connection_name")[0])) {
+        (r->rows.nrows > 1 || rows_cell(&r->rows, 0, "Connection_name")[0])) {
         return run_fail(r, "%s replicates over a named connection; change its role by hand",
                         t->name);
     }
@@ -157,10 +149,10 @@ bool server_lock_quickly(struct run *r, struct target *t, const char *sql)
         return run_ok(r);
     }
     for (unsigned i = 0; i < LOCK_TRIES && server_is_usable(r, t); i++) {
-        conn_set_patience(t->conn, LOCK_MS);
+        conn_set_timeout(t->conn, LOCK_MS);
         int rv = conn_query(t->conn, sql, &answer, &em);
         bool late = rv == E_TIMEOUT;
-        conn_set_patience(t->conn, r->cli->timeout * 1000);
+        conn_set_timeout(t->conn, r->cli->node.timeout * 1000);
         if (late) {
             server_ask(r, &second, "KILL QUERY %lu", id);
             rv = conn_await(t->conn, &answer, &em);
@@ -194,7 +186,7 @@ bool server_claim(struct run *r, struct target *t, bool by_force)
     if (other && by_force && run_show_life(r) && !server_change(r, t, "KILL %lu", other)) {
         run_recover(r, NULL); /* that connection may have ended by itself */
     }
-    if (!status_yes(server_value(r, t, "SELECT GET_LOCK('holdfast_role', 3)"))) {
+    if (!value_is_yes(server_value(r, t, "SELECT GET_LOCK('holdfast_role', 3)"))) {
         run_fail(r, "another holdfast command is working on %s", t->name);
     }
     r->recorded_at = 0;
@@ -217,7 +209,7 @@ static uint64_t server_counter(struct run *r, struct target *t, const char *pref
                                const char *name)
 {
     server_ask(r, t, "SHOW GLOBAL STATUS LIKE '%s%s'", prefix, name);
-    return strtoull(cli_cell(&r->rows, 0, "Value"), NULL, 10);
+    return strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10);
 }
 
 bool server_has_no_waiting_commits(struct run *r, struct target *t)
@@ -237,7 +229,7 @@ bool server_install_plugin(struct run *r, struct target *t)
     if (t->plugin || !run_ok(r)) {
         return run_ok(r);
     }
-    bool super = status_yes(server_value(r, t, "SELECT @@GLOBAL.super_read_only"));
+    bool super = value_is_yes(server_value(r, t, "SELECT @@GLOBAL.super_read_only"));
     if (super) { /* INSTALL PLUGIN needs super_read_only off; read_only stays on */
         server_change(r, t, "SET GLOBAL super_read_only = OFF");
     }
@@ -285,7 +277,7 @@ bool server_await_followed(struct run *r, struct target *t)
     server_look(r, t);
     while (!r->cli->dry_run && run_look_at_status(r)) {
         const char *phase = run_status(r, "source_phase"), *error = run_status(r, "source_error");
-        if (server_is_source(r, t) && status_yes(run_status(r, "source_registered")) &&
+        if (server_is_source(r, t) && value_is_yes(run_status(r, "source_registered")) &&
             !gtid_brings_more(r->work.held, t->has)) {
             return true;
         }
@@ -294,7 +286,7 @@ bool server_await_followed(struct run *r, struct target *t)
         }
         /* the cluster is still copying the server's binlog: extend the time limit */
         if (strcmp(run_status(r, "source_lag"), "0") != 0) {
-            p.limit = cli_clock_s() - p.began + FOLLOW_S;
+            p.limit = clock_seconds() - p.began + FOLLOW_S;
         }
         run_wait(r, &p, "the cluster does not follow %s yet (%s)", t->name,
                  error[0] ? error : phase);
@@ -309,13 +301,13 @@ bool server_set_read_only(struct run *r, struct target *t)
     const char *name = t->flavour == FLAVOUR_MYSQL ? "super_read_only" : "read_only";
     char sql[64];
     snprintf(sql, sizeof sql, "SET GLOBAL %s = ON", name);
-    return status_yes(server_value(r, t, "SELECT @@GLOBAL.%s", name)) ||
+    return value_is_yes(server_value(r, t, "SELECT @@GLOBAL.%s", name)) ||
            server_lock_quickly(r, t, sql);
 }
 
 bool server_stop_writes(struct run *r, struct target *t)
 {
-    if (status_yes(server_value(r, t, "SELECT @@GLOBAL.event_scheduler"))) {
+    if (value_is_yes(server_value(r, t, "SELECT @@GLOBAL.event_scheduler"))) {
         server_change(r, t, "SET GLOBAL event_scheduler = OFF");
     }
     server_set_read_only(r, t);
@@ -359,7 +351,7 @@ bool server_start_read_only(struct run *r, struct target *t)
 
 bool server_allow_writes(struct run *r, struct target *t)
 {
-    bool only_now = status_yes(run_setting(r, "start_read_only"));
+    bool only_now = value_is_yes(run_setting(r, "start_read_only"));
     if (t->locked) {
         t->locked = !server_change(r, t, "UNLOCK TABLES");
     }
@@ -377,7 +369,7 @@ bool server_find_node(struct run *r, const struct target *t)
 {
     const char *text = r->cli->via ? r->cli->via : run_status(r, "address");
     struct env_addr server, *via = &r->work.via;
-    if (env_addr_parse(text, CLI_PORT, via, NULL) || via->is_path ||
+    if (env_addr_parse(text, NODE_PORT, via, NULL) || via->is_path ||
         (!r->cli->via && !env_addr_parse(t->name, TARGET_PORT, &server, NULL) &&
          env_host_is_loopback(via->host) && !env_host_is_loopback(server.host))) {
         run_fail(
@@ -457,19 +449,19 @@ bool server_catch_up(struct run *r, struct target *t, struct patience *p, bool m
     /* Seconds without progress after which the server's source counts as dead, even if the
      * connection looks good. */
     const double STALL_S = 1;
-    double moved_at = cli_clock_s();
+    double moved_at = clock_seconds();
     uint64_t before = 0;
     while (server_look(r, t)) {
         struct difference d = work_compare(&r->work, t);
         bool complete = gtid_set_is_empty(d.lacking);
         uint64_t lacks = d.n_lacking;
         difference_free(&d);
-        moved_at = lacks != before ? cli_clock_s() : moved_at;
+        moved_at = lacks != before ? clock_seconds() : moved_at;
         before = lacks;
         if (complete) {
             return true;
         }
-        if (may_point && !t->busy && (!t->running || cli_clock_s() - moved_at >= STALL_S)) {
+        if (may_point && !t->busy && (!t->running || clock_seconds() - moved_at >= STALL_S)) {
             may_point = false;
             if (server_follow_node(r, t) && r->cli->dry_run) {
                 return true;

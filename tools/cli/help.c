@@ -125,7 +125,7 @@ int cmd_help(struct cli *cli)
     size_t used = 0;
     if (cli->nwords == 0) {
         help_program(&cli->out);
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     const struct command *c = command_find(cli->words, cli->nwords, &used);
     if (c && used == cli->nwords) {
@@ -133,11 +133,11 @@ int cmd_help(struct cli *cli)
     } else if (cli->nwords == 1 && command_is_group(cli->words[0])) {
         help_group(&cli->out, cli->words[0]);
     } else {
-        return cli_usage_error("unknown command '%s%s%s'; holdfast --help lists the commands",
-                               cli->words[0], cli->nwords > 1 ? " " : "",
-                               cli->nwords > 1 ? cli->words[1] : "");
+        return report_usage("unknown command '%s%s%s'; holdfast --help lists the commands",
+                            cli->words[0], cli->nwords > 1 ? " " : "",
+                            cli->nwords > 1 ? cli->words[1] : "");
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* ---- scripts for completion ---- */
@@ -332,7 +332,7 @@ int cmd_completion(struct cli *cli)
     } else if (strcmp(shell, "zsh") == 0) {
         completion_put_zsh_script(&cli->out);
     } else {
-        return cli_usage_error("completion: unknown shell '%s'; supported: bash, zsh", shell);
+        return report_usage("completion: unknown shell '%s'; supported: bash, zsh", shell);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }

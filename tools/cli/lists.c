@@ -58,11 +58,11 @@ static int lists_move_leader(struct cli *cli, const char *sql)
     LOCAL_RESULT(r);
     struct errmsg em = {""};
     int rv = cli_try(cli, sql, &r, &em);
-    if (rv != CLI_SERVER || !cli->conn) {
+    if (rv != OUTCOME_FAILED || !cli->node.conn) {
         return rv;
     }
-    return strstr(em.text, "did not become the leader") ? cli_query(cli, sql, &r)
-                                                        : cli_fail(rv, "%s", em.text);
+    return strstr(em.text, "did not become the leader") ? node_query(&cli->node, sql, &r)
+                                                        : report_fail(rv, "%s", em.text);
 }
 
 int cmd_member_lead(struct cli *cli)
@@ -70,9 +70,9 @@ int cmd_member_lead(struct cli *cli)
     char sql[64] = "ALTER CLUSTER LEADER", before[24], now[24], done[80];
     const char *to = cli->nwords ? cli->words[0] : NULL;
     unsigned long id;
-    if (to && cli_read_number(to, LONG_MAX, &id)) {
-        return cli_usage_error(
-            "member lead: invalid node id '%s'; holdfast member list shows the ids", to);
+    if (to && input_read_number(to, LONG_MAX, &id)) {
+        return report_usage("member lead: invalid node id '%s'; holdfast member list shows the ids",
+                            to);
     }
     if (to) {
         snprintf(sql, sizeof sql, "ALTER CLUSTER LEADER %s", to);
@@ -84,12 +84,12 @@ int cmd_member_lead(struct cli *cli)
         if (strcmp(now, "0") && strcmp(now, before)) {
             snprintf(done, sizeof done, "Node %s leads.", now);
             cli_done(cli, done);
-            return CLI_OK;
+            return OUTCOME_OK;
         }
         usleep(SWITCH_LOOK_US);
     }
     return rv ? rv
-              : cli_server_error(
+              : report_error(
                     "member lead: node %s still leads after %d s; holdfast status shows whether the other node is reachable and has caught up",
                     before, SWITCH_S);
 }
@@ -97,8 +97,8 @@ int cmd_member_lead(struct cli *cli)
 /* Does row `i` of the alarms name an errant replica, and has nobody acknowledged it yet? */
 static bool lists_is_errant_alarm(const struct result *r, size_t i)
 {
-    return !strcmp(cli_cell(r, i, "Kind"), "errant_replica") &&
-           !status_yes(result_get(r, i, "Acknowledged")) && result_get(r, i, "Source") &&
+    return !strcmp(rows_cell(r, i, "Kind"), "errant_replica") &&
+           !value_is_yes(result_get(r, i, "Acknowledged")) && result_get(r, i, "Source") &&
            result_get(r, i, "Text");
 }
 
@@ -139,10 +139,10 @@ int cmd_replica_list(struct cli *cli)
     LOCAL_RESULT(r);
     LOCAL_RESULT(alarms);
     struct errmsg em = {""};
-    int rv = cli_query(cli, "SHOW CLUSTER REPLICAS", &r);
+    int rv = node_query(&cli->node, "SHOW CLUSTER REPLICAS", &r);
     int heard = rv ? rv : cli_try(cli, "SHOW ALARMS", &alarms, &em);
     bool told = !heard;
-    rv = heard == CLI_SERVER ? rv : heard;
+    rv = heard == OUTCOME_FAILED ? rv : heard;
     if (!rv && cli->json) {
         struct json j = json_begin(&cli->out, '{');
         json_rows(&j, "replicas", &r);
@@ -167,9 +167,9 @@ int cmd_alarm_ack(struct cli *cli)
     char sql[64];
     const char *id = cli->words[0];
     unsigned long number;
-    if (cli_read_number(id, LONG_MAX, &number)) {
-        return cli_usage_error(
-            "alarm ack: invalid alarm id '%s'; holdfast alarm list shows the ids", id);
+    if (input_read_number(id, LONG_MAX, &number)) {
+        return report_usage("alarm ack: invalid alarm id '%s'; holdfast alarm list shows the ids",
+                            id);
     }
     snprintf(sql, sizeof sql, "ACKNOWLEDGE ALARM %s", id);
     return cli_change(cli, sql, "The alarm is acknowledged.");
@@ -228,7 +228,7 @@ static int lists_read_events(struct cli *cli, unsigned long limit, struct result
                                : cli->nwords ? cli->words[0]
                                              : NULL,
                                from, limit, &sql);
-        rv = cli_query(cli, buf_cstr(&sql), r);
+        rv = node_query(&cli->node, buf_cstr(&sql), r);
         const char *end = result_get(r, 0, "End_log_pos"), *name = result_get(r, 0, "Log_name");
         early = !rv && cli->since && r->nrows == 1 && r->warnings && end && name;
         if (early) {
@@ -251,12 +251,12 @@ int cmd_log_events(struct cli *cli)
         cli_print_rows(cli, &r, "There are no events there.");
     }
     if (next) {
-        cli_fail(0, "more events follow: holdfast log events %s --from %s%s%s%s",
-                 cli->nwords && !cli->since ? cli->words[0]
-                 : name                     ? name
-                                            : "",
-                 next, cli->since ? " --since '" : "", cli->since ? cli->since : "",
-                 cli->since ? "'" : "");
+        report_note("more events follow: holdfast log events %s --from %s%s%s%s",
+                    cli->nwords && !cli->since ? cli->words[0]
+                    : name                     ? name
+                                               : "",
+                    next, cli->since ? " --since '" : "", cli->since ? cli->since : "",
+                    cli->since ? "'" : "");
     } else if (!rv && r.warnings) {
         cli_warnings(cli);
     }
@@ -265,11 +265,11 @@ int cmd_log_events(struct cli *cli)
 
 static void lists_print_verdict(struct buf *b, const struct result *r)
 {
-    const char *what = cli_cell(r, 0, "What");
-    out_text(b, "", cli_cell(r, 0, "Log_name"), ": ");
-    out_text(b, "", cli_cell(r, 0, "Size"), " bytes, ");
-    out_text(b, "", cli_cell(r, 0, "Events"), " events, ");
-    out_text(b, "", cli_cell(r, 0, "State"), what[0] ? ": " : "");
+    const char *what = rows_cell(r, 0, "What");
+    out_text(b, "", rows_cell(r, 0, "Log_name"), ": ");
+    out_text(b, "", rows_cell(r, 0, "Size"), " bytes, ");
+    out_text(b, "", rows_cell(r, 0, "Events"), " events, ");
+    out_text(b, "", rows_cell(r, 0, "State"), what[0] ? ": " : "");
     out_text(b, "", what, "\n");
 }
 
@@ -282,7 +282,7 @@ static void lists_set_patience(struct cli *cli, uint64_t bytes)
     enum { SLOW_DISK = 4, LONGEST = 1000000 };
     uint64_t rate = cli->has_rate && cli->rate > 0 && cli->rate < SLOW_DISK ? cli->rate : SLOW_DISK;
     uint64_t seconds = (bytes >> 20) / rate;
-    cli->patience = seconds < LONGEST ? (unsigned)seconds : LONGEST;
+    cli->node.extra_time = seconds < LONGEST ? (unsigned)seconds : LONGEST;
 }
 
 /* Verifies one file and prints the result, or adds it to the list `j`. *sound is set to true if the
@@ -299,11 +299,11 @@ static int lists_verify_file(struct cli *cli, const char *era, const char *name,
         buf_printf(&sql, " RATE %lu", cli->rate);
     }
     buf_str(&sql, cli->rebuild ? " REBUILD" : "");
-    int rv = cli_query(cli, buf_cstr(&sql), &r);
+    int rv = node_query(&cli->node, buf_cstr(&sql), &r);
     if (!rv && (r.nrows != 1 || r.ncols < 6)) {
-        rv = cli_server_error("log verify: the node's answer for %s is invalid", name);
+        rv = report_error("log verify: the node's answer for %s is invalid", name);
     } else if (!rv) {
-        const char *state = cli_cell(&r, 0, "State");
+        const char *state = rows_cell(&r, 0, "State");
         *sound = !strcmp(state, "sound") || !strcmp(state, "index rebuilt");
         if (j) {
             json_row(j, &r, 0);
@@ -316,7 +316,7 @@ static int lists_verify_file(struct cli *cli, const char *era, const char *name,
 
 static uint64_t lists_file_size(const struct result *files, size_t row)
 {
-    return strtoull(cli_cell(files, row, "File_size"), NULL, 10);
+    return strtoull(rows_cell(files, row, "File_size"), NULL, 10);
 }
 
 /* Replaces the last line of the terminal by the progress:
@@ -348,13 +348,13 @@ static int lists_verify_files(struct cli *cli, const struct result *files, struc
         total += lists_file_size(files, i);
     }
     for (size_t i = 0; !rv && i < files->nrows; i++) {
-        const char *name = cli_cell(files, i, "Log_name");
+        const char *name = rows_cell(files, i, "Log_name");
         bool sound = false;
         if (terminal) {
             lists_show_progress(done, total, name);
         }
         lists_set_patience(cli, lists_file_size(files, i));
-        rv = lists_verify_file(cli, cli_cell(files, i, "Era"), name, j, &sound);
+        rv = lists_verify_file(cli, rows_cell(files, i, "Era"), name, j, &sound);
         *bad += !rv && !sound;
         done += lists_file_size(files, i);
     }
@@ -369,9 +369,9 @@ int cmd_log_verify(struct cli *cli)
     LOCAL_RESULT(files);
     struct json j;
     size_t bad = 0;
-    int rv = cli_query(cli, "SHOW ALL BINARY LOGS", &files);
+    int rv = node_query(&cli->node, "SHOW ALL BINARY LOGS", &files);
     if (!rv && files.ncols < 3) {
-        rv = cli_server_error("log verify: the node's list of files is invalid");
+        rv = report_error("log verify: the node's list of files is invalid");
     }
     if (!rv && cli->json) {
         j = json_begin(&cli->out, '[');
@@ -382,7 +382,7 @@ int cmd_log_verify(struct cli *cli)
     } else if (!rv && files.nrows == 0) {
         buf_str(&cli->out, "There are no binlog files yet.\n");
     }
-    return rv || !bad ? rv : cli_server_error("log verify: %zu of the files have errors", bad);
+    return rv || !bad ? rv : report_error("log verify: %zu of the files have errors", bad);
 }
 
 /* Appends the beginning of the PURGE statement. `to` is a file name; "2/mysql-bin.000007" is the
@@ -402,11 +402,11 @@ static int lists_run_purge(struct cli *cli, const char *sql)
 {
     LOCAL_RESULT(r);
     bool nothing = false;
-    int rv = cli_query(cli, sql, &r);
+    int rv = node_query(&cli->node, sql, &r);
     if (!rv && r.warnings && !cli_try(cli, "SHOW WARNINGS", &r, NULL)) {
         for (size_t i = 0; i < r.nrows; i++) {
-            const char *text = cli_cell(&r, i, "Message");
-            cli_warn("%s", text);
+            const char *text = rows_cell(&r, i, "Message");
+            report_warn("%s", text);
             nothing = nothing || strstr(text, "; purged 0 of ");
         }
     }
@@ -423,7 +423,7 @@ int cmd_log_purge(struct cli *cli)
     char ago[32];
     int rv;
     if (!cli->to == !cli->before) {
-        return cli_usage_error("log purge: give either --to FILE or --before TIME");
+        return report_usage("log purge: give either --to FILE or --before TIME");
     }
     if (cli->to) {
         lists_put_purge_to(&sql, cli->to);
@@ -447,11 +447,11 @@ int cmd_log_purge(struct cli *cli)
 int cmd_gtid_show(struct cli *cli)
 {
     LOCAL_RESULT(r);
-    int rv = cli_query(cli, "SHOW STATUS LIKE 'Holdfast_gtid_executed'", &r);
+    int rv = node_query(&cli->node, "SHOW STATUS LIKE 'Holdfast_gtid_executed'", &r);
     const char *set = rv ? NULL : status_get(&r, "gtid_executed");
     if (!rv && !set) {
-        rv = cli_server_error("this is not a Holdfast node: the server calls itself %s",
-                              conn_version(cli->conn));
+        rv = report_error("this is not a Holdfast node: the server calls itself %s",
+                          conn_version(cli->node.conn));
     } else if (!rv && cli->json) {
         struct json j = json_begin(&cli->out, '{');
         json_str(&j, "executed", set);
@@ -466,15 +466,14 @@ int cmd_gtid_show(struct cli *cli)
 
 static int lists_read_stdin(struct buf *sql)
 {
-    int rv = cli_read_all(STDIN_FILENO, sql);
+    int rv = input_read_all(STDIN_FILENO, sql);
     if (rv) {
-        return rv == E_TOOBIG
-                   ? cli_usage_error("sql: the statement is too long")
-                   : cli_usage_error("sql: cannot read the statement: %s", strerror(errno));
+        return rv == E_TOOBIG ? report_usage("sql: the statement is too long")
+                              : report_usage("sql: cannot read the statement: %s", strerror(errno));
     }
     return memchr(buf_cstr(sql), 0, sql->len)
-               ? cli_usage_error("sql: the statement contains a NUL byte")
-               : CLI_OK;
+               ? report_usage("sql: the statement contains a NUL byte")
+               : OUTCOME_OK;
 }
 
 static int lists_read_statement(const struct cli *cli, struct buf *sql)
@@ -486,7 +485,7 @@ static int lists_read_statement(const struct cli *cli, struct buf *sql)
         buf_str(sql, i ? " " : "");
         buf_str(sql, cli->words[i]);
     }
-    return sql->err ? cli_usage_error("sql: the statement is too long") : CLI_OK;
+    return sql->err ? report_usage("sql: the statement is too long") : OUTCOME_OK;
 }
 
 /* Removes spaces, ';' and \G from the end. True: there was a \G. */
@@ -535,8 +534,8 @@ int cmd_sql(struct cli *cli)
     int rv = lists_read_statement(cli, &sql);
     if (!rv) {
         vertical = lists_trim_statement(&sql);
-        rv = sql.len ? cli_query(cli, buf_cstr(&sql), &r)
-                     : cli_usage_error("sql: the statement is empty");
+        rv = sql.len ? node_query(&cli->node, buf_cstr(&sql), &r)
+                     : report_usage("sql: the statement is empty");
     }
     if (!rv && r.warnings) {
         cli_warnings(cli);
@@ -563,7 +562,7 @@ int cmd_setting_set(struct cli *cli)
     static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
     size_t n = value ? (size_t)(value - text) : 0;
     if (n == 0 || strspn(text, letters) != n || !value[1]) {
-        return cli_usage_error(
+        return report_usage(
             "setting set: '%s' is not NAME=VALUE; holdfast setting list shows the names", text);
     }
     LOCAL_SECRET(sql, 4096);
@@ -573,7 +572,7 @@ int cmd_setting_set(struct cli *cli)
     } else {
         sql_literal(&sql, "", value + 1);
     }
-    return sql.err ? cli_usage_error("setting set: the value is too long")
+    return sql.err ? report_usage("setting set: the value is too long")
                    : cli_change(cli, buf_cstr(&sql), "The setting is changed.");
 }
 
@@ -598,7 +597,7 @@ static struct gtid_set *setting_parse_gtids(const char *text, const char *what,
     }
     struct gtid_set *set = gtid_set_new(flavour);
     if (gtid_set_parse(set, text, strlen(text), &em)) {
-        cli_usage_error("%s: %s", what, em.text);
+        report_usage("%s: %s", what, em.text);
         gtid_set_free(set);
         return NULL;
     }
@@ -608,14 +607,14 @@ static struct gtid_set *setting_parse_gtids(const char *text, const char *what,
 static int setting_ask_held(struct cli *cli, enum flavour flavour, struct gtid_set **held)
 {
     LOCAL_RESULT(r);
-    int rv = cli_query(cli, "SHOW STATUS LIKE 'Holdfast_gtid_executed'", &r);
+    int rv = node_query(&cli->node, "SHOW STATUS LIKE 'Holdfast_gtid_executed'", &r);
     const char *text = rv ? NULL : status_get(&r, "gtid_executed");
     if (!rv) {
         bool other = text && *text && (strchr(text, ':') != NULL) != (flavour == FLAVOUR_MYSQL);
         *held = text && !other ? setting_parse_gtids(text, "the node's GTIDs", flavour) : NULL;
-        rv = *held   ? CLI_OK
-             : other ? cli_usage_error("the cluster holds GTIDs of the other flavour: %.80s", text)
-                     : cli_server_error("the node did not send its GTIDs");
+        rv = *held   ? OUTCOME_OK
+             : other ? report_usage("the cluster holds GTIDs of the other flavour: %.80s", text)
+                     : report_error("the node did not send its GTIDs");
     }
     return rv;
 }
@@ -633,7 +632,7 @@ int cmd_gtid_missing(struct cli *cli)
 {
     struct gtid_set *given = setting_parse_gtids(cli->words[0], "gtid missing", FLAVOUR_NONE),
                     *held = NULL;
-    int rv = given ? setting_ask_held(cli, gtid_set_flavour(given), &held) : CLI_USAGE;
+    int rv = given ? setting_ask_held(cli, gtid_set_flavour(given), &held) : OUTCOME_USAGE;
     if (!rv) {
         LOCAL_BUF(here, SET_TEXT_MAX);
         LOCAL_BUF(there, SET_TEXT_MAX);
@@ -658,7 +657,7 @@ int cmd_gtid_wait(struct cli *cli)
 {
     LOCAL_GTIDS(set) = setting_parse_gtids(cli->words[0], "gtid wait", FLAVOUR_NONE);
     if (!set) {
-        return CLI_USAGE;
+        return OUTCOME_USAGE;
     }
     LOCAL_SECRET(sql, SET_TEXT_MAX);
     LOCAL_RESULT(r);
@@ -666,13 +665,13 @@ int cmd_gtid_wait(struct cli *cli)
                 gtid_set_flavour(set) == FLAVOUR_MYSQL ? "SELECT WAIT_FOR_EXECUTED_GTID_SET("
                                                        : "SELECT MASTER_GTID_WAIT(",
                 cli->words[0]);
-    buf_printf(&sql, ", %u) AS answer", cli->timeout);
-    cli->patience = WAIT_PATIENCE;
-    int rv = cli_query(cli, buf_cstr(&sql), &r);
-    if (!rv && strcmp(cli_cell(&r, 0, "answer"), "0") != 0) {
-        rv = cli_server_error(
+    buf_printf(&sql, ", %u) AS answer", cli->node.timeout);
+    cli->node.extra_time = WAIT_PATIENCE;
+    int rv = node_query(&cli->node, buf_cstr(&sql), &r);
+    if (!rv && strcmp(rows_cell(&r, 0, "answer"), "0") != 0) {
+        rv = report_error(
             "gtid wait: the cluster does not hold the whole set after %u seconds; to see what is missing: holdfast gtid missing SET",
-            cli->timeout);
+            cli->node.timeout);
     } else if (!rv) {
         cli_done(cli, "The cluster holds it.");
     }

@@ -4,7 +4,7 @@
  * with 0.
  *
  * Failure modes: the command line is wrong, no node can be reached, or the node refuses. Each has
- * an exit status of its own (enum cli_exit). The reason goes to standard error. */
+ * an exit status of its own (enum outcome). The reason goes to standard error. */
 #include "tools/cli/cli.h"
 
 #include "build.h"
@@ -20,26 +20,26 @@ static int main_find_password(struct cli *cli)
 {
     if (cli->ask_password) {
         struct errmsg em;
-        if (password_ask("Password", cli->password, &em)) {
-            return cli_usage_error("%s", em.text);
+        if (password_ask("Password", cli->node.password, &em)) {
+            return report_usage("%s", em.text);
         }
     } else if (!cli->has_password) {
         const char *given = getenv("HOLDFAST_PASSWORD");
         size_t n = given ? strlen(given) : 0;
-        if (n >= sizeof cli->password) {
-            return cli_usage_error("HOLDFAST_PASSWORD is longer than %zu bytes",
-                                   sizeof cli->password - 1);
+        if (n >= sizeof cli->node.password) {
+            return report_usage("HOLDFAST_PASSWORD is longer than %zu bytes",
+                                sizeof cli->node.password - 1);
         }
-        memcpy(cli->password, given ? given : "", n);
+        memcpy(cli->node.password, given ? given : "", n);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* With status --check, exit status 2 means that commits are not protected. So a wrong command line
  * gets another exit status there. */
 static int main_wrong_usage(const struct cli *cli, int rv)
 {
-    return rv == CLI_USAGE && cli->check ? CLI_CONNECT : rv;
+    return rv == OUTCOME_USAGE && cli->check ? OUTCOME_UNREACHABLE : rv;
 }
 
 static int main_run_command(struct cli *cli)
@@ -56,7 +56,7 @@ static int main_run_command(struct cli *cli)
         int rv = main_find_password(cli);
         return rv ? main_wrong_usage(cli, rv) : cli->command->run(cli);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 int main(int argc, char **argv)
@@ -69,10 +69,10 @@ int main(int argc, char **argv)
     rv = rv ? rv : main_run_command(&cli);
     if (cli.out.len || cli.out.err) {
         if (out_write(STDOUT_FILENO, &cli.out, &em) && !rv) {
-            rv = cli_server_error("%s", em.text);
+            rv = report_error("%s", em.text);
         }
     }
-    conn_close(cli.conn);
+    node_close(&cli.node);
     buf_free(&cli.out);
     args_free(&cli);
     return rv;

@@ -74,7 +74,7 @@ struct protection {
 
 static const char *protect_variable(const struct protection *p, const char *name)
 {
-    return status_find(&p->vars, "", name);
+    return rows_find(&p->vars, "", name);
 }
 
 static bool protect_variable_is(const struct protection *p, const char *name, const char *value)
@@ -97,10 +97,10 @@ static int protect_ask_acks(const struct protection *p, struct acks *a)
     char prefix[64];
     snprintf(prefix, sizeof prefix, "%s_", p->plugin);
     for (size_t i = 0; i < 4; i++) {
-        const char *v = status_find(&r, prefix, names[i]);
+        const char *v = rows_find(&r, prefix, names[i]);
         *to[i] = v ? strtoull(v, NULL, 10) : 0;
     }
-    a->on = status_yes(status_find(&r, prefix, "status"));
+    a->on = value_is_yes(rows_find(&r, prefix, "status"));
     return rv;
 }
 
@@ -126,22 +126,22 @@ static int protect_look_at_server(struct protection *p)
     for (size_t i = 0; i < N_SETTINGS; i++) {
         p->names[i] = source ? PROTECTING[i].name : PROTECTING[i].old_name;
     }
-    p->was_on = status_yes(protect_variable(p, p->names[ENABLED]));
+    p->was_on = value_is_yes(protect_variable(p, p->names[ENABLED]));
     const char *engine = protect_variable(p, "binlog_storage_engine");
-    if (!status_yes(protect_variable(p, "log_bin"))) {
-        return cli_server_error(
+    if (!value_is_yes(protect_variable(p, "log_bin"))) {
+        return report_error(
             "%s writes no binlog. Put log_bin = mysql-bin into its configuration, and restart it",
             p->t->name);
     }
     if (engine && engine[0]) {
-        return cli_server_error(
+        return report_error(
             "%s keeps its binlog inside a storage engine: such a server cannot wait for acknowledgements. Remove binlog_storage_engine from its configuration, and restart it",
             p->t->name);
     }
     if (p->mariadb && !protect_variable(p, p->names[ENABLED])) {
-        return cli_server_error("%s has no semi-sync; MariaDB 10.3 or later is needed", p->t->name);
+        return report_error("%s has no semi-sync; MariaDB 10.3 or later is needed", p->t->name);
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* A replica is rarely the server that clients write to. On a replica, the new account would be a
@@ -150,18 +150,18 @@ static int protect_confirm_replica(struct protection *p)
 {
     struct errmsg em;
     if (target_look_at_replication(p->t, &em)) {
-        return cli_server_error("%s", em.text);
+        return report_error("%s", em.text);
     }
     if (!p->t->channels ||
         cli_confirm(
             p->cli,
             "%s is a replica of %s. Protect the server that clients write to. Is that %s all the same?",
             p->t->name, p->t->source, p->t->name)) {
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     LOCAL_BUF(sql, SQL_SIZE);
     target_promote(p->t, &sql);
-    return cli_server_error(
+    return report_error(
         "nothing was changed: %s is a replica of %s. If it is the new master, run there first:\n%sIf clients write to it although it is a replica: --yes",
         p->t->name, p->t->source, buf_cstr(&sql));
 }
@@ -188,19 +188,19 @@ static int protect_look_at_cluster(struct protection *p)
     char port[8], now[300] = "";
     bool running = false, connected = false, same = false, exists = false;
     snprintf(port, sizeof port, "%u", (unsigned)addr->port);
-    int rv = cli_query(p->cli, "SHOW REPLICA STATUS", &r);
+    int rv = node_query(&p->cli->node, "SHOW REPLICA STATUS", &r);
     if (!rv && r.nrows) {
-        const char *host = cli_either(&r, "Source_Host", "Master_Host"),
-                   *at = cli_either(&r, "Source_Port", "Master_Port");
-        const char *io = cli_either(&r, "Replica_IO_Running", "Slave_IO_Running");
+        const char *host = rows_either(&r, "Source_Host", "Master_Host"),
+                   *at = rows_either(&r, "Source_Port", "Master_Port");
+        const char *io = rows_either(&r, "Replica_IO_Running", "Slave_IO_Running");
         running = strcasecmp(io, "No") != 0;
         connected = strcasecmp(io, "Yes") == 0;
         same = !strcmp(host, addr->host) && !strcmp(at, port);
         snprintf(now, sizeof now, "%.250s:%.10s", host, at);
-        snprintf(p->user, sizeof p->user, "%.96s", cli_either(&r, "Source_User", "Master_User"));
+        snprintf(p->user, sizeof p->user, "%.96s", rows_either(&r, "Source_User", "Master_User"));
     }
     if (!rv && running && !same) {
-        return cli_server_error(
+        return report_error(
             "the cluster follows %s. To protect %s instead, run holdfast source %s, and then this command again",
             now, p->t->name, connected ? "release" : "stop");
     }
@@ -213,7 +213,7 @@ static int protect_look_at_cluster(struct protection *p)
         rv = protect_find_user(p, &exists);
         p->new_user = true;
         if (!rv && exists) {
-            return cli_server_error(
+            return report_error(
                 "%s already has an account '%s', and the cluster does not know its password. Set it, and run this command again:\nholdfast source set host=%s port=%s user=%s password=-",
                 p->t->name, p->user, addr->host, port, p->user);
         }
@@ -274,17 +274,17 @@ static int protect_find_hosts(struct protection *p)
     struct env_addr addr;
     char server[HOST_SIZE], ip[HOST_SIZE];
     if (p->cli->via) {
-        if (env_addr_parse(p->cli->via, CLI_PORT, &addr, NULL) || addr.is_path) {
-            return cli_usage_error("--via: '%s' is not HOST or HOST:PORT", p->cli->via);
+        if (env_addr_parse(p->cli->via, NODE_PORT, &addr, NULL) || addr.is_path) {
+            return report_usage("--via: '%s' is not HOST or HOST:PORT", p->cli->via);
         }
         protect_add_host(p, addr.host);
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     protect_resolve(p->w->addrs[0].host, server);
-    int rv = cli_query(p->cli, "SHOW CLUSTER MEMBERS", &r);
+    int rv = node_query(&p->cli->node, "SHOW CLUSTER MEMBERS", &r);
     for (size_t i = 0; !rv && i < r.nrows; i++) {
         const char *address = result_get(&r, i, "Address");
-        if (!address || env_addr_parse(address, CLI_PORT, &addr, NULL)) {
+        if (!address || env_addr_parse(address, NODE_PORT, &addr, NULL)) {
             continue;
         }
         protect_resolve(addr.host, ip);
@@ -302,7 +302,7 @@ static int protect_may_create(struct protection *p)
     struct acks a;
     int rv = protect_ask_acks(p, &a);
     if (!rv && a.on && !a.clients) {
-        return cli_server_error(
+        return report_error(
             "semi-sync is on at %s, and no replica acknowledges: commits wait, and CREATE USER would block every login. First run there: SET GLOBAL %s = OFF",
             p->t->name, p->names[ENABLED]);
     }
@@ -317,7 +317,8 @@ static int protect_read_account(struct protection *p, const char *host, struct b
     LOCAL_BUF(sql, SQL_SIZE);
     sql_literal(&sql, "SHOW CREATE USER ", p->user);
     sql_literal(&sql, "@", host);
-    int rv = p->mariadb ? CLI_OK : target_ask(p->t, "SET print_identified_with_as_hex = ON", &r);
+    int rv = p->mariadb ? OUTCOME_OK
+                        : target_ask(p->t, "SET print_identified_with_as_hex = ON", &r);
     rv = rv ? rv : target_ask(p->t, buf_cstr(&sql), &r);
     const char *text = rv ? NULL : result_value(&r, 0, 0, NULL);
     text = text ? strstr(text, " IDENTIFIED ") : NULL;
@@ -332,7 +333,7 @@ static int protect_create_account(struct protection *p, const char *host, const 
 {
     char account[400], drop[450], shown[700];
     LOCAL_SECRET(sql, SQL_SIZE);
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     snprintf(account, sizeof account, "'%s'@'%.250s'", p->user, host);
     snprintf(drop, sizeof drop, "DROP USER IF EXISTS %s", account);
     if (from) {
@@ -385,7 +386,9 @@ static int protect_make_accounts(struct protection *p)
     }
     int rv = protect_may_create(p);
     rv = rv ? rv : protect_find_hosts(p);
-    rv = rv ? rv : password_make(p->password);
+    if (!rv && password_make(p->password)) {
+        rv = report_error("cannot make a password");
+    }
     steps_say(&p->steps, "Create an account for the cluster:\n");
     for (size_t i = 0; !rv && i < p->n_hosts; i++) {
         rv = protect_create_account(p, p->account_host[i], NULL);
@@ -418,7 +421,7 @@ static int protect_install_plugin(struct protection *p)
 {
     char install[SQL_SIZE], uninstall[SQL_SIZE];
     if (protect_variable(p, p->names[ENABLED])) {
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     snprintf(install, sizeof install, "INSTALL PLUGIN %s SONAME 'semisync_%s.so'", p->plugin,
              strrchr(p->plugin, '_') + 1);
@@ -441,7 +444,7 @@ static int protect_begin_following(struct protection *p)
     LOCAL_SECRET(sql, SQL_SIZE);
     char shown[SQL_SIZE];
     if (p->follows) {
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     sql_literal(&sql, "CHANGE REPLICATION SOURCE TO SOURCE_HOST=", addr->host);
     buf_printf(&sql, ", SOURCE_PORT=%u", (unsigned)addr->port);
@@ -476,35 +479,35 @@ static bool protect_denied_host(const struct protection *p, const char *error, c
  * semi-sync. */
 static int protect_await_level(struct protection *p)
 {
-    double began = cli_clock_s(), failing = 0, shown_at = 0;
+    double began = clock_seconds(), failing = 0, shown_at = 0;
     bool again = false;
     char shown[64] = "", host[HOST_SIZE];
     while (!p->cli->dry_run) {
         LOCAL_RESULT(r);
         struct acks a = {0};
-        int rv = cli_query(p->cli, "SHOW CLUSTER STATUS LIKE 'Holdfast_source%'", &r);
+        int rv = node_query(&p->cli->node, "SHOW CLUSTER STATUS LIKE 'Holdfast_source%'", &r);
         rv = rv ? rv : protect_ask_acks(p, &a);
         const char *phase = status_get_text(&r, "source_phase"),
                    *error = status_get_text(&r, "source_error"),
                    *behind = status_get_text(&r, "source_lag");
         bool streams = !strcmp(phase, "streaming"), level = !strcmp(behind, "0");
-        failing = streams || !error[0] ? 0 : failing > 0 ? failing : cli_clock_s();
+        failing = streams || !error[0] ? 0 : failing > 0 ? failing : clock_seconds();
         if (!rv && !strcmp(phase, "not following")) {
-            rv = cli_server_error("the cluster cannot follow %s: %s", p->t->name, error);
+            rv = report_error("the cluster cannot follow %s: %s", p->t->name, error);
         } else if (!rv && failing > 0 && !again && protect_denied_host(p, error, host)) {
             again = true;
             rv = protect_create_account(p, host, NULL);
-        } else if (!rv && failing > 0 && cli_clock_s() - failing >= LOGIN_S) {
-            rv = cli_server_error("the cluster cannot reach %s: %s", p->t->name, error);
-        } else if (!rv && p->cli->wait && cli_clock_s() - began >= p->cli->wait) {
-            rv = cli_server_error(
+        } else if (!rv && failing > 0 && clock_seconds() - failing >= LOGIN_S) {
+            rv = report_error("the cluster cannot reach %s: %s", p->t->name, error);
+        } else if (!rv && p->cli->wait && clock_seconds() - began >= p->cli->wait) {
+            rv = report_error(
                 "the cluster has not caught up after %u s. It keeps what it has: run this command again to continue from there",
                 p->cli->wait);
         } else if (!rv && streams && !level && strcmp(behind, shown) != 0 &&
-                   cli_clock_s() >= shown_at + 1) {
+                   clock_seconds() >= shown_at + 1) {
             steps_say(&p->steps, "  %s bytes to go\n", behind);
             snprintf(shown, sizeof shown, "%s", behind);
-            shown_at = cli_clock_s();
+            shown_at = clock_seconds();
         }
         rv = rv ? rv : steps_check_signal();
         if (rv || (streams && level && a.clients)) {
@@ -517,9 +520,9 @@ static int protect_await_level(struct protection *p)
             }
             return rv;
         }
-        cli_nap();
+        clock_nap();
     }
-    return CLI_OK;
+    return OUTCOME_OK;
 }
 
 /* Grants the privileges that an existing account lacks. CHECK REPLICATION SOURCE returns the GRANT
@@ -528,14 +531,14 @@ static int protect_await_level(struct protection *p)
 static int protect_complete_grants(struct protection *p)
 {
     LOCAL_RESULT(r);
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     if (p->new_user || p->cli->dry_run) {
         return rv;
     }
-    rv = cli_query(p->cli, "CHECK REPLICATION SOURCE", &r);
+    rv = node_query(&p->cli->node, "CHECK REPLICATION SOURCE", &r);
     for (size_t i = 0; !rv && i < r.nrows; i++) {
-        const char *sql = cli_cell(&r, i, "Statement");
-        if (!strcmp(cli_cell(&r, i, "Name"), "grants") && sql[0]) {
+        const char *sql = rows_cell(&r, i, "Statement");
+        if (!strcmp(rows_cell(&r, i, "Name"), "grants") && sql[0]) {
             rv = steps_run(&p->steps, STEP_SERVER, "SET sql_log_bin = 0", NULL,
                            "SET sql_log_bin = 1");
             rv = rv ? rv : steps_run(&p->steps, STEP_SERVER, sql, NULL, NULL);
@@ -559,7 +562,7 @@ static int protect_set_variable(struct protection *p, const char *name, const ch
 
 static int protect_switch_on(struct protection *p)
 {
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     steps_say(&p->steps, p->was_on ? "Semi-sync is already on:\n"
                                    : "Switch semi-sync on, with a timeout of one second:\n");
     for (size_t i = p->durable ? 0 : WAIT_POINT; !rv && i < (p->was_on ? TIMEOUT : N_SETTINGS);
@@ -572,20 +575,20 @@ static int protect_switch_on(struct protection *p)
 static int protect_watch_acks(struct protection *p)
 {
     struct acks first, a;
-    double began = cli_clock_s();
+    double began = clock_seconds();
     bool tried = false;
     /* read-only: probably a replica that is being promoted, so no client commits */
     bool idle = protect_variable_is(p, "read_only", "ON");
     if (p->cli->dry_run) {
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     int rv = protect_ask_acks(p, &first);
     while (!rv) {
-        cli_nap();
+        clock_nap();
         rv = protect_ask_acks(p, &a);
         rv = rv ? rv : steps_check_signal();
         uint64_t acked = a.yes - first.yes;
-        double took = cli_clock_s() - began;
+        double took = clock_seconds() - began;
         if (rv) {
             return rv;
         }
@@ -598,9 +601,9 @@ static int protect_watch_acks(struct protection *p)
         } else if (a.on && acked && (idle || (acked >= ENOUGH_ACKS && took >= WATCH_LEAST_S))) {
             steps_say(&p->steps, "  %" PRIu64 " commit%s acknowledged, none timed out\n", acked,
                       acked == 1 ? " was" : "s were");
-            return CLI_OK;
+            return OUTCOME_OK;
         } else if (took >= WATCH_S) {
-            return cli_server_error(
+            return report_error(
                 "commits on %s are not acknowledged. For the reason see holdfast status, and the log of the leader",
                 p->t->name);
         } else if (!acked && !a.waiting && idle && !tried) {
@@ -622,7 +625,7 @@ static int protect_watch_acks(struct protection *p)
 static int protect_keep_settings(struct protection *p, const char *timeout)
 {
     char sql[SQL_SIZE], undo[SQL_SIZE];
-    int rv = CLI_OK;
+    int rv = OUTCOME_OK;
     if (p->t->persists) {
         steps_say(&p->steps, "Keep these settings after a restart:\n");
     } else {
@@ -690,7 +693,7 @@ static void protect_ask_durable(struct protection *p)
                 "%s is %s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt. 1 is safe, but costs a sync to disk for each group of commits. Set it to 1?",
                 p->names[i], v, p->t->name);
             if (!p->durable) {
-                cli_warn(
+                report_warn(
                     "%s stays %s at %s: if that server crashes, it may lose its last transactions, and must then be rebuilt. --yes sets it to 1",
                     p->names[i], v, p->t->name);
                 return;
@@ -723,8 +726,7 @@ static void protect_say_verdict(struct protection *p)
 
 static int protect_run_steps(struct work *w)
 {
-    struct protection protection = {
-        .w = w, .cli = w->cli, .t = &w->targets[0], .vars = cli_result()};
+    struct protection protection = {.w = w, .cli = w->cli, .t = &w->targets[0], .vars = rows_new()};
     struct protection *p = &protection;
     int rv = protect_look_at_server(p);
     rv = rv ? rv : protect_confirm_replica(p);
@@ -743,7 +745,7 @@ static int protect_run_steps(struct work *w)
         /* On MariaDB the cluster's account now needs one more privilege, to switch semi-sync on
          * after a restart of the server. */
         if (!rv && protect_complete_grants(p)) {
-            cli_warn(
+            report_warn(
                 "%s is protected, but the cluster cannot switch semi-sync on after a restart of that server. Run the last statement there with an account that may grant privileges",
                 p->t->name);
         }

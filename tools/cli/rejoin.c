@@ -92,15 +92,15 @@ static char *rejoin_sum_table(struct run *r, struct target *t, const struct tabl
     LOCAL_BUF(columns, RUN_TEXT_MAX);
     rejoin_ask_columns(r, t, name);
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        sql_name(&columns, ", IFNULL(CRC32(CAST(", cli_cell(&r->rows, i, "COLUMN_NAME"));
+        sql_name(&columns, ", IFNULL(CRC32(CAST(", rows_cell(&r->rows, i, "COLUMN_NAME"));
         buf_str(&columns, " AS BINARY)), '')");
     }
-    r->cli->patience = SCAN_S;
+    r->cli->node.extra_time = SCAN_S;
     const char *sum = server_value(
         r, t,
         "SELECT CONCAT(COUNT(*), ' rows, checksum ', IFNULL(SUM(CRC32(CONCAT_WS(',', ''%s))), 0)) FROM %s",
         buf_cstr(&columns), name->quoted);
-    r->cli->patience = 0;
+    r->cli->node.extra_time = 0;
     return mem_str(sum);
 }
 
@@ -186,7 +186,7 @@ static void rejoin_compare_tables(struct run *r, struct target *t, const char *t
 static void rejoin_admit_clients(struct run *r, struct target *t)
 {
     if (t->flavour == FLAVOUR_MYSQL &&
-        status_yes(server_value(r, t, "SELECT @@GLOBAL.offline_mode"))) {
+        value_is_yes(server_value(r, t, "SELECT @@GLOBAL.offline_mode"))) {
         server_change(r, t, "SET GLOBAL offline_mode = OFF");
     }
     if (!strcmp(server_value(r, t, "SELECT @@GLOBAL.max_user_connections"), "-1")) {
@@ -200,7 +200,7 @@ static void rejoin_disable_events(struct run *r, struct target *t)
 {
     if (!t->channels &&
         server_value(r, t, "SELECT 1 FROM mysql.event WHERE status = 'ENABLED'")[0]) {
-        if (status_yes(server_value(r, t, "SELECT @@GLOBAL.event_scheduler"))) {
+        if (value_is_yes(server_value(r, t, "SELECT @@GLOBAL.event_scheduler"))) {
             server_change(r, t, "SET GLOBAL event_scheduler = OFF");
         }
         server_ask(r, t, "SET SESSION sql_log_bin = OFF");
@@ -227,7 +227,7 @@ static void rejoin_server(struct run *r)
     server_has_no_waiting_commits(r, &t);
     rejoin_check_gtids(r, &t);
     if (run_ok(r) && !gtid_set_subset(t.has, r->work.held)) {
-        cli_warn(
+        report_warn(
             "%s has older transactions of its own, perhaps the load of a dump: holdfast source check %s lists them",
             t.name, t.name);
     }
@@ -243,18 +243,19 @@ static void rejoin_server(struct run *r)
     if (!t.delay) {
         server_catch_up(r, &t, &p, false);
     }
-    bool rewound = run_find_change(r, t.server_id, &row) && cli_cell(&r->changes, row, "Cut")[0];
-    const char *tables = rewound && !r->cli->no_checksum ? cli_cell(&r->changes, row, "Tables")
+    bool rewound = run_find_change(r, t.server_id, &row) && rows_cell(&r->changes, row, "Cut")[0];
+    const char *tables = rewound && !r->cli->no_checksum ? rows_cell(&r->changes, row, "Tables")
                                                          : "";
     if (tables[0]) {
         rejoin_compare_tables(r, &t, tables);
     }
     rejoin_check_gtids(r, &t);
     if (rewound) { /* tell the cluster that no table is left to compare */
-        run_sql(r, "ALTER SOURCE CHANGE %s CUT '' TABLES ''", cli_cell(&r->changes, row, "Number"));
+        run_sql(r, "ALTER SOURCE CHANGE %s CUT '' TABLES ''",
+                rows_cell(&r->changes, row, "Number"));
         candidate_each(r, 1, rejoin_check_replica, &t);
     }
-    p = run_patience(r, r->cli->timeout);
+    p = run_patience(r, r->cli->node.timeout);
     while (server_look(r, &t) && !t.running) {
         run_wait(r, &p, "%s does not replicate yet. %s", t.name, t.io_error);
     }

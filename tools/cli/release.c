@@ -26,16 +26,16 @@ static void release_name_replicas(struct steps *s)
     unsigned n = 0;
     (void)cli_try(s->cli, "SHOW CLUSTER REPLICAS", &r, NULL);
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *address = cli_cell(&r, i, "Address");
+        const char *address = rows_cell(&r, i, "Address");
         /* the port from which the replica connects; left out, because nobody can log in there */
         const char *port = strrchr(address, ':');
-        if (port && !strcmp(cli_cell(&r, i, "State"), "connected")) {
+        if (port && !strcmp(rows_cell(&r, i, "State"), "connected")) {
             buf_printf(&names, "%s%.*s (server_id %s)", n++ ? ", " : "", (int)(port - address),
-                       address, cli_cell(&r, i, "Server_id"));
+                       address, rows_cell(&r, i, "Server_id"));
         }
     }
     if (n) {
-        cli_warn(
+        report_warn(
             "%u replica%s from the nodes and get%s nothing from now on, until the cluster follows a source again: %s",
             n, n == 1 ? " reads" : "s read", n == 1 ? "s" : "", buf_cstr(&names));
     }
@@ -46,8 +46,8 @@ static int release_stop_following(struct steps *s)
     release_name_replicas(s);
     LOCAL_RESULT(settings);
     if (!cli_try(s->cli, "SHOW SETTINGS", &settings, NULL) &&
-        status_yes(status_find(&settings, "", "start_read_only"))) {
-        cli_warn(
+        value_is_yes(rows_find(&settings, "", "start_read_only"))) {
+        report_warn(
             "the source starts read-only, and the cluster no longer makes it writable. Remove read_only from its configuration; on MySQL run there: SET PERSIST super_read_only = OFF, read_only = OFF");
     }
     int rv = steps_run(s, STEP_CLUSTER, "SET GLOBAL holdfast_protect = 'off'", NULL, NULL);
@@ -82,7 +82,7 @@ static int release_switch_off(struct steps *s)
 static int release_read_status(struct cli *cli, const char *name, char *value, size_t size)
 {
     LOCAL_RESULT(r);
-    int rv = cli_query(cli, "SHOW STATUS LIKE 'Holdfast_%'", &r);
+    int rv = node_query(&cli->node, "SHOW STATUS LIKE 'Holdfast_%'", &r);
     snprintf(value, size, "%s", status_get_text(&r, name));
     return rv;
 }
@@ -93,7 +93,7 @@ static int release_has_address_of_source(struct work *w)
     char source[300];
     int rv = release_read_status(w->cli, "source", source, sizeof source);
     if (!rv && strcmp(source, w->targets[0].name) != 0) {
-        rv = cli_server_error(
+        rv = report_error(
             "nothing was changed: the cluster has no leader, so it cannot tell whether %s is its source. It follows %s: run holdfast source release --target-user USER without a host",
             w->targets[0].name, source);
     }
@@ -110,13 +110,13 @@ static int release_is_source(struct work *w, bool no_leader)
     if (no_leader) {
         return release_has_address_of_source(w);
     }
-    int rv = cli_query(w->cli, "SHOW REPLICA STATUS", &here);
+    int rv = node_query(&w->cli->node, "SHOW REPLICA STATUS", &here);
     rv = rv ? rv : target_ask(&w->targets[0], "SELECT @@GLOBAL.server_id", &there);
     const char *id = rv ? NULL : result_value(&there, 0, 0, NULL);
-    const char *followed = cli_either(&here, "Source_Server_Id", "Master_Server_Id"),
-               *host = cli_either(&here, "Source_Host", "Master_Host");
+    const char *followed = rows_either(&here, "Source_Server_Id", "Master_Server_Id"),
+               *host = rows_either(&here, "Source_Host", "Master_Host");
     if (id && followed[0] && strcmp(followed, "0") != 0 && strcmp(followed, id) != 0) {
-        rv = cli_server_error(
+        rv = report_error(
             "nothing was changed: %s is not the server that the cluster follows. That is %s; to release it, run holdfast source release without a host",
             w->targets[0].name, host[0] ? host : "another one");
     }
@@ -129,19 +129,19 @@ static int release_no_other_master(struct cli *cli)
 {
     LOCAL_RESULT(r);
     if (!cli_try(cli, "SHOW SOURCE", &r, NULL)) {
-        int rv = cli_query(cli, "SHOW SOURCE CHANGES", &r);
-        return rv || !r.nrows || strstr(cli_cell(&r, 0, "Step"), "done")
+        int rv = node_query(&cli->node, "SHOW SOURCE CHANGES", &r);
+        return rv || !r.nrows || strstr(rows_cell(&r, 0, "Step"), "done")
                    ? rv
-                   : cli_server_error(
+                   : report_error(
                          "nothing was changed: a change of the master is not finished; see holdfast source changes");
     }
     if (cli->dry_run ||
         cli_confirm(
             cli,
             "No majority of the nodes answers here. If they run elsewhere, they may have promoted another server. Are you sure that no replica has become the master?")) {
-        return CLI_OK;
+        return OUTCOME_OK;
     }
-    return cli_server_error(
+    return report_error(
         "nothing was changed: no majority of the nodes answers here. If they run elsewhere, they may have promoted another server. Make sure that no replica has become the master, and then give --yes");
 }
 
@@ -175,7 +175,7 @@ static int release_name_source(struct cli *cli)
     static char source[300];
     int rv = release_read_status(cli, "source", source, sizeof source);
     if (!rv && !source[0]) {
-        return cli_server_error("no source is set");
+        return report_error("no source is set");
     }
     cli->words[cli->nwords++] = source;
     return rv;
@@ -185,18 +185,18 @@ int cmd_source_release(struct cli *cli)
 {
     struct steps s;
     if (cli->nwords || cli->target_user) {
-        int rv = cli->nwords ? CLI_OK : release_name_source(cli);
+        int rv = cli->nwords ? OUTCOME_OK : release_name_source(cli);
         return rv ? rv : work_run(cli, false, release_on_server);
     }
-    int rv = cli_connect(cli);
+    int rv = node_connect(&cli->node);
     rv = rv ? rv : release_no_other_master(cli);
     if (rv) {
         return rv;
     }
     steps_begin(&s, cli, NULL);
     rv = steps_run(&s, STEP_CLUSTER, "RELEASE REPLICATION SOURCE", NULL, NULL);
-    if (rv == CLI_SERVER) {
-        cli_fail(
+    if (rv == OUTCOME_FAILED) {
+        report_fail(
             rv,
             "Use an account that may do it: holdfast source release --target-user USER\nIf no login works there, run in a session that is already open: SET GLOBAL "
             "rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: "
@@ -212,14 +212,15 @@ int cmd_source_release(struct cli *cli)
 int cmd_source_stop(struct cli *cli)
 {
     LOCAL_RESULT(r);
-    int rv = cli->yes ? CLI_OK : cli_query(cli, "SHOW CLUSTER STATUS LIKE 'Holdfast_source%'", &r);
+    int rv = cli->yes ? OUTCOME_OK
+                      : node_query(&cli->node, "SHOW CLUSTER STATUS LIKE 'Holdfast_source%'", &r);
     const char *source = status_get_text(&r, "source");
     if (!rv && !strcmp(status_get_text(&r, "source_status"), "ON") &&
         !cli_confirm(
             cli,
             "Each commit on %.300s waits for the cluster. If you stop now, commits there wait until it is followed again, or until its semi-sync timeout. (To stop without that: holdfast source release.) Stop anyway?",
             source)) {
-        rv = cli_server_error(
+        rv = report_error(
             "not stopped: commits on %s would wait. holdfast source release switches semi-sync off first; --yes stops anyway",
             source);
     }

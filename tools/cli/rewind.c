@@ -67,7 +67,7 @@ struct rewind {
 
 static const char *change_value(const struct rewind *w, const char *column)
 {
-    return cli_cell(&w->r->changes, w->change, column);
+    return rows_cell(&w->r->changes, w->change, column);
 }
 
 static uint64_t change_number(const struct rewind *w, const char *column)
@@ -96,7 +96,7 @@ static const char *name_of_path(const char *path)
 static bool read_text_file(const char *path, struct buf *text)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    bool ok = fd >= 0 && !cli_read_all(fd, text);
+    bool ok = fd >= 0 && !input_read_all(fd, text);
     return fd >= 0 && !close(fd) && ok;
 }
 
@@ -226,14 +226,14 @@ static void rewind_lock(struct rewind *w)
     LOCAL_STR(innodb) = rewind_path(w, w->innodb_home[0] ? w->innodb_home : ".", "/ibdata1");
     LOCAL_STR(aria) = rewind_path(w, "aria_log_control", "");
     const char *paths[] = {innodb, aria};
-    double deadline = cli_clock_s() + LOCK_WAIT_S;
+    double deadline = clock_seconds() + LOCK_WAIT_S;
     for (size_t i = 0; i < (gtid_set_flavour(w->r->work.held) == FLAVOUR_MARIADB ? 2u : 1u); i++) {
         struct flock lock = {.l_type = F_WRLCK};
         int fd = open(paths[i], O_RDWR | O_CLOEXEC);
         while (rewind_io(w, fd >= 0, "open", paths[i]) && !w->running &&
                fcntl(fd, F_SETLK, &lock)) {
             /* A server that was just killed keeps its locks until its memory has been freed. */
-            w->running = cli_clock_s() > deadline;
+            w->running = clock_seconds() > deadline;
             (void)nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL);
         }
     }
@@ -256,7 +256,7 @@ static void rewind_find_index(struct rewind *w)
     /* The configuration gives no name, so the server has chosen one. Take it from the file names in
      * the cluster's record of handovers. */
     for (size_t i = 0; i < w->r->changes.nrows; i++) {
-        LOCAL_STR(base) = mem_str(cli_cell(&w->r->changes, i, "File"));
+        LOCAL_STR(base) = mem_str(rows_cell(&w->r->changes, i, "File"));
         if ((dot = strrchr(base, '.'))) {
             *dot = 0;
             mem_free(w->index_path);
@@ -593,7 +593,7 @@ static void rewind_server(struct run *r)
 int cmd_source_rewind(struct cli *cli)
 {
     if (!cli->data_dir) {
-        return cli_usage_error(
+        return report_usage(
             "source rewind: name the database server's data directory with --data-dir DIR");
     }
     return run_command(cli, false, rewind_server);

@@ -27,14 +27,14 @@ static int target_query(struct target *t, const char *sql, struct result *r, str
 int target_try(const struct target *t, const char *sql, struct result *r, struct errmsg *em)
 {
     int rv = conn_query(t->conn, sql, r, em);
-    return !rv ? CLI_OK : rv == E_PEER || rv == E_DENIED ? CLI_SERVER : CLI_CONNECT;
+    return !rv ? OUTCOME_OK : rv == E_PEER || rv == E_DENIED ? OUTCOME_FAILED : OUTCOME_UNREACHABLE;
 }
 
 int target_ask(const struct target *t, const char *sql, struct result *r)
 {
     struct errmsg em;
     int rv = target_try(t, sql, r, &em);
-    return rv ? cli_fail(rv, "%s: %s: %s", t->name, sql, em.text) : CLI_OK;
+    return rv ? report_fail(rv, "%s: %s: %s", t->name, sql, em.text) : OUTCOME_OK;
 }
 
 static int target_read_gtids(struct target *t, const char *text, struct gtid_set **set,
@@ -75,18 +75,18 @@ static int target_ask_gtids(struct target *t, struct errmsg *em)
 
 static void target_read_replica(struct target *t, const struct result *r)
 {
-    const char *gtid = cli_either(r, "Auto_Position", "Using_Gtid"),
-               *host = cli_either(r, "Source_Host", "Master_Host");
+    const char *gtid = rows_either(r, "Auto_Position", "Using_Gtid"),
+               *host = rows_either(r, "Source_Host", "Master_Host");
     t->channels = host[0] ? r->nrows : 0;
     if (!t->channels) {
         return;
     }
     snprintf(t->source, sizeof t->source, "%.255s:%.10s", host,
-             cli_either(r, "Source_Port", "Master_Port"));
-    snprintf(t->io_error, sizeof t->io_error, "%.499s", cli_cell(r, 0, "Last_IO_Error"));
-    const char *io = cli_either(r, "Replica_IO_Running", "Slave_IO_Running"),
-               *sql = cli_either(r, "Replica_SQL_Running", "Slave_SQL_Running"),
-               *sql_error = cli_cell(r, 0, "Last_SQL_Error");
+             rows_either(r, "Source_Port", "Master_Port"));
+    snprintf(t->io_error, sizeof t->io_error, "%.499s", rows_cell(r, 0, "Last_IO_Error"));
+    const char *io = rows_either(r, "Replica_IO_Running", "Slave_IO_Running"),
+               *sql = rows_either(r, "Replica_SQL_Running", "Slave_SQL_Running"),
+               *sql_error = rows_cell(r, 0, "Last_SQL_Error");
     bool io_runs = !strcasecmp(io, "Yes") || !strcasecmp(io, "Connecting") ||
                    !strcasecmp(io, "Preparing");
     snprintf(t->stop_error, sizeof t->stop_error, "%.499s",
@@ -94,20 +94,20 @@ static void target_read_replica(struct target *t, const struct result *r)
              : io_runs                                   ? ""
                                                          : t->io_error);
     t->by_gtid = strcmp(gtid, "1") == 0 || strcasecmp(gtid, "Slave_Pos") == 0;
-    t->delay = strtoul(cli_cell(r, 0, "SQL_Delay"), NULL, 10);
-    (void)target_read_gtids(t, cli_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &t->received,
+    t->delay = strtoul(rows_cell(r, 0, "SQL_Delay"), NULL, 10);
+    (void)target_read_gtids(t, rows_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &t->received,
                             NULL);
-    t->running = status_yes(io) && status_yes(sql);
-    t->apply_failed = !status_yes(sql) && sql_error[0];
-    t->busy = status_yes(sql) &&
-              !strstr(cli_either(r, "Replica_SQL_Running_State", "Slave_SQL_Running_State"),
+    t->running = value_is_yes(io) && value_is_yes(sql);
+    t->apply_failed = !value_is_yes(sql) && sql_error[0];
+    t->busy = value_is_yes(sql) &&
+              !strstr(rows_either(r, "Replica_SQL_Running_State", "Slave_SQL_Running_State"),
                       "has read all relay log");
-    t->has_ca = cli_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
-                cli_either(r, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
+    t->has_ca = rows_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
+                rows_either(r, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
     t->filters = false;
     for (size_t i = 0; i < r->ncols; i++) {
         const char *name = result_column_name(r, i);
-        t->filters = t->filters || (!strncmp(name, "Replicate_", 10) && cli_cell(r, 0, name)[0]);
+        t->filters = t->filters || (!strncmp(name, "Replicate_", 10) && rows_cell(r, 0, name)[0]);
     }
 }
 
@@ -192,7 +192,7 @@ static void target_put_semi_sync_off(struct target *t, bool even_off, struct buf
     for (size_t i = 0; i < r.nrows; i++) {
         const char *name = result_value(&r, i, 0, NULL), *value = result_value(&r, i, 1, NULL);
         bool of_source = name && (strstr(name, "_source_") || strstr(name, "_master_"));
-        if (of_source && ((even_off && t->persists) || status_yes(value))) {
+        if (of_source && ((even_off && t->persists) || value_is_yes(value))) {
             buf_printf(sql, "SET %s %s = OFF\n", t->persists ? "PERSIST" : "GLOBAL", name);
         }
     }
@@ -265,7 +265,7 @@ int target_run(struct target *t, struct buf *sql)
         rv = one[0] ? target_query(t, one, &r, &em) : 0;
     }
     mem_free(all);
-    return rv ? cli_server_error("%s", em.text) : CLI_OK;
+    return rv ? report_error("%s", em.text) : OUTCOME_OK;
 }
 
 /* ---- steps ---- */
@@ -310,7 +310,7 @@ bool steps_interrupted(void)
 
 int steps_check_signal(void)
 {
-    return steps_interrupted() ? cli_server_error("interrupted") : CLI_OK;
+    return steps_interrupted() ? report_error("interrupted") : OUTCOME_OK;
 }
 
 void steps_say(const struct steps *s, const char *fmt, ...)
@@ -332,18 +332,19 @@ int steps_run(struct steps *s, enum step_side side, const char *sql, const char 
     steps_say(s, "  %s> %s;\n", side == STEP_CLUSTER ? "holdfast" : s->server->name,
               shown ? shown : sql);
     if (s->cli->dry_run) {
-        return CLI_OK;
+        return OUTCOME_OK;
     }
     int rv = steps_check_signal();
     if (rv) {
         return rv;
     }
-    rv = side == STEP_CLUSTER ? cli_query(s->cli, sql, &r) : target_try(s->server, sql, &r, &em);
+    rv = side == STEP_CLUSTER ? node_query(&s->cli->node, sql, &r)
+                              : target_try(s->server, sql, &r, &em);
     if (rv && side == STEP_SERVER) {
-        cli_fail(rv, "%s: %s", s->server->name, em.text);
+        report_fail(rv, "%s: %s", s->server->name, em.text);
     }
     /* A statement without an answer may have worked, so it must be undone too. */
-    if (undo && rv != CLI_SERVER && s->n_undo < STEPS_UNDO_MAX) {
+    if (undo && rv != OUTCOME_FAILED && s->n_undo < STEPS_UNDO_MAX) {
         s->undo[s->n_undo].side = side;
         s->undo[s->n_undo++].sql = mem_str(undo);
     }
@@ -355,8 +356,8 @@ int steps_run(struct steps *s, enum step_side side, const char *sql, const char 
 static int steps_undo_on_server(const struct steps *s, const char *sql)
 {
     enum { TRIES = 20, RETRY_US = 500000 };
-    int rv = CLI_SERVER;
-    for (unsigned i = 0; rv == CLI_SERVER && i < TRIES; i++) {
+    int rv = OUTCOME_FAILED;
+    for (unsigned i = 0; rv == OUTCOME_FAILED && i < TRIES; i++) {
         LOCAL_RESULT(r);
         if (i) {
             usleep(RETRY_US);
@@ -378,7 +379,7 @@ void steps_undo(struct steps *s)
         steps_say(s, "  %s> %s;\n", where, sql);
         LOCAL_RESULT(r);
         if (side == STEP_CLUSTER ? cli_try(s->cli, sql, &r, NULL) : steps_undo_on_server(s, sql)) {
-            cli_server_error("cannot undo this; on %s run: %s", where, sql);
+            report_error("cannot undo this; on %s run: %s", where, sql);
         }
         mem_free(sql);
     }

@@ -43,7 +43,7 @@ struct target {
 
 /* Connects, and finds out the flavour (MySQL or MariaDB) and version. */
 int target_open(struct target *t, const struct conn_opts *opts, bool *refused, struct errmsg *em);
-/* Runs a statement. Returns an enum cli_exit; `em` gets the reason of a failure. */
+/* Runs a statement. Returns an enum outcome; `em` gets the reason of a failure. */
 int target_try(const struct target *t, const char *sql, struct result *r, struct errmsg *em);
 /* Like target_try, and prints the reason of a failure. */
 int target_ask(const struct target *t, const char *sql, struct result *r);
@@ -71,7 +71,7 @@ const char *target_replica_word(const struct target *t); /* REPLICA or SLAVE */
 void target_put_address(const struct target *t, const char *host, uint16_t port, struct buf *sql);
 /* returns the statement that empties the binlog and the GTIDs */
 const char *target_reset_words(const struct target *t);
-/* Runs each of the statements. Returns an enum cli_exit; the reason of a failure was printed. */
+/* Runs each of the statements. Returns an enum outcome; the reason of a failure was printed. */
 int target_run(struct target *t, struct buf *sql);
 
 /* ---- steps ---- */
@@ -101,7 +101,7 @@ struct steps {
 
 void steps_begin(struct steps *s, struct cli *cli, struct target *server);
 void steps_end(struct steps *s);
-/* Returns CLI_SERVER, and prints the reason, if a signal has arrived. */
+/* Returns OUTCOME_FAILED, and prints the reason, if a signal has arrived. */
 int steps_check_signal(void);
 bool steps_interrupted(void); /* Has a signal arrived? Prints nothing. */
 
@@ -110,7 +110,7 @@ void steps_say(const struct steps *s, const char *fmt, ...) __attribute__((forma
 
 /* Prints a statement and runs it; with --dry-run it is only printed. shown: the text to print,
  * without secrets; NULL: the statement itself. undo: the statement that undoes this one; NULL:
- * none. Returns an enum cli_exit. The reason of a failure is printed on standard error. */
+ * none. Returns an enum outcome. The reason of a failure is printed on standard error. */
 int steps_run(struct steps *s, enum step_side side, const char *sql, const char *shown,
               const char *undo);
 
@@ -155,7 +155,7 @@ struct difference {
 
 /* Reads the command's arguments as servers, connects to a node and to each of the servers, and
  * calls `rest`. by_gtid: also asks the servers and the cluster which GTIDs they have. Returns an
- * enum cli_exit. */
+ * enum outcome. */
 int work_run(struct cli *cli, bool by_gtid, int (*rest)(struct work *w));
 
 /* The first and the last part of work_run: work_begin does everything before the servers are
@@ -179,6 +179,6 @@ int work_connect(struct work *w, struct conn **conn, struct errmsg *em);
 
 /* ---- examine.c ---- */
 
-int examine_server(struct work *w); /* returns an enum cli_exit */
+int examine_server(struct work *w); /* returns an enum outcome */
 
 #endif

@@ -1,5 +1,5 @@
-/* conn.c: the CLI's connection to a server: socket calls with a deadline. protocol/ handles the
- * bytes. run.c chooses among the nodes that -h names.
+/* conn.c: a connection to a server: socket calls with a deadline. protocol/ handles the
+ * bytes. node.c chooses among the nodes that -h names.
  *
  * Happy path: resolve the name and try each of its addresses. Pass received bytes to the wire, its
  * packets to the login and later to the result, and send the wire's output.
@@ -59,7 +59,7 @@ static void conn_begin_step(struct conn *c, unsigned ms)
     c->deadline = conn_clock_ms() + ms;
 }
 
-void conn_set_patience(struct conn *c, unsigned answer_ms)
+void conn_set_timeout(struct conn *c, unsigned answer_ms)
 {
     c->answer_ms = answer_ms;
 }

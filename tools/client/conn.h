@@ -1,4 +1,5 @@
-/* conn.h: one connection of the CLI to a server. It is a socket; protocol/ handles all bytes on it.
+/* conn.h: one connection to a node or a database server. It is a socket; protocol/ handles all
+ * bytes on it.
  *
  * The calls block. There is a deadline for the connect with its login, and another one for each
  * answer. After an error the connection is unusable, except after the server's own errors (E_PEER
@@ -46,7 +47,7 @@ int conn_query(struct conn *conn, const char *sql, struct result *result, struct
 int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
 
 /* changes the time limit for all later answers */
-void conn_set_patience(struct conn *conn, unsigned answer_ms);
+void conn_set_timeout(struct conn *conn, unsigned answer_ms);
 /* conn_dump asks for all binlog events that exist now. by_gtid (MySQL): without the transactions in
  * the encoded set `gtids`. Otherwise the dump begins where the connection's variables say
  * (MariaDB's @slave_connect_state).

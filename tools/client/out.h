@@ -1,4 +1,4 @@
-/* out.h: the output of the CLI: aligned text for people, JSON for programs. Both are built in a
+/* out.h: the output of a program: aligned text for people, JSON for programs. Both are built in a
  * buffer and written at the end. Only out_write has side effects. */
 #ifndef HOLDFAST_TOOLS_CLIENT_OUT_H
 #define HOLDFAST_TOOLS_CLIENT_OUT_H

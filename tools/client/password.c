@@ -7,7 +7,7 @@
  * Failure modes: a signal arrives: the terminal gets its echo back before the signal takes effect.
  * The input has ended, or the line cannot be a password: this is an error, and never an empty
  * password. */
-#include "tools/cli/cli.h"
+#include "tools/client/password.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -155,12 +155,12 @@ int password_make(char password[64])
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     unsigned char random[32];
     if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
-        return cli_server_error("cannot make a password: no random numbers are available");
+        return E_IO;
     }
     for (size_t i = 0; i < sizeof random; i++) {
         password[i] = letters[random[i] % 64];
     }
     memcpy(password + sizeof random, "-Aa1", 5);
     explicit_bzero(random, sizeof random);
-    return CLI_OK;
+    return 0;
 }

@@ -7,7 +7,7 @@
  * Failure modes: without the first answer there is no status. A server without these variables is
  * not a Holdfast node. If the node does not tell its members or replicas, the reason is printed in
  * their place. */
-#include "tools/cli/cli.h"
+#include "tools/client/status.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -35,21 +35,9 @@ struct report {
     struct alarms alarms;
 };
 
-const char *status_find(const struct result *rows, const char *prefix, const char *name)
-{
-    size_t n = strlen(prefix);
-    for (size_t i = 0; i < rows->nrows; i++) {
-        const char *key = result_value(rows, i, 0, NULL);
-        if (key && strncasecmp(key, prefix, n) == 0 && strcasecmp(key + n, name) == 0) {
-            return result_value(rows, i, 1, NULL);
-        }
-    }
-    return NULL;
-}
-
 const char *status_get(const struct result *status, const char *name)
 {
-    return status_find(status, "Holdfast_", name);
+    return rows_find(status, "Holdfast_", name);
 }
 
 /* Like status_get, but returns "" instead of NULL. */
@@ -57,12 +45,6 @@ const char *status_get_text(const struct result *status, const char *name)
 {
     const char *value = status_get(status, name);
     return value ? value : "";
-}
-
-bool status_yes(const char *value)
-{
-    return value && (strcasecmp(value, "yes") == 0 || strcasecmp(value, "on") == 0 ||
-                     strcasecmp(value, "true") == 0 || strcmp(value, "1") == 0);
 }
 
 static const char *status_null_if_empty(const char *text)
@@ -139,7 +121,7 @@ void status_source_json(struct json *j, const struct result *status, const struc
     for (size_t i = 0; status_has_field(i, replica); i++) {
         const char *value = status_field_value(i, status, replica);
         if (value && SOURCE_FIELDS[i].as == SHOWN_BOOL) {
-            json_bool(j, SOURCE_FIELDS[i].key, status_yes(value));
+            json_bool(j, SOURCE_FIELDS[i].key, value_is_yes(value));
         } else if (SOURCE_FIELDS[i].as == SHOWN_NUMBER) {
             json_number(j, SOURCE_FIELDS[i].key, value);
         } else {
@@ -165,21 +147,21 @@ status_add_alarm(struct alarms *alarms, const char *fmt, ...)
 static void status_add_stored_alarms(const struct result *kept, struct alarms *alarms)
 {
     for (size_t i = 0; i < kept->nrows; i++) {
-        const char *kind = cli_cell(kept, i, "Kind"), *since = cli_cell(kept, i, "Since"),
-                   *until = cli_cell(kept, i, "Until");
-        bool open = strcmp(cli_cell(kept, i, "State"), "open") == 0;
+        const char *kind = rows_cell(kept, i, "Kind"), *since = rows_cell(kept, i, "Since"),
+                   *until = rows_cell(kept, i, "Until");
+        bool open = strcmp(rows_cell(kept, i, "State"), "open") == 0;
         bool moment = !open && strcmp(since, until) == 0;
         /* status_add_refused_replicas adds the refused replicas of all nodes */
         bool told = strcmp(kind, "replica_refused") == 0;
-        if (!told && (open || !status_yes(cli_cell(kept, i, "Acknowledged")))) {
+        if (!told && (open || !value_is_yes(rows_cell(kept, i, "Acknowledged")))) {
             status_add_alarm(
-                alarms, "%s on %s %s %s%s%s: %s%s%s", kind, cli_cell(kept, i, "Source"),
+                alarms, "%s on %s %s %s%s%s: %s%s%s", kind, rows_cell(kept, i, "Source"),
                 moment ? "at" : "since", since, open || moment ? "" : " until ",
                 open     ? ", ongoing"
                 : moment ? ""
                          : until,
-                cli_cell(kept, i, "Text"), open ? "" : ". To acknowledge it: holdfast alarm ack ",
-                open ? "" : cli_cell(kept, i, "Id"));
+                rows_cell(kept, i, "Text"), open ? "" : ". To acknowledge it: holdfast alarm ack ",
+                open ? "" : rows_cell(kept, i, "Id"));
         }
     }
 }
@@ -189,9 +171,9 @@ static void status_add_stored_alarms(const struct result *kept, struct alarms *a
 static void status_add_member_notes(const struct result *members, struct alarms *alarms)
 {
     for (size_t i = 0; i < members->nrows; i++) {
-        const char *note = cli_cell(members, i, "Note");
-        if (note[0] && strcmp(cli_cell(members, i, "State"), "unreachable") != 0) {
-            status_add_alarm(alarms, "node %s: %s", cli_cell(members, i, "Id"), note);
+        const char *note = rows_cell(members, i, "Note");
+        if (note[0] && strcmp(rows_cell(members, i, "State"), "unreachable") != 0) {
+            status_add_alarm(alarms, "node %s: %s", rows_cell(members, i, "Id"), note);
         }
     }
 }
@@ -201,12 +183,12 @@ static void status_add_member_notes(const struct result *members, struct alarms 
 static void status_add_refused_replicas(const struct result *replicas, struct alarms *alarms)
 {
     for (size_t i = 0; i < replicas->nrows; i++) {
-        if (strcmp(cli_cell(replicas, i, "State"), "refused") == 0) {
+        if (strcmp(rows_cell(replicas, i, "State"), "refused") == 0) {
             status_add_alarm(
                 alarms,
                 "node %s refuses the login of %s from %s since %s. If it is a replica, set the account's new password there and start replication again",
-                cli_cell(replicas, i, "Node"), cli_cell(replicas, i, "Account"),
-                cli_cell(replicas, i, "Address"), cli_cell(replicas, i, "Since"));
+                rows_cell(replicas, i, "Node"), rows_cell(replicas, i, "Account"),
+                rows_cell(replicas, i, "Address"), rows_cell(replicas, i, "Since"));
         }
     }
 }
@@ -292,7 +274,7 @@ void status_verdict(struct buf *b, const struct result *status)
 {
     const char *reason = status_get_text(status, "protected_reason"),
                *since = status_get_text(status, "protected_since");
-    if (status_yes(status_get(status, "protected"))) {
+    if (value_is_yes(status_get(status, "protected"))) {
         buf_str(b, "protected: yes");
         if (status_get_text(status, "protected_but")[0]) {
             out_text(b, ", but ", status_get_text(status, "protected_but"), "");
@@ -374,7 +356,7 @@ static void status_print_json(struct buf *b, const struct report *r)
 {
     const struct result *own = &r->own, *status = r->status;
     struct json j = json_begin(b, '{');
-    json_bool(&j, "protected", status_yes(status_get(status, "protected")));
+    json_bool(&j, "protected", value_is_yes(status_get(status, "protected")));
     json_str(&j, "protected_since", status_null_if_empty(status_get(status, "protected_since")));
     json_str(&j, "protected_reason", status_null_if_empty(status_get(status, "protected_reason")));
     json_str(&j, "protected_but", status_null_if_empty(status_get(status, "protected_but")));
@@ -403,68 +385,65 @@ static void status_print_json(struct buf *b, const struct report *r)
 
 /* ---- the command ---- */
 
-static int status_read_part(struct cli *cli, const char *sql, struct part *part)
+static int status_read_part(struct node *node, const char *sql, struct part *part)
 {
-    int rv = cli_try(cli, sql, &part->rows, &part->em);
-    if (rv == CLI_SERVER) {
-        return CLI_OK;
-    }
-    part->em.text[0] = 0;
-    return rv;
+    int rv = node_try(node, sql, &part->rows);
+    (void)err_set(&part->em, E_PEER, "%s", node->error);
+    return node->error_number ? OUTCOME_OK : node_report(node, rv);
 }
 
 /* Prints whether commits are protected, and the alarms. Returns an exit status like that of Nagios
  * plugins. */
-static int status_print_check(struct cli *cli, const struct result *status,
+static int status_print_check(struct buf *out, const struct result *status,
                               const struct alarms *alarms)
 {
     enum { CHECK_OK, CHECK_WARNING, CHECK_CRITICAL };
     static const char *const words[] = {"OK", "WARNING", "CRITICAL"};
-    bool protected = status_yes(status_get(status, "protected"));
+    bool protected = value_is_yes(status_get(status, "protected"));
     int state = !protected                                                 ? CHECK_CRITICAL
                 : alarms->n || status_get_text(status, "protected_but")[0] ? CHECK_WARNING
                                                                            : CHECK_OK;
-    buf_printf(&cli->out, "HOLDFAST %s - ", words[state]);
-    status_verdict(&cli->out, status);
+    buf_printf(out, "HOLDFAST %s - ", words[state]);
+    status_verdict(out, status);
     for (size_t i = 0; i < alarms->n; i++) {
-        out_text(&cli->out, "", alarms->text[i], "\n");
+        out_text(out, "", alarms->text[i], "\n");
     }
     return state;
 }
 
-int cmd_status(struct cli *cli)
+int status_show(struct node *node, enum status_form form, struct buf *out)
 {
-    struct report r = {.own = cli_result(),
-                       .leader.rows = cli_result(),
-                       .members.rows = cli_result(),
-                       .replicas.rows = cli_result(),
-                       .stored_alarms.rows = cli_result()};
-    int rv = cli_query(cli, "SHOW STATUS LIKE 'Holdfast_%'", &r.own);
+    struct report r = {.own = rows_new(),
+                       .leader.rows = rows_new(),
+                       .members.rows = rows_new(),
+                       .replicas.rows = rows_new(),
+                       .stored_alarms.rows = rows_new()};
+    int rv = node_query(node, "SHOW STATUS LIKE 'Holdfast_%'", &r.own);
     if (!rv && !status_get(&r.own, "protected")) {
-        rv = cli_server_error("this is not a Holdfast node: the server calls itself %s",
-                              conn_version(cli->conn));
+        rv = report_error("this is not a Holdfast node: the server calls itself %s",
+                          conn_version(node->conn));
     }
     /* Only the leader knows the source. Without a leader the answer of this node is used. */
     const char *id = status_get_text(&r.own, "leader_id");
     snprintf(r.leader.em.text, sizeof r.leader.em.text, "no leader");
     if (!rv && strcmp(id, "0") != 0 && strcmp(id, status_get_text(&r.own, "node_id")) != 0) {
-        rv = status_read_part(cli, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &r.leader);
+        rv = status_read_part(node, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &r.leader);
     }
-    rv = rv ? rv : status_read_part(cli, "SHOW CLUSTER MEMBERS", &r.members);
-    rv = rv ? rv : status_read_part(cli, "SHOW CLUSTER REPLICAS", &r.replicas);
-    rv = rv ? rv : status_read_part(cli, "SHOW ALARMS", &r.stored_alarms);
+    rv = rv ? rv : status_read_part(node, "SHOW CLUSTER MEMBERS", &r.members);
+    rv = rv ? rv : status_read_part(node, "SHOW CLUSTER REPLICAS", &r.replicas);
+    rv = rv ? rv : status_read_part(node, "SHOW ALARMS", &r.stored_alarms);
     if (!rv) {
         r.status = r.leader.em.text[0] ? &r.own : &r.leader.rows;
         status_find_alarms(r.status, &r.alarms);
         status_add_stored_alarms(&r.stored_alarms.rows, &r.alarms);
         status_add_member_notes(&r.members.rows, &r.alarms);
         status_add_refused_replicas(&r.replicas.rows, &r.alarms);
-        if (cli->check) {
-            rv = status_print_check(cli, r.status, &r.alarms);
+        if (form == STATUS_AS_CHECK) {
+            rv = status_print_check(out, r.status, &r.alarms);
         } else {
-            (cli->json ? status_print_json : status_print_text)(&cli->out, &r);
+            (form == STATUS_AS_JSON ? status_print_json : status_print_text)(out, &r);
         }
-    } else if (cli->check) {
+    } else if (form == STATUS_AS_CHECK) {
         rv = 3; /* for monitoring systems 3 means "unknown", whatever the reason */
     }
     result_free(&r.own);

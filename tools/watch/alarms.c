@@ -42,7 +42,7 @@ static bool start_command(struct watch *watch, const struct alarm_seen *a, const
         run++;
     }
     if (run == watch->running + RUNNING_MAX) {
-        cli_fail(0, "%s waits: %d commands are running already", watch->alarm_command, RUNNING_MAX);
+        report_note("%s waits: %d commands are running already", watch->alarm_command, RUNNING_MAX);
         return false;
     }
     posix_spawnattr_init(
@@ -51,10 +51,10 @@ static bool start_command(struct watch *watch, const struct alarm_seen *a, const
     int rv = posix_spawn(&run->pid, watch->alarm_command, NULL, &attributes,
                          (char **)(uintptr_t)argv, environ);
     posix_spawnattr_destroy(&attributes);
-    run->since = cli_clock_s();
+    run->since = clock_seconds();
     if (rv) {
         run->pid = 0;
-        cli_fail(0, "cannot run %s: %s", watch->alarm_command, strerror(rv));
+        report_note("cannot run %s: %s", watch->alarm_command, strerror(rv));
     }
     return rv == 0;
 }
@@ -67,10 +67,10 @@ void alarms_end_commands(struct watch *watch)
         if (run->pid && waitpid(run->pid, &status, WNOHANG) == run->pid) {
             run->pid = 0;
             if (status) {
-                cli_fail(0, "%s has failed (status %d)", watch->alarm_command,
-                         WIFEXITED(status) ? WEXITSTATUS(status) : -WTERMSIG(status));
+                report_note("%s has failed (status %d)", watch->alarm_command,
+                            WIFEXITED(status) ? WEXITSTATUS(status) : -WTERMSIG(status));
             }
-        } else if (run->pid && cli_clock_s() - run->since > LIMIT_S) {
+        } else if (run->pid && clock_seconds() - run->since > LIMIT_S) {
             kill(-run->pid, SIGKILL);
         }
     }
@@ -113,8 +113,8 @@ static void take_alarm(struct watch *watch, bool tell, const char *kind, const c
  * of a new leader. Only the leader knows whether commits are protected. */
 static void take_verdict(struct watch *watch, bool tell, const struct result *status)
 {
-    double now = cli_clock_s();
-    if (!tell || status_yes(status_get(status, "protected"))) {
+    double now = clock_seconds();
+    if (!tell || value_is_yes(status_get(status, "protected"))) {
         watch->unprotected_since = 0;
         return;
     }
@@ -147,11 +147,11 @@ static void take_rows(struct watch *watch, bool tell, const struct result *rows)
 {
     unsigned long newest = watch->newest_alarm;
     for (size_t i = 0; i < rows->nrows; i++) {
-        const char *kind = cli_cell(rows, i, "Kind"), *where = cli_cell(rows, i, "Source"),
-                   *text = cli_cell(rows, i, "Text");
-        unsigned long id = strtoul(cli_cell(rows, i, "Id"), NULL, 10);
+        const char *kind = rows_cell(rows, i, "Kind"), *where = rows_cell(rows, i, "Source"),
+                   *text = rows_cell(rows, i, "Text");
+        unsigned long id = strtoul(rows_cell(rows, i, "Id"), NULL, 10);
         bool is_own = !id && strcmp(kind, "member_unreachable") != 0;
-        if (!strcmp(cli_cell(rows, i, "State"), "open")) {
+        if (!strcmp(rows_cell(rows, i, "State"), "open")) {
             take_alarm(watch, tell || is_own, kind, where, text);
         } else if (id > watch->newest_alarm && watch->look > 1) {
             /* The alarm began and ended between two polls of the node. Report its beginning now.
@@ -174,10 +174,10 @@ static bool leader_confirms_end(struct watch *watch, const char *kind)
     if (!variable && strcmp(kind, "not_protected") != 0) {
         return true;
     }
-    if (cli_query(&watch->cli, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &r)) {
+    if (node_query(&watch->node, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &r)) {
         return false;
     }
-    return variable ? !status_get_text(&r, variable)[0] : status_yes(status_get(&r, "protected"));
+    return variable ? !status_get_text(&r, variable)[0] : value_is_yes(status_get(&r, "protected"));
 }
 
 void alarms_look(struct watch *watch)
@@ -185,23 +185,24 @@ void alarms_look(struct watch *watch)
     LOCAL_RESULT(status);
     LOCAL_RESULT(alarms);
     LOCAL_RESULT(members);
-    if (!watch->alarm_command || cli_query(&watch->cli, "SHOW STATUS LIKE 'Holdfast_%'", &status) ||
-        cli_query(&watch->cli, "SHOW ALARMS", &alarms) ||
-        cli_query(&watch->cli, "SHOW CLUSTER MEMBERS", &members) ||
-        status_yes(status_get(&status, "joining"))) {
+    if (!watch->alarm_command ||
+        node_query(&watch->node, "SHOW STATUS LIKE 'Holdfast_%'", &status) ||
+        node_query(&watch->node, "SHOW ALARMS", &alarms) ||
+        node_query(&watch->node, "SHOW CLUSTER MEMBERS", &members) ||
+        value_is_yes(status_get(&status, "joining"))) {
         return;
     }
-    bool tell = status_yes(status_get(&status, "leads")) ||
+    bool tell = value_is_yes(status_get(&status, "leads")) ||
                 !strcmp(status_get_text(&status, "leader_id"), "0");
     watch->look++;
     take_verdict(watch, tell, &status);
     take_status_alarms(watch, tell, &status);
     take_rows(watch, tell, &alarms);
     for (size_t i = 0; i < members.nrows; i++) {
-        const char *note = cli_cell(&members, i, "Note"), *state = cli_cell(&members, i, "State");
-        if (note[0] && !cli_cell(&members, i, "Goal")[0] && strcmp(state, "unreachable") != 0) {
+        const char *note = rows_cell(&members, i, "Note"), *state = rows_cell(&members, i, "State");
+        if (note[0] && !rows_cell(&members, i, "Goal")[0] && strcmp(state, "unreachable") != 0) {
             char where[64];
-            snprintf(where, sizeof where, "node %s", cli_cell(&members, i, "Id"));
+            snprintf(where, sizeof where, "node %s", rows_cell(&members, i, "Id"));
             take_alarm(watch, tell, "member_problem", where, note);
         }
     }

@@ -22,7 +22,7 @@ enum { DISK_HANGS_S = 30 };
 static int answer_alive(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
-    if (cli_query(&watch->cli, NODE_STATUS, &status)) {
+    if (node_query(&watch->node, NODE_STATUS, &status)) {
         return HTTP_UNAVAILABLE;
     }
     long writing = strtol(status_get_text(&status, "log_writing"), NULL, 10);
@@ -37,10 +37,10 @@ static int answer_alive(struct watch *watch, struct buf *text)
 static int answer_ready(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
-    if (cli_query(&watch->cli, NODE_STATUS, &status)) {
+    if (node_query(&watch->node, NODE_STATUS, &status)) {
         return HTTP_UNAVAILABLE;
     }
-    if (watch->draining || status_yes(status_get(&status, "joining"))) {
+    if (watch->draining || value_is_yes(status_get(&status, "joining"))) {
         buf_str(text,
                 watch->draining ? "the node is stopping\n" : "the node is joining the cluster\n");
         return HTTP_UNAVAILABLE;
@@ -52,29 +52,29 @@ static int answer_ready(struct watch *watch, struct buf *text)
 static int answer_leader(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
-    if (cli_query(&watch->cli, NODE_STATUS, &status)) {
+    if (node_query(&watch->node, NODE_STATUS, &status)) {
         return HTTP_UNAVAILABLE;
     }
     const char *leader = status_get_text(&status, "leader_id");
     buf_printf(text, "the leader is node %s\n", strcmp(leader, "0") == 0 ? "(none)" : leader);
-    return status_yes(status_get(&status, "leads")) ? HTTP_OK : HTTP_UNAVAILABLE;
+    return value_is_yes(status_get(&status, "leads")) ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
 static int answer_source(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(r);
-    if (cli_query(&watch->cli, "SHOW STATUS LIKE 'Holdfast_voters%'", &r)) {
+    if (node_query(&watch->node, "SHOW STATUS LIKE 'Holdfast_voters%'", &r)) {
         return HTTP_UNAVAILABLE;
     }
     /* Without a majority SHOW SOURCE fails only after a second, in which nobody else is answered.
      */
     if (strtoul(status_get_text(&r, "voters_up"), NULL, 10) <=
             strtoul(status_get_text(&r, "voters"), NULL, 10) / 2 ||
-        cli_try(&watch->cli, "SHOW SOURCE", &r, NULL)) {
+        node_try(&watch->node, "SHOW SOURCE", &r)) {
         buf_str(text, "unknown: no majority of the cluster answers\n");
         return HTTP_UNAVAILABLE;
     }
-    buf_printf(text, "%s\n", r.nrows ? cli_cell(&r, 0, "Address") : "no server is the master now");
+    buf_printf(text, "%s\n", r.nrows ? rows_cell(&r, 0, "Address") : "no server is the master now");
     return r.nrows ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
@@ -90,12 +90,7 @@ bool watch_names_source(const struct buf *source, const char *name)
  * exit status. */
 static int run_status(struct watch *watch, bool check, struct buf *text)
 {
-    watch->cli.check = check;
-    watch->cli.json = !check;
-    buf_reset(&watch->cli.out);
-    int rv = cmd_status(&watch->cli);
-    buf_bytes(text, watch->cli.out.data, watch->cli.out.len);
-    return rv;
+    return status_show(&watch->node, check ? STATUS_AS_CHECK : STATUS_AS_JSON, text);
 }
 
 static int answer_protected(struct watch *watch, struct buf *text)
@@ -116,8 +111,8 @@ static void read_oldest_file(struct watch *watch, char *text, size_t size)
     LOCAL_RESULT(r);
     struct tm tm = {0};
     text[0] = 0;
-    if (!cli_try(&watch->cli, "SHOW BINLOG EVENTS LIMIT 1 WITH TIME", &r, NULL) &&
-        strptime(cli_cell(&r, 0, "Time"), "%Y-%m-%dT%H:%M:%S", &tm)) {
+    if (!node_try(&watch->node, "SHOW BINLOG EVENTS LIMIT 1 WITH TIME", &r) &&
+        strptime(rows_cell(&r, 0, "Time"), "%Y-%m-%dT%H:%M:%S", &tm)) {
         snprintf(text, size, "%lld", (long long)timegm(&tm));
     }
 }
@@ -128,22 +123,22 @@ static int answer_metrics(struct watch *watch, struct buf *text)
     LOCAL_RESULT(r);
     const char *last = "";
     char oldest[24];
-    if (cli_query(&watch->cli, "SHOW METRICS", &r)) {
+    if (node_query(&watch->node, "SHOW METRICS", &r)) {
         return HTTP_UNAVAILABLE;
     }
     read_oldest_file(watch, oldest, sizeof oldest);
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *metric = cli_cell(&r, i, "Metric"), *value = cli_cell(&r, i, "Value");
+        const char *metric = rows_cell(&r, i, "Metric"), *value = rows_cell(&r, i, "Value");
         /* The node leaves only one value empty: the time when the oldest binlog file was begun. */
         value = value[0] ? value : oldest;
         if (!value[0]) {
             continue;
         }
         if (strcmp(metric, last) != 0) {
-            buf_printf(text, "# HELP %s %s\n# TYPE %s %s\n", metric, cli_cell(&r, i, "Help"),
-                       metric, cli_cell(&r, i, "Type"));
+            buf_printf(text, "# HELP %s %s\n# TYPE %s %s\n", metric, rows_cell(&r, i, "Help"),
+                       metric, rows_cell(&r, i, "Type"));
         }
-        buf_printf(text, "%s %s\n", cli_cell(&r, i, "Sample"), value);
+        buf_printf(text, "%s %s\n", rows_cell(&r, i, "Sample"), value);
         last = metric;
     }
     return HTTP_OK;
@@ -203,7 +198,7 @@ const size_t PATHS_COUNT = sizeof PATHS / sizeof *PATHS;
 enum admission watch_admits(const struct watch *watch, const char *user, const char *password)
 {
     enum { LIMIT_MS = 500 }; /* short, because no other client gets an answer meanwhile */
-    struct conn_opts opts = {.addr = watch->cli.addrs[0],
+    struct conn_opts opts = {.addr = watch->node.addrs[0],
                              .user = user,
                              .password = password,
                              .connect_ms = LIMIT_MS,
@@ -215,7 +210,7 @@ enum admission watch_admits(const struct watch *watch, const char *user, const c
     int rv = strcmp(user, "root") != 0 ? conn_open(&opts, &conn, &refused, &em) : E_DENIED;
     rv = rv ? rv : conn_query(conn, "SHOW CLUSTER MEMBERS", &r, &em);
     rv = rv ? rv : conn_query(conn, "SELECT CURRENT_USER() AS account", &r, &em);
-    const char *host = rv ? NULL : strrchr(cli_cell(&r, 0, "account"), '@');
+    const char *host = rv ? NULL : strrchr(rows_cell(&r, 0, "account"), '@');
     conn_close(conn);
     return host && !strcmp(host, "@%")                        ? ADMISSION_YES
            : !rv || refused || rv == E_DENIED || rv == E_PEER ? ADMISSION_NO

@@ -25,19 +25,19 @@ void history_take_sample(struct watch *watch)
 {
     LOCAL_RESULT(r);
     struct sample *s = &watch->history[watch->next];
-    *s = (struct sample){.at = cli_clock_s(), .wall = (long long)time(NULL)};
+    *s = (struct sample){.at = clock_seconds(), .wall = (long long)time(NULL)};
     watch->next = (watch->next + 1) % HISTORY_SAMPLES;
     /* without a leader, SHOW CLUSTER METRICS below would wait for one */
-    if (cli_try(&watch->cli, "SHOW STATUS LIKE 'Holdfast_leader_id'", &r, NULL) ||
+    if (node_try(&watch->node, "SHOW STATUS LIKE 'Holdfast_leader_id'", &r) ||
         !strcmp(status_get_text(&r, "leader_id"), "0")) {
         return;
     }
     result_reset(&r);
-    if (cli_try(&watch->cli, "SHOW CLUSTER METRICS", &r, NULL)) {
+    if (node_try(&watch->node, "SHOW CLUSTER METRICS", &r)) {
         return;
     }
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *name = cli_cell(&r, i, "Sample"), *value = cli_cell(&r, i, "Value");
+        const char *name = rows_cell(&r, i, "Sample"), *value = rows_cell(&r, i, "Value");
         if (!strcmp(name, "holdfast_transactions_total")) {
             s->transactions = strtod(value, NULL);
         } else if (!strcmp(name, "holdfast_raft_term")) {

@@ -42,7 +42,7 @@ enum {
 struct answer {
     struct buf text;
     int code;
-    double made_at; /* when it was made (cli_clock_s()) */
+    double made_at; /* when it was made (clock_seconds()) */
 };
 
 struct login {
@@ -108,7 +108,7 @@ static int check_login(const char *header)
 {
     char user[LOGIN_SIZE];
     const char *password;
-    double now = cli_clock_s();
+    double now = clock_seconds();
     struct login *l = header ? find_login(header) : NULL;
     if (l && now < l->until) {
         return MHD_HTTP_OK;
@@ -133,7 +133,7 @@ static int check_login(const char *header)
     }
     l = l ? l : &server.logins[server.next_login++ % LOGINS];
     snprintf(l->header, sizeof l->header, "%s", header);
-    l->until = cli_clock_s() + REMEMBER_S;
+    l->until = clock_seconds() + REMEMBER_S;
     return MHD_HTTP_OK;
 }
 
@@ -207,11 +207,11 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
     /* Seconds for which an answer is cached. Very short for /source: after a handover, clients
      * cannot write until their load balancer has learned of the new master. */
     double valid_s = strcmp(url, "/source") ? 1 : 0.02;
-    if (a->made_at <= 0 || cli_clock_s() - a->made_at >= valid_s) {
+    if (a->made_at <= 0 || clock_seconds() - a->made_at >= valid_s) {
         buf_reset(&a->text);
         server.watch.draining = draining;
         a->code = path->make(&server.watch, &a->text);
-        a->made_at = cli_clock_s();
+        a->made_at = clock_seconds();
         if (!a->text.len) {
             buf_str(&a->text, "the node does not answer\n");
         }
@@ -250,13 +250,13 @@ static struct MHD_Daemon *listen_at(const char *text, const char *cert, const ch
     char port[8];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE}, *found = NULL;
     if (env_addr_parse(text, PORT, &addr, &em)) {
-        cli_fail(CLI_USAGE, "--listen: %s", em.text);
+        report_fail(OUTCOME_USAGE, "--listen: %s", em.text);
         return NULL;
     }
     snprintf(port, sizeof port, "%u", addr.port);
     int rv = getaddrinfo(addr.host, port, &hints, &found);
     if (rv) {
-        cli_fail(CLI_USAGE, "--listen: %s: %s", addr.host, gai_strerror(rv));
+        report_fail(OUTCOME_USAGE, "--listen: %s: %s", addr.host, gai_strerror(rv));
         return NULL;
     }
     unsigned flags = MHD_USE_ERROR_LOG | (found->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0) |
@@ -271,7 +271,7 @@ static struct MHD_Daemon *listen_at(const char *text, const char *cert, const ch
         cert ? tls : tls + 2, MHD_OPTION_END);
     freeaddrinfo(found);
     if (!daemon) {
-        cli_fail(CLI_SERVER, "cannot listen at %s", text);
+        report_fail(OUTCOME_FAILED, "cannot listen at %s", text);
     }
     return daemon;
 }
@@ -301,7 +301,7 @@ static void end_with_parent(long node)
 {
     prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (getppid() != node) { /* the node died before the call */
-        exit(CLI_OK);
+        exit(OUTCOME_OK);
     }
 }
 
@@ -328,24 +328,24 @@ int main(int argc, char **argv)
         case 'k': key = optarg; break;
         case 'a': server.watch.alarm_command = optarg; break;
         case 'p': end_with_parent(strtol(optarg, NULL, 10)); break;
-        case 'v': printf("holdfast-watch %s\n", HOLDFAST_VERSION); return CLI_OK;
-        case 'h': return usage(stdout, CLI_OK);
-        default: return usage(stderr, CLI_USAGE);
+        case 'v': printf("holdfast-watch %s\n", HOLDFAST_VERSION); return OUTCOME_OK;
+        case 'h': return usage(stdout, OUTCOME_OK);
+        default: return usage(stderr, OUTCOME_USAGE);
         }
     }
-    struct cli *cli = &server.watch.cli;
+    struct node *node = &server.watch.node;
     if (optind < argc || (!listen && !server.watch.alarm_command) || !cert != !key ||
-        strlen(socket) >= sizeof cli->addrs->host) {
-        return usage(stderr, CLI_USAGE);
+        strlen(socket) >= sizeof node->addrs->host) {
+        return usage(stderr, OUTCOME_USAGE);
     }
-    if (cert && (cli_read_file("cert", cert, " to be a certificate", &cert_text) ||
-                 cli_read_file("key", key, " to be a key", &key_text))) {
-        return CLI_USAGE;
+    if (cert && (input_read_file("cert", cert, " to be a certificate", &cert_text) ||
+                 input_read_file("key", key, " to be a key", &key_text))) {
+        return OUTCOME_USAGE;
     }
     enum { ANSWER_S = 4 /* seconds; a node may wait 3 s for a leader before it answers */ };
-    *cli = (struct cli){.naddrs = 1, .timeout = ANSWER_S, .addrs = {{.is_path = true}}};
-    snprintf(cli->addrs->host, sizeof cli->addrs->host, "%s", socket);
-    buf_init(&cli->out, TEXT_MAX);
+    *node = (struct node){.naddrs = 1, .timeout = ANSWER_S, .addrs = {{.is_path = true}}};
+    snprintf(node->addrs->host, sizeof node->addrs->host, "%s", socket);
+
     server.needs_login = cert != NULL;
     server.answers = mem_array(PATHS_COUNT, sizeof *server.answers);
     for (size_t i = 0; i < PATHS_COUNT; i++) {
@@ -361,10 +361,10 @@ int main(int argc, char **argv)
                                        : NULL;
     /* The first poll of the node comes after LOOK_S. Right after the start the members are still
      * connecting to each other, which would raise false alarms. */
-    double sampled = cli_clock_s();
+    double sampled = clock_seconds();
     while (!(listen && !daemon) && !ending) {
-        if (cli_clock_s() - sampled >= LOOK_S) {
-            sampled = cli_clock_s();
+        if (clock_seconds() - sampled >= LOOK_S) {
+            sampled = clock_seconds();
             history_take_sample(&server.watch);
             alarms_look(&server.watch);
         }
@@ -378,6 +378,6 @@ int main(int argc, char **argv)
     if (daemon) {
         MHD_stop_daemon(daemon);
     }
-    conn_close(cli->conn);
-    return listen && !daemon ? CLI_SERVER : CLI_OK;
+    node_close(node);
+    return listen && !daemon ? OUTCOME_FAILED : OUTCOME_OK;
 }

@@ -7,7 +7,9 @@
 #ifndef HOLDFAST_WATCH_WATCH_H
 #define HOLDFAST_WATCH_WATCH_H
 
-#include "tools/cli/cli.h"
+#include "tools/client/clock.h"
+#include "tools/client/input.h"
+#include "tools/client/status.h"
 
 #include <sys/types.h>
 
@@ -21,7 +23,7 @@ enum {
 /* The leader's counters at one moment. The differences of two samples give the rate of commits and
  * the ACK times between them. */
 struct sample {
-    double at;      /* when it was taken (cli_clock_s()); 0: there is no sample */
+    double at;      /* when it was taken (clock_seconds()); 0: there is no sample */
     long long wall; /* when it was taken, in seconds since 1970 */
     /* Raft's term. If two samples have different terms, another node may lead, whose counters are
      * its own. Then the samples cannot be compared. */
@@ -44,18 +46,18 @@ struct alarm_seen {
 
 struct alarm_run { /* a command that was started for an alarm */
     pid_t pid;     /* 0: this slot of the array is free */
-    double since;  /* when it was started (cli_clock_s()) */
+    double since;  /* when it was started (clock_seconds()) */
 };
 
 struct watch {
-    struct cli cli;                         /* the connection to the node */
+    struct node node;                       /* the connection to the node */
     bool draining;                          /* the node is about to end */
     struct sample history[HISTORY_SAMPLES]; /* a ring of the newest samples */
     size_t next;                            /* index in `history` for the next sample */
     const char *alarm_command;              /* path of the command to run for alarms; NULL: none */
     unsigned look;                          /* how often alarms_look has asked the node */
     unsigned long newest_alarm;             /* number of the newest alarm of the cluster */
-    /* since when commits have been unprotected (cli_clock_s()); 0: they are protected */
+    /* since when commits have been unprotected (clock_seconds()); 0: they are protected */
     double unprotected_since;
     struct alarm_seen alarms[ALARMS_SEEN];
     struct alarm_run running[RUNNING_MAX];

@@ -1,0 +1,65 @@
+/* input.c: reads files, numbers, and answers to questions. */
+#include "tools/client/input.h"
+
+#include "protocol/base/err.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+int input_read_all(int fd, struct buf *text)
+{
+    ssize_t n = 1;
+    while (n != 0) {
+        uint8_t *to = buf_reserve(text, READ_AT_ONCE);
+        if (!to) {
+            return E_TOOBIG;
+        }
+        n = read(fd, to, READ_AT_ONCE);
+        if (n < 0 && errno != EINTR) {
+            return E_IO;
+        }
+        text->len += n > 0 ? (size_t)n : 0;
+    }
+    return 0;
+}
+
+int input_read_file(const char *option, const char *path, const char *purpose, struct buf *text)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int rv = fd < 0 ? E_IO : input_read_all(fd, text), failed = errno;
+    if (fd >= 0) {
+        close(fd);
+    }
+    if (rv == E_TOOBIG) {
+        return report_usage("--%s: %s is too large%s", option, path, purpose);
+    }
+    return rv ? report_usage("--%s: cannot read %s: %s", option, path, strerror(failed))
+              : OUTCOME_OK;
+}
+
+int input_read_number(const char *text, unsigned long max, unsigned long *number)
+{
+    char *end;
+    *number = strtoul(text, &end, 10);
+    bool valid = text[0] >= '0' && text[0] <= '9' && !*end && *number >= 1 && *number <= max;
+    return valid ? 0 : E_INVALID;
+}
+
+bool input_confirm(const char *fmt, ...)
+{
+    va_list ap;
+    char answer[16];
+    if (!isatty(STDIN_FILENO)) {
+        return false;
+    }
+    va_start(ap, fmt);
+    vfprintf(stderr, fmt, ap);
+    va_end(ap);
+    fprintf(stderr, " [y/N] ");
+    return fgets(answer, sizeof answer, stdin) && (answer[0] == 'y' || answer[0] == 'Y');
+}

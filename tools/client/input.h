@@ -1,0 +1,26 @@
+/* input.h: reads what the operator gives: files, numbers, and answers to questions. */
+#ifndef HOLDFAST_TOOLS_CLIENT_INPUT_H
+#define HOLDFAST_TOOLS_CLIENT_INPUT_H
+
+#include "protocol/base/buf.h"
+#include "tools/client/report.h"
+
+#include <stdbool.h>
+
+/* bytes that input_read_all reads at once; `text` needs room for as many, even at the end of the
+ * file */
+enum { READ_AT_ONCE = 4096 };
+
+/* Appends everything that can be read. Returns 0, E_TOOBIG, or E_IO with errno. */
+int input_read_all(int fd, struct buf *text);
+/* Reads the file that an option names. Returns OUTCOME_OK, or reports OUTCOME_USAGE. `purpose` is
+ * appended to the error "FILE is too large", for example " to be a key". */
+int input_read_file(const char *option, const char *path, const char *purpose, struct buf *text);
+
+/* Reads a number from 1 to `max`. Returns 0 or E_INVALID. */
+int input_read_number(const char *text, unsigned long max, unsigned long *number);
+
+/* Asks a yes-or-no question on the terminal. Without a terminal the answer is no. */
+bool input_confirm(const char *fmt, ...) PRINTF_LIKE(1);
+
+#endif

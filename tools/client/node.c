@@ -1,0 +1,127 @@
+/* node.c: chooses a node, and runs statements on it.
+ *
+ * Happy path: the first statement connects to the first node that answers. Later statements use
+ * this connection.
+ *
+ * Failure modes:
+ * - No node can be reached: the error names each address, with the reason and some advice.
+ * - The login is refused: no other node is tried, because all nodes have the same accounts.
+ * - The node refuses a statement, or the connection is lost. */
+#include "tools/client/node.h"
+
+#include "tools/client/input.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { CA_MAX = 1 << 20 }; /* bytes of a file with certificates */
+
+enum tls_mode tls_choice_mode(const struct tls_choice *choice)
+{
+    if (choice->has_mode) {
+        return choice->mode;
+    }
+    return choice->ca ? TLS_VERIFY_CA : TLS_PREFERRED;
+}
+
+/* Tries one address after the other. */
+static int node_connect_first(struct node *node, const char *ca)
+{
+    unsigned ms_each = node->timeout * 1000 / (unsigned)node->naddrs;
+    for (size_t i = 0; i < node->naddrs; i++) {
+        struct errmsg em;
+        char name[300];
+        bool refused;
+        struct conn_opts opts = {
+            .addr = node->addrs[i],
+            .user = node->user ? node->user : "root",
+            .password = node->password,
+            .tls_mode = tls_choice_mode(&node->tls),
+            .ssl_ca = ca,
+            .public_key = node->public_key,
+            .connect_ms = ms_each < 1000 ? 1000 : ms_each,
+        };
+        int code = conn_open(&opts, &node->conn, &refused, &em);
+        env_addr_format(&opts.addr, name, sizeof name);
+        if (!code) {
+            node->conn_addr = opts.addr;
+            node->error[0] = 0;
+            return OUTCOME_OK;
+        }
+        if (refused) {
+            snprintf(node->error, sizeof node->error, "%s refuses the login: %s", name, em.text);
+            return OUTCOME_FAILED;
+        }
+        size_t n = strlen(node->error);
+        snprintf(node->error + n, sizeof node->error - n, "%scannot connect to %s: %s\n%s",
+                 i ? "\n" : "", name, em.text, conn_advice(&opts.addr, code));
+    }
+    return OUTCOME_UNREACHABLE;
+}
+
+static int node_open(struct node *node)
+{
+    LOCAL_BUF(ca, CA_MAX);
+    node->error_number = 0;
+    node->error[0] = 0;
+    if (node->conn) {
+        return OUTCOME_OK;
+    }
+    if (!node->tls.ca) {
+        return node_connect_first(node, NULL);
+    }
+    int rv = input_read_file("ssl-ca", node->tls.ca, " to be a certificate", &ca);
+    return rv ? rv : node_connect_first(node, buf_cstr(&ca));
+}
+
+int node_connect(struct node *node)
+{
+    return node_report(node, node_open(node));
+}
+
+void node_close(struct node *node)
+{
+    conn_close(node->conn);
+    node->conn = NULL;
+}
+
+int node_try(struct node *node, const char *sql, struct result *result)
+{
+    struct errmsg em;
+    char name[300];
+    result_reset(result);
+    int rv = node_open(node);
+    if (rv) {
+        return rv;
+    }
+    conn_set_timeout(node->conn, (node->timeout + node->extra_time) * 1000);
+    rv = conn_query(node->conn, sql, result, &em);
+    if (!rv) {
+        return OUTCOME_OK;
+    }
+    unsigned number = result->code;
+    result_reset(result);
+    if (rv == E_PEER || rv == E_DENIED) {
+        node->error_number = number;
+        snprintf(node->error, sizeof node->error, "%s", em.text);
+        return OUTCOME_FAILED;
+    }
+    node_close(node);
+    env_addr_format(&node->conn_addr, name, sizeof name);
+    snprintf(node->error, sizeof node->error,
+             "%s: %s\nIt is unknown whether the node did what was asked.", name, em.text);
+    return OUTCOME_UNREACHABLE;
+}
+
+int node_report(const struct node *node, int outcome)
+{
+    if (outcome && node->error[0]) { /* input_read_file reports by itself */
+        report_numbered(outcome, node->error_number, "%s", node->error);
+    }
+    return outcome;
+}
+
+int node_query(struct node *node, const char *sql, struct result *result)
+{
+    return node_report(node, node_try(node, sql, result));
+}

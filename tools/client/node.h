@@ -1,0 +1,59 @@
+/* node.h: the connection of a program to a Holdfast node.
+ *
+ * The owner fills in the first part of struct node, uses it on one thread, and calls node_close.
+ * The connection is made when a statement needs it, also after it was lost. The functions return an
+ * enum outcome. */
+#ifndef HOLDFAST_TOOLS_CLIENT_NODE_H
+#define HOLDFAST_TOOLS_CLIENT_NODE_H
+
+#include "tools/client/conn.h"
+#include "tools/client/password.h"
+#include "tools/client/report.h"
+#include "tools/client/rows.h"
+
+enum { NODE_ADDRS_MAX = 16, NODE_PORT = 3307 };
+
+/* How a connection uses TLS, as options give it. */
+struct tls_choice {
+    bool has_mode;
+    enum tls_mode mode;
+    const char *ca; /* path of the certificates to trust; NULL: those of the system */
+};
+
+/* Without a mode of its own, a choice means verify_ca if it has a CA, and otherwise preferred. */
+enum tls_mode tls_choice_mode(const struct tls_choice *choice);
+
+struct node {
+    struct env_addr addrs[NODE_ADDRS_MAX]; /* tried in this order */
+    size_t naddrs;
+    const char *user; /* NULL: root */
+    char password[PASSWORD_SIZE];
+    struct tls_choice tls;
+    bool public_key;  /* see struct conn_opts */
+    unsigned timeout; /* seconds, for connecting and for each answer */
+    /* Seconds that are added to the timeout of each answer, for statements in which the node itself
+     * has to wait, for example for a slow disk. */
+    unsigned extra_time;
+
+    struct conn *conn;         /* NULL: not connected */
+    struct env_addr conn_addr; /* the address of `conn` */
+    /* Why the last call failed. error_number: the node's answer to the statement; 0: the statement
+     * got no answer, or the login failed. */
+    unsigned error_number;
+    char error[8192];
+};
+
+/* Runs a statement, and prints nothing. After a failure the result is empty.
+ * - OUTCOME_FAILED: the node has refused the statement (error_number is set) or the login.
+ * - OUTCOME_UNREACHABLE: it is unknown whether the statement has run. */
+int node_try(struct node *node, const char *sql, struct result *result);
+/* Reports the failure of the last call, unless `outcome` is OUTCOME_OK. Returns `outcome`. */
+int node_report(const struct node *node, int outcome);
+/* node_try and node_report in one */
+int node_query(struct node *node, const char *sql, struct result *result);
+
+/* Connects now, unless there is a connection. Reports a failure. */
+int node_connect(struct node *node);
+void node_close(struct node *node);
+
+#endif

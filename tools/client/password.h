@@ -1,0 +1,21 @@
+/* password.h: asks a person, or standard input, for a secret; and makes new ones. */
+#ifndef HOLDFAST_TOOLS_CLIENT_PASSWORD_H
+#define HOLDFAST_TOOLS_CLIENT_PASSWORD_H
+
+#include "protocol/base/err.h"
+
+enum { PASSWORD_SIZE = 1024 }; /* bytes, with the NUL */
+
+/* If standard input is a terminal: prints "prompt: " and reads a line that is not echoed.
+ * Otherwise: reads the next line of standard input, without a prompt. Errors: E_INVALID (no line,
+ * too long, contains a NUL), E_CANCELED (interrupted), E_IO. */
+int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
+
+/* Asks for a new password, which must not be empty. On a terminal it has to be typed twice. */
+int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
+
+/* Makes a long password that contains every kind of character that the server's rules may
+ * require. E_IO: no random numbers are available. */
+int password_make(char password[64]);
+
+#endif

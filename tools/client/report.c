@@ -1,0 +1,49 @@
+/* report.c: prints failures and warnings on standard error, and remembers the failures. */
+#include "tools/client/report.h"
+
+#include "tools/client/out.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { MESSAGE_MAX = 64 << 10 }; /* bytes */
+
+static struct {
+    char text[MESSAGE_MAX]; /* what does not fit is dropped */
+    unsigned number;
+} failure;
+
+int report_numbered(int outcome, unsigned number, const char *fmt, ...)
+{
+    LOCAL_SECRET(message, MESSAGE_MAX);
+    LOCAL_BUF(plain, MESSAGE_MAX * 4);
+    BUF_FORMAT(&message, fmt);
+    const char *text = buf_cstr(&message);
+    if (outcome != OUTCOME_OK) {
+        size_t n = strlen(failure.text);
+        snprintf(failure.text + n, sizeof failure.text - n, "%s%s", n ? "\n" : "", text);
+        failure.number = failure.number ? failure.number : number;
+    }
+    /* Keep the line ends. Escape everything else that could move the terminal's cursor, because the
+     * text may come from a server. */
+    buf_str(&plain, "holdfast: ");
+    do {
+        size_t n = strcspn(text, "\n");
+        out_plain(&plain, text, n);
+        buf_u8(&plain, '\n');
+        text += n + (text[n] != 0);
+    } while (*text);
+    (void)out_write(STDERR_FILENO, &plain, NULL); /* there is no other place to report a failure */
+    return outcome;
+}
+
+const char *report_failure_text(void)
+{
+    return failure.text;
+}
+
+unsigned report_failure_number(void)
+{
+    return failure.number;
+}

@@ -1,0 +1,43 @@
+/* rows.c: finds values in the answer to a statement. */
+#include "tools/client/rows.h"
+
+#include <string.h>
+#include <strings.h>
+
+enum { RESULT_MAX = 64 << 20 }; /* bytes */
+
+struct result rows_new(void)
+{
+    struct result result;
+    result_init(&result, RESULT_MAX);
+    return result;
+}
+
+const char *rows_cell(const struct result *r, size_t row, const char *column)
+{
+    const char *value = result_get(r, row, column);
+    return value ? value : "";
+}
+
+const char *rows_either(const struct result *r, const char *newer, const char *older)
+{
+    return rows_cell(r, 0, result_get(r, 0, newer) ? newer : older);
+}
+
+const char *rows_find(const struct result *r, const char *prefix, const char *name)
+{
+    size_t n = strlen(prefix);
+    for (size_t i = 0; i < r->nrows; i++) {
+        const char *key = result_value(r, i, 0, NULL);
+        if (key && strncasecmp(key, prefix, n) == 0 && strcasecmp(key + n, name) == 0) {
+            return result_value(r, i, 1, NULL);
+        }
+    }
+    return NULL;
+}
+
+bool value_is_yes(const char *value)
+{
+    return value && (strcasecmp(value, "yes") == 0 || strcasecmp(value, "on") == 0 ||
+                     strcasecmp(value, "true") == 0 || strcmp(value, "1") == 0);
+}

@@ -1,0 +1,23 @@
+/* rows.h: finds values in the answer to a statement. The strings belong to the result. */
+#ifndef HOLDFAST_TOOLS_CLIENT_ROWS_H
+#define HOLDFAST_TOOLS_CLIENT_ROWS_H
+
+#include "protocol/wire/result.h"
+
+/* Returns an empty result. Its limit is high enough for the longest answer of a node. */
+struct result rows_new(void);
+/* Declares such a result. It is freed at the end of its block. */
+#define LOCAL_RESULT(name) __attribute__((cleanup(result_free))) struct result name = rows_new()
+
+/* Returns a value; "": it is NULL, or there is no such row or column. */
+const char *rows_cell(const struct result *r, size_t row, const char *column);
+/* Returns a value of the first row. `newer` and `older` are the names that the column has on newer
+ * and on older servers. */
+const char *rows_either(const struct result *r, const char *newer, const char *older);
+/* Finds a value in rows of names and values, such as those of SHOW VARIABLES. `prefix` and `name`
+ * together are the name. NULL: there is no such row. */
+const char *rows_find(const struct result *r, const char *prefix, const char *name);
+
+bool value_is_yes(const char *value); /* Is it yes, on, 1 or true? NULL is not. */
+
+#endif
