@@ -1,0 +1,88 @@
+"""Connects the harness to pytest: tiers, the fixture `world`, and the report of a failed test."""
+import fcntl
+import os
+import shutil
+import signal
+import sys
+import tempfile
+
+import pytest
+
+sys.dont_write_bytecode = True
+pytest.register_assert_rewrite("harness")
+
+from harness import TIERS, World  # noqa: E402
+
+
+def pytest_addoption(parser):
+    parser.addoption("--tier", choices=TIERS, default="full",
+                     help="run only the tests of this tier and of the smaller ones (default: full)")
+
+
+def pytest_configure(config):
+    if not hasattr(config, "workerinput"):  # the workers of xdist inherit the variable
+        locks = os.environ["HOLDFAST_LOCKS"] = tempfile.mkdtemp(prefix="hf-locks.")
+        config.add_cleanup(lambda: shutil.rmtree(locks))
+
+
+def pytest_sessionstart():
+    try:  # SIGTERM ends a run like Ctrl-C: with the teardown of the test
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+    except ValueError:  # xdist does not always use a worker's main thread
+        pass
+
+
+def tier_of(item):
+    return max((TIERS.index(m.name) for m in item.iter_markers() if m.name in TIERS),
+               default=TIERS.index("default"))
+
+
+def pytest_collection_modifyitems(config, items):
+    wanted = TIERS.index(config.getoption("tier"))
+    config.hook.pytest_deselected(items=[item for item in items if tier_of(item) > wanted])
+    items[:] = [item for item in items if tier_of(item) <= wanted]
+    items.sort(key=lambda item: item.get_closest_marker("alone") is not None)
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_protocol(item):
+    """Keeps other tests away from one that is marked `alone`. Waiting is not part of the time limit."""
+    locks = os.environ["HOLDFAST_LOCKS"]
+    with open(f"{locks}/queue", "w") as queue, open(f"{locks}/machine", "w") as machine:
+        fcntl.flock(queue, fcntl.LOCK_EX)  # without it, shared locks could overtake for ever
+        fcntl.flock(machine, fcntl.LOCK_EX if item.get_closest_marker("alone") else fcntl.LOCK_SH)
+        fcntl.flock(queue, fcntl.LOCK_UN)
+        yield
+
+
+@pytest.fixture
+def world(request):
+    """Makes everything that a test needs, and ends it afterwards."""
+    callspec = getattr(request.node, "callspec", None)
+    request.node.world = World(callspec.params.get("flavour") if callspec else None)
+    yield request.node.world
+    request.node.world.close()
+
+
+@pytest.fixture(autouse=True)
+def flavour():
+    """The value comes from @flavours. This fixture lets a test leave the argument out."""
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_call(item):
+    """Runs after a test that has passed so far."""
+    if hasattr(item, "world"):
+        faults = item.world.faults()
+        if faults:
+            pytest.fail("\n".join(faults), pytrace=False)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item, call):
+    report = (yield).get_result()
+    if report.failed and call.when != "teardown" and hasattr(item, "world"):
+        item.world.keep = True
+        report.sections += item.world.ends_of_logs()
+        report.sections.append(("logs", "\n".join(
+            item.world.faults() + [f"The logs and data of this test are in {item.world.dir}"])))

@@ -1,0 +1,14 @@
+"""The harness for tests with real servers. CONTRIBUTING.md shows how to write and run such a test."""
+from .process import CommandFailed
+from .programs import BUILD, SOURCES, need, need_program
+from .server import PASSWORD
+from .sql import SqlError
+from .tiers import BOTH, MARIADB, MARIADB_11, MYSQL, OLDER, TIERS, flavours, rounds
+from .timing import check_times, holds_for, limit, now, wait_for, wait_until
+from .world import World
+
+__all__ = [
+    "BOTH", "BUILD", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL", "OLDER", "PASSWORD", "SOURCES",
+    "SqlError", "TIERS", "World", "check_times", "flavours", "holds_for", "limit", "need", "need_program",
+    "now", "rounds", "wait_for", "wait_until",
+]

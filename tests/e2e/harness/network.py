@@ -1,0 +1,67 @@
+"""Network namespaces, each linked to one router that can drop packets without telling anybody.
+
+The test itself stays outside. It reaches servers and nodes through their Unix sockets.
+"""
+import os
+import shutil
+import subprocess
+from collections import namedtuple
+
+import pytest
+
+Place = namedtuple("Place", "host enter")  # `enter` is the words before a command that is to run there
+LOOPBACK = Place("127.0.0.1", ())
+
+
+class Network:
+    """A namespace has no name and lives as long as its processes, so that none can be left behind."""
+
+    def __init__(self, world):
+        if os.getuid() != 0:
+            pytest.skip("network namespaces need root")
+        if not shutil.which("ip"):
+            pytest.skip("ip is not installed (package iproute2)")
+        trial = world.run("unshare", "--net", "ip", "link", "add", "type", "veth", check=False)
+        if trial.status:
+            pytest.skip(f"network namespaces cannot be made here: {trial.err.strip()}")
+        self.world, self.count, self.rules = world, 0, []
+        _, self.router = self.new_namespace()
+        world.run(*self.router, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward")
+
+    def new_namespace(self):
+        holder = self.world.start("unshare", "--net", "sh", "-c", "echo; exec sleep infinity", log=subprocess.PIPE)
+        holder.popen.stdout.readline()
+        return holder.pid, ("nsenter", f"--net=/proc/{holder.pid}/ns/net")
+
+    def ip(self, enter, *commands):
+        self.world.run(*enter, "ip", "-batch", "-", input="\n".join(commands), quiet=True)
+
+    def place(self):
+        """Makes a namespace, for the argument `place` of a server or `places` of a cluster."""
+        self.count += 1
+        net, link = f"10.77.{self.count}", f"to{self.count}"
+        pid, enter = self.new_namespace()
+        self.ip(self.router, f"link add {link} type veth peer name eth0 netns {pid}",
+                f"address add {net}.1/24 dev {link}", f"link set {link} up")
+        self.ip(enter, "link set lo up", f"address add {net}.2/24 dev eth0", "link set eth0 up",
+                f"route add default via {net}.1")
+        return Place(f"{net}.2", enter)
+
+    def mute(self, sender, receiver):
+        """Drops packets in one direction. The arguments are nodes, servers or places."""
+        self.world.note(f"packets from {sender} to {receiver} are dropped")
+        rule = f"from {sender.host} to {receiver.host} blackhole"
+        if rule not in self.rules:
+            self.ip(self.router, f"rule add {rule}")
+            self.rules.append(rule)
+
+    def cut(self, one, *others):
+        """Drops all packets between `one` and each of the others."""
+        for other in others:
+            self.mute(one, other)
+            self.mute(other, one)
+
+    def heal(self):
+        self.world.note("the network is whole again")
+        self.ip(self.router, *(f"rule del {rule}" for rule in self.rules))
+        self.rules = []

@@ -1,0 +1,159 @@
+"""One holdfastd, and the ways to ask it: the command line tool, SQL and HTTP."""
+import http.client
+import json
+import os
+import re
+from collections import namedtuple
+
+from .network import LOOPBACK
+from .programs import E2E, built
+from .sql import SqlEndpoint
+from .timing import wait_until
+
+Answer = namedtuple("Answer", "status text headers")
+
+FAULT = re.compile(r".*(?:Sanitizer|runtime error|internal check failed).*")
+
+
+class Node(SqlEndpoint):
+    def __init__(self, world, number, place=LOOPBACK, http=False):
+        self.world, self.id, self.place = world, number, place
+        self.dir = world.dir / f"node{number}"
+        self.dir.mkdir()
+        self.socket, self.log = self.dir / "sock", self.dir / "holdfastd.log"
+        self.host, self.port = place.host, world.port()
+        self.address, self.raft_address = f"{self.host}:{self.port}", f"{self.host}:{world.port()}"
+        self.http_address = f"127.0.0.1:{world.port()}" if http else None
+        self.config = {  # written to holdfast.conf at each start
+            "node": {"id": number, "data_dir": self.dir / "data"},
+            "mysql": {"listen": self.address, "socket": self.socket},
+            "raft": {"listen": self.raft_address},
+            "log": {"level": os.environ.get("HOLDFAST_LOG", "info")},
+            **({"http": {"listen": self.http_address}} if http else {}),
+        }
+        self.wrapper = []  # a command that starts the daemon, such as unshare
+        self.process = None
+        self.should_run = False
+
+    def __repr__(self):
+        return f"node{self.id}"
+
+    def configure(self, sections):
+        for section, keys in sections.items():
+            self.config.setdefault(section, {}).update(keys)
+
+    # ---- the process
+
+    def start(self, wait=True):
+        assert not self.should_run, f"{self} was started already"
+        self.world.note(f"{self} starts")
+        path = self.dir / "holdfast.conf"
+        path.write_text("".join(f"[{section}]\n" + "".join(f"{key} = {value}\n" for key, value in keys.items())
+                                for section, keys in self.config.items()))
+        self.process = self.world.start(*self.place.enter, *self.wrapper, built("holdfastd"), "--config", path,
+                                        log=self.log)
+        self.should_run = True
+        if wait:
+            self.wait_up()
+
+    def wait_up(self):
+        wait_until(lambda: not self.process.running or self.sql("SHOW STATUS"), 30, f"{self} answers")
+        assert self.process.running, f"{self} ended while starting"
+        if self.http_address and self.place is LOOPBACK:
+            wait_until(lambda: self.get("/metrics"), 30, f"{self} answers HTTP requests")
+
+    def expect_end(self):
+        assert self.should_run and self.process.running, f"{self} is not running"
+        self.should_run = False
+
+    def stop(self):
+        self.world.note(f"{self} is stopped")
+        self.expect_end()
+        assert self.process.stop() == 0
+
+    def kill(self):
+        self.world.note(f"{self} gets SIGKILL")
+        self.expect_end()
+        self.process.kill()
+
+    def wait_exit(self, seconds=30):
+        """For a node that is to end by itself. Returns its exit status."""
+        self.should_run = False
+        return self.process.wait(seconds)
+
+    def pause(self):
+        self.world.note(f"{self} gets SIGSTOP")
+        self.process.pause()
+
+    def resume(self):
+        self.world.note(f"{self} gets SIGCONT")
+        self.process.resume()
+
+    @property
+    def awake(self):
+        return self.should_run and self.process.running and not self.process.paused
+
+    def log_text(self):
+        return self.log.read_text(errors="replace") if self.process else ""
+
+    def faults(self):
+        faults = [f"{self} reported: {line}" for line in FAULT.findall(self.log_text())]
+        if self.should_run and not self.process.running:
+            faults.append(f"{self} ended by itself, with status {self.process.wait()}")
+        return faults
+
+    # ---- the command line tool
+
+    def command(self, *words):
+        """The command line, for World.start or a wrapper such as strace."""
+        return [*self.place.enter, built("holdfast"), "-S", self.socket, *words]
+
+    def holdfast(self, *words, **options):
+        """Runs a command that has to succeed. The options are those of World.run."""
+        __tracebackhide__ = True
+        return self.world.run(*self.command(*words), **options)
+
+    def refused(self, reason, *words, **options):
+        """Runs a command that has to fail. Its output has to match the regular expression `reason`."""
+        __tracebackhide__ = True
+        result = self.holdfast(*words, check=False, **options)
+        assert result.status > 0, f"not refused: {result.text}"
+        assert re.search(reason, result.text), f"refused, but not with '{reason}': {result.text}"
+        return result
+
+    def json(self, *words, **options):
+        return json.loads(self.holdfast("--format", "json", *words, **{"quiet": True, **options}).out)
+
+    def status(self):
+        return self.json("status")
+
+    # ---- SQL and HTTP
+
+    def variables(self):
+        """SHOW CLUSTER STATUS, with names such as "leader_id". The leader answers, if there is one."""
+        return {name.removeprefix("Holdfast_"): value
+                for name, value in self.sql("SHOW CLUSTER STATUS", timeout=10)}
+
+    def get(self, path, headers=None):
+        connection = http.client.HTTPConnection(self.http_address, timeout=10)
+        try:
+            connection.request("GET", path, headers=headers or {})
+            answer = connection.getresponse()
+            return Answer(answer.status, answer.read().decode(), answer.headers)
+        finally:
+            connection.close()
+
+    # ---- files
+
+    def binlogs(self):
+        """The files of the newest era."""
+        eras = sorted(self.dir.glob("data/binlog/[0-9]*"), key=lambda era: (len(era.name), era.name))
+        return sorted(eras[-1].glob("mysql-bin.[0-9]*")) if eras else []
+
+    def wait_files_equal(self, source):
+        def files_equal():
+            assert [file.name for file in self.binlogs()] == [file.name for file in source.binlogs()]
+            return all(self.world.run(E2E / "binlog-same", theirs, ours, quiet=True)
+                       for theirs, ours in zip(source.binlogs(), self.binlogs()))
+
+        wait_until(files_equal, what=f"the files of {self} equal those of {source}")

@@ -1,0 +1,189 @@
+"""A real MySQL or MariaDB server.
+
+servers/server copies its data directory from a template and knows its options. The server's directory holds
+my.cnf, data/, binlog/, relay/, sock and error.log. Its server_id is its port.
+"""
+import re
+import shutil
+
+from .network import LOOPBACK
+from .programs import E2E, need
+from .sql import SqlEndpoint, SqlError
+from .timing import wait_until
+
+PASSWORD = "secret"  # of every account that the harness makes
+
+BEFORE_8_4 = {"SHOW BINARY LOG STATUS": "SHOW MASTER STATUS", "RESET BINARY LOGS AND GTIDS": "RESET MASTER"}
+OLD_WORDS = {
+    "CHANGE REPLICATION SOURCE TO": "CHANGE MASTER TO", "SHOW REPLICAS": "SHOW SLAVE HOSTS",
+    r"\bREPLICA\b": "SLAVE", r"\bSOURCE_": "MASTER_", "semi_sync_source": "semi_sync_master",
+    "semisync_source": "semisync_master", "wait_no_replica": "wait_no_slave",
+}
+
+
+class Server(SqlEndpoint):
+    def __init__(self, world, name, flavour, options=(), config="", place=LOOPBACK):
+        """`options` go to the command line, and win over the defaults. `config` is more lines for my.cnf."""
+        self.world, self.name, self.flavour, self.place = world, name, flavour, place
+        self.is_mariadb = flavour.startswith("mariadb")
+        self.has_old_words = self.is_mariadb or flavour == "mysql-5.7"
+        self.bin = need(flavour) / "bin"  # mysql and mysqlbinlog, under these names for every flavour
+        self.host, self.port = place.host, world.port()
+        self.address = f"{self.host}:{self.port}"  # for nodes and commands; a cable puts its own here
+        self.dir = world.dir / name
+        self.socket, self.config, self.log = self.dir / "sock", self.dir / "my.cnf", self.dir / "error.log"
+        self.dir.mkdir()
+        self.config.write_text(
+            f"[mysqld]\ndatadir = {self.dir}/data\nlog-bin = {self.dir}/binlog/mysql-bin\n{config}\n")
+        self.command = world.run(E2E / "servers/server", "command", flavour, self.dir, self.port,
+                                 quiet=True).out.splitlines()
+        self.options = [f"--bind-address={self.host}", *options]
+        self.process = None
+
+    def __repr__(self):
+        return self.name
+
+    # ---- the process
+
+    def start(self, *options, wait=True):
+        """`options` hold for this start only."""
+        assert not (self.process and self.process.running), f"{self} is running already"
+        self.world.note(f"{self} starts", *options)
+        for name in ("sock", "sock.lock"):
+            (self.dir / name).unlink(missing_ok=True)
+        self.process = self.world.start(*self.place.enter, *self.command, *self.options, *options, log=self.log)
+        if wait:
+            self.wait_up()
+
+    def wait_up(self):
+        wait_until(lambda: not self.process.running or self.value("SELECT 1"), what=f"{self} answers")
+        assert self.process.running, f"{self} ended while starting"
+
+    def stop(self):
+        self.world.note(f"{self} is shut down")
+        self.process.stop()
+
+    def kill(self):
+        self.world.note(f"{self} gets SIGKILL")
+        self.process.kill()
+
+    def restart(self):
+        self.stop()
+        self.start()
+
+    def pause(self):
+        self.process.pause()
+
+    def resume(self):
+        self.process.resume()
+
+    def copy_data_from(self, other):
+        """Replaces the data and binlogs by those of another server. Neither server may be running."""
+        for name in ("data", "binlog", "relay"):
+            shutil.rmtree(self.dir / name)
+        (self.dir / "relay").mkdir()
+        self.world.run("cp", "-r", "--sparse=always", other.dir / "data", other.dir / "binlog", self.dir)
+        (self.dir / "data/auto.cnf").unlink(missing_ok=True)
+        index = self.dir / "binlog/mysql-bin.index"
+        index.write_text(index.read_text().replace(str(other.dir), str(self.dir)))
+
+    # ---- SQL
+
+    def translate(self, text):
+        """Tests write replication statements in MySQL's newest words, and in capitals."""
+        if self.has_old_words or self.flavour == "mysql-8.0":
+            for new, old in {**BEFORE_8_4, **(OLD_WORDS if self.has_old_words else {})}.items():
+                text = re.sub(new, old, text)
+        return text
+
+    def add_user(self, name, grants="REPLICATION SLAVE, REPLICATION CLIENT ON *.*", password=PASSWORD):
+        self.sql(f"CREATE USER {name} IDENTIFIED BY '{password}'; GRANT {grants} TO {name}")
+
+    def add_admin(self, name="ops"):
+        self.sql(f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON *.* TO {name} WITH GRANT OPTION")
+
+    def locally(self, text):
+        """Runs statements without a trace in the binlog, also on a read-only server."""
+        if not self.is_mariadb:
+            self.sql("SET GLOBAL super_read_only = OFF")
+        self.sql(f"SET sql_log_bin = 0; {text}")
+
+    @property
+    def read_only(self):
+        return self.value("SELECT @@read_only + 0") == 1
+
+    def kill_sessions(self, where, what="CONNECTION"):
+        """`where` is a condition on information_schema.PROCESSLIST."""
+        for (session,) in self.sql(f"SELECT ID FROM information_schema.PROCESSLIST WHERE {where}"):
+            try:
+                self.sql(f"KILL {what} {session}")
+            except SqlError as error:
+                if error.args[0] != 1094:  # the session has ended by itself
+                    raise
+
+    def content(self):
+        """For comparing servers: the columns and rows of all tables of the test, and prepared XA transactions."""
+        with self.connect() as session:
+            tables = session.sql(
+                "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' "
+                "AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')")
+            content = {"XA": session.sql("XA RECOVER")}
+            for schema, table in tables:
+                rows = session.sql(f"SELECT * FROM `{schema}`.`{table}`")
+                content[f"{schema}.{table}"] = session.columns, len(rows), sum(map(hash, rows))
+        return content
+
+    def binlogs(self):
+        names = (self.dir / "binlog/mysql-bin.index").read_text().split()
+        return [self.dir / "binlog" / name.split("/")[-1] for name in names]
+
+    # ---- replication
+
+    def enable_semi_sync(self, timeout_ms=3600000):
+        """Makes commits wait for an ACK, now and after a restart."""
+        if not self.is_mariadb and not self.semi_sync():
+            self.sql("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'")
+        for setting in (f"timeout={timeout_ms}", "wait_point=AFTER_SYNC", "wait_no_replica=ON", "enabled=ON"):
+            self.sql(f"SET GLOBAL rpl_semi_sync_source_{setting}")
+            self.options.append(self.translate(f"--loose-rpl_semi_sync_source_{setting}"))
+
+    def semi_sync(self):
+        """The counters: status ("ON"), clients, yes_tx, no_tx, wait_sessions, ... Empty without the plugin."""
+        return {name.split("_", 4)[4]: int(value) if value.isdigit() else value
+                for name, value in self.sql("SHOW GLOBAL STATUS LIKE 'rpl_semi_sync_source%'")}
+
+    def replicate_from(self, upstream, user="repl", password=PASSWORD, tls=True):
+        """Follows a server or a node, by GTID."""
+        if self.is_mariadb:
+            how = "MASTER_USE_GTID=slave_pos" + ("" if tls else ", MASTER_SSL=0, MASTER_SSL_VERIFY_SERVER_CERT=0")
+        elif self.has_old_words:
+            how = "MASTER_AUTO_POSITION=1"
+        else:
+            how = (f"SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1, SOURCE_SSL={int(tls)}, "
+                   "SOURCE_RETRY_COUNT=100000")
+        # A connection that is made while its listener is killed may have no other end. The replica would
+        # wait 60 s for the greeting.
+        self.sql(f"SET GLOBAL {'slave' if self.has_old_words else 'replica'}_net_timeout = 20")
+        self.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST='{upstream.host}', "
+                 f"SOURCE_PORT={upstream.port}, SOURCE_USER='{user}', SOURCE_PASSWORD='{password}', "
+                 f"SOURCE_CONNECT_RETRY=1, {how}; START REPLICA")
+
+    def replica_status(self):
+        """SHOW REPLICA STATUS, with the newest names of the columns. Empty if the server is not a replica."""
+        return {name.replace("Slave", "Replica").replace("Master", "Source"): value
+                for row in self.rows("SHOW REPLICA STATUS") for name, value in row.items()}
+
+    def replicates(self):
+        status = self.replica_status()
+        names = ("Replica_IO_Running", "Replica_SQL_Running", "Last_IO_Errno", "Last_SQL_Errno")
+        return [status.get(name) for name in names] == ["Yes", "Yes", 0, 0]
+
+    def gtids(self):
+        variable = "gtid_binlog_pos" if self.is_mariadb else "gtid_executed"
+        return self.value(f"SELECT @@GLOBAL.{variable}").replace("\n", "")
+
+    def catch_up(self, source, seconds=100):
+        """Waits until this replica has applied all that `source` has now."""
+        function = "MASTER_GTID_WAIT" if self.is_mariadb else "WAIT_FOR_EXECUTED_GTID_SET"
+        late = self.value(f"SELECT {function}('{source.gtids()}', {seconds})", timeout=seconds + 20)
+        assert late == 0, f"{self} lags behind {source}: {self.replica_status()}"

@@ -1,0 +1,66 @@
+"""Waiting for a condition, and limits for measured times. All times are in seconds."""
+import inspect
+import os
+import statistics
+import time
+
+from .sql import SqlError
+
+now = time.monotonic
+
+
+def describe(function):
+    try:
+        return inspect.getsource(function).strip() if function.__name__ == "<lambda>" else function.__name__
+    except (AttributeError, OSError):
+        return repr(function)
+
+
+def wait_until(condition, seconds=60, what=None):
+    """Calls `condition` until it returns a true value, and returns that value.
+
+    A failed assert, command, statement or connection in it means "not yet". The last one is reported.
+    """
+    __tracebackhide__ = True
+    began = now()
+    while True:
+        try:
+            last = condition()
+            if last:
+                return last
+        except (AssertionError, OSError, SqlError) as error:
+            last = error
+        if now() > began + seconds:
+            raise AssertionError(f"not after {seconds} s: {what or describe(condition)}\nlast result: {last}")
+        time.sleep(min(0.2, 0.01 + (now() - began) / 10))
+
+
+def wait_for(get, expected, seconds=60, what=None):
+    """Waits until get() == expected. A failure shows the last value."""
+    __tracebackhide__ = True
+
+    def is_equal():
+        assert get() == expected
+        return True
+
+    wait_until(is_equal, seconds, what or describe(get))
+
+
+def holds_for(condition, seconds):
+    """Checks again and again that `condition` returns a true value."""
+    __tracebackhide__ = True
+    began = now()
+    while now() < began + seconds:
+        assert condition(), f"no longer after {now() - began:.1f} s: {describe(condition)}"
+        time.sleep(0.2)
+
+
+def limit(seconds):
+    """The limit for a measured time. HOLDFAST_SLOW multiplies it, for a machine that does other work."""
+    return seconds * float(os.environ.get("HOLDFAST_SLOW", 1))
+
+
+def check_times(what, times, median, worst=float("inf")):
+    """Prints measured times, and checks them against limit(median) and limit(worst)."""
+    print(f"{what}: median {statistics.median(times):.3f} s, worst {max(times):.3f} s, of {len(times)}")
+    assert statistics.median(times) < limit(median) and max(times) <= limit(worst), what

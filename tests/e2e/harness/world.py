@@ -1,0 +1,186 @@
+"""All that one test has made: a scratch directory, processes, ports and threads.
+
+Happy path: the test asks the world for servers, a cluster, clients and so on. close() ends them all and removes
+the directory. After a failure, or with HOLDFAST_KEEP=1, the directory stays.
+"""
+import contextlib
+import os
+import shutil
+import subprocess
+import tempfile
+import textwrap
+import threading
+import time
+from concurrent.futures import Future
+from pathlib import Path
+
+from . import ports
+from .cable import Cable
+from .cluster import Cluster
+from .ledger import Ledger, Load
+from .network import Network
+from .node import FAULT
+from .process import CommandFailed, Process, Result
+from .server import PASSWORD, Server
+from .timing import wait_until
+
+
+class World:
+    def __init__(self, flavour):
+        self.flavour = flavour
+        self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e."))  # short, because it holds Unix sockets
+        self.keep = os.environ.get("HOLDFAST_KEEP") == "1"
+        self.env = {**os.environ, "HOLDFAST_TARGET_PASSWORD": PASSWORD}
+        self.ledger = Ledger()
+        self.servers, self.nodes, self.processes, self.command_faults = [], [], [], []
+        self.cleanup = contextlib.ExitStack()
+
+    # ---- the parts of a story
+
+    def server(self, name, flavour=None, wait=True, **options):
+        """Starts a server, by default of the test's flavour. The options are those of Server."""
+        server = Server(self, name, flavour or self.flavour, **options)
+        self.servers.append(server)
+        server.start(wait=wait)
+        return server
+
+    def cluster(self, size=3, config=None, http=False, places=None, start=True):
+        """`config` is more configuration for each node, such as {"alarm": {"command": path}}."""
+        cluster = Cluster(self, size, config or {}, http, places)
+        self.nodes += cluster.nodes
+        if start:
+            cluster.start()
+        return cluster
+
+    def protected_source(self, cluster, name="source", **options):
+        """Starts a server that waits for the cluster's ACKs, and is ready for load() and replica()."""
+        source = self.server(name, **options)
+        source.add_user("follower")
+        self.ledger.prepare(source)
+        source.enable_semi_sync()
+        cluster.add_user("repl")
+        cluster.follow(source, "start=oldest")
+        cluster.wait_protected()
+        return source
+
+    def replica(self, upstream, name="replica", **options):
+        """Starts a server that replicates from a node or a server, with the account `repl`."""
+        replica = self.server(name, **options)
+        replica.replicate_from(upstream)
+        wait_until(replica.replicates)
+        return replica
+
+    def load(self, *targets, clients=4, pause=0.01, timeout=None):
+        """Starts clients, and waits for their first commits. A target is a server, or the port of a proxy.
+
+        With several targets, a client gives up on a commit after 2 s. With one, it waits.
+        """
+        load = Load(self.ledger, targets, clients, pause, timeout or (2 if len(targets) > 1 else 600))
+        self.cleanup.callback(load.stop)
+        self.ledger.wait_commits(5 * clients)
+        return load
+
+    def cable(self, server):
+        """From now on server.address leads through the cable. Clients and direct replicas do not use it."""
+        cable = Cable(self, server)
+        self.cleanup.callback(cable.close)
+        server.address = cable.address
+        return cable
+
+    def network(self):
+        return Network(self)
+
+    # ---- ports and files
+
+    def port(self):
+        port = ports.take()
+        self.cleanup.callback(ports.release, port)
+        return port
+
+    def file(self, name, text, mode=0o600):
+        path = self.dir / name
+        path.write_text(text)
+        path.chmod(mode)
+        return path
+
+    def hook(self, name):
+        """Makes a program for an operator's hook, which notes its arguments."""
+        return Hook(self, name)
+
+    def certificate(self, name):
+        """Returns the paths of a self-signed certificate and of its key."""
+        certificate, key = self.dir / f"{name}.pem", self.dir / f"{name}.key"
+        if not key.exists():
+            self.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                     "-subj", f"/CN={name}", "-keyout", key, "-out", certificate, quiet=True)
+        return certificate, key
+
+    # ---- processes and threads
+
+    def start(self, *argv, log, env=None, stdin=subprocess.DEVNULL):
+        """Starts a process in the background. `log` is a file name in the world's directory, or a path."""
+        log = None if log == subprocess.PIPE else self.dir / log
+        process = Process(argv, log, {**self.env, **(env or {})}, stdin)
+        self.processes.append(process)
+        return process
+
+    def run(self, *argv, input=None, env=None, check=True, timeout=120, quiet=False):
+        """Runs a command to its end. With `check`, it has to succeed. With `quiet`, it is not noted."""
+        __tracebackhide__ = True
+        line = " ".join(str(word).replace(f"{self.dir}/", "") for word in argv)
+        if not quiet:
+            self.note("$", line)
+        process = self.start(*argv, log=subprocess.PIPE, env=env,
+                             stdin=subprocess.DEVNULL if input is None else subprocess.PIPE)
+        out, err = process.popen.communicate(None if input is None else input + "\n", timeout)
+        self.processes.remove(process)
+        result = Result(process.wait(), out, err)
+        self.command_faults += [f"{line} reported: {fault}" for fault in FAULT.findall(err)]
+        if not quiet and result.text:
+            print(textwrap.indent(result.text.rstrip()[:4000], "    "))
+        if check and result.status:
+            raise CommandFailed(f"{line} ended with status {result.status}:\n{result.text}")
+        return result
+
+    def background(self, function, *arguments, **options):
+        """Calls a function in a thread, such as a statement that will hang. Returns a Future."""
+        future = Future()
+
+        def call():
+            try:
+                future.set_result(function(*arguments, **options))
+            except BaseException as error:
+                future.set_exception(error)
+
+        threading.Thread(target=call, name="background", daemon=True).start()
+        return future
+
+    # ---- reports and the end
+
+    def note(self, *words):
+        """Adds a line to the story that pytest shows after a failure. The time is UTC, as in the nodes' logs."""
+        print(time.strftime("%H:%M:%S", time.gmtime()) + f".{int(time.time() % 1 * 1000):03}", *words)
+
+    def faults(self):
+        return self.command_faults + [fault for node in self.nodes for fault in node.faults()]
+
+    def ends_of_logs(self):
+        logs = {process.log: process for process in self.processes if process.log}
+        return [(f"the end of {log}", "\n".join(process.output.splitlines()[-15:])) for log, process in logs.items()]
+
+    def close(self):
+        with self.cleanup:
+            for process in self.processes[::-1]:
+                process.kill_group()
+        if not self.keep:
+            shutil.rmtree(self.dir, ignore_errors=True)
+
+
+class Hook:
+    def __init__(self, world, name):
+        self.record = world.file(f"{name}.calls", "")
+        self.path = world.file(name, f"#!/bin/sh\nIFS='\t'\nprintf '%s\\n' \"$*\" >>'{self.record}'\n", 0o700)
+
+    def calls(self):
+        """The arguments of each call so far."""
+        return [line.split("\t") for line in self.record.read_text().splitlines()]

@@ -1,0 +1,120 @@
+"""The harness notices what it has to notice. Otherwise the other tests could not fail."""
+import os
+import signal
+import ssl
+
+import pytest
+
+from harness import MARIADB, MYSQL, PASSWORD, SqlError, flavours, holds_for, now, wait_for, wait_until
+from harness.sql import Session
+
+
+def error_of(session, statement):
+    with pytest.raises(SqlError) as caught:
+        session.sql(statement)
+    return caught.value.args[0]
+
+
+@flavours(quick=MARIADB, default=MYSQL)
+def test_cable(world):
+    server = world.server("db")
+    server.add_admin("ops")
+    server.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
+    cable = world.cable(server)
+    tls = None if server.is_mariadb else {"verify_mode": ssl.CERT_NONE, "check_hostname": False}
+
+    def connect():
+        return Session(host=cable.host, port=cable.port, user="ops", password=PASSWORD, ssl=tls)
+
+    def rows():
+        return [i for (i,) in server.sql("SELECT i FROM d.t ORDER BY i")]
+
+    session = connect()
+    assert bool(session.sql("SHOW STATUS LIKE 'Ssl_cipher'")[0][1]) == bool(tls)
+    assert len(session.value("SELECT REPEAT('x', 1000000)")) == 1000000
+
+    fault = cable.fail(2, matching="INSERT", error=1205)
+    not_ours = cable.fail(user="other")
+    session.sql("INSERT INTO d.t VALUES (1)")
+    session.sql("DO 1")
+    assert error_of(session, "INSERT INTO d.t VALUES (2)") == 1205
+    assert fault.statement == ("ops", "INSERT INTO d.t VALUES (2)") and not not_ours.statement
+
+    cable.lose_answer()
+    assert error_of(session, "INSERT INTO d.t VALUES (3)") == 2013
+    session = connect()
+    cable.lose_statement()
+    assert error_of(session, "INSERT INTO d.t VALUES (4)") == 2013
+    assert rows() == [1, 3]
+
+    session = connect()
+    held = cable.hold()
+    insert = world.background(session.sql, "INSERT INTO d.t VALUES (5)")
+    wait_until(lambda: held.statement)
+    holds_for(lambda: rows() == [1, 3], 0.3)
+    held.release()
+    insert.result(10)
+
+    cable.cut()
+    insert = world.background(session.sql, "INSERT INTO d.t VALUES (6)")
+    holds_for(lambda: rows() == [1, 3, 5] and not insert.done(), 0.3)
+    cable.mend()
+    insert.result(10)
+
+    cable.delay, began = 0.1, now()
+    session.sql("DO 1")
+    assert now() - began >= 0.2
+    cable.disconnect()
+    assert error_of(session, "DO 1") in (2006, 2013)
+
+
+@flavours(quick=MARIADB)
+def test_ledger(world):
+    ledger, one, other = world.ledger, world.server("one"), world.server("other")
+    ledger.prepare(one)
+    ledger.prepare(other)
+    with world.load(one, other, clients=1):
+        began = now()
+        one.pause()
+        holds_for(lambda: one.process.paused, 0.5)
+        one.resume()
+        ledger.wait_commits(5)
+        assert ledger.longest_pause(began) >= 0.5
+        ledger.check(one)
+        one.sql("SET GLOBAL read_only = ON")
+        wait_until(lambda: ledger.commits()[-1].target is other)
+    assert "refused" in {t.outcome for t in ledger.tries}
+    assert ledger.lost(one) == [t.id for t in ledger.commits() if t.target is other]
+    with pytest.raises(AssertionError, match="missing on one"):
+        ledger.check(one)
+    assert ledger.committed_at_once() == []
+
+    one.sql("SET GLOBAL read_only = OFF")
+    began = now()
+    with world.load(one), world.load(other):
+        ledger.wait_commits()
+    assert ledger.committed_at_once(began) == [(one, other)]
+    assert len({t.id for t in ledger.tries}) == len(ledger.tries)
+
+
+@pytest.mark.quick
+def test_a_crashed_node_is_a_fault(world):
+    node = world.cluster(1, http=True)[1]
+    assert world.faults() == []
+    os.kill(node.process.pid, signal.SIGKILL)
+    wait_for(world.faults, ["node1 ended by itself, with status -9"])
+    node.wait_exit()
+
+
+@flavours(default=MARIADB)
+def test_network(world):
+    network = world.network()
+    cluster = world.cluster(places=[network.place() for _ in range(3)])
+    source = world.protected_source(cluster, place=network.place())
+    with world.load(source):
+        old = cluster.leader()
+        network.cut(old, source, *cluster.followers())
+        wait_until(lambda: cluster.leader() is not old)
+        world.ledger.wait_commits()
+        network.heal()
+    old.wait_files_equal(source)
