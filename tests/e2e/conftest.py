@@ -11,7 +11,7 @@ import pytest
 sys.dont_write_bytecode = True
 pytest.register_assert_rewrite("harness")
 
-from harness import TIERS, World  # noqa: E402
+from harness import TIERS, Topology, World  # noqa: E402
 
 
 def pytest_addoption(parser):
@@ -62,6 +62,12 @@ def world(request):
     request.node.world = World(callspec.params.get("flavour") if callspec else None)
     yield request.node.world
     request.node.world.close()
+
+
+@pytest.fixture
+def topology(world):
+    """Three nodes, a protected source, and two replicas that are prepared to take its place."""
+    return Topology(world).prepare()
 
 
 @pytest.fixture(autouse=True)

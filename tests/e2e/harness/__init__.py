@@ -5,10 +5,11 @@ from .server import PASSWORD
 from .sql import SqlError
 from .tiers import BOTH, MARIADB, MARIADB_11, MYSQL, OLDER, TIERS, flavours, rounds
 from .timing import check_times, holds_for, limit, now, wait_for, wait_until
+from .topology import Topology
 from .world import World
 
 __all__ = [
     "BOTH", "BUILD", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL", "OLDER", "PASSWORD", "SOURCES",
-    "SqlError", "TIERS", "World", "check_times", "flavours", "holds_for", "limit", "need", "need_program",
-    "now", "rounds", "wait_for", "wait_until",
+    "SqlError", "TIERS", "Topology", "World", "check_times", "flavours", "holds_for", "limit", "need",
+    "need_program", "now", "rounds", "wait_for", "wait_until",
 ]

@@ -1,0 +1,168 @@
+"""All that a source change needs: three nodes, a protected source, and two prepared replicas below a node.
+
+`source`, `heir` and `third` are the servers by their present roles. After a change, update_roles() makes the
+old source `third`. All servers start read-only. The nodes have the account `ops`, and a hook.
+"""
+import re
+import shlex
+
+from .programs import SOURCES
+from .server import PASSWORD
+from .timing import wait_for
+
+
+class Topology:
+    def __init__(self, world, cables=False):
+        """With `cables`, nodes and commands reach each server through its cable: cables[server]."""
+        self.world, self.ledger = world, world.ledger
+        self.servers = [world.server(f"db{n}", config="read_only = ON", wait=False) for n in (1, 2, 3)]
+        self.source, self.heir, self.third = self.servers
+        self.cables = {server: world.cable(server) for server in self.servers if cables}
+        self.hook = world.hook("announce")
+        self.cluster = world.cluster(http=True, config={"failover": {
+            "user": "ops", "password_file": world.file("password", PASSWORD), "command": self.hook.path}})
+        self.loads = []
+        for server in self.servers:
+            server.wait_up()
+        self.add_accounts()
+        self.ops("protect", self.source)
+        self.source.sql("SET GLOBAL read_only = OFF")
+        for replica in (self.heir, self.third):
+            replica.replicate_from(self.source, tls=False)
+        for replica in (self.heir, self.third):
+            replica.catch_up(self.source)
+            self.ops("rejoin", replica)
+
+    def add_accounts(self):
+        self.ledger.prepare(self.source)
+        self.source.add_user("repl", "REPLICATION SLAVE ON *.*")
+        if self.source.has_old_words:
+            self.source.add_admin("ops")
+            return
+        # `ops` gets exactly the privileges that the documentation names.
+        grants = [grant for page in (SOURCES / "docs").glob("protect-a-*.md")
+                  for grant in re.findall(r"mysql> (GRANT .* TO )'ops'@'[^']*'(.*)", page.read_text())]
+        self.source.sql(f"CREATE USER ops IDENTIFIED BY '{PASSWORD}';" + "".join(map("ops".join, grants)))
+
+    # ---- commands
+
+    def ops_words(self, *words):
+        """The words of `holdfast source ...` as the account `ops`. A server stands for its address."""
+        return ["source", *(getattr(word, "address", word) for word in words), "--target-user", "ops"]
+
+    def ops(self, *words, **options):
+        __tracebackhide__ = True
+        return self.cluster.holdfast(*self.ops_words(*words), **options)
+
+    def refused(self, reason, *words):
+        __tracebackhide__ = True
+        return self.cluster.refused(reason, *self.ops_words(*words))
+
+    def rewind_words(self, server):
+        return ["source", "rewind", "--data-dir", server.dir / "data", "--server-config", server.config]
+
+    def rewind(self, server, *words, **options):
+        __tracebackhide__ = True
+        return self.cluster.holdfast(*self.rewind_words(server), *words, **options)
+
+    def rewind_refused(self, reason, server):
+        __tracebackhide__ = True
+        return self.cluster.refused(reason, *self.rewind_words(server))
+
+    def set(self, setting):
+        self.cluster.holdfast("setting", "set", setting)
+
+    # ---- source changes
+
+    def prepare(self):
+        self.ops("prepare", self.heir, self.third)
+        return self
+
+    def enable_failover(self):
+        self.ops("prepare", "--auto", self.heir, self.third, "--yes")
+        self.set("failover_pause=0")
+        self.wait_failover_ready()
+
+    def wait_failover_ready(self):
+        self.cluster.wait_variable("failover", "^ready$")
+
+    def wait_rewindable(self):
+        self.cluster.wait_variable("source_rewindable", "^yes$")
+
+    def change(self):
+        """The newest source change: number, kind, step, from, to and since."""
+        return {name.removeprefix("change_"): value for name, value in self.cluster.any().variables().items()
+                if name in [f"change_{part}" for part in ("number", "kind", "step", "from", "to", "since")]}
+
+    def update_roles(self):
+        address = self.cluster.variable("source")
+        if address == self.heir.address:
+            self.source, self.heir, self.third = self.heir, self.third, self.source
+        elif address == self.third.address:
+            self.source, self.third = self.third, self.source
+
+    def switch(self, server):
+        result = self.ops("switch", server, "--wait", "30")
+        self.update_roles()
+        assert self.source is server
+        return result
+
+    def promote(self, *words):
+        self.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+        self.ops("promote", *words)
+        self.update_roles()
+
+    def wait_failover(self):
+        wait_for(lambda: [self.change()[part] for part in ("kind", "from", "step")],
+                 ["auto", self.source.address, "done"])
+        self.update_roles()
+        self.ledger.wait_commits()
+        self.wait_announced()
+
+    def wait_announced(self):
+        """The hook's last call has the number of the change, the old source and the new one."""
+        wait_for(lambda: self.hook.calls()[-1:],
+                 [[self.change()["number"], self.third.address, self.source.address]], 10)
+
+    # ---- servers that come back
+
+    def start_closed(self, server, rewound):
+        """Starts a server with the options that `source rewind` has printed."""
+        server.start(*shlex.split(re.search(r".*--event-scheduler.*", rewound.text)[0]))
+
+    def bring_back(self, server):
+        self.start_closed(server, self.rewind(server))
+        return self.ops("rejoin", server)
+
+    def rebuild(self, server, replica):
+        """Replaces a server's data by a copy of a replica's."""
+        server.kill()
+        replica.catch_up(self.source)
+        replica.sql("STOP REPLICA; RESET REPLICA ALL")
+        replica.kill()
+        server.copy_data_from(replica)
+        server.start(wait=False)
+        replica.start()
+        server.wait_up()
+        for each in (replica, server):
+            self.ops("rejoin", each, "--no-checksum")
+
+    # ---- clients
+
+    def load(self, *targets, clients=2, pause=0.02):
+        """By default the clients try one server after the other."""
+        self.loads.append(self.world.load(*targets or (self.source, self.heir, self.third),
+                                          clients=clients, pause=pause, timeout=2))
+        return self.loads[-1]
+
+    def check_all_equal(self):
+        """Stops the clients. Then the source has every commit, the replicas equal it, and are read-only."""
+        for load in self.loads:
+            load.stop()
+        if self.loads:
+            self.ledger.check(self.source)
+        for replica in (self.heir, self.third):
+            wait_for(lambda: (replica.content() == self.source.content()) or replica.replica_status(), True,
+                     what=f"{replica} equals {self.source}")
+            assert replica.read_only
+        assert not self.source.read_only
