@@ -25,6 +25,8 @@ static bool protect_is_calm(struct protect *p, const struct source_counters *now
 
 const char *protect_next(struct protect *p, const struct protect_facts *f)
 {
+    /* the greatest value that MariaDB takes means "never" */
+    uint64_t timeout_ms = f->give_up_s ? f->give_up_s * 1000 : UINT64_MAX;
     if (!f->ready) {
         *p = (struct protect){.step = PROTECT_LOOK};
         return NULL;
@@ -40,15 +42,26 @@ const char *protect_next(struct protect *p, const struct protect_facts *f)
         return "SELECT CONCAT(@@server_id, '@', UNIX_TIMESTAMP() - VARIABLE_VALUE), "
                "@@GLOBAL.rpl_semi_sync_master_enabled "
                "FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'";
+    /* The server itself decides whether the timeout is changed, because the answer to PROTECT_LOOK
+     * is a second old. Example: `holdfast source resume` has meanwhile set an endless timeout and
+     * made the server writable. A failover relies on that timeout. With a timeout of one second,
+     * the server would commit alone during a partition.
+     *
+     * That procedure switches semi-sync on before it switches read_only off. So read_only is tested
+     * first: then one of the two tests fails, wherever the procedure is. */
     case PROTECT_ON:
-        return "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, "
+        return "BEGIN NOT ATOMIC "
+               "IF CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF') "
+               "AND NOT @@GLOBAL.rpl_semi_sync_master_enabled "
+               "THEN SET GLOBAL rpl_semi_sync_master_timeout = 1000; END IF; "
+               "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, "
                "GLOBAL rpl_semi_sync_master_wait_no_slave = ON, "
-               "GLOBAL rpl_semi_sync_master_timeout = 1000, "
-               "GLOBAL rpl_semi_sync_master_enabled = ON";
+               "GLOBAL rpl_semi_sync_master_enabled = ON; END";
     case PROTECT_RAISE:
-        /* the greatest value that MariaDB takes means "never" */
-        snprintf(p->query, sizeof p->query, "SET GLOBAL rpl_semi_sync_master_timeout = %" PRIu64,
-                 f->give_up_s ? f->give_up_s * 1000 : UINT64_MAX);
+        snprintf(p->query, sizeof p->query,
+                 "IF @@GLOBAL.rpl_semi_sync_master_timeout < %" PRIu64
+                 " THEN SET GLOBAL rpl_semi_sync_master_timeout = %" PRIu64 "; END IF",
+                 timeout_ms, timeout_ms);
         return p->query;
     case PROTECT_WATCH:
     case PROTECT_DONE: break;

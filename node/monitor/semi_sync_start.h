@@ -18,10 +18,10 @@ enum { PROTECT_RUN_SIZE = 48 };
 enum protect_step {
     PROTECT_LOOK, /* find out whether semi-sync was switched on since the server started */
     /* Switch semi-sync on with a timeout of one second. If the ACKs do not work, commits wait no
-     * longer than that. */
+     * longer than that. A server that is read-only or has semi-sync on keeps its timeout. */
     PROTECT_ON,
     PROTECT_WATCH, /* wait for some seconds in which every commit gets its ACK */
-    PROTECT_RAISE, /* set the timeout that the operator wants */
+    PROTECT_RAISE, /* raise the timeout to what the operator wants; never lower it */
     PROTECT_DONE
 };
 

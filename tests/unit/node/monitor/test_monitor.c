@@ -554,13 +554,15 @@ static void a_restarted_mariadb_is_protected_again(void)
     f.ready = true;
     UNIT_TRUE(strstr(next_statement(&p, &f), "UPTIME"));
     UNIT_TRUE(!answer_protect(&p, &f, "7@1000\t0"));
-    UNIT_TRUE(
-        strstr(next_statement(&p, &f),
-               "rpl_semi_sync_master_timeout = 1000, GLOBAL rpl_semi_sync_master_enabled = ON"));
+    UNIT_TRUE(strstr(next_statement(&p, &f),
+                     "AND NOT @@GLOBAL.rpl_semi_sync_master_enabled "
+                     "THEN SET GLOBAL rpl_semi_sync_master_timeout = 1000; END IF;"));
     UNIT_TRUE(!answer_protect(&p, &f, ""));
     UNIT_STR(next_statement(&p, &f), ""); /* commits do not wait for ACKs yet */
     counters.on = true;
-    UNIT_STR(next_statement(&p, &f), "SET GLOBAL rpl_semi_sync_master_timeout = 60000");
+    UNIT_STR(next_statement(&p, &f),
+             "IF @@GLOBAL.rpl_semi_sync_master_timeout < 60000 "
+             "THEN SET GLOBAL rpl_semi_sync_master_timeout = 60000; END IF");
     UNIT_TRUE(answer_protect(&p, &f, ""));
     UNIT_STR(p.run, "7@1000");
     UNIT_STR(next_statement(&p, &f), "");
@@ -595,8 +597,8 @@ static void the_timeout_is_raised_when_acks_come(void)
     for (counters.no_tx = 1; counters.no_tx < 20; counters.no_tx++) {
         UNIT_TRUE(!protect_next(&p, &f));
     }
-    UNIT_STR(next_statement(&p, &f),
-             "SET GLOBAL rpl_semi_sync_master_timeout = 18446744073709551615");
+    UNIT_TRUE(strstr(next_statement(&p, &f),
+                     "SET GLOBAL rpl_semi_sync_master_timeout = 18446744073709551615"));
 }
 
 /* ---- the verdict ---- */
