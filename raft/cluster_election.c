@@ -7,8 +7,12 @@
  *
  * A silent leader (cut off, or its process was stopped) is replaced in the same way, one election
  * timeout after its last message. By then, the other nodes have not heard it for that long either,
- * and grant their votes. So nobody has to wait for libraft's random delay in addition. */
+ * and grant their votes. So nobody has to wait for libraft's random delay in addition.
+ *
+ * If the first try fails, the next ones come after a random pause that grows. */
 #include "raft/cluster_impl.h"
+
+#include "raft/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -16,7 +20,8 @@
 enum {
     STEP_MS = 100, /* voters ask for votes in the order of their ids, this long after each other */
     BUSY_MS = 2,   /* if an election cannot begin now, try again after this time */
-    TRIES = 100,
+    TRIES = 100,   /* after so many tries, only libraft's election timeout starts elections */
+    DOUBLINGS = 2, /* how often the pause between two tries doubles */
     /* a node that finds the leader silent waits this long, so that the others notice it too */
     SILENCE_SPREAD_MS = 50,
     /* If this node did not check for the leader's silence for this long, it was itself stopped or
@@ -48,6 +53,22 @@ static unsigned election_rank(const struct cluster *c)
     return before;
 }
 
+/* The pause before the next try. It is random, or two voters that collided once would collide in
+ * every try. It grows, or a far voter would give up each try before the votes can arrive.
+ *
+ * Example: n1 is 40 ms away from n2 and n3, and the leader n2 dies. n1 learns of it 120 ms after
+ * n3, so both ask for votes at the same time, and each votes for itself. */
+static uint64_t election_pause_ns(struct cluster *c)
+{
+    uint64_t least = STEP_MS * ENV_MS * cluster_voters(c), random;
+    if (MUTATED(ELECTION_PAUSE)) {
+        return least;
+    }
+    least <<= c->election->tries < DOUBLINGS ? c->election->tries : DOUBLINGS;
+    env_random(c->loop, &random, sizeof random);
+    return least + random % (least + 1);
+}
+
 static void cluster_election_try(struct env_timer *timer)
 {
     struct cluster *c = CONTAINER_OF(timer, struct election, timer)->cluster;
@@ -61,8 +82,8 @@ static void cluster_election_try(struct env_timer *timer)
         env_timer_start(timer, BUSY_MS * ENV_MS);
         return;
     }
+    env_timer_start(timer, election_pause_ns(c));
     e->tries++;
-    env_timer_start(timer, STEP_MS * ENV_MS * cluster_voters(c));
 }
 
 static bool election_allowed(struct cluster *c, uint64_t leader)

@@ -37,6 +37,7 @@
     X(CHANGE_OPEN, "a change of members does not prove that the last one is committed") \
     X(OFFER_AGAIN, "a leader whose snapshot is being fetched hears no refusal") \
     X(OWN_DISK, "entries are applied that are not on the own disk") \
+    X(ELECTION_PAUSE, "the retries of an election come after a fixed pause") \
     X(COMMIT_BACK, "a short message takes the commit index back") \
     X(LOOK_BEFORE, "another source begins where the heads of its files say") \
     X(ERA_CLOSED, "an era takes more transactions after it was closed")

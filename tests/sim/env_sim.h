@@ -242,5 +242,8 @@ uint64_t sim_told_last(struct sim *sim, const struct sim_host *host);
 /* Sets the shortest and the usual longest latency between two hosts, in one direction, ns. At first
  * they are 50 and 300 us. */
 void sim_latency(struct sim *sim, uint64_t least, uint64_t most);
+/* Puts a host at another site: everything between it and another machine takes `ns` longer, in each
+ * direction. */
+void sim_host_distance(struct sim_host *host, uint64_t ns);
 
 #endif

@@ -27,7 +27,7 @@ static bool net_is_local_name(const char *name)
            strcmp(name, "::1") == 0;
 }
 
-static struct sim_host *net_find_host(struct sim_host *from, const struct env_addr *addr)
+struct sim_host *net_find_host(struct sim_host *from, const struct env_addr *addr)
 {
     struct sim *sim = from->sim;
     if (addr->is_path || net_is_local_name(addr->host)) {
@@ -384,6 +384,11 @@ void sim_latency(struct sim *sim, uint64_t least, uint64_t most)
 {
     sim->latency_least = least;
     sim->latency_most = most;
+}
+
+void sim_host_distance(struct sim_host *host, uint64_t ns)
+{
+    host->distance = ns;
 }
 
 void sim_hide_name(struct sim_host *host, bool hidden)

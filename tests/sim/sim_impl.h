@@ -93,6 +93,7 @@ struct sim_host {
     bool off;
     uint32_t uid;
     int64_t wall_us;
+    uint64_t distance; /* see sim_host_distance */
     struct rng rng;
     struct fault faults[SIM_CALLS];
     struct sim_fault fault;
@@ -284,6 +285,8 @@ struct env_stream *net_stream_new(struct sim_process *process);
 void net_stream_free(struct env_stream *s);
 void net_stream_cancel(struct env_stream *s, struct event **event);
 bool net_stream_blocked(const struct env_stream *s); /* nothing gets through to its peer */
+struct sim_host *net_find_host(struct sim_host *from,
+                               const struct env_addr *addr); /* NULL: unknown */
 uint64_t net_stream_latency(struct env_stream *s);
 void net_stream_kick_move(struct env_stream *s);
 void net_stream_kick_read(struct env_stream *s);

@@ -116,12 +116,20 @@ bool net_stream_blocked(const struct env_stream *s)
     return s->peer && stream_hosts_are_cut(s->process->host, s->peer->process->host);
 }
 
+/* See sim_host_distance. A stream that is still connecting only knows the name of its peer. */
+static uint64_t stream_distance(const struct env_stream *s)
+{
+    struct sim_host *from = s->process->host;
+    struct sim_host *to = s->peer ? s->peer->process->host : net_find_host(from, &s->to);
+    return to && to->machine != from->machine ? from->distance + to->distance : 0;
+}
+
 uint64_t net_stream_latency(struct env_stream *s)
 {
     struct sim *sim = s->process->sim;
     bool near = !s->peer || s->peer->process->host->machine == s->process->host->machine;
     uint64_t least = near ? 5 * US : sim->latency_least, most = near ? 30 * US : sim->latency_most;
-    uint64_t ns = rng_between(&sim->net_rng, least, most);
+    uint64_t ns = rng_between(&sim->net_rng, least, most) + stream_distance(s);
     return rng_chance(&sim->net_rng, 1) ? ns + rng_between(&sim->net_rng, 0, 20 * most) : ns;
 }
 
