@@ -116,10 +116,8 @@ static struct view *new_view(const struct daemon *d)
                 .flavour = era ? era->origin.flavour : FLAVOUR_NONE,
                 .server_id = d->identity.server_id, .gtids_off = gtids_off(state),
                 .users = mem_dup(state->users, state->n_users * sizeof *state->users),
-                .n_users = state->n_users,
-                .settings = mem_dup(state->settings, state->n_settings * sizeof *state->settings),
-                .n_settings = state->n_settings, .tls = tls_ctx_ref(d->certificate.tls),
-                .rsa = auth_rsa_ref(d->certificate.rsa));
+                .n_users = state->n_users, .records = records_copy(&state->records),
+                .tls = tls_ctx_ref(d->certificate.tls), .rsa = auth_rsa_ref(d->certificate.rsa));
     put_server_version(state, view->version, sizeof view->version);
     snprintf(view->server_uuid, sizeof view->server_uuid, "%s", d->identity.server_uuid);
     LOCAL_BUF(cuts, ENTRY_MAX);
@@ -221,6 +219,7 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
     sql_wait_applied(&d->control);
     switch (effect->head.kind) {
     case ENTRY_USER:
+    case ENTRY_RECORD:
     case ENTRY_FILE:
     /* the source's flavour and version are unknown again, as before the first source */
     case ENTRY_RESET: renew_view_later(d); break;

@@ -94,9 +94,17 @@ static int print_member(struct cur *body)
     return rv;
 }
 
+static void print_record(const char *before, const struct record *record, const char *after)
+{
+    LOCAL_BUF(text, ENTRY_MAX);
+    record_print(record, &text);
+    printf("%s%s%s", before, buf_cstr(&text), after);
+}
+
 static int print_small(enum entry_kind kind, struct cur *body)
 {
     struct entry_setting setting;
+    struct record record;
     struct entry_purge purge;
     struct entry_reset reset;
     struct entry_alarm alarm;
@@ -107,32 +115,47 @@ static int print_small(enum entry_kind kind, struct cur *body)
     switch (kind) {
     case ENTRY_SETTING:
         rv = entry_read_setting(body, &setting);
-        rv ? 0 : printf(" name=%s value=\"%s\"", setting.name, setting.value);
+        if (!rv) {
+            printf(" name=%s value=\"%s\"", setting.name, setting.value);
+        }
+        break;
+    case ENTRY_RECORD:
+        rv = entry_read_record(body, &record);
+        if (!rv) {
+            print_record(" ", &record, "");
+        }
         break;
     case ENTRY_PURGE:
         rv = entry_read_purge(body, &purge);
-        rv ? 0 : printf(" first_that_stays=%" PRIu64 "/%s", purge.era, purge.name);
+        if (!rv) {
+            printf(" first_that_stays=%" PRIu64 "/%s", purge.era, purge.name);
+        }
         break;
     case ENTRY_HANDOVER:
         rv = entry_read_handover(body, &handover);
-        rv ? 0
-           : printf(" change=%" PRIu64 " verb=%d step=%s", handover.with.number, handover.verb,
-                    HANDOVER_STEP_NAMES[handover.with.step]);
+        if (!rv) {
+            printf(" change=%" PRIu64 " verb=%d step=%s", handover.with.number, handover.verb,
+                   HANDOVER_STEP_NAMES[handover.with.step]);
+        }
         break;
     case ENTRY_RESET:
         rv = entry_read_reset(body, &reset);
-        rv ? 0 : printf(" keep=%s", reset.keep);
+        if (!rv) {
+            printf(" keep=%s", reset.keep);
+        }
         break;
     case ENTRY_ALARM:
         rv = entry_read_alarm(body, &alarm);
-        rv ? 0
-           : printf(" alarm=%s about=%s", alarm_kind_text(alarm.alarm.kind), alarm.alarm.source);
+        if (!rv) {
+            printf(" alarm=%s about=%s", alarm_kind_text(alarm.alarm.kind), alarm.alarm.source);
+        }
         break;
     case ENTRY_SOURCE:
         rv = entry_read_source(body, &source);
-        rv ? 0
-           : printf(" host=%s port=%u user=%s running=%d", source.host, source.port, source.user,
-                    source.running);
+        if (!rv) {
+            printf(" host=%s port=%u user=%s running=%d", source.host, source.port, source.user,
+                   source.running);
+        }
         break;
     case ENTRY_USER:
         for (rv = entry_read_user(body, &user); !rv;
@@ -149,9 +172,9 @@ static int print_small(enum entry_kind kind, struct cur *body)
 
 static int print_entry(const uint8_t *data, size_t n)
 {
-    static const char *const names[] = {"?",      "noop",   "file",    "events",
-                                        "source", "user",   "setting", "alarm",
-                                        "purge",  "member", "reset",   "handover"};
+    static const char *const names[] = {"?",     "noop",     "file",  "events", "source",
+                                        "user",  "setting",  "alarm", "purge",  "member",
+                                        "reset", "handover", "record"};
     struct entry_head head;
     struct cur body;
     int rv = entry_read(data, n, &head, &body);
@@ -242,6 +265,9 @@ static int print_state(struct cur *c)
     }
     for (size_t i = 0; i < s->n_settings; i++) {
         printf("setting=%s value=\"%s\"\n", s->settings[i].name, s->settings[i].value);
+    }
+    for (size_t i = 0; i < s->records.n; i++) {
+        print_record("", &s->records.all[i], "\n");
     }
     for (size_t i = 0; i < s->n_users; i++) {
         printf("account='%s'@'%s' roles=%" PRIu32 "\n", s->users[i].name, s->users[i].host,

@@ -178,11 +178,10 @@ static void cluster_ensure_identity(struct cluster *c)
 {
     char number[16];
     uint32_t server_id;
-    /* If cluster_uuid is not this cluster's name, it is left from an old cluster whose last node
+    /* If the stored UUID is not this cluster's name, it is left from an old cluster whose last node
      * has founded this one (raft/new_cluster.h). Then this cluster needs its own UUID and
      * server_id. */
-    const char *name = state_setting(c->state, "cluster_uuid");
-    if (name && !strcmp(name, c->formation.cluster) &&
+    if (!strcmp(state_uuid(c->state), c->formation.cluster) &&
         state_setting(c->state, "cluster_server_id")) {
         cluster_begin_leading(c);
         return;
@@ -190,8 +189,12 @@ static void cluster_ensure_identity(struct cluster *c)
     env_random(c->loop, &server_id, sizeof server_id);
     server_id = 0x10000000u + server_id % 0x60000000u;
     snprintf(number, sizeof number, "%u", server_id);
-    cluster_propose_setting(c, "cluster_uuid", c->formation.cluster, NULL);
-    cluster_propose_setting(c, "cluster_server_id", number, cluster_on_identity_stored);
+    struct record uuid = {.kind = RECORD_IDENTITY};
+    snprintf(uuid.identity.uuid, sizeof uuid.identity.uuid, "%.36s", c->formation.cluster);
+    cluster_propose_record(c, &uuid, NULL, NULL);
+    LOCAL_BUF(entry, ENTRY_MAX);
+    entry_put_setting(&entry, "cluster_server_id", number);
+    cluster_propose(c, &entry, cluster_on_identity_stored, c);
 }
 
 /* ---- the state machine ---- */
@@ -241,7 +244,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
         entry_events_free(&effect.events);
         return 0;
     }
-    if (effect.head.kind == ENTRY_SETTING) { /* the setting may be a member's address */
+    if (effect.head.kind == ENTRY_RECORD) { /* the record may be a member's address */
         cluster_members_changed(c);
     } else if (effect.head.kind == ENTRY_MEMBER) {
         cluster_members_changed(c);
@@ -478,9 +481,9 @@ static void cluster_on_core_closed(void *owner)
     core_free(c->core);
     formation_close(&c->formation);
     state_free(c->state);
-    void *parts[] = {c->proposals, c->snapshots,  c->reports,   c->questions,
-                     c->election,  c->installing, c->addresses, c->members,
-                     c->admission, c->joining,    c->net};
+    cluster_address_free(c);
+    void *parts[] = {c->proposals,  c->snapshots, c->reports,   c->questions, c->election,
+                     c->installing, c->members,   c->admission, c->joining,   c->net};
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
         mem_free(parts[i]);
     }

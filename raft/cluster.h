@@ -234,5 +234,8 @@ struct store *cluster_store(const struct cluster *cluster);
  * before the handler's applied(). */
 void cluster_propose(struct cluster *cluster, struct buf *entry,
                      void (*done)(void *arg, int status), void *arg);
+/* The same for an entry that stores `record`. */
+void cluster_propose_record(struct cluster *cluster, const struct record *record,
+                            void (*done)(void *arg, int status), void *arg);
 
 #endif

@@ -71,8 +71,6 @@ void cluster_refused(struct cluster *c, const char *text);
 void cluster_propose_open(struct cluster *c);
 /* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
 void cluster_pump_later(struct cluster *c);
-void cluster_propose_setting(struct cluster *c, const char *name, const char *value,
-                             void (*done)(void *cluster, int status));
 void cluster_propose_noop(struct cluster *c);   /* puts a NOOP before everything that is queued */
 void cluster_propose_queued(struct cluster *c); /* gives queued entries to libraft */
 /* Fails the queued proposals, which libraft never got. */
@@ -146,6 +144,7 @@ void cluster_address_update(const struct cluster *c, struct formation_member *m)
 /* Called for each command in the log when that is read at the start: remembers the addresses of
  * members. */
 void cluster_address_loaded(void *owner, const void *entry, size_t n);
+void cluster_address_free(struct cluster *c);
 void cluster_address_all_loaded(struct cluster *c); /* libraft has read the whole log */
 /* Writes where the others reach this node; "": at the address that they know already. `known`: this
  * node in the list of members; NULL: it is not a member yet. */

@@ -104,12 +104,12 @@ void cluster_propose(struct cluster *c, struct buf *entry, void (*done)(void *ar
     cluster_pump_later(c);
 }
 
-void cluster_propose_setting(struct cluster *c, const char *name, const char *value,
-                             void (*done)(void *, int))
+void cluster_propose_record(struct cluster *c, const struct record *record,
+                            void (*done)(void *arg, int status), void *arg)
 {
     LOCAL_BUF(b, ENTRY_MAX);
-    entry_put_setting(&b, name, value);
-    cluster_propose(c, &b, done, c);
+    entry_put_record(&b, record);
+    cluster_propose(c, &b, done, arg);
 }
 
 static void proposal_begin(struct cluster *c, struct proposal *p)

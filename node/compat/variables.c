@@ -50,7 +50,7 @@ struct sql_variable {
 
 static const char *source_value(const struct sql_call *call, enum source_variable id)
 {
-    return source_variable(call->session->view->settings, call->session->view->n_settings, id);
+    return source_variable(&call->session->view->records, id);
 }
 
 /* ---- from the session and its view ---- */
@@ -347,9 +347,8 @@ static bool variable_exists(const struct sql_call *call, const struct sql_variab
         return false;
     }
     return variable->source == SOURCE_VARIABLE_COUNT ||
-           (source_variables_known(view->settings, view->n_settings)
-                ? source_value(call, variable->source)
-                : variable->constant) != NULL;
+           (source_variables_known(&view->records) ? source_value(call, variable->source)
+                                                   : variable->constant) != NULL;
 }
 
 const struct sql_variable *sql_variable_find(const struct sql_call *call, const char *name)

@@ -71,36 +71,17 @@ static bool setting_is(const struct failover *f, enum setting_id id, const char 
 
 /* ---- the fence record ---- */
 
-static const char FENCE_SETTING[] = "source_fence";
-
-struct fence {
-    uint64_t era;
-    char cluster[UUID_TEXT_SIZE];
-    uint64_t seen;    /* when the master was seen in this state, seconds since 1970 */
-    uint64_t timeout; /* the master's semi-sync timeout, seconds */
-    /* CHECK_CRITICAL: commits may return without our ACK. CHECK_WARN: they wait, but a crash may
-     * leave the master's tables and its binlog in different states. */
-    unsigned level;
-    char why[120];
-};
-
-static struct fence fence_read(const struct failover *f)
+static struct record_fence fence_read(const struct failover *f)
 {
-    const char *text = state_setting(cluster_state(f->cluster), FENCE_SETTING);
-    struct fence r = {0};
-    if (!text || sscanf(text, "%" SCNu64 " %36s %" SCNu64 " %" SCNu64 " %u %119[^\n]", &r.era,
-                        r.cluster, &r.seen, &r.timeout, &r.level, r.why) < 5) {
-        r.era = 0;
-    }
-    return r;
+    return records_get(&cluster_state(f->cluster)->records, RECORD_FENCE)->fence;
 }
 
-/* Fills in r->timeout, r->level and r->why from the monitor's checks of the master. False: the
- * monitor does not know enough yet. */
-static bool fence_from_checks(const struct monitor_report *report, struct fence *r)
+/* Fills in r->timeout, r->unprotected and r->why from the monitor's checks of the source. False:
+ * the monitor does not know enough yet. */
+static bool fence_from_checks(const struct monitor_report *report, struct record_fence *r)
 {
     bool known = report->checks->n && report->counters.known;
-    r->level = CHECK_OK;
+    enum check_state worst = CHECK_OK;
     for (size_t i = 0; i < report->checks->n; i++) {
         const struct check_result *c = &report->checks->results[i];
         bool disk = !strcmp(c->name, "sync_binlog") ||
@@ -108,17 +89,18 @@ static bool fence_from_checks(const struct monitor_report *report, struct fence 
         if (!strcmp(c->name, "timeout")) {
             r->timeout = strtoull(c->value, NULL, 10) / 1000;
         }
-        if (c->state > r->level && (disk || c->state == CHECK_CRITICAL)) {
-            r->level = c->state;
+        if (c->state > worst && (disk || c->state == CHECK_CRITICAL)) {
+            worst = c->state;
             snprintf(r->why, sizeof r->why, "its %.40s was %.60s", c->name, c->value);
         }
         known = known && (c->state != CHECK_UNKNOWN || !strcmp(c->name, "filters"));
     }
+    r->unprotected = worst == CHECK_CRITICAL;
     if (report->counters.known && !report->counters.on) {
-        r->level = CHECK_CRITICAL;
+        r->unprotected = true;
         snprintf(r->why, sizeof r->why, "its semi-sync status was OFF");
     }
-    return known || r->level == CHECK_CRITICAL;
+    return known || r->unprotected;
 }
 
 static void fence_stored(void *arg, int status)
@@ -131,7 +113,8 @@ static void fence_stored(void *arg, int status)
 static void fence_renew(struct failover *f)
 {
     const struct state *state = cluster_state(f->cluster);
-    struct fence old = fence_read(f), now = {.seen = env_wall(f->loop) / 1000000};
+    struct record_fence old = fence_read(f), now = {0};
+    uint64_t wall_s = env_wall(f->loop) / 1000000;
     struct source_status link;
     struct monitor_report report;
     source_get_status(f->source, &link);
@@ -142,30 +125,28 @@ static void fence_renew(struct failover *f)
     }
     /* Use the time when the master last sent something, not the present time: the monitor's
      * counters stay valid for some seconds after the master has fallen silent. */
-    f->fence_seen = now.seen - (env_now(f->loop) - link.heard_at) / ENV_S - 1;
+    f->fence_seen = wall_s - (env_now(f->loop) - link.heard_at) / ENV_S - 1;
     if (old.era == state_era(state)->id && !strcmp(old.cluster, cluster_name(f->cluster)) &&
-        old.timeout == now.timeout && !strcmp(old.why, now.why) &&
-        now.seen < old.seen + FENCE_RENEW_S) {
+        old.timeout == now.timeout && old.unprotected == now.unprotected &&
+        !strcmp(old.why, now.why) && wall_s < old.seen + FENCE_RENEW_S) {
         return;
     }
-    char text[256];
-    LOCAL_BUF(entry, ENTRY_MAX);
-    snprintf(text, sizeof text, "%" PRIu64 " %s %" PRIu64 " %" PRIu64 " %u %s",
-             state_era(state)->id, cluster_name(f->cluster), f->fence_seen, now.timeout, now.level,
-             now.why);
-    entry_put_setting(&entry, FENCE_SETTING, text);
+    now.era = state_era(state)->id;
+    now.seen = f->fence_seen;
+    snprintf(now.cluster, sizeof now.cluster, "%s", cluster_name(f->cluster));
     f->proposing = true;
-    cluster_propose(f->cluster, &entry, fence_stored, f);
+    cluster_propose_record(f->cluster, &(struct record){.kind = RECORD_FENCE, .fence = now},
+                           fence_stored, f);
 }
 
-/* Returns the fence record, which says whether the master could commit without our ACK. Its level
- * is raised to CHECK_CRITICAL if the record is missing or outdated, or if something else shows that
+/* Returns the fence record, which says whether the source could commit without our ACK. The source
+ * also counts as unprotected if the record is missing or outdated, or if something else shows that
  * commits may have been unprotected. */
-static struct fence fence_judge(const struct failover *f)
+static struct record_fence fence_judge(const struct failover *f)
 {
     const struct state *state = cluster_state(f->cluster);
     const struct era_end *earlier = handover_earlier_end(state);
-    struct fence r = fence_read(f);
+    struct record_fence r = fence_read(f);
     bool current = state_era(state) &&
                    (r.era == state_era(state)->id || (earlier && r.era == earlier->era));
     const char *why =
@@ -177,7 +158,7 @@ static struct fence fence_judge(const struct failover *f)
         : state_alarm_open(state, ALARM_OTHER_CLIENT) ? "it had another semi-sync replica"
                                                       : NULL;
     if (why) {
-        r.level = CHECK_CRITICAL;
+        r.unprotected = true;
         snprintf(r.why, sizeof r.why, "%s", why);
     }
     return r;
@@ -185,8 +166,8 @@ static struct fence fence_judge(const struct failover *f)
 
 const char *failover_fence_fault(struct failover *f)
 {
-    struct fence fence = fence_judge(f);
-    if (fence.level == CHECK_CRITICAL) {
+    struct record_fence fence = fence_judge(f);
+    if (fence.unprotected) {
         snprintf(f->obstacle, sizeof f->obstacle, "the master was not protected when last seen: %s",
                  fence.why);
         return f->obstacle;
@@ -198,7 +179,7 @@ const char *failover_fence_fault(struct failover *f)
 
 void failover_judge_end(const struct failover *f, struct era_end *end)
 {
-    struct fence r = fence_judge(f);
+    struct record_fence r = fence_judge(f);
     snprintf(end->cluster, sizeof end->cluster, "%s", cluster_name(f->cluster));
     snprintf(end->doubt, sizeof end->doubt, "%s", r.why);
     end->fenced_until = (f->fence_seen > r.seen ? f->fence_seen : r.seen) + r.timeout;

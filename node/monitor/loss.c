@@ -5,7 +5,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
@@ -91,24 +90,19 @@ void loss_text(char *text, size_t size, const char *from, const struct gtid_set 
     gtid_set_free(between);
 }
 
-void loss_write(const struct loss *loss, const char *source, char *text, size_t size)
+struct record loss_record(const struct loss *loss, const char *source)
 {
-    snprintf(text, size, "%" PRIu64 " %" PRIu64 " %.200s", loss->no_tx, loss->yes_tx, source);
+    struct record r = {.kind = RECORD_COUNTERS,
+                       .counters = {.yes_tx = loss->yes_tx, .no_tx = loss->no_tx}};
+    snprintf(r.counters.source, sizeof r.counters.source, "%s", source);
+    return r;
 }
 
-void loss_read(struct loss *loss, const char *source, const char *text)
+struct loss loss_stored(const struct records *records, const char *source)
 {
-    char *end = NULL;
-    *loss = (struct loss){0};
-    if (!text) {
-        return;
+    const struct record_counters *c = &records_get(records, RECORD_COUNTERS)->counters;
+    if (!c->source[0] || strcmp(c->source, source) != 0) {
+        return (struct loss){0};
     }
-    uint64_t no_tx = strtoull(text, &end, 10);
-    if (*end != ' ') {
-        return;
-    }
-    uint64_t yes_tx = strtoull(end + 1, &end, 10);
-    if (*end == ' ' && !strncmp(end + 1, source, 200)) {
-        *loss = (struct loss){.protected_once = true, .no_tx = no_tx, .yes_tx = yes_tx};
-    }
+    return (struct loss){.protected_once = true, .yes_tx = c->yes_tx, .no_tx = c->no_tx};
 }

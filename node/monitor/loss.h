@@ -14,6 +14,7 @@
 
 #include "node/monitor/checks.h"
 #include "protocol/binlog/gtid.h"
+#include "raft/state/records.h"
 
 /* If semi-sync is off at the source during the first seconds of our dump, that does not begin a
  * loss window. The source may have switched it off while we were not connected, and switches it on
@@ -51,10 +52,9 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s);
 void loss_text(char *text, size_t size, const char *from, const struct gtid_set *to, uint64_t lost,
                bool counted);
 
-/* The text that is replicated for the next leader: "no_tx yes_tx" and the address of the source
- * that they belong to. */
-void loss_write(const struct loss *loss, const char *source, char *text, size_t size);
-/* If `text` is NULL or belongs to another source, *loss begins anew, with zeros. */
-void loss_read(struct loss *loss, const char *source, const char *text);
+/* The counters of `source` (host:port), as the record that is replicated for the next leader. */
+struct record loss_record(const struct loss *loss, const char *source);
+/* The counters that a leader has stored. All are 0 if there are none of this source. */
+struct loss loss_stored(const struct records *records, const char *source);
 
 #endif

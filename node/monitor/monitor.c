@@ -49,12 +49,6 @@ enum {
     SET_TEXT_MAX = 64 << 20 /* bytes of a GTID set as text */
 };
 
-/* Replicated settings. The counters are those that the next leader needs: see loss_write. */
-static const char COUNTERS_SETTING[] = "source_counters";
-/* identifies the start of the server for which semi-sync was last switched on: see
- * node/monitor/semi_sync_start.h */
-static const char RUN_SETTING[] = "protected_run";
-
 /* REQUEST_SENT: the statement, or the check, that answers the request is under way. REQUEST_ANY:
  * either of the two states. */
 enum request_state { REQUEST_WAITS = 1, REQUEST_SENT = 2, REQUEST_ANY = 3 };
@@ -206,25 +200,22 @@ static void monitor_propose(struct monitor *m, struct buf *entry)
     cluster_propose(m->cluster, entry, monitor_proposal_done, m);
 }
 
-static void monitor_propose_setting(struct monitor *m, const char *name, const char *value)
+static void monitor_propose_record(struct monitor *m, const struct record *record)
 {
-    LOCAL_BUF(b, ENTRY_MAX);
-    entry_put_setting(&b, name, value);
-    monitor_propose(m, &b);
+    m->proposals++;
+    cluster_propose_record(m->cluster, record, monitor_proposal_done, m);
 }
 
 /* Stores the source's semi-sync counters in the replicated state, for the next leader. Does so when
  * the source is first protected, and whenever its count of commits without an ACK has changed. */
 static void replicate_counters(struct monitor *m)
 {
-    char text[256];
-    struct loss before;
-    loss_read(&before, m->address, state_setting(cluster_state(m->cluster), COUNTERS_SETTING));
+    struct loss before = loss_stored(&cluster_state(m->cluster)->records, m->address);
     if (!m->loss.protected_once || (before.protected_once && before.no_tx == m->loss.no_tx)) {
         return;
     }
-    loss_write(&m->loss, m->address, text, sizeof text);
-    monitor_propose_setting(m, COUNTERS_SETTING, text);
+    struct record counters = loss_record(&m->loss, m->address);
+    monitor_propose_record(m, &counters);
 }
 
 /* ---- loss windows ---- */
@@ -415,11 +406,11 @@ static void take_sample(struct monitor *m, bool level)
 static void variables_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
-    struct entry_setting change;
+    struct record change;
     size_t at = 0;
     while (!status && r->nrows &&
-           source_variables_changed(cluster_state(m->cluster), r, &at, &change)) {
-        monitor_propose_setting(m, change.name, change.value);
+           source_variables_changed(&cluster_state(m->cluster)->records, r, &at, &change)) {
+        monitor_propose_record(m, &change);
     }
     monitor_next_step(m);
 }
@@ -513,12 +504,13 @@ static struct protect_facts monitor_protect_facts(const struct monitor *m)
 {
     const struct state *state = cluster_state(m->cluster);
     struct source_status link = link_status(m);
-    return (struct protect_facts){.ready = link.registered && !link.catching_up &&
-                                           !strcmp(setting_text(state, SETTING_ID_protect), "on") &&
-                                           client_server(m->client)->is_mariadb,
-                                  .give_up_s = setting_number(state, SETTING_ID_give_up_after),
-                                  .done_run = state_setting(state, RUN_SETTING),
-                                  .counters = &m->counters};
+    return (struct protect_facts){
+        .ready = link.registered && !link.catching_up &&
+                 !strcmp(setting_text(state, SETTING_ID_protect), "on") &&
+                 client_server(m->client)->is_mariadb,
+        .give_up_s = setting_number(state, SETTING_ID_give_up_after),
+        .done = records_get(&state->records, RECORD_PROTECTED_START)->protected_start,
+        .counters = &m->counters};
 }
 
 static void monitor_protect_answered(void *owner, int status, const struct result *r)
@@ -526,10 +518,13 @@ static void monitor_protect_answered(void *owner, int status, const struct resul
     struct monitor *m = owner;
     struct protect_facts facts = monitor_protect_facts(m);
     if (protect_answer(&m->protect, &facts, status, r)) {
-        monitor_propose_setting(m, RUN_SETTING, m->protect.run);
+        monitor_propose_record(m, &(struct record){.kind = RECORD_PROTECTED_START,
+                                                   .protected_start = m->protect.start});
         m->check_at = 0; /* check again: the timeout has changed */
         env_log(m->loop, ENV_INFO,
-                "source: switched semi-sync on, until the server restarts run=%s", m->protect.run);
+                "source: switched semi-sync on, until the server restarts server_id=%" PRIu32
+                " started=%" PRIu64,
+                m->protect.start.server_id, m->protect.start.started);
     } else if (status) {
         env_log(m->loop, ENV_WARN, "source: cannot switch semi-sync on: %s", m->protect.error);
     }
@@ -731,8 +726,8 @@ static void monitor_uuid_set(void *owner, int status, const struct result *r)
 {
     enum { HOST_MAX = 60 }; /* bytes; sources refuse longer names */
     struct monitor *m = owner;
-    const char *id = state_setting(cluster_state(m->cluster), "cluster_server_id");
-    struct register_slave replica = {.server_id = id ? (uint32_t)strtoul(id, NULL, 10) : 0};
+    uint64_t id = setting_number(cluster_state(m->cluster), SETTING_ID_cluster_server_id);
+    struct register_slave replica = {.server_id = (uint32_t)id};
     (void)status;
     (void)r;
     if (strlen(m->serve.host) <= HOST_MAX) {
@@ -745,11 +740,10 @@ static void monitor_uuid_set(void *owner, int status, const struct result *r)
 static void monitor_logged_in(void *owner)
 {
     struct monitor *m = owner;
-    const char *uuid = state_setting(cluster_state(m->cluster), "cluster_uuid");
+    const char *uuid = state_uuid(cluster_state(m->cluster));
     char sql[160];
     m->error[0] = 0;
-    snprintf(sql, sizeof sql, "SET @replica_uuid= '%.36s', @slave_uuid= '%.36s'", uuid ? uuid : "",
-             uuid ? uuid : "");
+    snprintf(sql, sizeof sql, "SET @replica_uuid= '%.36s', @slave_uuid= '%.36s'", uuid, uuid);
     monitor_query(m, sql, monitor_uuid_set);
 }
 
@@ -779,8 +773,7 @@ static void monitor_open_client(struct monitor *m, const struct source_status *l
 {
     if (strcmp(m->address, link->address) != 0) {
         snprintf(m->address, sizeof m->address, "%s", link->address);
-        loss_read(&m->loss, link->address,
-                  state_setting(cluster_state(m->cluster), COUNTERS_SETTING));
+        m->loss = loss_stored(&cluster_state(m->cluster)->records, link->address);
     }
     m->client = client_open(m->loop, &cluster_state(m->cluster)->source,
                             cluster_seal_key(m->cluster), &link->addr, &client_handler, m);
@@ -806,11 +799,8 @@ static bool find_source_address(const struct monitor *m, struct source_status *l
  * operator has stopped the link, or the follow rule forbids it. */
 static bool commits_may_wait(const struct monitor *m, const struct source_status *link)
 {
-    struct loss before;
     if (link->phase == SOURCE_OFF) {
-        loss_read(&before, link->address,
-                  state_setting(cluster_state(m->cluster), COUNTERS_SETTING));
-        return before.protected_once;
+        return loss_stored(&cluster_state(m->cluster)->records, link->address).protected_once;
     }
     return link->phase == SOURCE_STREAMING || link->phase == SOURCE_REFUSED;
 }

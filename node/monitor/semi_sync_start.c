@@ -9,7 +9,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
+#include <stdlib.h>
 
 /* PROTECT_WATCH ends after this many samples in a row in which every commit got its ACK. There is
  * one sample each second. */
@@ -39,7 +39,7 @@ const char *protect_next(struct protect *p, const struct protect_facts *f)
      * somebody changes the server's clock, because the current time and the uptime are read at the
      * same moment. */
     case PROTECT_LOOK:
-        return "SELECT CONCAT(@@server_id, '@', UNIX_TIMESTAMP() - VARIABLE_VALUE), "
+        return "SELECT @@server_id, UNIX_TIMESTAMP() - VARIABLE_VALUE, "
                "@@GLOBAL.rpl_semi_sync_master_enabled "
                "FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'";
     /* The server itself decides whether the timeout is changed, because the answer to PROTECT_LOOK
@@ -69,6 +69,12 @@ const char *protect_next(struct protect *p, const struct protect_facts *f)
     return NULL;
 }
 
+static uint64_t protect_number(const struct result *r, size_t column)
+{
+    const char *text = result_value(r, 0, column, NULL);
+    return text ? strtoull(text, NULL, 10) : 0;
+}
+
 bool protect_answer(struct protect *p, const struct protect_facts *f, int status,
                     const struct result *r)
 {
@@ -78,10 +84,14 @@ bool protect_answer(struct protect *p, const struct protect_facts *f, int status
         return false;
     }
     if (p->step == PROTECT_LOOK) {
-        const char *run = result_value(r, 0, 0, NULL), *on = result_value(r, 0, 1, NULL);
-        snprintf(p->run, sizeof p->run, "%s", run ? run : "");
-        bool done = f->done_run && !strcmp(f->done_run, p->run);
-        p->step = done ? PROTECT_DONE : on && !strcmp(on, "1") ? PROTECT_WATCH : PROTECT_ON;
+        p->start = (struct record_start){.server_id = (uint32_t)protect_number(r, 0),
+                                         .started = protect_number(r, 1)};
+        if (f->done.started && f->done.started == p->start.started &&
+            f->done.server_id == p->start.server_id) {
+            p->step = PROTECT_DONE;
+        } else {
+            p->step = protect_number(r, 2) ? PROTECT_WATCH : PROTECT_ON;
+        }
         return false;
     }
     bool raised = p->step == PROTECT_RAISE;

@@ -12,8 +12,7 @@
 #define HOLDFAST_NODE_MONITOR_SEMI_SYNC_START_H
 
 #include "node/monitor/checks.h"
-
-enum { PROTECT_RUN_SIZE = 48 };
+#include "raft/state/records.h"
 
 enum protect_step {
     PROTECT_LOOK, /* find out whether semi-sync was switched on since the server started */
@@ -27,24 +26,24 @@ enum protect_step {
 
 struct protect {
     enum protect_step step;
-    char run[PROTECT_RUN_SIZE]; /* identifies one start of one server */
-    unsigned calm;              /* number of samples in which every commit got its ACK */
-    uint64_t no_tx;             /* commits without an ACK, at the last sample */
+    struct record_start start; /* the present start of the server */
+    unsigned calm;             /* number of samples in which every commit got its ACK */
+    uint64_t no_tx;            /* commits without an ACK, at the last sample */
     char query[256];
     char error[200]; /* why semi-sync could not be switched on; "": no error */
 };
 
 struct protect_facts {
-    bool ready;           /* the link streams, has caught up, and is registered for semi-sync */
-    uint64_t give_up_s;   /* seconds after which a commit goes on without an ACK; 0: never */
-    const char *done_run; /* the protect.run for which semi-sync was last switched on; NULL: none */
+    bool ready;               /* the link streams, has caught up, and is registered for semi-sync */
+    uint64_t give_up_s;       /* seconds after which a commit goes on without an ACK; 0: never */
+    struct record_start done; /* the start after which semi-sync was last switched on */
     const struct source_counters *counters;
 };
 
 /* Call it every second with new counters. Returns the next statement, or NULL. */
 const char *protect_next(struct protect *p, const struct protect_facts *f);
 /* Takes the answer to the statement from protect_next. True: the server is now protected until its
- * next restart. The caller then stores p->run for the next leader. */
+ * next restart. The caller then stores p->start for the next leader. */
 bool protect_answer(struct protect *p, const struct protect_facts *f, int status,
                     const struct result *r);
 

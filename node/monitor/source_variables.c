@@ -1,45 +1,41 @@
-/* source_variables.c: see source_variables.h.
- *
- * The replicated state has one setting for each variable, for example "source.binlog_format" with
- * the value "=ROW". An empty value means that the source has no such variable. */
+/* source_variables.c: see source_variables.h. The replicated state has one record for each
+ * variable. */
 #include "node/monitor/source_variables.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
-#define PREFIX "source."
-
 #define NAME_IN_LIST(name) ", '" #name "'"
 const char SOURCE_VARIABLES_QUERY[] =
     "SHOW GLOBAL VARIABLES WHERE Variable_name IN (''" SOURCE_VARIABLES(NAME_IN_LIST) ")";
 
-static const char *const setting_names[] = {
-#define NAME(name) PREFIX #name,
+static const char *const variable_names[] = {
+#define NAME(name) #name,
     SOURCE_VARIABLES(NAME)
 #undef NAME
 };
 
-static const char *replicated_value(const struct entry_setting *settings, size_t n, size_t id)
+/* `value` NULL: the source has no such variable. */
+static struct record variable_record(enum source_variable id, const char *value)
 {
-    for (size_t i = 0; i < n; i++) {
-        if (strcmp(settings[i].name, setting_names[id]) == 0) {
-            return settings[i].value;
-        }
-    }
-    return "";
+    struct record r = {.kind = RECORD_VARIABLE, .variable = {.exists = value != NULL}};
+    snprintf(r.variable.name, sizeof r.variable.name, "%s", variable_names[id]);
+    snprintf(r.variable.value, sizeof r.variable.value, "%s", value ? value : "");
+    return r;
 }
 
-const char *source_variable(const struct entry_setting *settings, size_t n, enum source_variable id)
+const char *source_variable(const struct records *records, enum source_variable id)
 {
-    const char *value = replicated_value(settings, n, id);
-    return *value ? value + 1 : NULL;
+    struct record key = variable_record(id, NULL);
+    const struct record *stored = records_find(records, &key);
+    return stored && stored->variable.exists ? stored->variable.value : NULL;
 }
 
-bool source_variables_known(const struct entry_setting *settings, size_t n)
+bool source_variables_known(const struct records *records)
 {
     /* every server has this variable */
-    return source_variable(settings, n, SOURCE_VARIABLE_binlog_format) != NULL;
+    return source_variable(records, SOURCE_VARIABLE_binlog_format) != NULL;
 }
 
 static const char *answered_value(const struct result *answer, const char *name)
@@ -53,16 +49,15 @@ static const char *answered_value(const struct result *answer, const char *name)
     return NULL;
 }
 
-bool source_variables_changed(const struct state *state, const struct result *answer, size_t *at,
-                              struct entry_setting *change)
+bool source_variables_changed(const struct records *records, const struct result *answer,
+                              size_t *at, struct record *change)
 {
     while (*at < SOURCE_VARIABLE_COUNT) {
-        size_t id = (*at)++;
-        const char *value = answered_value(answer, setting_names[id] + sizeof PREFIX - 1);
-        snprintf(change->name, sizeof change->name, "%s", setting_names[id]);
-        snprintf(change->value, sizeof change->value, "%s%.250s", value ? "=" : "",
-                 value ? value : "");
-        if (strcmp(change->value, replicated_value(state->settings, state->n_settings, id)) != 0) {
+        enum source_variable id = (enum source_variable)(*at)++;
+        const char *stored = source_variable(records, id);
+        *change = variable_record(id, answered_value(answer, variable_names[id]));
+        if (change->variable.exists != (stored != NULL) ||
+            (stored && strcmp(change->variable.value, stored) != 0)) {
             return true;
         }
     }

@@ -2,15 +2,15 @@
  * read it.
  *
  * Clients ask a node for these settings, and decode the binlog accordingly. The leader asks the
- * source for them every second, and replicates each change as a setting of the cluster. So every
+ * source for them every second, and replicates each change as a record. So every
  * node can answer, also when the source is gone.
  *
- * Pure functions. The returned values belong to the settings that were passed. */
+ * Pure functions. The returned values belong to the records that were passed. */
 #ifndef HOLDFAST_NODE_MONITOR_SOURCE_VARIABLES_H
 #define HOLDFAST_NODE_MONITOR_SOURCE_VARIABLES_H
 
 #include "protocol/wire/result.h"
-#include "raft/state/state.h"
+#include "raft/state/records.h"
 
 #define SOURCE_VARIABLES(X) \
     X(binlog_annotate_row_events) \
@@ -46,13 +46,12 @@ extern const char SOURCE_VARIABLES_QUERY[];
 
 /* Finds the next variable, from *at on, whose value at the source differs from the replicated one.
  * False: there is none. */
-bool source_variables_changed(const struct state *state, const struct result *answer, size_t *at,
-                              struct entry_setting *change);
+bool source_variables_changed(const struct records *records, const struct result *answer,
+                              size_t *at, struct record *change);
 
 /* The value at the source. NULL if the source has no such variable, or if no source has been asked
  * yet. */
-const char *source_variable(const struct entry_setting *settings, size_t n,
-                            enum source_variable id);
-bool source_variables_known(const struct entry_setting *settings, size_t n);
+const char *source_variable(const struct records *records, enum source_variable id);
+bool source_variables_known(const struct records *records);
 
 #endif

@@ -223,7 +223,7 @@ static void build_heartbeat(struct source *s, struct buf *sql)
 
 static void build_uuid(struct source *s, struct buf *sql)
 {
-    const char *uuid = state_setting(cluster_state(s->cluster), "cluster_uuid");
+    const char *uuid = state_uuid(cluster_state(s->cluster));
     buf_printf(sql, "SET @slave_uuid= '%s', @replica_uuid= '%s'", uuid, uuid);
 }
 
@@ -369,8 +369,7 @@ enum { N_QUERIES = sizeof source_queries / sizeof source_queries[0] };
  * replica. */
 static uint32_t cluster_server_id(struct source *s)
 {
-    const char *v = state_setting(cluster_state(s->cluster), "cluster_server_id");
-    return v ? (uint32_t)strtoul(v, NULL, 10) : 0;
+    return (uint32_t)setting_number(cluster_state(s->cluster), SETTING_ID_cluster_server_id);
 }
 
 /* The server id in the dump request.

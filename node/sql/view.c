@@ -32,7 +32,7 @@ void view_unref(struct view *view)
         tls_ctx_free(view->tls);
         auth_rsa_free(view->rsa);
         mem_free(view->users);
-        mem_free(view->settings);
+        records_free(&view->records);
         mem_free(view->cuts);
         mem_free(view);
     }

@@ -23,9 +23,7 @@ struct view {
     bool gtids_off;                   /* the source seems to be a MySQL server without GTIDs */
     struct user_account *users;
     size_t n_users;
-    /* cluster-wide settings; also the source's variables, see node/monitor/source_variables.h */
-    struct entry_setting *settings;
-    size_t n_settings;
+    struct records records; /* for the source's variables, see node/monitor/source_variables.h */
     /* GTIDs that rewinds have cut from old masters, as text for gtid_find_cut; NULL: none */
     char *cuts;
     struct tls_ctx *tls; /* holds a reference; NULL: TLS is not offered */

@@ -3,6 +3,7 @@
 
 #include "protocol/base/check.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 static uint64_t load_integer(const uint8_t *at, size_t size)
@@ -60,6 +61,32 @@ void fields_get(struct cur *c, void *record, const struct field *fields, size_t 
         case FIELD_text: cur_text(c, cur_lenenc(c), (char *)member, f->size); break;
         case FIELD_bytes: cur_copy(c, member, f->size); break;
         default: store_integer(member, f->size, cur_le(c, f->type)); break;
+        }
+    }
+}
+
+bool fields_equal(const void *a, const void *b, const struct field *fields, size_t n)
+{
+    for (const struct field *f = fields; f < fields + n; f++) {
+        const char *x = (const char *)a + f->at, *y = (const char *)b + f->at;
+        if (f->type == FIELD_text ? strcmp(x, y) : memcmp(x, y, f->size)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void fields_print(struct buf *b, const void *record, const struct field *fields, size_t n)
+{
+    for (const struct field *f = fields; f < fields + n; f++) {
+        const uint8_t *member = (const uint8_t *)record + f->at;
+        buf_printf(b, " %s=", f->name);
+        if (f->type == FIELD_text) {
+            buf_printf(b, "\"%s\"", (const char *)member);
+        } else if (f->type == FIELD_bytes) {
+            buf_printf(b, "(%zu bytes)", f->size);
+        } else {
+            buf_printf(b, "%" PRIu64, load_integer(member, f->size));
         }
     }
 }

@@ -26,11 +26,12 @@ enum field_type {
 struct field {
     enum field_type type;
     size_t at, size; /* offset of the member in its struct, and its size */
+    const char *name;
 };
 
 #define FIELD(type, record, member) \
     { \
-        FIELD_##type, offsetof(record, member), sizeof((record *)0)->member \
+        FIELD_##type, offsetof(record, member), sizeof((record *)0)->member, #member \
     }
 /* Expands to an array of fields and its length: the last two arguments of the functions below. */
 #define FIELDS(list) list, sizeof list / sizeof *list
@@ -39,5 +40,8 @@ void fields_put(struct buf *b, const void *record, const struct field *fields, s
 /* The cursor becomes bad if bytes are missing, or if a text does not fit into its member. The
  * caller must check that each value is allowed, for example in an enum. */
 void fields_get(struct cur *c, void *record, const struct field *fields, size_t n);
+bool fields_equal(const void *a, const void *b, const struct field *fields, size_t n);
+/* Appends " name=value" for each field, for people. */
+void fields_print(struct buf *b, const void *record, const struct field *fields, size_t n);
 
 #endif

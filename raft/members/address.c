@@ -4,12 +4,12 @@
  * later. For example, a first node ran alone on 127.0.0.1, and now others join it.
  *
  * Happy path: in its reports, each member tells the others where it can be reached. If that is a
- * new address, the leader proposes a setting with it. When the setting is applied, all nodes call
+ * new address, the leader proposes a record with it. When the record is applied, all nodes call
  * the member there, and tell the new address to nodes that join.
  *
  * A node that starts calls the others before it knows which entries of its log are committed. So it
  * uses the addresses in its log, committed or not. A wrong one does no harm, since members prove
- * who they are. A node that joins gets the old configuration first, and the setting with the new
+ * who they are. A node that joins gets the old configuration first, and the record with the new
  * address much later. Until then it uses the addresses that it was told when it was taken in.
  *
  * Failure: while no leader hears the member, the cluster keeps the old address. The member can
@@ -23,18 +23,13 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NAME_SIZE = 48 };
-
-static const char PREFIX[] = "member_address_";
-
 struct addresses {
     struct env_addr listen;
     char advertise[FORMATION_ADDRESS];
     bool proposed; /* a member's new address is proposed, and not applied yet */
-    /* Settings with members' addresses that were in the log at the start. They are used until this
+    /* Records with members' addresses that were in the log at the start. They are used until this
      * node has applied that log. */
-    struct entry_setting loaded[CLUSTER_MEMBERS_MAX];
-    size_t n;
+    struct records loaded;
     uint64_t until; /* index of the last entry that was in the log at the start */
 };
 
@@ -45,35 +40,35 @@ void cluster_address_open(struct cluster *c, const struct env_addr *listen, cons
              advertise ? advertise : "");
 }
 
+void cluster_address_free(struct cluster *c)
+{
+    if (c->addresses) {
+        records_free(&c->addresses->loaded);
+        mem_free(c->addresses);
+    }
+}
+
 void cluster_address_all_loaded(struct cluster *c)
 {
     c->addresses->until = rio_last_index(c->rio);
 }
 
-/* The name of the setting with a member's address. It contains the incarnation, because a new data
- * directory may have another address. */
-static void address_setting_name(const struct formation_member *m, char name[NAME_SIZE])
+/* A record that has only its key. */
+static struct record address_record_of(const struct formation_member *m)
 {
-    snprintf(name, NAME_SIZE, "%s%" PRIu64 "_%" PRIx64, PREFIX, m->id, m->incarnation);
+    return (struct record){.kind = RECORD_ADDRESS,
+                           .address = {.id = m->id, .incarnation = m->incarnation}};
 }
 
 void cluster_address_loaded(void *owner, const void *entry, size_t n)
 {
     struct cluster *c = owner;
     struct entry_head head;
-    struct entry_setting s;
+    struct record record;
     struct cur body;
-    size_t at = 0;
-    if (entry_read(entry, n, &head, &body) || head.kind != ENTRY_SETTING ||
-        entry_read_setting(&body, &s) || strncmp(s.name, PREFIX, strlen(PREFIX)) != 0) {
-        return;
-    }
-    while (at < c->addresses->n && strcmp(c->addresses->loaded[at].name, s.name) != 0) {
-        at++;
-    }
-    if (at < CLUSTER_MEMBERS_MAX) {
-        c->addresses->loaded[at] = s;
-        c->addresses->n = at == c->addresses->n ? at + 1 : c->addresses->n;
+    if (!entry_read(entry, n, &head, &body) && head.kind == ENTRY_RECORD &&
+        !entry_read_record(&body, &record) && record.kind == RECORD_ADDRESS) {
+        records_set(&c->addresses->loaded, &record);
     }
 }
 
@@ -90,14 +85,12 @@ static const char *address_told_at_joining(const struct cluster *c,
 
 void cluster_address_update(const struct cluster *c, struct formation_member *m)
 {
-    char name[NAME_SIZE];
-    address_setting_name(m, name);
-    const char *moved = state_setting(c->state, name);
-    bool all_applied = core_applied(c->core) >= c->addresses->until;
-    for (size_t i = 0; i < c->addresses->n && !moved && !all_applied; i++) {
-        moved = !strcmp(c->addresses->loaded[i].name, name) ? c->addresses->loaded[i].value : NULL;
+    struct record key = address_record_of(m);
+    const struct record *stored = records_find(&c->state->records, &key);
+    if (!stored && core_applied(c->core) < c->addresses->until) {
+        stored = records_find(&c->addresses->loaded, &key);
     }
-    moved = moved ? moved : address_told_at_joining(c, m);
+    const char *moved = stored ? stored->address.address : address_told_at_joining(c, m);
     if (moved) {
         snprintf(m->address, sizeof m->address, "%s", moved);
     }
@@ -120,7 +113,6 @@ static void address_on_proposed(void *arg, int status)
 void cluster_address_heard(struct cluster *c, const struct formation_member *known,
                            const char *address)
 {
-    char name[NAME_SIZE];
     struct env_addr parsed;
     bool valid = !env_addr_parse(address, 0, &parsed, NULL) && parsed.port;
     if (!c->leading || c->addresses->proposed || !valid ||
@@ -129,9 +121,10 @@ void cluster_address_heard(struct cluster *c, const struct formation_member *kno
     }
     env_log(c->loop, ENV_INFO, "raft: node %" PRIu64 " has moved from %s to %s", known->id,
             known->address, address);
-    address_setting_name(known, name);
+    struct record moved = address_record_of(known);
+    snprintf(moved.address.address, sizeof moved.address.address, "%s", address);
     c->addresses->proposed = true;
-    cluster_propose_setting(c, name, address, address_on_proposed);
+    cluster_propose_record(c, &moved, address_on_proposed, c);
 }
 
 static bool address_is_numeric(const char *host)

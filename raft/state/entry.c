@@ -123,7 +123,7 @@ int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *
         return E_MALFORMED;
     }
     if (version < ENTRY_VERSION || version > FEATURE_LEVEL || kind < ENTRY_NOOP ||
-        kind > ENTRY_HANDOVER) {
+        kind > ENTRY_RECORD) {
         return E_VERSION;
     }
     head->kind = (enum entry_kind)kind;

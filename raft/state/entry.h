@@ -39,6 +39,7 @@ enum entry_kind {
     ENTRY_MEMBER,   /* a plan for a member begins or ends, or the feature level rises */
     ENTRY_RESET,    /* all files are moved away, and their GTIDs forgotten */
     ENTRY_HANDOVER, /* a step of a change of the master: see handover.h */
+    ENTRY_RECORD,   /* a fact that the cluster stores for itself: see records.h */
 };
 
 struct entry_head {

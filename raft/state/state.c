@@ -14,10 +14,7 @@
 
 #include <string.h>
 
-/* Versions of the encoded state; all three can be read. In STATE_CLEAR, passwords are not
- * encrypted. STATE_PLAIN cannot hold handovers. It is written while there has been no handover, so
- * that an older program can still read the state. */
-enum { STATE_VERSION = 7, STATE_PLAIN = 6, STATE_CLEAR = 5 };
+enum { STATE_VERSION = 8 }; /* of the encoded state */
 
 struct state *state_new(void)
 {
@@ -42,6 +39,7 @@ void state_free(struct state *s)
     mem_free(s->eras);
     mem_free(s->users);
     mem_free(s->settings);
+    records_free(&s->records);
     mem_free(s->alarms);
     mem_free(s->handovers);
     state_members_free(&s->members);
@@ -102,6 +100,11 @@ const char *state_setting(const struct state *s, const char *name)
 {
     size_t i = state_setting_at(s, name);
     return i < s->n_settings ? s->settings[i].value : NULL;
+}
+
+const char *state_uuid(const struct state *s)
+{
+    return records_get(&s->records, RECORD_IDENTITY)->identity.uuid;
 }
 
 static void state_cut_tail(struct state *s, struct state_effect *effect)
@@ -477,6 +480,16 @@ static int state_apply_setting(struct state *s, struct cur *body)
     return 0;
 }
 
+static int state_apply_record(struct state *s, struct cur *body)
+{
+    struct record record;
+    int rv = entry_read_record(body, &record);
+    if (!rv) {
+        records_set(&s->records, &record);
+    }
+    return rv;
+}
+
 static int state_apply_source(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct source_settings source = {0};
@@ -546,8 +559,8 @@ static int state_apply_purge(struct state *s, struct cur *body, struct state_eff
     return 0;
 }
 
-/* Users, settings and alarms stay. So do the settings of the source, which is not being followed
- * now. */
+/* Users, settings, records and alarms stay. So do the settings of the source, which is not being
+ * followed now. */
 static int state_apply_reset(struct state *s, struct cur *body, struct state_effect *effect)
 {
     int rv = entry_read_reset(body, &effect->reset_to);
@@ -674,6 +687,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     case ENTRY_SOURCE: return state_apply_source(s, &body, effect);
     case ENTRY_USER: return state_apply_user(s, &body);
     case ENTRY_SETTING: return state_apply_setting(s, &body);
+    case ENTRY_RECORD: return state_apply_record(s, &body);
     case ENTRY_ALARM: return state_apply_alarm(s, &body, effect);
     case ENTRY_PURGE: return state_apply_purge(s, &body, effect);
     case ENTRY_RESET: return state_apply_reset(s, &body, effect);
@@ -696,7 +710,7 @@ static const struct field state_fields[] = {
 
 void state_encode(const struct state *s, struct buf *b)
 {
-    buf_u32(b, s->n_handovers ? STATE_VERSION : STATE_PLAIN);
+    buf_u32(b, STATE_VERSION);
     fields_put(b, s, FIELDS(state_fields));
     entry_set_put(b, s->executed);
     entry_set_put(b, s->logged);
@@ -728,9 +742,8 @@ void state_encode(const struct state *s, struct buf *b)
     for (size_t i = 0; i < s->n_alarms; i++) {
         entry_alarm_put(b, &s->alarms[i]);
     }
-    if (s->n_handovers) {
-        handovers_encode(s, b);
-    }
+    records_encode(&s->records, b);
+    handovers_encode(s, b);
     state_members_encode(&s->members, b);
 }
 
@@ -784,7 +797,7 @@ static void state_decode_alarms(struct cur *c, struct state *s)
     }
 }
 
-static int state_decode_rest(struct cur *c, uint32_t version, struct state *s)
+static int state_decode_rest(struct cur *c, struct state *s)
 {
     for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
         s->users = mem_grow(s->users, s->n_users + 1, sizeof *s->users);
@@ -799,27 +812,27 @@ static int state_decode_rest(struct cur *c, uint32_t version, struct state *s)
         cur_text(c, cur_lenenc(c), setting->value, sizeof setting->value);
     }
     state_decode_alarms(c, s);
-    if (version > STATE_PLAIN) {
-        handovers_decode(c, s);
-    }
+    records_decode(c, &s->records);
+    handovers_decode(c, s);
     state_members_decode(c, &s->members);
     return cur_done(c) ? 0 : E_MALFORMED;
 }
 
 int state_decode(struct cur *c, struct state **out)
 {
+    if (cur_u32(c) != STATE_VERSION) {
+        return cur_ok(c) ? E_VERSION : E_MALFORMED;
+    }
     struct state *s = state_new();
-    uint32_t version = cur_u32(c);
-    int rv = version > STATE_VERSION ? E_VERSION : version < STATE_CLEAR ? E_MALFORMED : 0;
     fields_get(c, s, FIELDS(state_fields));
-    rv = rv ? rv : entry_set_get(c, &s->executed);
+    int rv = entry_set_get(c, &s->executed);
     rv = rv ? rv : entry_set_get(c, &s->logged);
     rv = rv ? rv : entry_set_get(c, &s->head);
     uint8_t anonymous = cur_u8(c);
     s->anonymous = anonymous & 1;
     s->anonymous_before = anonymous & 2;
     rv = rv ? rv : state_decode_files(c, s);
-    rv = rv ? rv : state_decode_rest(c, version, s);
+    rv = rv ? rv : state_decode_rest(c, s);
     if (rv) {
         state_free(s);
         return rv;

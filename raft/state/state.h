@@ -9,6 +9,7 @@
 
 #include "raft/state/entry.h"
 #include "raft/state/handover.h"
+#include "raft/state/records.h"
 #include "raft/state/state_members.h"
 #include "storage/filelist.h"
 
@@ -75,6 +76,7 @@ struct state {
     struct source_settings source;
     struct entry_setting *settings;
     size_t n_settings;
+    struct records records;
     struct alarm *alarms; /* oldest first, at most STATE_ALARMS_MAX */
     size_t n_alarms;
     uint64_t last_alarm; /* id of the newest alarm */
@@ -128,6 +130,8 @@ const struct gtid_set *state_head(const struct state *s);
 const struct gtid_set *state_logged(const struct state *s);
 const struct user_account *state_user(const struct state *s, const char *name, const char *host);
 const char *state_setting(const struct state *s, const char *name); /* NULL when not set */
+/* the UUID under which the source knows the cluster; "" until the first leader has stored it */
+const char *state_uuid(const struct state *s);
 /* Returns the alarm with this id, or NULL. */
 const struct alarm *state_alarm(const struct state *s, uint64_t id);
 /* The alarm of this kind that is not over; NULL: there is none. */

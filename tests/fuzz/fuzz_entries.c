@@ -120,6 +120,18 @@ static void check_parts(const uint8_t *entry, size_t n)
                  entry_read_setting(&body, &again) == 0);
             MUST(!strcmp(s.name, again.name) && !strcmp(s.value, again.value));
         }
+    } else if (head.kind == ENTRY_RECORD) {
+        struct record r, again;
+        if (entry_read_record(&body, &r) == 0) {
+            LOCAL_BUF(first, STATE_MAX);
+            LOCAL_BUF(second, STATE_MAX);
+            entry_put_record(&b, &r);
+            MUST(!b.err && entry_read(b.data, b.len, &head, &body) == 0 &&
+                 entry_read_record(&body, &again) == 0);
+            record_print(&r, &first);
+            record_print(&again, &second);
+            MUST(!strcmp(buf_cstr(&first), buf_cstr(&second)));
+        }
     }
     buf_free(&b);
 }
@@ -235,6 +247,28 @@ static void put_setting_entry(struct cur *in, struct buf *b)
     entry_put_setting(b, s.name, s.value);
 }
 
+/* The fields that are not set here are 0, until build_entry changes a byte. */
+static void put_record_entry(struct cur *in, struct buf *b)
+{
+    struct record r;
+    memset(&r, 0, sizeof r);
+    r.kind = (enum record_kind)(cur_u8(in) % RECORD_KIND_COUNT);
+    switch (r.kind) {
+    case RECORD_IDENTITY: fuzz_text(in, r.identity.uuid, sizeof r.identity.uuid); break;
+    case RECORD_ADDRESS:
+        r.address.id = cur_u8(in);
+        fuzz_text(in, r.address.address, sizeof r.address.address);
+        break;
+    case RECORD_FENCE:
+        r.fence.era = cur_u8(in);
+        fuzz_text(in, r.fence.why, sizeof r.fence.why);
+        break;
+    case RECORD_VARIABLE: fuzz_text(in, r.variable.name, sizeof r.variable.name); break;
+    default: break;
+    }
+    entry_put_record(b, &r);
+}
+
 static void put_alarm_entry(struct cur *in, struct buf *b)
 {
     struct entry_alarm a = {.verb = (enum alarm_verb)(ALARM_BEGIN + cur_u8(in) % 3)};
@@ -268,7 +302,13 @@ static struct buf build_entry(struct cur *in, const struct state *s)
     case 3: put_events_entry(in, s, &b); break;
     case 4: put_source_entry(in, &b); break;
     case 5: put_user_entry(in, &b); break;
-    case 6: put_setting_entry(in, &b); break;
+    case 6:
+        if (how & 16) {
+            put_record_entry(in, &b);
+        } else {
+            put_setting_entry(in, &b);
+        }
+        break;
     default: put_alarm_entry(in, &b); break;
     }
     MUST(!b.err);

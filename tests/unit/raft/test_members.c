@@ -456,9 +456,8 @@ static void the_old_address_of_a_member_is_free(void)
     c->leading = true;
     snprintf(wish.address, sizeof wish.address, "a:1");
     UNIT_INT(cluster_plan_member(c, &wish, &plan, &em), E_EXISTS);
-    c->state->settings = mem_new(sizeof *c->state->settings);
-    c->state->settings[0] = (struct entry_setting){.name = "member_address_1_9", .value = "b:1"};
-    c->state->n_settings = 1;
+    records_set(&c->state->records,
+                &(struct record){.kind = RECORD_ADDRESS, .address = {1, 9, "b:1"}});
     UNIT_INT(cluster_plan_member(c, &wish, &plan, &em), 0);
     snprintf(wish.address, sizeof wish.address, "b:1");
     UNIT_INT(cluster_plan_member(c, &wish, &plan, &em), E_EXISTS);

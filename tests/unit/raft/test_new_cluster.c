@@ -97,7 +97,9 @@ static void put_log(struct rio *rio, const struct variation *v)
     rio_extend(rio, &first, 1);
     raft_free((void *)(uintptr_t)first.data);
     buf_init(&b, ENTRY_MAX);
-    entry_put_setting(&b, "cluster_uuid", OLD_CLUSTER);
+    struct record uuid = {.kind = RECORD_IDENTITY};
+    snprintf(uuid.identity.uuid, sizeof uuid.identity.uuid, "%s", OLD_CLUSTER);
+    entry_put_record(&b, &uuid);
     put(rio, &b);
     for (unsigned i = 0; i < COUNTER; i++) { /* plans to replace the nodes 1 and 2 */
         put_member(rio, 1 + i, MEMBER_VOTER);
@@ -207,8 +209,7 @@ static bool says_alone(const struct raft_configuration *configuration, uint64_t 
 
 static bool holds_all(const struct state *s)
 {
-    const char *name = state_setting(s, "cluster_uuid");
-    return name && !strcmp(name, OLD_CLUSTER) && state_members_retired(&s->members, 8);
+    return !strcmp(state_uuid(s), OLD_CLUSTER) && state_members_retired(&s->members, 8);
 }
 
 enum found { FOUND_WRONG, FOUND_OLD, FOUND_NEW };

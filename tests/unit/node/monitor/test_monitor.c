@@ -358,15 +358,15 @@ static void mariadb_is_asked_in_its_own_words(void)
 static size_t store_variables(struct state *state, const char *answer)
 {
     struct result r;
-    struct entry_setting change;
+    struct record change;
     size_t at = 0, changes = 0;
     result_init(&r, 1 << 20);
     UNIT_INT(read_answer(answer, &r), 0);
-    while (source_variables_changed(state, &r, &at, &change)) {
+    while (source_variables_changed(&state->records, &r, &at, &change)) {
         struct buf entry;
         struct state_effect effect;
         buf_init(&entry, ENTRY_MAX);
-        entry_put_setting(&entry, change.name, change.value);
+        entry_put_record(&entry, &change);
         UNIT_INT(state_apply(state, state->index + 1, entry.data, entry.len, &effect), 0);
         buf_free(&entry);
         changes++;
@@ -377,7 +377,7 @@ static size_t store_variables(struct state *state, const char *answer)
 
 static const char *known(const struct state *state, enum source_variable id)
 {
-    const char *value = source_variable(state->settings, state->n_settings, id);
+    const char *value = source_variable(&state->records, id);
     return value ? value : "(none)";
 }
 
@@ -387,9 +387,9 @@ static void what_describes_the_binlog_is_kept(void)
         "binlog_format\tROW\nbinlog_row_image\tFULL\nbinlog_row_value_options\t";
     static const char second[] = "binlog_format\tROW\nbinlog_row_image\tMINIMAL\nother\t1";
     struct state *state = state_new();
-    UNIT_TRUE(!source_variables_known(state->settings, state->n_settings));
+    UNIT_TRUE(!source_variables_known(&state->records));
     UNIT_UINT(store_variables(state, first), 3);
-    UNIT_TRUE(source_variables_known(state->settings, state->n_settings));
+    UNIT_TRUE(source_variables_known(&state->records));
     UNIT_UINT(store_variables(state, first), 0);
     /* the variable exists, and is empty */
     UNIT_STR(known(state, SOURCE_VARIABLE_binlog_row_value_options), "");
@@ -509,18 +509,17 @@ static void a_restarted_source_counts_from_zero(void)
 static void the_next_leader_goes_on(void)
 {
     struct loss l = {.protected_once = true, .no_tx = 7, .yes_tx = 9}, m;
-    char text[256];
-    loss_write(&l, "db1:3306", text, sizeof text);
-    loss_read(&m, "db1:3306", text);
+    struct records records = {0};
+    struct record counters = loss_record(&l, "db1:3306");
+    UNIT_TRUE(!loss_stored(&records, "db1:3306").protected_once);
+    UNIT_TRUE(!loss_stored(&records, "").protected_once);
+    records_set(&records, &counters);
+    m = loss_stored(&records, "db1:3306");
     UNIT_TRUE(m.protected_once && m.no_tx == 7 && m.yes_tx == 9);
     /* a commit went without an ACK while there was no leader */
     UNIT_INT(sample(&m, true, 20, 8, false, 0, false, false), LOSS_BEGIN);
-    loss_read(&m, "db2:3306", text);
-    UNIT_TRUE(!m.protected_once);
-    loss_read(&m, "db1:3306", NULL);
-    UNIT_TRUE(!m.protected_once);
-    loss_read(&m, "db1:3306", "garbage");
-    UNIT_TRUE(!m.protected_once);
+    UNIT_TRUE(!loss_stored(&records, "db2:3306").protected_once);
+    records_free(&records);
 }
 
 /* ---- semi-sync after a restart of the source ---- */
@@ -553,7 +552,7 @@ static void a_restarted_mariadb_is_protected_again(void)
     UNIT_STR(next_statement(&p, &f), ""); /* not while the link is still catching up */
     f.ready = true;
     UNIT_TRUE(strstr(next_statement(&p, &f), "UPTIME"));
-    UNIT_TRUE(!answer_protect(&p, &f, "7@1000\t0"));
+    UNIT_TRUE(!answer_protect(&p, &f, "7\t1000\t0"));
     UNIT_TRUE(strstr(next_statement(&p, &f),
                      "AND NOT @@GLOBAL.rpl_semi_sync_master_enabled "
                      "THEN SET GLOBAL rpl_semi_sync_master_timeout = 1000; END IF;"));
@@ -564,7 +563,7 @@ static void a_restarted_mariadb_is_protected_again(void)
              "IF @@GLOBAL.rpl_semi_sync_master_timeout < 60000 "
              "THEN SET GLOBAL rpl_semi_sync_master_timeout = 60000; END IF");
     UNIT_TRUE(answer_protect(&p, &f, ""));
-    UNIT_STR(p.run, "7@1000");
+    UNIT_TRUE(p.start.server_id == 7 && p.start.started == 1000);
     UNIT_STR(next_statement(&p, &f), "");
 }
 
@@ -573,14 +572,14 @@ static void a_restarted_mariadb_is_protected_again(void)
 static void once_for_each_start_of_the_server(void)
 {
     struct source_counters counters = {.known = true, .clients = 1};
-    struct protect_facts f = {.ready = true, .counters = &counters, .done_run = "7@1000"};
+    struct protect_facts f = {.ready = true, .counters = &counters, .done = {7, 1000}};
     struct protect p = {.step = PROTECT_LOOK};
     UNIT_TRUE(next_statement(&p, &f)[0]);
-    UNIT_TRUE(!answer_protect(&p, &f, "7@1000\t0"));
+    UNIT_TRUE(!answer_protect(&p, &f, "7\t1000\t0"));
     UNIT_STR(next_statement(&p, &f), "");
     p.step = PROTECT_LOOK;
     UNIT_TRUE(next_statement(&p, &f)[0]);
-    UNIT_TRUE(!answer_protect(&p, &f, "7@2000\t0"));
+    UNIT_TRUE(!answer_protect(&p, &f, "7\t2000\t0"));
     UNIT_TRUE(strstr(next_statement(&p, &f), "enabled = ON"));
     UNIT_TRUE(!answer_protect(&p, &f, "!1227"));
     UNIT_STR(next_statement(&p, &f), "");

@@ -623,6 +623,64 @@ static void passwords_stay_encrypted(void)
     state_free(s);
 }
 
+static void store_record(struct state *s, struct record record)
+{
+    struct state_effect e;
+    struct buf b;
+    buf_init(&b, ENTRY_MAX);
+    entry_put_record(&b, &record);
+    UNIT_INT(apply(s, &b, &e), 0);
+}
+
+static const char *stored_address(const struct state *s, uint64_t id, uint64_t incarnation)
+{
+    struct record key = {.kind = RECORD_ADDRESS, .address = {.id = id, .incarnation = incarnation}};
+    const struct record *found = records_find(&s->records, &key);
+    return found ? found->address.address : "(none)";
+}
+
+static void a_record_replaces_the_one_with_its_key(void)
+{
+    struct state *s = state_new(), *again = NULL;
+    struct record_fence fence = {2, "c", 1000, UINT64_MAX, true, "its timeout\nwas 1"};
+    LOCAL_BUF(manifest, 1 << 20);
+    LOCAL_BUF(text, 1000);
+    UNIT_UINT(records_get(&s->records, RECORD_FENCE)->fence.era, 0);
+    store_record(s, (struct record){.kind = RECORD_FENCE, .fence = {.era = 1}});
+    store_record(s, (struct record){.kind = RECORD_FENCE, .fence = fence});
+    store_record(s, (struct record){.kind = RECORD_ADDRESS, .address = {1, 9, "a:1"}});
+    store_record(s, (struct record){.kind = RECORD_ADDRESS, .address = {1, 10, "b:1"}});
+    store_record(s, (struct record){.kind = RECORD_ADDRESS, .address = {1, 9, "c:1"}});
+    store_record(s, (struct record){.kind = RECORD_WRITABLE_START, .writable_start = {7, 50}});
+    state_encode(s, &manifest);
+    struct cur c = cur_of(manifest.data, manifest.len);
+    UNIT_REQUIRE(state_decode(&c, &again) == 0);
+    UNIT_UINT(again->records.n, 4);
+    UNIT_STR(stored_address(again, 1, 9), "c:1");
+    UNIT_STR(stored_address(again, 1, 10), "b:1");
+    UNIT_STR(stored_address(again, 2, 9), "(none)");
+    UNIT_UINT(records_get(&again->records, RECORD_WRITABLE_START)->writable_start.started, 50);
+    UNIT_UINT(records_get(&again->records, RECORD_PROTECTED_START)->protected_start.started, 0);
+    record_print(records_get(&again->records, RECORD_FENCE), &text);
+    UNIT_STR(buf_cstr(&text),
+             "record=fence era=2 cluster=\"c\" seen=1000 "
+             "timeout=18446744073709551615 unprotected=1 why=\"its timeout\nwas 1\"");
+    state_free(s);
+    state_free(again);
+}
+
+static void a_damaged_record_is_refused(void)
+{
+    const uint8_t unknown[] = {RECORD_KIND_COUNT}, cut[] = {RECORD_IDENTITY, 2, 'a'},
+                  longer[] = {RECORD_IDENTITY, 1, 'a', 0};
+    struct cur bodies[] = {cur_of(unknown, sizeof unknown), cur_of(cut, sizeof cut),
+                           cur_of(longer, sizeof longer)};
+    struct record record;
+    UNIT_INT(entry_read_record(&bodies[0], &record), E_VERSION);
+    UNIT_INT(entry_read_record(&bodies[1], &record), E_MALFORMED);
+    UNIT_INT(entry_read_record(&bodies[2], &record), E_MALFORMED);
+}
+
 static void manifest_holds_everything(void)
 {
     struct state *s = state_new(), *again = NULL;
@@ -958,6 +1016,7 @@ UNIT_MAIN("state", UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back
           UNIT_TEST(what_a_new_source_did_as_a_replica_is_past),
           UNIT_TEST(what_a_new_source_never_logged_is_marked),
           UNIT_TEST(transactions_without_a_gtid_are_remembered),
+          UNIT_TEST(a_record_replaces_the_one_with_its_key), UNIT_TEST(a_damaged_record_is_refused),
           UNIT_TEST(manifest_holds_everything), UNIT_TEST(passwords_stay_encrypted),
           UNIT_TEST(files_are_purged), UNIT_TEST(a_history_is_put_away),
           UNIT_TEST(users_can_be_dropped), UNIT_TEST(alarms_begin_end_and_are_read),

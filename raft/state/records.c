@@ -1,0 +1,151 @@
+/* records.c: encodes, stores and finds records; see records.h. A record is written as its kind and
+ * then its fields. */
+#include "raft/state/records.h"
+
+#include "protocol/base/check.h"
+#include "protocol/base/err.h"
+#include "protocol/base/fields.h"
+#include "protocol/base/mem.h"
+
+/* clang-format off */
+#define F(type, name) FIELD(type, struct record_identity, name)
+static const struct field record_identity_fields[] = {F(text, uuid)};
+#undef F
+#define F(type, name) FIELD(type, struct record_address, name)
+static const struct field record_address_fields[] = {F(u64, id), F(u64, incarnation), F(text, address)};
+#undef F
+#define F(type, name) FIELD(type, struct record_fence, name)
+static const struct field record_fence_fields[] = {
+    F(u64, era), F(text, cluster), F(u64, seen), F(u64, timeout), F(flag, unprotected), F(text, why)};
+#undef F
+#define F(type, name) FIELD(type, struct record_counters, name)
+static const struct field record_counters_fields[] = {F(text, source), F(u64, yes_tx), F(u64, no_tx)};
+#undef F
+#define F(type, name) FIELD(type, struct record_start, name)
+static const struct field record_start_fields[] = {F(u32, server_id), F(u64, started)};
+#undef F
+#define F(type, name) FIELD(type, struct record_variable, name)
+static const struct field record_variable_fields[] = {F(text, name), F(flag, exists), F(text, value)};
+#undef F
+/* clang-format on */
+
+static const struct record_format {
+    const char *name;
+    const struct field *fields;
+    size_t n, keys;
+} formats[RECORD_KIND_COUNT] = {
+#define RECORD_FORMAT(kind, member, type, keys) {#member, FIELDS(type##_fields), keys},
+    RECORD_KINDS(RECORD_FORMAT)
+#undef RECORD_FORMAT
+};
+
+/* All members of the union begin at the same address. */
+#define RECORD_BODY(record) (&(record)->identity)
+
+static size_t records_at(const struct records *records, const struct record *key)
+{
+    const struct record_format *format = &formats[key->kind];
+    for (size_t i = 0; i < records->n; i++) {
+        const struct record *r = &records->all[i];
+        if (r->kind == key->kind &&
+            fields_equal(RECORD_BODY(r), RECORD_BODY(key), format->fields, format->keys)) {
+            return i;
+        }
+    }
+    return records->n;
+}
+
+const struct record *records_find(const struct records *records, const struct record *key)
+{
+    size_t at = records_at(records, key);
+    return at < records->n ? &records->all[at] : NULL;
+}
+
+const struct record *records_get(const struct records *records, enum record_kind kind)
+{
+    static const struct record zeros;
+    CHECK(formats[kind].keys == 0);
+    const struct record *found = records_find(records, &(struct record){.kind = kind});
+    return found ? found : &zeros;
+}
+
+void records_set(struct records *records, const struct record *record)
+{
+    size_t at = records_at(records, record);
+    if (at == records->n) {
+        records->all = mem_grow(records->all, ++records->n, sizeof *records->all);
+    }
+    records->all[at] = *record;
+}
+
+struct records records_copy(const struct records *records)
+{
+    return (struct records){.all = mem_dup(records->all, records->n * sizeof *records->all),
+                            .n = records->n};
+}
+
+void records_free(struct records *records)
+{
+    mem_free(records->all);
+    *records = (struct records){0};
+}
+
+static void record_put(struct buf *b, const struct record *record)
+{
+    buf_u8(b, (uint8_t)record->kind);
+    fields_put(b, RECORD_BODY(record), formats[record->kind].fields, formats[record->kind].n);
+}
+
+/* False: this program does not know the kind. */
+static bool record_get(struct cur *c, struct record *record)
+{
+    uint8_t kind = cur_u8(c);
+    if (kind >= RECORD_KIND_COUNT) {
+        return false;
+    }
+    *record = (struct record){.kind = (enum record_kind)kind};
+    fields_get(c, RECORD_BODY(record), formats[kind].fields, formats[kind].n);
+    return true;
+}
+
+void entry_put_record(struct buf *b, const struct record *record)
+{
+    entry_begin(b, ENTRY_RECORD);
+    record_put(b, record);
+    entry_end(b);
+}
+
+int entry_read_record(struct cur *body, struct record *record)
+{
+    if (!record_get(body, record)) {
+        return E_VERSION;
+    }
+    return cur_done(body) ? 0 : E_MALFORMED;
+}
+
+void records_encode(const struct records *records, struct buf *b)
+{
+    buf_lenenc(b, records->n);
+    for (size_t i = 0; i < records->n; i++) {
+        record_put(b, &records->all[i]);
+    }
+}
+
+void records_decode(struct cur *c, struct records *records)
+{
+    for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
+        struct record record;
+        if (record_get(c, &record) && cur_ok(c)) {
+            records_set(records, &record);
+        } else {
+            cur_fail(c);
+        }
+    }
+}
+
+void record_print(const struct record *record, struct buf *out)
+{
+    const struct record_format *format = &formats[record->kind];
+    buf_printf(out, "record=%s", format->name);
+    fields_print(out, RECORD_BODY(record), format->fields, format->n);
+}
