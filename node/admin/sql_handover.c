@@ -188,6 +188,52 @@ void sql_alter_handover(struct sql_call *call)
     }
 }
 
+/* ---- the start after which the source was made writable ---- */
+
+/* There is no row if no start is stored. */
+void sql_show_writable(struct sql_call *call)
+{
+    const struct records *records = &cluster_state(call->control->cluster)->records;
+    struct record_start start = records_get(records, RECORD_WRITABLE_START)->writable_start;
+    if (!majority_confirms(call)) {
+        return;
+    }
+    struct table *table = table_of("#Server_id #Started");
+    if (start.started) {
+        TABLE_ROW(table, start.server_id, start.started);
+    }
+    reply_rows(call->reply, table);
+}
+
+static bool build_record(struct control *control, const void *what, struct reply *reply,
+                         struct buf *entry)
+{
+    (void)control, (void)reply;
+    entry_put_record(entry, what);
+    return true;
+}
+
+void sql_alter_writable(struct sql_call *call)
+{
+    uint64_t server_id = 0, started = 0;
+    sql_need_word(call, "SERVER_ID");
+    sql_read_number(call, &server_id);
+    sql_need_word(call, "STARTED");
+    sql_read_number(call, &started);
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    if (server_id > UINT32_MAX) {
+        sql_fail(call, "invalid SERVER_ID (0-4294967295)");
+        return;
+    }
+    struct record record = {.kind = RECORD_WRITABLE_START,
+                            .writable_start = {(uint32_t)server_id, started}};
+    sql_propose(call, build_record, &record, sizeof record);
+}
+
+/* ---- candidates ---- */
+
 void sql_check_login(struct sql_call *call)
 {
     struct env_addr addr;

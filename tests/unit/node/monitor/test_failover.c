@@ -253,6 +253,21 @@ static void a_stale_node_does_not_answer(void)
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db2' FORCE", "OK");
     ask_node(stale, "SHOW SOURCE CHANGES", "no majority");
     ask_node(stale, "SHOW SOURCE", "no majority");
+    ask_node(stale, "SHOW SOURCE WRITABLE", "no majority");
+    world_free(&w);
+}
+
+static void the_writable_start_reaches_all_nodes(void)
+{
+    begin();
+    ask("ALTER SOURCE WRITABLE SERVER_ID 4294967296 STARTED 1", "invalid SERVER_ID");
+    ask("ALTER SOURCE WRITABLE SERVER_ID 7 STARTED 1790000000", "OK");
+    world_run(&w, ENV_S);
+    for (size_t i = 0; i < 3; i++) {
+        const struct records *records = &cluster_state(w.nodes[i].cluster)->records;
+        struct record_start start = records_get(records, RECORD_WRITABLE_START)->writable_start;
+        UNIT_TRUE(start.server_id == 7 && start.started == 1790000000);
+    }
     world_free(&w);
 }
 
@@ -394,7 +409,7 @@ UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_five_sec
           UNIT_TEST(no_failover_during_a_change_or_soon_after_one),
           UNIT_TEST(only_one_runner_takes_the_steps_in_their_order),
           UNIT_TEST(the_old_master_is_not_asked_for_a_dump),
-          UNIT_TEST(a_stale_node_does_not_answer),
+          UNIT_TEST(a_stale_node_does_not_answer), UNIT_TEST(the_writable_start_reaches_all_nodes),
           UNIT_TEST(the_record_of_another_cluster_allows_no_rewind),
           UNIT_TEST(no_ack_goes_beyond_what_is_committed),
           UNIT_TEST(only_what_is_rolled_back_is_cut),
