@@ -26,12 +26,22 @@ enum cluster_role {
     CLUSTER_INVITED /* an operator has added the member, but the node has not joined yet */
 };
 
+/* Why a member needs a binlog file. */
+enum cluster_need_cause {
+    NEED_REPLICA, /* a replica reads the file, or was reading it when it disconnected */
+    NEED_MARGIN,  /* a replica reads a later file, but less than replica_margin after this one */
+    NEED_JUST_STARTED /* the member does not know yet which replicas will come back */
+};
+
 /* The oldest binlog file that the replicas of a member need. */
 struct cluster_need {
     uint64_t era; /* era of the file; 0: the replicas need no file */
     char name[FILE_NAME_SIZE];
-    char who[176]; /* name of the replica that needs the file */
+    enum cluster_need_cause cause;
+    char who[176]; /* name of the replica that needs the file; "" with NEED_JUST_STARTED */
+    uint32_t up_s; /* NEED_JUST_STARTED: seconds since the member's start */
 };
+
 /* Can a member reach the source? UNKNOWN: there is no result yet, or the member does not try, for
  * example because no source is followed. NO: it cannot log in. SILENT: it has not even had an error
  * from the source for failover_after seconds; only with failover=auto. */

@@ -64,7 +64,8 @@ static const struct cluster_member_info *cluster_last_report(const struct cluste
 #define F(type, name) FIELD(type, struct cluster_member_info, name)
 static const struct field report_fields[] = {
     F(u32, level), F(text, version), F(u64, term), F(u64, applied), F(u64, stored), F(u64, leader_id), F(text, note),
-    F(u64, need.era), F(text, need.name), F(text, need.who), F(u8, reach), F(u64, round), F(u64, answered), F(text, address)};
+    F(u64, need.era), F(text, need.name), F(u8, need.cause), F(text, need.who), F(u32, need.up_s),
+    F(u8, reach), F(u64, round), F(u64, answered), F(text, address)};
 #undef F
 /* clang-format on */
 

@@ -25,10 +25,6 @@
 
 enum { COME_BACK_S = 60 }; /* seconds; by default replicas try to connect again after this time */
 
-/* The reason why a file stays begins with this text, and not with a replica's name, if the node has
- * just been started. Any replica may still come back then. */
-static const char JUST_STARTED[] = "started ";
-
 struct need_search {
     /* Bytes before a replica's position that it may not have received yet (setting replica_margin).
      * The margin is not applied to a replica that has certainly received everything (`settled`: see
@@ -38,12 +34,8 @@ struct need_search {
     /* the oldest file that is needed, as its place in `files`; filelist_count(files): none is
      * needed */
     size_t at;
-    char who[sizeof((struct cluster_need *)0)->who];
+    struct cluster_need need; /* why that file is needed; its era and name are not set */
 };
-
-/* This text is appended to a replica's name if the replica already reads a later file, and the file
- * stays only because of replica_margin. */
-static const char UNDER_WAY[] = " (within replica_margin)";
 
 /* The replica may lose up to `margin` bytes that were sent to it, if its connection breaks. Returns
  * the file that contains the position `margin` bytes earlier. */
@@ -72,12 +64,10 @@ static void check_replica(void *arg, const struct serve_replica *r, bool settled
         return;
     }
     s->at = at;
-    snprintf(s->who, sizeof s->who, "%.48s account %.32s server_id %lu%s%.20s%s",
+    s->need.cause = at < reads ? NEED_MARGIN : NEED_REPLICA;
+    snprintf(s->need.who, sizeof s->need.who, "%.48s account %.32s server_id %lu%s%.20s%s",
              r->uuid[0] ? r->uuid : r->peer, r->user, (unsigned long)r->server_id,
-             r->host[0] ? " " : "", r->host,
-             at < reads ? UNDER_WAY
-             : departed ? " (disconnected)"
-                        : "");
+             r->host[0] ? " " : "", r->host, departed ? " (disconnected)" : "");
 }
 
 static void search_own_need(const struct control *control, struct need_search *s)
@@ -90,8 +80,8 @@ static void search_own_need(const struct control *control, struct need_search *s
              up = env_wall(control->loop) - control->started_wall;
     if (up < (grace < COME_BACK_S ? grace : COME_BACK_S) * 1000000) {
         s->at = 0;
-        snprintf(s->who, sizeof s->who, "%s%llu s ago", JUST_STARTED,
-                 (unsigned long long)(up / 1000000));
+        s->need.cause = NEED_JUST_STARTED;
+        s->need.up_s = (uint32_t)(up / 1000000);
     } else if (control->serve) {
         serve_each_need(control->serve, grace * ENV_S, check_replica, s);
     }
@@ -106,33 +96,36 @@ void purge_own_need(const struct control *control, struct cluster_need *need)
     if (s.at + 1 < filelist_count(s.files)) {
         struct filelist_file file;
         filelist_get(s.files, s.at, &file);
+        *need = s.need;
         need->era = file.era;
         snprintf(need->name, sizeof need->name, "%s", file.name);
-        snprintf(need->who, sizeof need->who, "%s", s.who);
     }
 }
 
-static void plan_keep(struct purge_plan *plan, size_t at, const char *who, uint64_t node,
-                      uint64_t margin)
+/* The file at place `at` and all later ones stay, because `node` needs them. */
+static void plan_keep(struct purge_plan *plan, size_t at, const struct cluster_need *need,
+                      uint64_t node, uint64_t margin)
 {
-    if (at < plan->n) {
-        plan->n = at;
-        plan->replica[0] = '\0';
-        if (!strncmp(who, JUST_STARTED, strlen(JUST_STARTED))) {
-            snprintf(plan->why, sizeof plan->why,
-                     "node %llu was %s and does not know its replicas yet: try again in a minute",
-                     (unsigned long long)node, who);
-        } else if (strstr(who, UNDER_WAY)) {
-            snprintf(
-                plan->why, sizeof plan->why,
-                "replica %.*s of node %llu may not have received all of it yet: less than replica_margin (%llu MiB) was sent after it",
-                (int)(strstr(who, UNDER_WAY) - who), who, (unsigned long long)node,
-                (unsigned long long)(margin >> 20));
-        } else {
-            snprintf(plan->why, sizeof plan->why, "replica %s of node %llu needs it", who,
-                     (unsigned long long)node);
-            snprintf(plan->replica, sizeof plan->replica, "%s", who);
-        }
+    if (at >= plan->n) {
+        return;
+    }
+    plan->n = at;
+    plan->replica[0] = '\0';
+    plan->ends_soon = need->cause == NEED_JUST_STARTED;
+    if (need->cause == NEED_JUST_STARTED) {
+        snprintf(
+            plan->why, sizeof plan->why,
+            "node %llu was started %lu s ago and does not know its replicas yet: try again in a minute",
+            (unsigned long long)node, (unsigned long)need->up_s);
+    } else if (need->cause == NEED_MARGIN) {
+        snprintf(
+            plan->why, sizeof plan->why,
+            "replica %s of node %llu may not have received all of it yet: less than replica_margin (%llu MiB) was sent after it",
+            need->who, (unsigned long long)node, (unsigned long long)(margin >> 20));
+    } else {
+        snprintf(plan->why, sizeof plan->why, "replica %s of node %llu needs it", need->who,
+                 (unsigned long long)node);
+        snprintf(plan->replica, sizeof plan->replica, "%s", need->who);
     }
 }
 
@@ -147,6 +140,7 @@ static void check_silent_member(const struct control *control, const struct clus
         return;
     }
     plan->n = 0;
+    plan->ends_soon = false;
     plan->replica[0] = '\0';
     snprintf(
         plan->why, sizeof plan->why,
@@ -166,7 +160,7 @@ static void check_member(const struct control *control, const struct cluster_mem
         check_silent_member(control, m, plan);
     } else if (m->need.era && filelist_find(cluster_state(control->cluster)->files, m->need.era,
                                             m->need.name, &at)) {
-        plan_keep(plan, at, m->need.who, m->id,
+        plan_keep(plan, at, &m->need, m->id,
                   setting_number(cluster_state(control->cluster), SETTING_ID_replica_margin));
     }
 }
@@ -181,7 +175,7 @@ void purge_plan(const struct control *control, size_t wanted, bool force, struct
         return;
     }
     search_own_need(control, &s);
-    plan_keep(plan, s.at, s.who, cluster_id(control->cluster), s.margin);
+    plan_keep(plan, s.at, &s.need, cluster_id(control->cluster), s.margin);
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
     for (size_t i = 0; i < n; i++) {
         check_member(control, &infos[i], plan);

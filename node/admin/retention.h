@@ -17,6 +17,7 @@ struct purge_plan {
     char file[FILE_NAME_SIZE];
     char why[400];
     char replica[176]; /* the replica that needs the file; "": there is another reason */
+    bool ends_soon;    /* the reason ends within a minute, so nobody needs to force the purge */
 };
 
 /* Decides how many of the oldest `wanted` files may be removed. `wanted` must be less than the

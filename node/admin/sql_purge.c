@@ -50,7 +50,7 @@ static void warn_kept_files(struct reply *reply, const struct purge_plan *plan)
         reply_note(reply, "Warning", plan->n ? WARN_PURGE_LOG_IN_USE : ADMIN_NOTHING_PURGED,
                    "file %s was not purged because %s; purged %zu of %zu files%s", plan->file,
                    plan->why, plan->n, plan->wanted,
-                   strstr(plan->why, "try again")
+                   plan->ends_soon
                        ? ""
                        : ". PURGE ... FORCE (holdfast log purge --force) purges all of them");
     }

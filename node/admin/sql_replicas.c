@@ -44,6 +44,9 @@ struct asked_member {
 
 /* ---- the replicas of this node ---- */
 
+/* The values of the column State for replicas that are not connected. */
+static const char STATE_GONE[] = "gone", STATE_REFUSED[] = "refused";
+
 struct local_list {
     const struct control *control;
     struct table *table;
@@ -66,7 +69,7 @@ static void put_replica(void *arg, const struct serve_replica *r, uint64_t depar
     char since[SQL_TIME_SIZE];
     sql_time_text(departed ? env_wall(l->control->loop) - departed / 1000 : r->since_wall, since);
     TABLE_ROW(l->table, cluster_id(l->control->cluster), r->server_id, r->peer, r->user,
-              departed   ? "gone"
+              departed   ? STATE_GONE
               : r->waits ? "waits for a later position"
                          : "connected",
               r->file, r->position);
@@ -84,7 +87,7 @@ static void put_refused(const struct local_list *l)
     for (size_t at = 0; (c = refused_next(serve_refused(l->control->serve), &at, now));) {
         char since[SQL_TIME_SIZE];
         sql_time_text(c->since, since);
-        TABLE_ROW(l->table, cluster_id(l->control->cluster), NULL, c->host, c->user, "refused",
+        TABLE_ROW(l->table, cluster_id(l->control->cluster), NULL, c->host, c->user, STATE_REFUSED,
                   NULL, NULL, NULL, NULL, since, "", "");
     }
 }
@@ -113,7 +116,7 @@ static bool has_state(const struct table *t, size_t row, const char *state)
 
 static bool is_connected(const struct table *t, size_t row)
 {
-    return !has_state(t, row, "gone") && !has_state(t, row, "refused");
+    return !has_state(t, row, STATE_GONE) && !has_state(t, row, STATE_REFUSED);
 }
 
 /* Has the refused client of this row logged in at another node since? The address in that node's
@@ -165,9 +168,9 @@ static void copy_rows(struct table *to, const struct table *from,
 
 static bool is_superseded(const struct table *t, size_t row)
 {
-    return has_state(t, row, "refused")
+    return has_state(t, row, STATE_REFUSED)
                ? has_logged_in_elsewhere(t, row)
-               : has_state(t, row, "gone") && is_connected_elsewhere(t, row);
+               : has_state(t, row, STATE_GONE) && is_connected_elsewhere(t, row);
 }
 
 static void finish_gathering(struct replica_gathering *g)

@@ -311,7 +311,9 @@ static void a_node_that_was_just_started_needs_all(void)
     UNIT_STR(need(), "");
     node.control.started_wall = env_wall(env);
     UNIT_STR(need(), NAMES[0]);
-    UNIT_TRUE(named("started "));
+    struct cluster_need own;
+    purge_own_need(&node.control, &own);
+    UNIT_INT(own.cause, NEED_JUST_STARTED);
     set(SETTING_ID_replica_grace, "0"); /* do not wait for replicas */
     UNIT_STR(need(), "");
     need_end();
