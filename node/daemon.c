@@ -139,8 +139,7 @@ static void apply_changes(struct env_msg *msg)
         struct serve_limits limits = {
             .connections = setting_number(state, SETTING_ID_max_connections),
             .queue_each = setting_number(state, SETTING_ID_replica_queue),
-            .queue_all = setting_number(state, SETTING_ID_replica_queue_all),
-            .kernel_tls = !strcmp(setting_text(state, SETTING_ID_kernel_tls), "on")};
+            .queue_all = setting_number(state, SETTING_ID_replica_queue_all)};
         struct view *view = new_view(d);
         d->view_stale = false;
         d->gtids_off = view->gtids_off;

@@ -396,20 +396,6 @@ static struct dump *read_request(struct session *s, const struct binlog_dump *as
     return d;
 }
 
-/* Lets the kernel encrypt what the replica gets, if the setting kernel_tls is on and the kernel can
- * do it. */
-static void use_kernel_tls(struct session *s)
-{
-    struct env_cipher cipher;
-    if (s->worker->anchor->kernel_tls && wire_tls(s->wire) && !wire_output(s->wire)->len &&
-        tls_get_cipher(wire_tls(s->wire), &cipher) && env_stream_encrypt(s->stream, &cipher)) {
-        wire_leave_encryption(s->wire);
-        env_log(s->env, ENV_INFO, "the kernel encrypts id=%lu",
-                (unsigned long)s->sql.connection_id);
-    }
-    explicit_bzero(&cipher, sizeof cipher);
-}
-
 struct dump *dump_new(struct session *s, const struct packet *p)
 {
     struct binlog_dump asked;
@@ -435,11 +421,6 @@ struct dump *dump_new(struct session *s, const struct packet *p)
     if (!session_may_use(s, 0)) {
         dump_free(d);
         return NULL;
-    }
-    /* No kernel TLS for a non-blocking dump: when that dump ends, the kernel could still hold back
-     * a part of the last TLS record. */
-    if (!d->non_block) {
-        use_kernel_tls(s);
     }
     return d;
 }

@@ -497,7 +497,6 @@ void serve_set_limits(struct serve *serve, const struct serve_limits *limits)
 {
     serve->sessions_wanted = limits->connections;
     serve->anchor->queue_each = limits->queue_each ? limits->queue_each : QUEUE_EACH;
-    serve->anchor->kernel_tls = limits->kernel_tls;
     serve->anchor->queue_all = limits->queue_all ? limits->queue_all : QUEUE_ALL;
 }
 

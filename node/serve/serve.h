@@ -105,7 +105,6 @@ void serve_admit(struct serve *serve);
  * may wait for one replica, and for all together (see dump.c). */
 struct serve_limits {
     uint64_t connections, queue_each, queue_all;
-    bool kernel_tls; /* the kernel encrypts what replicas get, if it can */
 };
 void serve_set_limits(struct serve *serve, const struct serve_limits *limits);
 void serve_kill(struct serve *serve, uint32_t connection_id);

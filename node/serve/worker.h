@@ -26,8 +26,7 @@ struct serve_anchor {
     _Atomic unsigned refs;
     struct serve *serve;                  /* used on the loop; NULL after serve_close has begun */
     _Atomic size_t queue_each, queue_all; /* see struct serve_limits */
-    atomic_bool kernel_tls;
-    struct budget budget; /* memory of all sessions, without the queues of dumps */
+    struct budget budget;                 /* memory of all sessions, without the queues of dumps */
 };
 
 struct worker {

@@ -147,7 +147,6 @@ static const struct env_ops env_uv_ops = {
     .stream_gather = stream_gather,
     .stream_pending = stream_pending,
     .stream_pause = stream_pause,
-    .stream_encrypt = stream_encrypt,
     .stream_hand = stream_hand,
     .stream_close = stream_close,
     .open = file_open,

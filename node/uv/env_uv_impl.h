@@ -132,7 +132,6 @@ void stream_write(struct env_stream *stream, struct buf *data);
 void stream_gather(struct env_stream *stream, const struct span *spans, size_t count);
 size_t stream_pending(struct env_stream *stream);
 void stream_pause(struct env_stream *stream, bool paused);
-bool stream_encrypt(struct env_stream *stream, const struct env_cipher *cipher);
 void stream_hand(struct env_stream *stream, const struct env_stream_handler *handler, void *owner);
 void stream_close(struct env_stream *stream);
 

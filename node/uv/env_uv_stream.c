@@ -10,11 +10,8 @@
 #include "node/uv/env_uv_impl.h"
 #include "protocol/base/mem.h"
 
-#include <endian.h>
-#include <linux/tls.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -236,24 +233,6 @@ void stream_pause(struct env_stream *stream, bool paused)
             stream_fail_later(stream, err_errno(&stream->why, -rv, "cannot read"));
         }
     }
-}
-
-bool stream_encrypt(struct env_stream *stream, const struct env_cipher *cipher)
-{
-    enum { SALT = 4 }; /* bytes at the start of the IV that the kernel wants in a separate field */
-    const uint16_t kind[] = {TLS_1_3_VERSION, cipher->key_size == TLS_CIPHER_AES_GCM_128_KEY_SIZE
-                                                  ? TLS_CIPHER_AES_GCM_128
-                                                  : TLS_CIPHER_AES_GCM_256};
-    uint64_t record = htobe64(cipher->record);
-    LOCAL_SECRET(info, 64); /* struct tls12_crypto_info_aes_gcm_128 or _256 */
-    buf_bytes(&info, kind, sizeof kind);
-    buf_bytes(&info, cipher->iv + SALT, sizeof cipher->iv - SALT);
-    buf_bytes(&info, cipher->key, cipher->key_size);
-    buf_bytes(&info, cipher->iv, SALT);
-    buf_bytes(&info, &record, sizeof record);
-    return stream->state == STREAM_OPEN && !link_pending(stream->link) &&
-           !setsockopt(link_fd(stream->link), IPPROTO_TCP, TCP_ULP, "tls", sizeof "tls") &&
-           !setsockopt(link_fd(stream->link), SOL_TLS, TLS_TX, info.data, (socklen_t)info.len);
 }
 
 void stream_hand(struct env_stream *stream, const struct env_stream_handler *handler, void *owner)

@@ -121,13 +121,6 @@ enum { ENV_BLOCK = 4096 /* bytes */ };
 
 enum env_level { ENV_ERROR, ENV_WARN, ENV_INFO, ENV_DEBUG };
 
-/* What the kernel needs to encrypt the rest of a TLS 1.3 connection with AES-GCM. */
-struct env_cipher {
-    uint8_t key[32], iv[12];
-    size_t key_size; /* 16 or 32 bytes */
-    uint64_t record; /* number of the next TLS record to be sent */
-};
-
 struct env_ops {
     uint64_t (*now)(struct env *env);  /* monotonic, nanoseconds */
     uint64_t (*wall)(struct env *env); /* microseconds since 1970 */
@@ -185,9 +178,6 @@ struct env_ops {
     size_t (*stream_pending)(struct env_stream *stream);
     /* while a stream is paused, readable() is not called */
     void (*stream_pause)(struct env_stream *stream, bool paused);
-    /* From now on, the kernel encrypts everything that is written to the stream. False: it cannot,
-     * so the caller must go on encrypting. May be NULL. */
-    bool (*stream_encrypt)(struct env_stream *stream, const struct env_cipher *cipher);
     /* Gives a connected stream to another owner, whose handler is called from now on. */
     void (*stream_hand)(struct env_stream *stream, const struct env_stream_handler *handler,
                         void *owner);
@@ -366,10 +356,6 @@ static inline size_t env_stream_pending(struct env_stream *s)
 static inline void env_stream_pause(struct env_stream *s, bool paused)
 {
     ENV_OF(s)->ops->stream_pause(s, paused);
-}
-static inline bool env_stream_encrypt(struct env_stream *s, const struct env_cipher *cipher)
-{
-    return ENV_OF(s)->ops->stream_encrypt && ENV_OF(s)->ops->stream_encrypt(s, cipher);
 }
 static inline void env_stream_set_owner(struct env_stream *s,
                                         const struct env_stream_handler *handler, void *owner)

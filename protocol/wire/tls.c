@@ -9,13 +9,11 @@
 #include "protocol/wire/tls.h"
 
 #include "protocol/base/check.h"
-#include "protocol/base/env.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/tls_impl.h"
 
 #include <openssl/bio.h>
 #include <openssl/err.h>
-#include <openssl/hmac.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -43,11 +41,6 @@ struct tls {
     bool ready;
     char *name;         /* expected name of the peer, for the text in `refused`; may be NULL */
     char refused[1024]; /* why the peer's certificate was refused */
-    /* Only for a server with TLS 1.3. `secret`: the keys for what the server sends are made from
-     * it. `records`: number of records that were sent with these keys. */
-    uint8_t secret[EVP_MAX_MD_SIZE];
-    size_t secret_size;
-    uint64_t records;
 };
 
 /* ---- modes ---- */
@@ -352,57 +345,6 @@ struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files
     return ssl ? tls_ctx_from_ssl(ssl, mode) : NULL;
 }
 
-/* OpenSSL calls this for each secret of a session, with a line "NAME RANDOM SECRET". */
-static void note_secret(const SSL *ssl, const char *line)
-{
-    static const char name[] = "SERVER_TRAFFIC_SECRET_0 ";
-    struct tls *tls = SSL_get_app_data(ssl);
-    if (!strncmp(line, name, sizeof name - 1) &&
-        OPENSSL_hexstr2buf_ex(tls->secret, sizeof tls->secret, &tls->secret_size,
-                              strrchr(line, ' ') + 1, 0) == 1) {
-        tls->records = 0;
-    }
-}
-
-static void count_record(int sent, int version, int type, const void *data, size_t n, SSL *ssl,
-                         void *arg)
-{
-    (void)version, (void)arg;
-    struct tls *tls = SSL_get_app_data(ssl);
-    tls->records += sent && type == SSL3_RT_HEADER;
-    if (sent && type == SSL3_RT_HANDSHAKE && n && *(const uint8_t *)data == SSL3_MT_KEY_UPDATE) {
-        tls->secret_size = 0; /* the key changes now, so the saved secret is no longer valid */
-    }
-}
-
-/* Makes the "key" or the "iv" from the secret, as TLS 1.3 does (RFC 8446, 7.1). */
-static bool derive(const struct tls *tls, const char *name, uint8_t *key, size_t n)
-{
-    const EVP_MD *hash = SSL_CIPHER_get_handshake_digest(SSL_get_current_cipher(tls->ssl));
-    uint8_t made[EVP_MAX_MD_SIZE];
-    LOCAL_BUF(label, 64);
-    buf_u8(&label, 0);
-    buf_u8(&label, (uint8_t)n);
-    buf_u8(&label, (uint8_t)(sizeof "tls13 " - 1 + strlen(name)));
-    buf_printf(&label, "tls13 %s", name);
-    buf_u8(&label, 0);
-    buf_u8(&label, 1);
-    bool ok = HMAC(hash, tls->secret, (int)tls->secret_size, label.data, label.len, made, NULL);
-    memcpy(key, made, n);
-    OPENSSL_cleanse(made, sizeof made);
-    return ok;
-}
-
-bool tls_get_cipher(const struct tls *tls, struct env_cipher *cipher)
-{
-    int kind = SSL_CIPHER_get_cipher_nid(SSL_get_current_cipher(tls->ssl));
-    cipher->key_size = kind == NID_aes_128_gcm ? 16 : kind == NID_aes_256_gcm ? 32 : 0;
-    cipher->record = tls->records;
-    return cipher->key_size && tls->secret_size &&
-           derive(tls, "key", cipher->key, cipher->key_size) &&
-           derive(tls, "iv", cipher->iv, sizeof cipher->iv);
-}
-
 struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em)
 {
     if (!is_given(files->cert) || !is_given(files->key)) {
@@ -416,8 +358,6 @@ struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em)
     if (is_given(files->ca)) {
         SSL_CTX_set_verify(ssl, SSL_VERIFY_PEER, tls_on_verify);
     }
-    SSL_CTX_set_keylog_callback(ssl, note_secret);
-    SSL_CTX_set_msg_callback(ssl, count_record);
     return tls_ctx_from_ssl(ssl, TLS_REQUIRED);
 }
 
@@ -532,7 +472,6 @@ void tls_free(struct tls *tls)
         SSL_free(tls->ssl);
         tls_ctx_free(tls->ctx);
         mem_free(tls->name);
-        OPENSSL_cleanse(tls->secret, sizeof tls->secret);
         mem_free(tls);
     }
 }

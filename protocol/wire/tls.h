@@ -15,8 +15,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct env_cipher;
-
 struct tls;
 struct tls_ctx;
 
@@ -84,11 +82,6 @@ bool tls_ready(const struct tls *tls);
 
 /* Encrypts all n bytes into `out`. */
 int tls_write(struct tls *tls, const void *data, size_t n, struct buf *out, struct errmsg *em);
-
-/* For a server's session: gets the key for what it sends and the number of the next record, so that
- * the kernel can encrypt the rest (env_stream_encrypt). False: the session does not use TLS 1.3
- * with AES-GCM. */
-bool tls_get_cipher(const struct tls *tls, struct env_cipher *cipher);
 
 const char *tls_version(const struct tls *tls); /* such as "TLSv1.3" */
 const char *tls_cipher(const struct tls *tls);

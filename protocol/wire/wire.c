@@ -43,7 +43,6 @@ enum {
 
 struct wire {
     struct tls *tls;
-    bool kernel_encrypts; /* the kernel encrypts outgoing bytes; see wire_leave_encryption */
     size_t max_packet;
     int failed; /* the error that ended the input */
     struct errmsg why;
@@ -386,7 +385,7 @@ void wire_gather_to(struct wire *w, struct env_stream *stream)
 /* Returns the size from which a body is sent without a copy. SIZE_MAX: all bodies are copied. */
 static size_t wire_gather_min(const struct wire *w)
 {
-    bool as_it_is = !w->compress && (!w->tls || (w->kernel_encrypts && !w->sealed.len));
+    bool as_it_is = !w->compress && !w->tls;
     return w->gather_to && as_it_is ? GATHER_MIN : SIZE_MAX;
 }
 
@@ -568,12 +567,7 @@ struct buf *wire_output(struct wire *w)
         wire_pack_frames(w);
         from = &w->packed;
     }
-    if (w->kernel_encrypts && w->sealed.len) {
-        /* OpenSSL has an alert or a key update to send, which is impossible once the kernel
-         * encrypts */
-        from->err = E_TLS;
-    }
-    if (!w->tls || w->kernel_encrypts) {
+    if (!w->tls) {
         return from;
     }
     if (from->len && tls_ready(w->tls) && !w->sealed.err) {
@@ -646,11 +640,6 @@ int wire_start_tls(struct wire *w, struct tls *tls, struct errmsg *em)
     const uint8_t *rest = early.len > skip ? early.data + skip : NULL;
     int rc = tls_feed(tls, rest, early.len - skip, &w->in, &w->sealed, &why);
     return rc ? wire_fail(w, rc, em, why.text) : 0;
-}
-
-void wire_leave_encryption(struct wire *w)
-{
-    w->kernel_encrypts = true;
 }
 
 const struct tls *wire_tls(const struct wire *w)

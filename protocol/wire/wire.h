@@ -120,9 +120,6 @@ void wire_seq_check(struct wire *w, bool check);
  * are sent unencrypted. Bytes that were fed and not returned by wire_next yet are treated as TLS,
  * like everything that follows. The client's first TLS message is in wire_output at once. */
 int wire_start_tls(struct wire *w, struct tls *tls, struct errmsg *em);
-/* Call this after env_stream_encrypt: the kernel encrypts from now on, so wire_output returns plain
- * bytes. */
-void wire_leave_encryption(struct wire *w);
 /* The TLS session of this connection, or NULL if it is not encrypted. */
 const struct tls *wire_tls(const struct wire *w);
 

@@ -45,8 +45,6 @@ enum setting_kind {
       "bytes per second at which a member fetches missing files; 0: four fifths of the possible rate, to leave room for commits") \
     X(log_compression, SETTING_CHOICE, 0, 0, "off|on", "off", \
       "compress events with lz4 in the log and between members, where it saves an eighth; costs the leader time for each commit") \
-    X(kernel_tls, SETTING_CHOICE, 0, 0, "off|on", "off", \
-      "the kernel encrypts what new connections of replicas get, where it has the module tls (modprobe tls) and TLS 1.3 is used") \
     X(follow, SETTING_CHOICE, 0, 0, "manual|auto", "manual", \
       "auto: may follow another server of the source's address list, if it is writable, waits for ACKs and lacks nothing") \
     X(protect, SETTING_CHOICE, 0, 0, "off|on", "off", \

@@ -5,7 +5,6 @@
 #include "protocol/base/mem.h"
 #include "protocol/wire/tls.h"
 #include "protocol/wire/wire.h"
-#include "tests/unit/tls_record.h"
 #include "tests/unit/unit.h"
 
 #include <stdlib.h>
@@ -406,44 +405,6 @@ static void tls_byte_by_byte(void)
     tls_carries_packets(1);
 }
 
-static void the_kernel_can_go_on_with_tls(void)
-{
-    struct tls_pair t;
-    struct packet p;
-    struct errmsg em = {""};
-    struct env_cipher cipher;
-    if (!tls_pair_open(&t)) {
-        return;
-    }
-    UNIT_INT(tls_begin(&t, 0, &em), 0);
-    UNIT_INT(wire_next(t.server, &p, &em), 1);
-    UNIT_MEM(p.data, "secret", 6);
-    wire_put(t.server, "before", 6);
-    UNIT_INT(move(t.server, t.client, 0, &em), 0);
-    UNIT_TRUE(tls_get_cipher(wire_tls(t.server), &cipher));
-    UNIT_TRUE(!tls_get_cipher(wire_tls(t.client), &cipher) || !cipher.key_size);
-    UNIT_TRUE(tls_get_cipher(wire_tls(t.server), &cipher));
-    wire_leave_encryption(t.server);
-    for (uint64_t i = 0; i < 3; i++) {
-        LOCAL_BUF(record, MAX);
-        wire_put(t.server, "after", 5);
-        tls_record_put(&cipher, cipher.record + i, wire_output(t.server), &record);
-        buf_reset(wire_output(t.server));
-        UNIT_INT(wire_feed(t.client, record.data, record.len, &em), 0);
-    }
-    UNIT_INT(wire_next(t.client, &p, &em), 1);
-    UNIT_MEM(p.data, "before", 6);
-    for (int i = 0; i < 3; i++) {
-        UNIT_INT(wire_next(t.client, &p, &em), 1);
-        UNIT_MEM(p.data, "after", 5);
-    }
-    wire_put(t.client, "and back", 8); /* what the client sends is still decrypted here */
-    UNIT_INT(move(t.client, t.server, 0, &em), 0);
-    UNIT_INT(wire_next(t.server, &p, &em), 1);
-    UNIT_MEM(p.data, "and back", 8);
-    tls_pair_close(&t);
-}
-
 static void tls_damage_is_noticed(void)
 {
     struct tls_pair t;
@@ -532,6 +493,5 @@ UNIT_MAIN("wire", UNIT_TEST(many_packets_in_one_feed), UNIT_TEST(sizes_around_th
           UNIT_TEST(too_large_is_refused_early), UNIT_TEST(sequence_together),
           UNIT_TEST(sequence_apart), UNIT_TEST(fragments_must_follow_each_other),
           UNIT_TEST(output_has_a_maximum), UNIT_TEST(tls_whole), UNIT_TEST(tls_byte_by_byte),
-          UNIT_TEST(tls_damage_is_noticed), UNIT_TEST(the_kernel_can_go_on_with_tls),
-          UNIT_TEST(tls_refuses_clear_text), UNIT_TEST(tls_texts_are_checked),
-          UNIT_TEST(shared_key_is_proven), UNIT_TEST(noise))
+          UNIT_TEST(tls_damage_is_noticed), UNIT_TEST(tls_refuses_clear_text),
+          UNIT_TEST(tls_texts_are_checked), UNIT_TEST(shared_key_is_proven), UNIT_TEST(noise))

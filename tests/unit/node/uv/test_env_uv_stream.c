@@ -4,7 +4,6 @@
 #include "protocol/base/crc.h"
 #include "protocol/wire/wire.h"
 #include "tests/unit/node/uv/env_uv_fixture.h"
-#include "tests/unit/tls_record.h"
 
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -691,48 +690,6 @@ static void close_waits_for_a_second_only(void)
     end();
 }
 
-/* False: this kernel cannot do it. */
-static bool kernel_encrypts(size_t key_size)
-{
-    struct env_cipher cipher = {.key_size = key_size, .record = 0x0102};
-    struct door d = {.server = {.close_in = 'e'}};
-    struct side c = {0};
-    LOCAL_BUF(text, 64);
-    LOCAL_BUF(records, 256);
-    for (size_t i = 0; i < key_size; i++) {
-        cipher.key[i] = (uint8_t)(i * 3);
-    }
-    for (size_t i = 0; i < sizeof cipher.iv; i++) {
-        cipher.iv[i] = (uint8_t)(200 - i);
-    }
-    begin();
-    pair_open(&d, &c);
-    bool can = env_stream_encrypt(d.server.stream, &cipher);
-    for (uint64_t i = 0; can && i < 2; i++) {
-        buf_reset(&text);
-        buf_printf(&text, "message %d", (int)i);
-        tls_record_put(&cipher, cipher.record + i, &text, &records);
-        c.want = records.len;
-        env_stream_write(d.server.stream, &text);
-        run();
-    }
-    UNIT_UINT(c.got, records.len);
-    UNIT_UINT(c.sum, crc32c_of(0, records.data, records.len));
-    side_close(&c);
-    WAIT_FOR(d.server.closed);
-    door_close(&d);
-    end();
-    return can;
-}
-
-static void the_kernel_encrypts_what_is_written(void)
-{
-    if (!kernel_encrypts(16)) {
-        UNIT_SKIP("this kernel does not encrypt TLS; as root: modprobe tls");
-    }
-    kernel_encrypts(32);
-}
-
 static void local_socket_file(void)
 {
     struct env_addr addr = {.is_path = true};
@@ -816,5 +773,5 @@ UNIT_MAIN("env_uv_stream", UNIT_TEST(echo_tcp), UNIT_TEST(echo_by_name), UNIT_TE
           UNIT_TEST(close_while_connecting), UNIT_TEST(closed_stream_stays_until_closed_by_owner),
           UNIT_TEST(message_that_failed_closes), UNIT_TEST(close_sends_what_was_written),
           UNIT_TEST(last_words_survive_a_talking_peer), UNIT_TEST(close_waits_for_a_second_only),
-          UNIT_TEST(the_kernel_encrypts_what_is_written), UNIT_TEST(local_socket_file),
-          UNIT_TEST(listen_fails_with_a_reason), UNIT_TEST(accepting_rests_without_descriptors))
+          UNIT_TEST(local_socket_file), UNIT_TEST(listen_fails_with_a_reason),
+          UNIT_TEST(accepting_rests_without_descriptors))
