@@ -605,7 +605,6 @@ static void passwords_stay_encrypted(void)
         UNIT_INT(apply(s, &b, &e), 0);
         buf_init(&m, 1 << 20);
         state_encode(s, &m);
-        m.data[0] -= !sealed; /* the manifest's version before passwords were encrypted */
         struct cur c = cur_of(m.data, m.len);
         UNIT_REQUIRE(state_decode(&c, &again) == 0);
         UNIT_INT(memmem(m.data, m.len, "geheim", 6) != NULL, !sealed);
