@@ -132,8 +132,12 @@ static const struct env_stream_handler stream_handler = {
 /* Goes on with a connection on which the client has logged in. */
 static void source_take_connection(struct source *s, struct client *client)
 {
+    /* A connection that was kept ready is no sign of life: the source may have died since its last
+     * answer there. Counting it as one would delay a failover. */
+    if (client_heard_at(client) > s->read_at) {
+        s->read_at = client_heard_at(client);
+    }
     s->link = client_unwrap(client, &stream_handler, s);
-    s->read_at = env_now(s->loop);
     const struct client_auth_result *r = client_auth_result(s->link.auth);
     s->caps = r->caps;
     wire_set_max_packet(s->link.wire, SOURCE_RESULT_MAX);
