@@ -1,5 +1,4 @@
-/* certificate.h: the certificates and keys with which this node proves its identity to clients and
- * to other members.
+/* certificate.h: the certificates and keys with which this node proves its identity to clients.
  *
  * The daemon uses them on the loop. */
 #ifndef HOLDFAST_NODE_CERTIFICATE_H
@@ -9,8 +8,6 @@
 #include "node/source/pem.h"
 
 #include "protocol/wire/auth_hash.h"
-
-/* ---- for clients ---- */
 
 /* certificate_open fills in these references, and certificate_close frees them. */
 struct certificate {
@@ -37,18 +34,5 @@ void certificate_close(struct certificate *certificate);
  * not read again. */
 struct pem_request *certificate_read(struct env *loop, const struct config *config, pem_done *done,
                                      void *arg);
-
-/* ---- for members ---- */
-
-/* Prepares how members of the cluster prove their identity to each other: by certificates, or by a
- * shared secret. A node that has neither can only be the single member of a cluster. The secret
- * also encrypts the passwords in the replicated state, so it is useful even if there are
- * certificates.
- *
- * Reads the files of the configuration; call it at the start, because it blocks. If both pointers
- * in *tls are NULL, connections are not encrypted, and only loopback addresses are allowed. The
- * caller frees them with tls_ctx_free. */
-int member_tls_open(struct env *env, const struct config *config, struct peers_tls *tls,
-                    struct seal_key *seal_key, struct errmsg *em);
 
 #endif

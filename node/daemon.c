@@ -19,6 +19,7 @@
 #include "node/admin/forward.h"
 #include "node/admin/retention.h"
 #include "node/certificate.h"
+#include "node/member_tls.h"
 #include "node/data_dir.h"
 #include "node/serve/serve.h"
 #include "node/monitor/failover.h"

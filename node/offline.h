@@ -1,5 +1,5 @@
-/* offline.h: two options of holdfastd that do not start a node: one prints a file, the other turns
- * what is left of a lost cluster into a new one. These functions block. */
+/* offline.h: the options of holdfastd that do not start a node. They check the configuration, print
+ * a file, or turn what is left of a lost cluster into a new one. These functions block. */
 #ifndef HOLDFAST_NODE_OFFLINE_H
 #define HOLDFAST_NODE_OFFLINE_H
 
@@ -11,13 +11,16 @@ int report_refusal(const char *text);
 
 const char *role_text(int role); /* the name of libraft's RAFT_VOTER, ... */
 
+/* check_config.c: would a node start with this configuration? */
+int check_config(struct env *env, const struct config *config, struct errmsg *em);
+
 /* inspect.c: --inspect FILE (holdfast debug): prints a file of the data directory as text. The node
  * may be running. Returns an exit status. */
 int inspect_file(const char *path);
 
-/* recover.c: --force-new-cluster: makes the node of a data directory a new cluster of its own
- * (raft/new_cluster.h). The node must be stopped. Shows what it has and what may be lost, and asks
- * for confirmation unless `yes` is set. Returns an exit status. */
+/* force_new_cluster.c: --force-new-cluster: makes the node of a data directory a new cluster of its
+ * own (raft/new_cluster.h). The node must be stopped. Shows what it has and what may be lost, and
+ * asks for confirmation unless `yes` is set. Returns an exit status. */
 int recover_data_dir(const char *dir, bool yes);
 
 #endif

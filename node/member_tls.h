@@ -1,0 +1,17 @@
+/* member_tls.h: how members of the cluster prove their identity to each other: by certificates, or
+ * by a shared secret. A node that has neither can only be the single member of a cluster.
+ *
+ * The secret also encrypts the passwords in the replicated state, so it is useful even if there are
+ * certificates. */
+#ifndef HOLDFAST_NODE_MEMBER_TLS_H
+#define HOLDFAST_NODE_MEMBER_TLS_H
+
+#include "node/admin/config.h"
+
+/* Reads the files of the configuration; call it at the start, because it blocks. If both pointers
+ * in *tls are NULL, connections are not encrypted, and only loopback addresses are allowed. The
+ * caller frees them with tls_ctx_free. */
+int member_tls_open(struct env *env, const struct config *config, struct peers_tls *tls,
+                    struct seal_key *seal_key, struct errmsg *em);
+
+#endif
