@@ -21,6 +21,7 @@
 #include "protocol/base/check.h"
 #include "protocol/wire/result.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* longest delay until the loop learns that a dump has moved */
@@ -430,4 +431,49 @@ void dump_stop(struct dump *d, enum session_end_reason why)
 struct dump *dump_next(struct dump *d)
 {
     return LIST_NEXT(d, link);
+}
+
+void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead)
+{
+    const struct session *s = d->session;
+    struct serve_replica r = {.connection_id = s->sql.connection_id,
+                              .server_id = d->server_id,
+                              .gtid = d->mode != DUMP_BY_POSITION,
+                              .era = d->at_era,
+                              .waits = d->phase == DUMP_NO_PLACE ||
+                                       d->phase == DUMP_NO_PLACE_FORMAT,
+                              .position = d->at_file[0] ? d->at : d->position,
+                              .level = d->level,
+                              .since_wall = d->since_wall};
+    snprintf(r.uuid, sizeof r.uuid, "%s", d->uuid);
+    snprintf(r.user, sizeof r.user, "%s", s->sql.user);
+    snprintf(r.peer, sizeof r.peer, "%s", s->peer);
+    snprintf(r.file, sizeof r.file, "%.255s", d->at_file[0] ? d->at_file : d->file);
+    if (s->registered) {
+        r.registered = true;
+        snprintf(r.host, sizeof r.host, "%.63s", s->registered->host);
+        r.port = s->registered->port;
+    }
+    session_note(s->worker, kind, &r, ahead);
+}
+
+void dump_close(struct dump *d)
+{
+    struct worker *w = d->session->worker;
+    dump_note(d, NOTE_DUMP_ENDS, NULL);
+    LIST_REMOVE(d, link);
+    atomic_fetch_sub(&w->host->counters->queued, d->queued);
+    d->queued = 0;
+    env_timer_close(&d->timer);
+    reader_close(d->reader);
+    reader_close(d->next_era);
+    d->reader = d->next_era = NULL;
+    env_log(w->env, ENV_INFO,
+            "dump ends id=%lu peer=%s server_id=%lu file=%s position=%llu events=%llu",
+            (unsigned long)d->session->sql.connection_id, d->session->peer,
+            (unsigned long)d->server_id, d->at_file[0] ? d->at_file : "-",
+            (unsigned long long)d->at, (unsigned long long)d->events);
+    if (LIST_EMPTY(&w->dumps)) {
+        store_sub_pause(&w->sub, true);
+    }
 }

@@ -134,10 +134,12 @@ static inline bool dump_is_over(const struct dump *d)
     return session_is_over(d->session);
 }
 
-/* ---- session_end.c */
+/* ---- dump.c */
 
 /* Tells the loop about the replica and its position. Takes `ahead` (for NOTE_DUMP_AHEAD). */
 void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead);
+/* The session is ending: closes everything of the dump that could call back. */
+void dump_close(struct dump *d);
 
 /* ---- dump_start.c */
 
@@ -167,6 +169,8 @@ void dump_put_run(struct dump *d, const struct reader_run *run);
 int dump_put_piece(struct dump *d, size_t max, struct errmsg *em);
 /* Tells the replica up to which position transactions were left out. */
 void dump_put_skipped(struct dump *d);
+/* Tells the replica that it has all transactions up to its UNTIL position. */
+void dump_put_until_reached(struct dump *d);
 /* Remembers that transactions were left out, and where they end. */
 void dump_take_skipped(struct dump *d, const char *file, uint64_t end);
 
@@ -181,7 +185,7 @@ enum dump_rewrite { SEND_AS_IS, LEAVE_OUT, SEND_DUMMY, SEND_BEGIN };
 enum dump_rewrite dump_rewrite(struct dump *d, const struct reader_event *event,
                                const struct event_format *format);
 
-/* ---- dump_send.c: START SLAVE UNTIL master_gtid_pos */
+/* ---- dump_until.c */
 
 /* Reads @slave_until_gtid. False: it is invalid. */
 bool dump_until_set(struct dump *d, const char *text);

@@ -1,7 +1,6 @@
 /* session_end.c: ends a session and its dump, from any depth of calls. The functions that send the
  * client its output and count its memory are here, too, because they may find a reason to end the
- * session. So are the table of a session's states, and the notes that tell the loop about sessions
- * and dumps.
+ * session. So are the table of a session's states, and the notes that tell the loop about sessions.
  *
  * session_end closes the stream and everything else that could call back, and posts a message to
  * the session's env. When that message runs, no function of the session is running any more, and
@@ -43,30 +42,6 @@ void session_note(struct worker *w, enum serve_note_kind kind, const struct serv
     env_post(w->loop, &n->msg);
 }
 
-void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead)
-{
-    const struct session *s = d->session;
-    struct serve_replica r = {.connection_id = s->sql.connection_id,
-                              .server_id = d->server_id,
-                              .gtid = d->mode != DUMP_BY_POSITION,
-                              .era = d->at_era,
-                              .waits = d->phase == DUMP_NO_PLACE ||
-                                       d->phase == DUMP_NO_PLACE_FORMAT,
-                              .position = d->at_file[0] ? d->at : d->position,
-                              .level = d->level,
-                              .since_wall = d->since_wall};
-    snprintf(r.uuid, sizeof r.uuid, "%s", d->uuid);
-    snprintf(r.user, sizeof r.user, "%s", s->sql.user);
-    snprintf(r.peer, sizeof r.peer, "%s", s->peer);
-    snprintf(r.file, sizeof r.file, "%.255s", d->at_file[0] ? d->at_file : d->file);
-    if (s->registered) {
-        r.registered = true;
-        snprintf(r.host, sizeof r.host, "%.63s", s->registered->host);
-        r.port = s->registered->port;
-    }
-    session_note(s->worker, kind, &r, ahead);
-}
-
 /* ---- output, memory and the end ---- */
 
 struct session_name session_name(const struct session *s)
@@ -99,27 +74,6 @@ bool session_count_memory(struct session *s, size_t more)
     return budget_take(&s->worker->anchor->budget, &s->memory, bytes);
 }
 
-static void end_dump(struct dump *d)
-{
-    struct worker *w = d->session->worker;
-    dump_note(d, NOTE_DUMP_ENDS, NULL);
-    LIST_REMOVE(d, link);
-    atomic_fetch_sub(&w->host->counters->queued, d->queued);
-    d->queued = 0;
-    env_timer_close(&d->timer);
-    reader_close(d->reader);
-    reader_close(d->next_era);
-    d->reader = d->next_era = NULL;
-    env_log(w->env, ENV_INFO,
-            "dump ends id=%lu peer=%s server_id=%lu file=%s position=%llu events=%llu",
-            (unsigned long)d->session->sql.connection_id, d->session->peer,
-            (unsigned long)d->server_id, d->at_file[0] ? d->at_file : "-",
-            (unsigned long long)d->at, (unsigned long long)d->events);
-    if (LIST_EMPTY(&w->dumps)) {
-        store_sub_pause(&w->sub, true);
-    }
-}
-
 void session_end(struct session *s)
 {
     if (session_is_over(s)) {
@@ -128,7 +82,7 @@ void session_end(struct session *s)
     session_enter(s, SESSION_OVER);
     budget_take(&s->worker->anchor->budget, &s->memory, 0);
     if (s->dump) {
-        end_dump(s->dump);
+        dump_close(s->dump);
     }
     env_timer_close(&s->timer);
     wire_gather_to(s->wire, NULL);
