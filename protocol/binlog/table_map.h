@@ -6,10 +6,11 @@
 #ifndef HOLDFAST_PROTOCOL_BINLOG_TABLE_MAP_H
 #define HOLDFAST_PROTOCOL_BINLOG_TABLE_MAP_H
 
+#include "protocol/binlog/collation.h"
 #include "protocol/binlog/event.h"
 
-/* Sizes in bytes. A column's name has up to 64 characters of 4 bytes, and a NUL. */
-enum { TABLE_MAP_NAME_SIZE = 257, COLLATION_NAME_SIZE = 64 };
+/* Bytes. A column's name has up to 64 characters of 4 bytes, and a NUL. */
+enum { TABLE_MAP_NAME_SIZE = 257 };
 
 struct table_map_column {
     char name[TABLE_MAP_NAME_SIZE];
@@ -57,17 +58,5 @@ void table_map_free(struct table_map *map);
  * (MariaDB). */
 void table_map_type(const struct table_map *map, const struct table_map_column *column,
                     struct buf *out);
-
-/* ---- collations ---- */
-
-/* Finds the name of a collation of MySQL or MariaDB by its number, which is what events contain.
- * Returns false if the number is unknown. */
-bool collation_name(enum flavour flavour, uint64_t id, char name[COLLATION_NAME_SIZE]);
-
-/* The length of the character set's name, with which the name of the collation begins. */
-size_t collation_charset_length(const char *name);
-
-/* Max bytes of a character in the collation's character set. */
-unsigned collation_char_size(const char *name);
 
 #endif
