@@ -38,6 +38,11 @@ static void cluster_run_pump(struct env_msg *msg)
     cluster_pump(c);
 }
 
+void cluster_pump_later(struct cluster *c)
+{
+    env_post_once(c->loop, &c->pump_msg, cluster_run_pump);
+}
+
 static void cluster_lose_lead(struct cluster *c)
 {
     bool was = c->leading;
@@ -441,10 +446,10 @@ static int cluster_open_net(struct cluster *c, const struct cluster_options *o, 
 int cluster_open(const struct cluster_options *o, const struct cluster_handler *handler,
                  void *owner, struct cluster **out, struct errmsg *em)
 {
-    struct cluster *c = *out = MEM_NEW(
-        struct cluster, .loop = o->loop, .id = o->id, .level = o->level ? o->level : MESSAGE_LEVEL,
-        .version = o->version ? o->version : "", .handler = handler, .owner = owner,
-        .pump = cluster_run_pump, .state = state_new(), .core = core_new());
+    struct cluster *c = *out = MEM_NEW(struct cluster, .loop = o->loop, .id = o->id,
+                                       .level = o->level ? o->level : MESSAGE_LEVEL,
+                                       .version = o->version ? o->version : "", .handler = handler,
+                                       .owner = owner, .state = state_new(), .core = core_new());
     char dir[PATH_BYTES];
     snprintf(dir, sizeof dir, "%s/raft", o->data_dir);
     /* not in the initializer above: that would leave a copy of the key on the stack */

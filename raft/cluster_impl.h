@@ -27,8 +27,7 @@ struct cluster {
     struct store *store;
     struct state *state;
     struct env_msg pump_msg;
-    void (*pump)(struct env_msg *msg); /* cluster_run_pump, which cluster_pump_later posts */
-    uint64_t noop_term;                /* term in which we proposed our NOOP; 0: we do not lead */
+    uint64_t noop_term; /* term in which we proposed our NOOP; 0: we do not lead */
     /* While this node leads: index of the last committed entry, and when this node noticed the
      * commit. */
     uint64_t commit, commit_at;
@@ -66,11 +65,11 @@ struct cluster {
 void cluster_on_formed(struct cluster *c);
 /* This node cannot be part of the cluster and has to end. `text` says why. */
 void cluster_refused(struct cluster *c, const char *text);
+/* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
+void cluster_pump_later(struct cluster *c);
 
 /* cluster_propose.c */
 void cluster_propose_open(struct cluster *c);
-/* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
-void cluster_pump_later(struct cluster *c);
 void cluster_propose_noop(struct cluster *c);   /* puts a NOOP before everything that is queued */
 void cluster_propose_queued(struct cluster *c); /* gives queued entries to libraft */
 /* Fails the queued proposals, which libraft never got. */

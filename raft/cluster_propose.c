@@ -90,11 +90,6 @@ void cluster_fail_in_flight(struct cluster *c)
     proposals_fail(&c->proposals->flying, E_CANCELED);
 }
 
-void cluster_pump_later(struct cluster *c)
-{
-    env_post_once(c->loop, &c->pump_msg, c->pump);
-}
-
 void cluster_propose(struct cluster *c, struct buf *entry, void (*done)(void *arg, int status),
                      void *arg)
 {
