@@ -126,6 +126,10 @@ bool sql_require_role(struct sql_call *call, uint32_t roles);
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n);
 /* Reads the next token, a string, into `to`. If it is too long, the error names `option`. */
 bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t size);
+/* Logs in to the source with `settings`. After a success, or if the source cannot be reached, it
+ * calls control_change with build, what and n. `addr` NULL: the address of the source. */
+void sql_try_login(struct sql_call *call, const struct source_settings *settings,
+                   const struct env_addr *addr, control_build *build, const void *what, size_t n);
 /* Logs in to a server with the cluster's account, and replies whether that has worked. */
 void sql_try_login_at(struct sql_call *call, const struct env_addr *addr);
 enum { SQL_TIME_SIZE = 32 };

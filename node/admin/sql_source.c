@@ -14,7 +14,6 @@
 #include "node/admin/control.h"
 #include "node/admin/retention.h"
 #include "node/admin/handler.h"
-#include "node/source/client.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
 
@@ -53,103 +52,6 @@ struct source_change {
     unsigned given;
     struct source_settings settings;
 };
-
-/* ---- a new login for a source that is being followed ---- */
-
-/* Happy path: a separate connection logs in with the new settings. If this works, they are stored,
- * and used from the next connection to the source on. The connection that is open now stays.
- *
- * Failure modes: if the source refuses the new login, nothing is changed. If the source cannot be
- * reached, the new settings are stored, with a warning that they were not tried. */
-
-/* MySQL's error number if a server cannot be reached */
-enum { CANNOT_CONNECT = 2003 };
-
-/* one trial login */
-struct trial_login {
-    struct trial_login *next;
-    struct control *control;
-    struct sql_request *request;
-    struct client *client;
-    control_build *build; /* makes the change after a successful login; NULL: only test the login */
-    void *what;
-    size_t n;
-};
-
-static void trial_free(struct trial_login *r)
-{
-    MEM_UNLINK(r->control->trial_logins, r);
-    client_free(&r->client);
-    explicit_bzero(r->what, r->n); /* it contains a password */
-    mem_free(r->what);
-    mem_free(r);
-}
-
-static void trial_store(void *owner)
-{
-    struct trial_login *r = owner;
-    if (r->build) {
-        control_change(r->control, r->request, r->build, r->what, r->n);
-    } else {
-        reply_ok(&r->request->reply);
-        control_reply(r->request);
-    }
-    trial_free(r);
-}
-
-static void trial_failed(void *owner, uint16_t code, const char *why)
-{
-    struct trial_login *r = owner;
-    if (code == CANNOT_CONNECT && r->build) {
-        reply_note(&r->request->reply, "Warning", 1105, "the new login could not be tested: %s",
-                   why);
-        trial_store(r);
-        return;
-    }
-    reply_fail(&r->request->reply, "%s%s",
-               r->build ? "nothing was changed: the source refuses the new login: " : "", why);
-    control_reply(r->request);
-    trial_free(r);
-}
-
-static const struct client_handler handler = {.ready = trial_store, .failed = trial_failed};
-
-/* Logs in to the source with `settings`. After a success, or if the source cannot be reached, it
- * calls control_change with build, what and n. `addr` NULL: the address of the source. */
-static void sql_try_login(struct sql_call *call, const struct source_settings *settings,
-                          const struct env_addr *addr, control_build *build, const void *what,
-                          size_t n)
-{
-    struct source_status link;
-    struct trial_login *r = MEM_NEW(struct trial_login, .next = call->control->trial_logins,
-                                    .control = call->control, .request = call->request,
-                                    .build = build, .what = mem_dup(what, n), .n = n);
-    call->control->trial_logins = r;
-    call->later = true;
-    source_get_status(call->control->source, &link);
-    if (link.phase == SOURCE_OFF) {
-        /* The source is not being followed, so link.addr may be a whole list of hosts. Try the
-         * first host of the list. */
-        (void)source_candidate(settings, 0, &link.addr);
-    }
-    r->client = client_open(call->control->loop, settings, cluster_seal_key(call->control->cluster),
-                            addr ? addr : &link.addr, &handler, r);
-}
-
-void sql_try_login_at(struct sql_call *call, const struct env_addr *addr)
-{
-    sql_try_login(call, &cluster_state(call->control->cluster)->source, addr, NULL, "", 1);
-}
-
-void sql_stop_trial_logins(struct control *control)
-{
-    while (control->trial_logins) {
-        struct trial_login *r = control->trial_logins;
-        control_reply_closing(r->request, false);
-        client_end(&r->client);
-        trial_free(r);
-    }
-}
 
 /* ---- reading CHANGE ... TO ---- */
 
