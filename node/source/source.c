@@ -367,7 +367,7 @@ struct source *source_new(struct env *loop, struct cluster *cluster)
     buf_init(&s->batch.txns, ENTRY_MAX);
     result_init(&s->result, SOURCE_RESULT_MAX);
     env_timer_open(loop, &s->timer, source_timer_fired);
-    source_nudge_open(s);
+    source_early_ack_open(s);
     source_phase(s, SOURCE_OFF);
     source_reach_begin(s);
     return s;
@@ -390,7 +390,7 @@ void source_free(struct source *s)
     source_ready_free(s->ready);
     env_timer_close(&s->timer);
     env_timer_close(&s->reach_timer);
-    env_timer_close(&s->nudge.timer);
+    env_timer_close(&s->early_ack.timer);
     buf_free(&s->batch.bytes);
     buf_free(&s->batch.txns);
     result_free(&s->result);

@@ -505,7 +505,7 @@ static void source_request_dump(struct source *s)
                 : s->peer.semi_sync_on ? "yes"
                                        : "off there");
         source_stream_begin(s);
-        source_nudge_begin(s, dump.server_id);
+        source_early_ack_begin(s, dump.server_id);
     }
     source_send(s);
 }

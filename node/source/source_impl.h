@@ -119,8 +119,8 @@ struct source_batch {
 };
 
 /* Early ACKs: right after a dump begins, MySQL may not read its ACKs yet, so they are also sent on
- * a second connection (source_nudge.c). Times are the loop's, in nanoseconds. */
-struct source_nudge {
+ * a second connection (source_early_ack.c). Times are the loop's, in nanoseconds. */
+struct source_early_ack {
     struct client *client; /* NULL: early ACKs are not needed */
     bool ready;            /* logged in and prepared to ask for a short dump */
     uint64_t begun;        /* when the real dump began; 0: it has not begun */
@@ -180,7 +180,7 @@ struct source {
     uint64_t probe_got; /* bytes compared so far */
     struct source_peer peer;
 
-    struct source_nudge nudge;
+    struct source_early_ack early_ack;
     struct event_format format;
     struct txn txn;
     char file[FILE_NAME_SIZE];
@@ -272,14 +272,14 @@ bool source_permanent(const struct stream_packet *error);
  * server, else the setting `start`. NULL if `start` is not a GTID set of that flavour. */
 struct gtid_set *source_probe_set(const struct source *s, enum flavour flavour);
 
-/* source_nudge.c */
+/* source_early_ack.c */
 /* call it when the real dump begins */
-void source_nudge_begin(struct source *s, uint32_t server_id);
+void source_early_ack_begin(struct source *s, uint32_t server_id);
 /* Call it after each ACK on the real dump's connection. If the source possibly does not read that
  * connection yet, the same position is also acknowledged early, with a short dump. */
-void source_nudge_ack(struct source *s, const char *file, uint64_t position);
-void source_nudge_end(struct source *s);
-void source_nudge_open(struct source *s);
+void source_early_ack_send(struct source *s, const char *file, uint64_t position);
+void source_early_ack_end(struct source *s);
+void source_early_ack_open(struct source *s);
 
 /* source_stream.c */
 void source_stream_begin(struct source *s);

@@ -60,7 +60,7 @@ void source_disconnect(struct source *s)
     env_timer_stop(&s->timer);
     client_free(&s->client);
     client_link_close(&s->link);
-    source_nudge_end(s);
+    source_early_ack_end(s);
     s->status.semi_sync = s->status.catching_up = s->silent = false;
     s->paused = s->peer.semi_sync = false;
     s->place = PLACE_UNKNOWN;

@@ -80,7 +80,7 @@ static void source_send_ack(struct source *s, const struct inflight_entry *f)
     }
     source_send(s);
     record_ack_latency(s, f);
-    source_nudge_ack(s, f->file, f->ack);
+    source_early_ack_send(s, f->file, f->ack);
     s->status.acks++;
     s->status.acked = f->ack;
     snprintf(s->status.acked_file, sizeof s->status.acked_file, "%s", f->file);

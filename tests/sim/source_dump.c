@@ -228,10 +228,10 @@ void sim_dump_heartbeat(struct session *s)
 
 /* ---- the request ---- */
 
-/* Is this a short dump that is only there to acknowledge (node/source/source_nudge.c)? Such a dump
- * has another uuid than the real one, which is running or has just ended. Its position may be older
- * than what was acknowledged meanwhile. */
-static bool sim_dump_is_nudge(const struct session *s)
+/* Is this a short dump that is only there to acknowledge (node/source/source_early_ack.c)? Such a
+ * dump has another uuid than the real one, which is running or has just ended. Its position may be
+ * older than what was acknowledged meanwhile. */
+static bool sim_dump_is_early_ack(const struct session *s)
 {
     if (s->run->source->acker[0] && strcmp(s->run->source->acker, s->uuid) != 0) {
         return true;
@@ -257,14 +257,14 @@ static void sim_dump_check_request(struct session *s)
         sim_fail(source->sim, "a dump is asked for from within a transaction: %s %" PRIu64, name,
                  s->pos);
     }
-    bool nudge = sim_dump_is_nudge(s);
-    if (before < source->acked && !nudge) {
+    bool early_ack = sim_dump_is_early_ack(s);
+    if (before < source->acked && !early_ack) {
         sim_fail(source->sim,
                  "lost: %zu transactions were acknowledged, a dump is asked for from %s %" PRIu64
                  " behind %zu",
                  source->acked, name, s->pos, before);
     }
-    if (before < floor && !nudge) {
+    if (before < floor && !early_ack) {
         sim_fail(source->sim,
                  "lost: a replica has seen %zu transactions, a dump is asked for from %s %" PRIu64
                  " behind %zu",

@@ -248,8 +248,8 @@ static void two_clusters_are_fine_with_two_acks(void)
 }
 
 /* After a change of leaders the source still counts connections of ours that have ended. Among them
- * are the short ones that acknowledge early (node/source/source_nudge.c). The check must not take
- * them for other replicas. */
+ * are the short ones that acknowledge early (node/source/source_early_ack.c). The check must not
+ * take them for other replicas. */
 static void own_connections_are_nobody_else(void)
 {
     static const struct canned_answer many[] = {

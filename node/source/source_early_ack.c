@@ -1,4 +1,4 @@
-/* source_nudge.c: acknowledges commits while a MySQL source does not read our ACKs yet.
+/* source_early_ack.c: acknowledges commits while a MySQL source does not read our ACKs yet.
  *
  * The thread of MySQL that reads ACKs looks for new connections only after its poll returns: when a
  * known connection has data, or after one second.
@@ -29,41 +29,41 @@
 #include <string.h>
 
 /* DEAF_MS: for so long after the dump began, the source possibly does not read our ACKs.
- * NUDGE_LIMIT_S: time limit of a statement. NUDGE_INTERVAL_MS: shortest time between two short
- * dumps. */
-enum { DEAF_MS = 1500, NUDGE_LIMIT_S = 2, NUDGE_INTERVAL_MS = 40 };
+ * EARLY_ACK_LIMIT_S: time limit of a statement. EARLY_ACK_INTERVAL_MS: shortest time between two
+ * short dumps. */
+enum { DEAF_MS = 1500, EARLY_ACK_LIMIT_S = 2, EARLY_ACK_INTERVAL_MS = 40 };
 
-static void open_nudge_client(struct source *s);
+static void early_ack_open_client(struct source *s);
 
-static void close_nudge_client(struct source *s)
+static void early_ack_close_client(struct source *s)
 {
-    client_free(&s->nudge.client);
-    s->nudge.ready = false;
+    client_free(&s->early_ack.client);
+    s->early_ack.ready = false;
 }
 
 static bool source_is_deaf(const struct source *s)
 {
-    return env_now(s->loop) < s->nudge.until && s->status.phase == SOURCE_STREAMING;
+    return env_now(s->loop) < s->early_ack.until && s->status.phase == SOURCE_STREAMING;
 }
 
-static void nudge_dump_ended(void *owner, int status, const struct result *result)
+static void early_ack_dump_ended(void *owner, int status, const struct result *result)
 {
     struct source *s = owner;
     (void)result;
-    close_nudge_client(s);
+    early_ack_close_client(s);
     if (!status && source_is_deaf(s)) {
-        open_nudge_client(s);
+        early_ack_open_client(s);
     }
 }
 
-static void send_nudge(struct source *s)
+static void early_ack_flush(struct source *s)
 {
-    struct source_nudge *n = &s->nudge;
+    struct source_early_ack *n = &s->early_ack;
     if (!n->ready || !n->wanted || !source_is_deaf(s) || !client_idle(n->client)) {
         /* the client may have ended already, and report that in the next turn of the loop */
         return;
     }
-    uint64_t next = n->brought + NUDGE_INTERVAL_MS * ENV_MS, now = env_now(s->loop);
+    uint64_t next = n->brought + EARLY_ACK_INTERVAL_MS * ENV_MS, now = env_now(s->loop);
     if (n->brought && now < next) {
         env_timer_start(&n->timer, next - now);
         return;
@@ -77,27 +77,27 @@ static void send_nudge(struct source *s)
     env_log(s->loop, ENV_DEBUG,
             "source: acknowledged early by a separate dump file=%s position=%llu", dump.file,
             (unsigned long long)dump.pos);
-    client_dump(n->client, &dump, NUDGE_LIMIT_S * ENV_S, nudge_dump_ended);
+    client_dump(n->client, &dump, EARLY_ACK_LIMIT_S * ENV_S, early_ack_dump_ended);
 }
 
-static void nudge_timer_fired(struct env_timer *timer)
+static void early_ack_timer_fired(struct env_timer *timer)
 {
-    send_nudge(CONTAINER_OF(timer, struct source, nudge.timer));
+    early_ack_flush(CONTAINER_OF(timer, struct source, early_ack.timer));
 }
 
-static void nudge_session_prepared(void *owner, int status, const struct result *result)
+static void early_ack_session_prepared(void *owner, int status, const struct result *result)
 {
     struct source *s = owner;
     (void)result;
     if (status) {
-        close_nudge_client(s);
+        early_ack_close_client(s);
         return;
     }
-    s->nudge.ready = true;
-    send_nudge(s);
+    s->early_ack.ready = true;
+    early_ack_flush(s);
 }
 
-static void nudge_logged_in(void *owner)
+static void early_ack_logged_in(void *owner)
 {
     struct source *s = owner;
     char sql[512], text[UUID_TEXT_SIZE];
@@ -109,59 +109,59 @@ static void nudge_logged_in(void *owner)
         "SET @source_binlog_checksum= @@global.binlog_checksum, @master_binlog_checksum= @@global.binlog_checksum, @replica_uuid= '%s', "
         "@slave_uuid= '%s', @rpl_semi_sync_replica= 1, @rpl_semi_sync_slave= 1",
         text, text);
-    client_query(s->nudge.client, sql, NUDGE_LIMIT_S * ENV_S, nudge_session_prepared);
+    client_query(s->early_ack.client, sql, EARLY_ACK_LIMIT_S * ENV_S, early_ack_session_prepared);
 }
 
-static void nudge_client_failed(void *owner, uint16_t code, const char *why)
+static void early_ack_client_failed(void *owner, uint16_t code, const char *why)
 {
     struct source *s = owner;
     env_log(s->loop, ENV_DEBUG, "source: no connection for early acknowledgements code=%u: %s",
             code, why);
-    close_nudge_client(s);
+    early_ack_close_client(s);
 }
 
-static const struct client_handler nudge_handler = {.ready = nudge_logged_in,
-                                                    .failed = nudge_client_failed};
+static const struct client_handler early_ack_handler = {.ready = early_ack_logged_in,
+                                                        .failed = early_ack_client_failed};
 
-static void open_nudge_client(struct source *s)
+static void early_ack_open_client(struct source *s)
 {
-    s->nudge.client = client_open(s->loop, &s->settings, cluster_seal_key(s->cluster),
-                                  &s->status.addr, &nudge_handler, s);
+    s->early_ack.client = client_open(s->loop, &s->settings, cluster_seal_key(s->cluster),
+                                      &s->status.addr, &early_ack_handler, s);
 }
 
-void source_nudge_begin(struct source *s, uint32_t server_id)
+void source_early_ack_begin(struct source *s, uint32_t server_id)
 {
-    s->nudge.begun = env_now(s->loop);
+    s->early_ack.begun = env_now(s->loop);
     /* MySQL 5.7 holds a lock while it waits for ACKs, and a short dump would need that lock, too.
      * In 5.6 each dump thread reads the ACKs of its own connection. */
     bool old = !strncmp(s->peer.origin.version, "5.", 2);
     if (s->peer.origin.flavour == FLAVOUR_MYSQL && s->peer.semi_sync && s->peer.semi_sync_on &&
         !old) {
-        s->nudge.until = env_now(s->loop) + DEAF_MS * ENV_MS;
-        s->nudge.wanted = s->nudge.brought = 0;
-        s->nudge.server_id = server_id;
-        open_nudge_client(s);
+        s->early_ack.until = env_now(s->loop) + DEAF_MS * ENV_MS;
+        s->early_ack.wanted = s->early_ack.brought = 0;
+        s->early_ack.server_id = server_id;
+        early_ack_open_client(s);
     }
 }
 
-void source_nudge_ack(struct source *s, const char *file, uint64_t position)
+void source_early_ack_send(struct source *s, const char *file, uint64_t position)
 {
-    if (s->nudge.client && source_is_deaf(s)) {
-        snprintf(s->nudge.file, sizeof s->nudge.file, "%s", file);
-        s->nudge.wanted = position;
-        send_nudge(s);
+    if (s->early_ack.client && source_is_deaf(s)) {
+        snprintf(s->early_ack.file, sizeof s->early_ack.file, "%s", file);
+        s->early_ack.wanted = position;
+        early_ack_flush(s);
     }
 }
 
-void source_nudge_end(struct source *s)
+void source_early_ack_end(struct source *s)
 {
-    env_timer_stop(&s->nudge.timer);
-    close_nudge_client(s);
+    env_timer_stop(&s->early_ack.timer);
+    early_ack_close_client(s);
 }
 
-void source_nudge_open(struct source *s)
+void source_early_ack_open(struct source *s)
 {
-    env_timer_open(s->loop, &s->nudge.timer, nudge_timer_fired);
+    env_timer_open(s->loop, &s->early_ack.timer, early_ack_timer_fired);
 }
 
 bool source_is_new(const struct source *s)
@@ -169,6 +169,6 @@ bool source_is_new(const struct source *s)
     /* The source may still count an ended connection as a semi-sync client: MariaDB for a second,
      * MySQL for up to DEAF_MS. SETTLED_S seconds are added to be safe. */
     enum { SETTLED_S = 2 };
-    return s->nudge.begun &&
-           env_now(s->loop) < s->nudge.begun + DEAF_MS * ENV_MS + SETTLED_S * ENV_S;
+    return s->early_ack.begun &&
+           env_now(s->loop) < s->early_ack.begun + DEAF_MS * ENV_MS + SETTLED_S * ENV_S;
 }
