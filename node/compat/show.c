@@ -189,8 +189,8 @@ static void put_dump_process(void *arg, const struct serve_replica *replica)
         return;
     }
     bool mariadb = sql_is_mariadb(l->call);
-    const char *state = !replica->level ? mariadb ? "Sending binlog event to slave"
-                                                  : "Sending binlog event to replica"
+    const char *state = !replica->caught_up ? mariadb ? "Sending binlog event to slave"
+                                                      : "Sending binlog event to replica"
                         : mariadb
                             ? "Master has sent all binlog to slave; waiting for more updates"
                             : "Source has sent all binlog to replica; waiting for more updates";

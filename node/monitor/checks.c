@@ -22,7 +22,7 @@ struct check_row {
     const char *name;
     const char *variable[DIALECTS]; /* queried with SELECT @@GLOBAL; NULL: this dialect has none */
     const char *query[DIALECTS];    /* a statement instead of a variable */
-    enum check_state level;         /* the state if the value is wrong */
+    enum check_state severity;      /* the state if the value is wrong */
     const char *wanted;
     bool (*right)(const char *value); /* NULL: the value has to be `wanted` */
     const char *set;                  /* the value for the SET statement; NULL: `wanted` */
@@ -66,7 +66,7 @@ static const char *set_verb(const struct checks *c)
 static void judge_value(struct checks *c, const struct check_row *row, bool right, const char *set,
                         struct check_result *out)
 {
-    out->state = right ? CHECK_OK : row->level;
+    out->state = right ? CHECK_OK : row->severity;
     if (!right) {
         snprintf(out->statement, sizeof out->statement, "SET %s %s = %s", set_verb(c),
                  row->variable[c->dialect], set);
@@ -106,7 +106,7 @@ static void judge_clients(struct checks *c, const struct check_row *row, const s
     counters_read(&n, r);
     uint64_t others = n.clients > c->ours ? n.clients - c->ours : 0;
     bool bad = others && c->acks_wanted <= others;
-    out->state = !bad ? CHECK_OK : c->settling ? CHECK_UNKNOWN : row->level;
+    out->state = !bad ? CHECK_OK : c->settling ? CHECK_UNKNOWN : row->severity;
     if (bad && c->settling) {
         snprintf(out->value, sizeof out->value,
                  "unknown yet: the cluster's own closed connections may still be counted");
@@ -133,7 +133,7 @@ static void judge_gtid_mode(struct checks *c, const struct check_row *row, const
     while (at < 3 && strcmp(steps[at], out->value) != 0) {
         at++;
     }
-    out->state = at == 3 ? CHECK_OK : row->level;
+    out->state = at == 3 ? CHECK_OK : row->severity;
     if (out->state == CHECK_OK) {
         return;
     }
@@ -155,7 +155,7 @@ static void judge_filters(struct checks *c, const struct check_row *row, const s
     (void)c;
     only = only ? only : "";
     never = never ? never : "";
-    out->state = *only || *never ? row->level : CHECK_OK;
+    out->state = *only || *never ? row->severity : CHECK_OK;
     snprintf(out->value, sizeof out->value, "%s%s%s%s%s", *only ? "do " : "", only,
              *only && *never ? ", " : "", *never ? "ignore " : "", never);
     if (out->state != CHECK_OK) {
@@ -204,7 +204,7 @@ static void judge_grants(struct checks *c, const struct check_row *row, const st
                  strstr(what, "BINLOG MONITOR");
         admin = admin || all || strstr(what, "REPLICATION MASTER ADMIN") || strstr(what, "SUPER");
     }
-    out->state = slave && client && admin ? CHECK_OK : row->level;
+    out->state = slave && client && admin ? CHECK_OK : row->severity;
     snprintf(out->value, sizeof out->value, "%s%s%s", slave ? "REPLICATION SLAVE" : "",
              slave && client ? ", " : "",
              client  ? "REPLICATION CLIENT"
@@ -242,26 +242,26 @@ static void judge_grants(struct checks *c, const struct check_row *row, const st
 static const struct check_row check_rows[] = {
     {.name = "semi_sync",
      .variable = SEMI_SYNC("enabled", "enabled"),
-     .level = CHECK_CRITICAL,
+     .severity = CHECK_CRITICAL,
      .right = is_on,
      .wanted = "ON",
      .why = "without it commits do not wait for an ACK"},
     {.name = "wait_point",
      .variable = SEMI_SYNC("wait_point", "wait_point"),
-     .level = CHECK_CRITICAL,
+     .severity = CHECK_CRITICAL,
      .wanted = "AFTER_SYNC",
      .why = "otherwise other clients see a transaction before it is safe",
      .semi_sync = true},
     {.name = "timeout",
      .variable = SEMI_SYNC("timeout", "timeout"),
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .judge = judge_timeout,
      .wanted = "an hour or more (3600000)",
      .why = "after this time a commit returns without an ACK",
      .semi_sync = true},
     {.name = "wait_without_replica",
      .variable = SEMI_SYNC("wait_no_replica", "wait_no_slave"),
-     .level = CHECK_CRITICAL,
+     .severity = CHECK_CRITICAL,
      .right = is_on,
      .wanted = "ON",
      .why = "otherwise commits do not wait while the cluster is not connected",
@@ -269,7 +269,7 @@ static const struct check_row check_rows[] = {
     {.name = "acks_wanted",
      .variable = {"rpl_semi_sync_source_wait_for_replica_count",
                   "rpl_semi_sync_master_wait_for_slave_count", NULL},
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .judge = judge_count,
      .wanted = "1; with other semi-sync replicas, more than their number",
      .why = "the number of ACKs that a commit waits for",
@@ -277,45 +277,45 @@ static const struct check_row check_rows[] = {
      .semi_sync = true},
     {.name = "other_clients",
      .query = ALL_DIALECTS(COUNTERS_QUERY),
-     .level = CHECK_CRITICAL,
+     .severity = CHECK_CRITICAL,
      .judge = judge_clients,
      .wanted = "0, or acks_wanted is higher",
      .why = "another semi-sync replica may send the ACK for a transaction that the cluster lacks",
      .semi_sync = true},
     {.name = "sync_binlog",
      .variable = ALL_DIALECTS("sync_binlog"),
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .wanted = "1",
      .why =
          "after a crash the source may lack transactions that the cluster holds, and then it cannot be followed"},
     {.name = "innodb_flush_log_at_trx_commit",
      .variable = ALL_DIALECTS("innodb_flush_log_at_trx_commit"),
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .wanted = "1",
      .why = "after a crash the source may lack transactions that it had committed"},
     {.name = "binlog_error_action",
      .variable = {"binlog_error_action", "binlog_error_action", NULL},
-     .level = CHECK_CRITICAL,
+     .severity = CHECK_CRITICAL,
      .wanted = "ABORT_SERVER",
      .why = "otherwise the source continues without a binlog if it cannot write it",
      .optional = true},
     {.name = "gtid_mode",
      .variable = {"gtid_mode", "gtid_mode", NULL},
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .judge = judge_gtid_mode,
      .wanted = "ON",
      .why = "without GTIDs nobody can tell after a failover which server lacks which transactions",
      .optional = true},
     {.name = "binlog_format",
      .variable = ALL_DIALECTS("binlog_format"),
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .wanted = "ROW",
      .why =
          "a statement may have another effect on a replica (open connections keep the old format)",
      .optional = true},
     {.name = "retention",
      .variable = ALL_DIALECTS("binlog_expire_logs_seconds"),
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .right = is_a_day_in_seconds,
      .wanted = "a day or more (86400), or 0 (never)",
      .set = "604800",
@@ -324,7 +324,7 @@ static const struct check_row check_rows[] = {
      .optional = true},
     {.name = "retention",
      .variable = ALL_DIALECTS("expire_logs_days"),
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .right = is_a_day_in_days,
      .wanted = "a day or more, or 0 (never)",
      .set = "7",
@@ -334,14 +334,14 @@ static const struct check_row check_rows[] = {
      .instead = true},
     {.name = "grants",
      .query = ALL_DIALECTS("SHOW GRANTS FOR CURRENT_USER"),
-     .level = CHECK_WARN,
+     .severity = CHECK_WARN,
      .judge = judge_grants,
      .wanted = "REPLICATION SLAVE, REPLICATION CLIENT; MariaDB: REPLICATION MASTER ADMIN",
      .why =
          "the cluster's account needs them to read the binlog, to check the source, and to switch semi-sync on after a restart of MariaDB"},
     {.name = "filters",
      .query = {"SHOW BINARY LOG STATUS", NULL, NULL},
-     .level = CHECK_CRITICAL,
+     .severity = CHECK_CRITICAL,
      .judge = judge_filters,
      .wanted = "none",
      .why = "filtered changes are not in the binlog, and so not in the cluster",
@@ -349,7 +349,7 @@ static const struct check_row check_rows[] = {
     /* The last row, because MariaDB answers it only when no commit waits for an ACK. */
     {.name = "filters",
      .query = ALL_DIALECTS("SHOW MASTER STATUS"),
-     .level = CHECK_CRITICAL,
+     .severity = CHECK_CRITICAL,
      .judge = judge_filters,
      .wanted = "none",
      .why = "filtered changes are not in the binlog, and so not in the cluster",
@@ -417,7 +417,7 @@ const char *checks_query(struct checks *c)
 static void judge_no_plugin(struct checks *c, const struct check_row *row, struct check_result *out)
 {
     c->no_plugin = true;
-    out->state = row->level;
+    out->state = row->severity;
     snprintf(out->value, sizeof out->value, "not installed");
     if (c->dialect == DIALECT_MARIADB) {
         out->where = "semi-sync is built in since MariaDB 10.3: use a newer server";

@@ -38,7 +38,7 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
         return more || off || unguarded ? LOSS_BEGIN : LOSS_NONE;
     }
     loss->lost += more;
-    return !more && n->on && s->streaming && s->level ? LOSS_END : LOSS_NONE;
+    return !more && n->on && s->streaming && s->caught_up ? LOSS_END : LOSS_NONE;
 }
 
 /* The GTIDs that are in `to` and not in `from`. *before gets the set that `from` names. NULL:

@@ -37,7 +37,7 @@ struct loss_sample {
     uint64_t streaming_s; /* for how many seconds we have been streaming */
     bool open;            /* a loss window is open */
     /* we hold everything that the source has; only used while a window is open */
-    bool level;
+    bool caught_up;
 };
 
 enum loss_step { LOSS_NONE, LOSS_BEGIN, LOSS_END }; /* what happens to the loss window */

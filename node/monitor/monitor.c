@@ -355,7 +355,7 @@ static bool received_unguarded(const struct monitor *m)
     return unguarded && now && held && !gtid_set_subset(now, held);
 }
 
-static void take_sample(struct monitor *m, bool level)
+static void take_sample(struct monitor *m, bool caught_up)
 {
     const struct alarm *open = state_alarm_open(cluster_state(m->cluster), ALARM_LOSS_WINDOW);
     const struct gtid_set *held;
@@ -367,7 +367,7 @@ static void take_sample(struct monitor *m, bool level)
                             .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000
                                                                  : 0,
                             .open = open != NULL,
-                            .level = level};
+                            .caught_up = caught_up};
     if (m->proposals) {
         return; /* our proposed entries must be applied first; try at the next sample */
     }
@@ -377,7 +377,7 @@ static void take_sample(struct monitor *m, bool level)
     }
     uint64_t lost = m->loss.lost;
     enum loss_step step = loss_take(&m->loss, &s);
-    bool guarded = m->counters.known && m->counters.on && s.streaming && (level || s.unguarded);
+    bool guarded = m->counters.known && m->counters.on && s.streaming && (caught_up || s.unguarded);
     m->counted = m->counted && m->counters.on;
     if (!m->counters.on || m->loss.lost != lost) {
         /* the source may have committed more without our ACK: ask for its GTIDs again */
@@ -433,9 +433,9 @@ static struct gtid_set *parse_gtid_text(enum flavour flavour, const char *text)
     return set;
 }
 
-static void finish_sample(struct monitor *m, bool level)
+static void finish_sample(struct monitor *m, bool caught_up)
 {
-    take_sample(m, level);
+    take_sample(m, caught_up);
     monitor_next_step(m);
     monitor_protect_source(m);
     query_variables(m);
@@ -447,13 +447,13 @@ static void source_gtids_answered(void *owner, int status, const struct result *
     struct monitor *m = owner;
     const struct gtid_set *held = cluster_state(m->cluster)->executed;
     const char *text = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
-    bool level = !text; /* without GTIDs, the source's semi-sync status has to suffice */
+    bool caught_up = !text; /* without GTIDs, the source's semi-sync status has to suffice */
     if (text && held) {
         m->window_target = m->window_target ? m->window_target
                                             : parse_gtid_text(gtid_set_flavour(held), text);
-        level = m->window_target && gtid_set_subset(m->window_target, held);
+        caught_up = m->window_target && gtid_set_subset(m->window_target, held);
     }
-    finish_sample(m, level);
+    finish_sample(m, caught_up);
 }
 
 static void renew_stuck_link(struct monitor *m)

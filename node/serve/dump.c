@@ -70,8 +70,8 @@ static void reached_visible_end(struct dump *d)
         return;
     }
     dump_put_skipped(d);
-    d->moved = d->moved || !d->level;
-    d->level = true;
+    d->moved = d->moved || !d->caught_up;
+    d->caught_up = true;
     if (d->non_block && !dump_is_over(d)) {
         dump_finish(d);
     }
@@ -186,7 +186,7 @@ static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
     }
     rv = reader_next(d->reader, &ev, em);
     if (rv > 0) {
-        d->level = false;
+        d->caught_up = false;
         dump_put_event(d, &ev);
     }
     return rv;
@@ -443,7 +443,7 @@ void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead
                               .waits = d->phase == DUMP_NO_PLACE ||
                                        d->phase == DUMP_NO_PLACE_FORMAT,
                               .position = d->at_file[0] ? d->at : d->position,
-                              .level = d->level,
+                              .caught_up = d->caught_up,
                               .since_wall = d->since_wall};
     snprintf(r.uuid, sizeof r.uuid, "%s", d->uuid);
     snprintf(r.user, sizeof r.user, "%s", s->sql.user);

@@ -121,7 +121,7 @@ struct dump {
     bool ends;              /* the event that is sent in pieces ends a transaction */
     bool inside;            /* the replica has received only a part of a transaction */
     bool last;              /* the node is ending: stop after this transaction */
-    bool level;             /* the replica is up to date: everything up to the watermark was sent */
+    bool caught_up;         /* the replica is up to date: everything up to the watermark was sent */
     bool moved;             /* the position has changed since it was last reported to the loop */
     struct env_timer timer; /* for heartbeats */
     uint64_t last_sent;

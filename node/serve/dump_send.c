@@ -35,7 +35,7 @@ void dump_put_run(struct dump *d, const struct reader_run *run)
     d->at = run->end;
     d->events += run->events;
     d->moved = true;
-    d->level = d->inside = false;
+    d->caught_up = d->inside = false;
 }
 
 /* Puts the event as it is stored: all of it, or only the header of its packet if it is sent in

@@ -561,7 +561,7 @@ void serve_each_known(struct serve *serve,
 
 static bool is_settled(const struct serve_replica *replica, uint64_t now)
 {
-    return replica->level && now - replica->moved > SETTLED_S * ENV_S;
+    return replica->caught_up && now - replica->moved > SETTLED_S * ENV_S;
 }
 
 void serve_each_need(struct serve *serve, uint64_t grace, serve_need *each, void *arg)

@@ -33,7 +33,7 @@ struct serve_replica {
     char file[FILE_NAME_SIZE];
     /* offset in `file` up to which events were sent, or at which the replica wants to begin */
     uint64_t position;
-    bool level; /* everything up to the watermark was sent */
+    bool caught_up; /* everything up to the watermark was sent */
     uint64_t since_wall;
     uint64_t moved; /* time of the last report from the worker, by the loop's clock */
 };

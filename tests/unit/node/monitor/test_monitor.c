@@ -403,14 +403,14 @@ static void what_describes_the_binlog_is_kept(void)
 /* ---- loss windows ---- */
 
 static enum loss_step sample(struct loss *loss, bool on, uint64_t yes, uint64_t no, bool streaming,
-                             uint64_t s, bool open, bool level)
+                             uint64_t s, bool open, bool caught_up)
 {
     struct loss_sample sample = {
         .counters = {.known = true, .on = on, .clients = 1, .yes_tx = yes, .no_tx = no},
         .streaming = streaming,
         .streaming_s = s,
         .open = open,
-        .level = level};
+        .caught_up = caught_up};
     return loss_take(loss, &sample);
 }
 
