@@ -38,8 +38,8 @@
 #include <string.h>
 
 enum {
-    HANDOVER_S = 1, /* seconds that a leader waits at most for its successor before it stops */
-    HANDOVER_LOOK_MS = 5, /* milliseconds between two checks whether another node leads */
+    TRANSFER_S = 1, /* seconds that a leader waits at most for its successor before it stops */
+    TRANSFER_LOOK_MS = 5, /* milliseconds between two checks whether another node leads */
     /* seconds after the start until clients from the network are admitted, unless this node leads
      * earlier */
     PATIENCE_S = 2,
@@ -69,8 +69,8 @@ struct daemon {
     void (*refused)(void *arg);
     void *refused_arg;
     struct env_msg refresh_msg;
-    struct env_timer handover;
-    uint64_t handover_until;
+    struct env_timer transfer;
+    uint64_t transfer_until;
     /* fires PATIENCE_S after the start, and admits clients from the network */
     struct env_timer patience;
     /* when the free space of the disk was checked; the free bytes plus 1 if the disk is almost
@@ -571,7 +571,7 @@ static void stop_parts(struct daemon *d)
 {
     d->stopping = true;
     env_timer_close(&d->patience);
-    env_timer_close(&d->handover);
+    env_timer_close(&d->transfer);
     failover_stop(d->control.failover);
     monitor_stop(d->monitor);
     source_tables_stop(d->control.tables);
@@ -585,11 +585,11 @@ static void stop_parts(struct daemon *d)
     serve_close(d->serve, serve_closed, d);
 }
 
-static void handover_timer_fired(struct env_timer *timer)
+static void transfer_timer_fired(struct env_timer *timer)
 {
-    struct daemon *d = CONTAINER_OF(timer, struct daemon, handover);
-    if (d->leading && env_now(d->loop) < d->handover_until) {
-        env_timer_start(timer, HANDOVER_LOOK_MS * ENV_MS);
+    struct daemon *d = CONTAINER_OF(timer, struct daemon, transfer);
+    if (d->leading && env_now(d->loop) < d->transfer_until) {
+        env_timer_start(timer, TRANSFER_LOOK_MS * ENV_MS);
     } else {
         stop_parts(d);
     }
@@ -603,10 +603,10 @@ void daemon_stop(struct daemon *d, void (*stopped)(void *arg), void *arg)
     d->stopped_arg = arg;
     cluster_leave(d->cluster);
     if (d->leading && cluster_voters(d->cluster) > 1 && !cluster_transfer(d->cluster, 0)) {
-        env_timer_open(d->loop, &d->handover, handover_timer_fired);
+        env_timer_open(d->loop, &d->transfer, transfer_timer_fired);
         env_log(d->loop, ENV_INFO, "node: transferring leadership before stopping");
-        d->handover_until = env_now(d->loop) + HANDOVER_S * ENV_S;
-        env_timer_start(&d->handover, HANDOVER_LOOK_MS * ENV_MS);
+        d->transfer_until = env_now(d->loop) + TRANSFER_S * ENV_S;
+        env_timer_start(&d->transfer, TRANSFER_LOOK_MS * ENV_MS);
         return;
     }
     stop_parts(d);

@@ -119,7 +119,7 @@ static void leader_replied(void *arg, int status, struct cur *answer)
         e->request = NULL;
         end_forwarded(e);
         if (moved) {
-            sql_switchover_watch(f->control, request);
+            sql_leader_transfer_watch(f->control, request);
         }
         sql_run(f->control, request);
         return;
@@ -150,7 +150,7 @@ void forward_request(struct forward *f, struct sql_request *request)
 {
     struct forwarded_request *e = MEM_NEW(struct forwarded_request, .forward = f,
                                           .request = request);
-    sql_switchover_begins(f->control, request);
+    sql_leader_transfer_begins(f->control, request);
     e->next = f->requests;
     f->requests = e;
     LOCAL_SECRET(b, FORWARD_MAX); /* it may contain a password */

@@ -35,11 +35,11 @@ void sql_run(struct control *control, struct sql_request *request);
 /* Call this when this node has applied a log entry: statements may be waiting for its GTIDs. */
 void sql_wait_applied(struct control *control);
 /* Called when this node sends a statement to the leader. Remembers who leads, if the statement is a
- * switchover (ALTER CLUSTER LEADER). */
-void sql_switchover_begins(struct control *control, struct sql_request *request);
+ * leader transfer (ALTER CLUSTER LEADER). */
+void sql_leader_transfer_begins(struct control *control, struct sql_request *request);
 /* Called if the connection to the leader was lost before it answered ALTER CLUSTER LEADER. Then run
  * the statement on this node: it only waits until this node knows the new leader. */
-void sql_switchover_watch(struct control *control, struct sql_request *request);
+void sql_leader_transfer_watch(struct control *control, struct sql_request *request);
 /* Called when the node closes: replies to all waiting statements. */
 void sql_wait_stop(struct control *control);
 /* These are called on the loop when the node closes, and reply to the clients. */

@@ -55,7 +55,7 @@ void sql_show_members(struct sql_call *call)
 
 /* ---- ALTER CLUSTER LEADER ---- */
 
-/* The leader starts the switchover. Then the statement waits (node/admin/sql_run.c) until the
+/* The leader starts the leader transfer. Then the statement waits (node/admin/sql_run.c) until the
  * result is known: another node leads, or this node still leads because the other one did not take
  * over within libraft's time limit.
  *
@@ -64,22 +64,22 @@ void sql_show_members(struct sql_call *call)
  * finds out itself who leads now. */
 
 enum {
-    MOVE_S = 5 /* seconds after which the switchover counts as failed */
+    MOVE_S = 5 /* seconds after which the leader transfer counts as failed */
 };
 
-void sql_switchover_begins(struct control *control, struct sql_request *request)
+void sql_leader_transfer_begins(struct control *control, struct sql_request *request)
 {
-    if (request->statement->row->run == sql_switchover) {
+    if (request->statement->row->run == sql_transfer_leader) {
         request->move.from = cluster_leader(control->cluster);
     }
 }
 
-void sql_switchover_watch(struct control *control, struct sql_request *request)
+void sql_leader_transfer_watch(struct control *control, struct sql_request *request)
 {
     request->move.until = env_now(control->loop) + MOVE_S * ENV_S;
 }
 
-static void begin_switchover(struct sql_call *call, uint64_t to)
+static void begin_leader_transfer(struct sql_call *call, uint64_t to)
 {
     struct cluster *cluster = call->control->cluster;
     if (to == cluster_id(cluster)) {
@@ -101,7 +101,7 @@ static void begin_switchover(struct sql_call *call, uint64_t to)
     }
 }
 
-static void switchover_failed(struct sql_call *call, uint64_t to)
+static void leader_transfer_failed(struct sql_call *call, uint64_t to)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     struct cluster *cluster = call->control->cluster;
@@ -132,7 +132,7 @@ static void switchover_failed(struct sql_call *call, uint64_t to)
     }
 }
 
-static void watch_switchover(struct sql_call *call, uint64_t to)
+static void watch_leader_transfer(struct sql_call *call, uint64_t to)
 {
     struct cluster *cluster = call->control->cluster;
     uint64_t leader = cluster_leader(cluster), from = call->request->move.from;
@@ -144,7 +144,7 @@ static void watch_switchover(struct sql_call *call, uint64_t to)
                         (unsigned long long)to, (unsigned long long)leader);
         }
     } else if (leader && ((cluster_leading(cluster) && !cluster_transferring(cluster)) || over)) {
-        switchover_failed(call, to);
+        leader_transfer_failed(call, to);
     } else if (over) {
         sql_fail_as(
             call, ADMIN_NO_LEADER,
@@ -155,7 +155,7 @@ static void watch_switchover(struct sql_call *call, uint64_t to)
     }
 }
 
-void sql_switchover(struct sql_call *call)
+void sql_transfer_leader(struct sql_call *call)
 {
     uint64_t to = 0;
     if (sql_peek(call)->kind == TOKEN_NUMBER && sql_read_number(call, &to) && !to) {
@@ -165,9 +165,9 @@ void sql_switchover(struct sql_call *call)
         return;
     }
     if (call->request->move.until) {
-        watch_switchover(call, to);
+        watch_leader_transfer(call, to);
     } else {
-        begin_switchover(call, to);
+        begin_leader_transfer(call, to);
     }
 }
 

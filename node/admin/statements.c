@@ -63,7 +63,7 @@ static const struct sql_row rows[] = {
      "show SHOW METRICS of the leader, from any node", "SHOW CLUSTER METRICS"},
     {"SHOW METRICS", "", SQL_MONITOR, ON_LOOP, sql_show_metrics,
      "list numbers about this node for monitoring systems, with their meaning", "SHOW METRICS"},
-    {"ALTER CLUSTER LEADER", "[n]", SQL_ADMIN, ON_LEADER, sql_switchover,
+    {"ALTER CLUSTER LEADER", "[n]", SQL_ADMIN, ON_LEADER, sql_transfer_leader,
      "make another node the leader; the source stays the same", "ALTER CLUSTER LEADER 2"},
     {"ALTER CLUSTER ADD MEMBER", "n 'host:port' [AS STANDBY] [DRY RUN]", SQL_ADMIN, ON_LEADER,
      sql_change_member,

@@ -24,7 +24,7 @@ enum {
     ANSWER_S = 3,            /* time limit of the short query */
     REACH_INTERVAL_MS = 500,
     REPORT_AGE_MAX_S = 3, /* seconds; an older report of a member does not count */
-    LAST_TRY_S = 2        /* seconds that the leader's last attempt may take before it hands over */
+    LAST_TRY_S = 2 /* seconds that the leader's last attempt may take before the leader transfer */
 };
 
 struct ready_connection {
@@ -269,7 +269,7 @@ static uint64_t find_voter_in_reach(const struct source *s)
     return 0;
 }
 
-static void hand_over_if_unreachable(struct source *s)
+static void transfer_leader_if_unreachable(struct source *s)
 {
     s->reach = leader_reach(s);
     uint64_t other = s->reach == CLUSTER_REACH_NO ? find_voter_in_reach(s) : 0;
@@ -295,7 +295,7 @@ static void reach_timer_fired(struct env_timer *timer)
     struct source *s = CONTAINER_OF(timer, struct source, reach_timer);
     env_timer_start(timer, REACH_INTERVAL_MS * ENV_MS);
     if (cluster_leading(s->cluster)) {
-        hand_over_if_unreachable(s);
+        transfer_leader_if_unreachable(s);
     } else {
         s->reach = s->ready->reach;
         s->other_reaches_since = 0;

@@ -52,7 +52,7 @@ spec:
     metadata:
       labels: {app: holdfast}
     spec:
-      # A leader hands over first.
+      # A leader transfers its leadership first.
       terminationGracePeriodSeconds: 30
       securityContext: {runAsUser: 3307, runAsGroup: 3307, fsGroup: 3307}
       affinity:

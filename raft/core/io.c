@@ -2,8 +2,8 @@
  *
  * Happy path: libraft's calls go to the parts that do the work: appends and truncations to
  * io_write.c, snapshots to io_snapshot.c. Term and vote are stored here, before the call returns.
- * Messages from and to other members pass the guard. A TimeoutNow, with which the leader hands over
- * the lead, waits until this node has stored all entries.
+ * Messages from and to other members pass the guard. A TimeoutNow, the last message of a
+ * leader transfer, waits until this node has stored all entries.
  *
  * Failures: any disk error ends the process, on the env where it happened. When raft_io closes,
  * queued writes are canceled, newest first; the other order would make libraft truncate twice.
@@ -244,8 +244,8 @@ static bool rio_is_installing(const struct rio *rio)
  * its last entry, which may still be on its way. So the TimeoutNow is kept until this node is
  * ready.
  *
- * Example: n1 hands over to n2, and has sent entries up to 6. n2 has stored 5. Without this rule,
- * n2 ignores the TimeoutNow, and after a second the switchover has failed. */
+ * Example: n1 transfers the leadership to n2, and has sent entries up to 6. n2 has stored 5.
+ * Without this rule, n2 ignores the TimeoutNow, and after a second the transfer has failed. */
 static bool rio_may_take_lead(const struct rio *rio, const struct raft_timeout_now *m)
 {
     return !rio_is_installing(rio) && !rio_writing(rio) && m->last_log_index < rio->next_index;

@@ -13,8 +13,9 @@
  * - Removed member: the plan retires its id. Then the member is removed.
  * - Demoted member: it becomes a standby.
  *
- * A leader that has to be removed or demoted hands over the lead first, and the next leader carries
- * out the plan. A change waits while it would leave less than a majority of the voters reachable.
+ * A leader that has to be removed or demoted transfers the leadership first, and the next leader
+ * carries out the plan. A change waits while it would leave less than a majority of the voters
+ * reachable.
  *
  * Rules for libraft: a change begins only after this term's NOOP has been applied, and while no
  * entry is in flight. The change is over when libraft has no uncommitted one any more. */
@@ -123,7 +124,7 @@ static bool members_change_begun(struct cluster *c, int rv, const char *what, ui
  * Example: n1 and n2 are the voters, and n1 leads term 5. n1 demotes itself. n2 stores that change
  * and is now the only voter by its own log. It needs nobody's vote and leads at once, also in
  * term 5. n1 still leads term 5. Two different entries get the same index and term. */
-static void members_hand_over(struct cluster *c)
+static void members_transfer_leader(struct cluster *c)
 {
     const struct raft_configuration *configuration = core_members(c->core);
     const struct raft_server *best = NULL;
@@ -159,7 +160,7 @@ static bool members_remove(struct cluster *c, const struct raft_server *s)
         return false;
     }
     if (id == c->id) {
-        members_hand_over(c);
+        members_transfer_leader(c);
         return false;
     }
     return members_change_begun(c, core_remove(c->core, id), "removed", id);
@@ -222,7 +223,7 @@ static bool members_step_plan(struct cluster *c, const struct member_plan *p)
     }
     if (s && s->role == RAFT_VOTER && p->goal == MEMBER_STANDBY) {
         if (s->id == c->id) {
-            members_hand_over(c);
+            members_transfer_leader(c);
             return false;
         }
         return members_may_leave(c, s) &&

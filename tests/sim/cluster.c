@@ -293,11 +293,11 @@ static void cluster_run_seed(uint64_t seed, const struct world_options *options)
     printf(
         "ok seed=%" PRIu64 " nodes=%u flavour=%s transactions=%zu files=%zu acks=%" PRIu64
         " dumps=%" PRIu64 " writes=%" PRIu64
-        " purged=%zu elections=%u node_crashes=%u source_crashes=%u cuts=%u changes=%u switchovers=%u/%u moved=%u/%u faults=%u rots=%u refusals=%u installs=%u orders=%u configurations=%u wipes=%u old_machines=%u/%u/%u virtual_s=%" PRIu64
+        " purged=%zu elections=%u node_crashes=%u source_crashes=%u cuts=%u changes=%u transfers=%u/%u moved=%u/%u faults=%u rots=%u refusals=%u installs=%u orders=%u configurations=%u wipes=%u old_machines=%u/%u/%u virtual_s=%" PRIu64
         " events=%" PRIu64 " hash=%016" PRIx64 "\n",
         seed, w.n_nodes, flavour_name(w.history->flavour), w.history->n_txns, w.history->n_files,
         source_sim_acks(w.source), source_sim_dumps(w.source), w.writes, world_oldest(&w),
-        w.elections, w.node_crashes, w.source_crashes, w.cuts, w.changes, w.planned, w.switchovers,
+        w.elections, w.node_crashes, w.source_crashes, w.cuts, w.changes, w.planned, w.transfers,
         w.moved, w.moved + w.not_moved, w.faults, w.rots, w.refusals, w.installs, w.orders_given,
         w.configurations, w.wipes, w.moves_away, w.meetings, w.untold,
         (uint64_t)(sim_now(w.sim) / ENV_S), sim_events(w.sim), sim_hash(w.sim));

@@ -4,7 +4,7 @@
  *   nodes, the source, a replica.
  * - Partitions of each kind, also in one direction only. Connections that are reset.
  * - Slow disks, slow networks, and wall clocks that jump.
- * - Switchovers, and changes of roles.
+ * - Leader transfers, and changes of roles.
  *
  * Faults of disks are in cluster_disk.c. No message is delivered twice: members use streams, and
  * after a reconnect libraft itself repeats what is necessary. */
@@ -27,9 +27,9 @@ enum {
     /* the same for a leader that was cut off; its last messages may arrive late */
     SILENT_MS = 2400
 };
-/* FATES: number of cases in cluster_misfortune. SWITCHOVER_SECONDS: longest wait after each
+/* FATES: number of cases in cluster_misfortune. TRANSFER_SECONDS: longest wait after each
  * request. */
-enum { FATES = 24, SWITCHOVER_SECONDS = 3, SWITCHOVER_TRIES = 5 };
+enum { FATES = 24, TRANSFER_SECONDS = 3, TRANSFER_TRIES = 5 };
 
 enum sim_crash cluster_any_crash(struct world *w)
 {
@@ -416,7 +416,7 @@ static void kill_leader(struct world *w)
     }
 }
 
-/* ---- switchover ---- */
+/* ---- leader transfer ---- */
 
 static bool target_leads(struct world *w)
 {
@@ -424,8 +424,8 @@ static bool target_leads(struct world *w)
     return leader && leader->number == w->moved_to;
 }
 
-/* Checks the answer to a switchover. OK means that the node has been leader in a term that began
- * after the request. If the node has been stopped since then, we may have missed it. */
+/* Checks the answer to a leader transfer. OK means that the node has been leader in a term that
+ * began after the request. If the node has been stopped since then, we may have missed it. */
 void cluster_check_moved(void *arg, const char *error)
 {
     struct world *w = arg;
@@ -444,7 +444,7 @@ void cluster_check_moved(void *arg, const char *error)
     }
 }
 
-static void request_switchover(struct world *w)
+static void request_transfer(struct world *w)
 {
     w->moved_after = 0;
     for (unsigned i = 0; i < w->n_nodes; i++) {
@@ -459,30 +459,30 @@ static void request_switchover(struct world *w)
     admin_sim_start(w->mover);
 }
 
-/* The operator asks any node for a switchover. If the cluster is healthy (`planned`), the
- * switchover must succeed. That may take several requests, because a node becomes leader only if it
- * catches up in time. Otherwise a node may crash meanwhile. */
-static void try_switchover(struct world *w)
+/* The operator asks any node for a leader transfer. If the cluster is healthy (`planned`), the
+ * leader transfer must succeed. That may take several requests, because a node becomes leader only
+ * if it catches up in time. Otherwise a node may crash meanwhile. */
+static void try_transfer(struct world *w)
 {
     bool planned = rng_chance(w->rng, 50) && !w->members &&
                    world_until(w, nodes_are_level, 5 * ENV_S),
          moved = false;
     w->moved_to = (size_t)rng_below(w->rng, w->n_nodes);
-    w->switchovers++;
+    w->transfers++;
     snprintf(w->move, sizeof w->move, "ALTER CLUSTER LEADER %" PRIu64, w->nodes[w->moved_to].id);
-    for (unsigned i = 0; planned && i < SWITCHOVER_TRIES && !moved; i++) {
-        request_switchover(w);
-        moved = world_until(w, target_leads, SWITCHOVER_SECONDS * ENV_S);
+    for (unsigned i = 0; planned && i < TRANSFER_TRIES && !moved; i++) {
+        request_transfer(w);
+        moved = world_until(w, target_leads, TRANSFER_SECONDS * ENV_S);
     }
     w->planned += planned;
     if (planned && !moved) {
         sim_fail(
             w->sim,
             "node%zu was to take the lead, all was well, and it does not have it after %d tries",
-            w->moved_to + 1, SWITCHOVER_TRIES);
+            w->moved_to + 1, TRANSFER_TRIES);
     }
     if (!planned) {
-        request_switchover(w);
+        request_transfer(w);
         world_run(w, rng_between(w->rng, ENV_MS, 200 * ENV_MS));
         size_t i = rng_chance(w->rng, 50) ? w->moved_to : cluster_any_node(w);
         if (rng_chance(w->rng, 60)) {
@@ -605,7 +605,7 @@ void cluster_misfortune(struct world *w)
     case 13: crash_leader_inside_txn(w); break;
     case 14: kill_leader(w); break;
     case 15:
-    case 16: try_switchover(w); break;
+    case 16: try_transfer(w); break;
     case 17: cluster_bad_disk(w); break;
     case 18: cluster_rot(w); break;
     case 23:

@@ -98,8 +98,8 @@ struct world {
     unsigned orders_given, configurations /* committed changes of members */, wipes, moves_away,
         meetings, untold;
     uint64_t last_change;
-    /* Numbers of nodes: the leader that was cut off or killed last, and the node that a switchover
-     * is to make the leader. */
+    /* Numbers of nodes: the leader that was cut off or killed last, and the node that a leader
+     * transfer is to make the leader. */
     size_t deposed, moved_to;
     struct sim_host *db, *tool, *tool2, *node_hosts[WORLD_NODES], *apps[WORLD_REPLICAS];
     const char *targets[WORLD_NODES];
@@ -112,19 +112,19 @@ struct world {
     struct admin_sim *admin, *janitor;
     struct sim_host *janitor_host;
     struct rng purge_rng;
-    struct admin_sim *mover; /* the operator who asks for switchovers and changes of roles */
+    struct admin_sim *mover; /* the operator who asks for leader transfers and changes of roles */
     uint64_t demoted;        /* the member that has to become a voter again; 0: none */
     unsigned changes;
-    /* the highest term with a leader when the switchover was requested */
+    /* the highest term with a leader when the leader transfer was requested */
     uint64_t moved_after;
-    unsigned moved, not_moved; /* switchovers that were answered with OK; with an error */
+    unsigned moved, not_moved; /* leader transfers that were answered with OK; with an error */
     char move[64];
     const char *moves[2];
     struct ledger *ledger;
     uint64_t leaders[WORLD_TERMS];      /* id of the leader of each term */
     size_t leader_numbers[WORLD_TERMS]; /* number of its machine */
     uint64_t writes;                    /* to binlog files */
-    unsigned elections, node_crashes, source_crashes, cuts, checks, switchovers, planned, faults,
+    unsigned elections, node_crashes, source_crashes, cuts, checks, transfers, planned, faults,
         rots, refusals, installs;
 };
 

@@ -342,7 +342,7 @@ static bool ask(size_t asked, const char *statement)
     return in_time;
 }
 
-static bool switchover(size_t asked, size_t to)
+static bool transfer(size_t asked, size_t to)
 {
     char statement[64];
     snprintf(statement, sizeof statement, "ALTER CLUSTER LEADER %zu", to + 1);
@@ -351,12 +351,12 @@ static bool switchover(size_t asked, size_t to)
 
 static void lead_is_moved(size_t asked, size_t to)
 {
-    UNIT_TRUE(switchover(asked, to));
+    UNIT_TRUE(transfer(asked, to));
     UNIT_STR(answer.error, "");
     UNIT_UINT(answer.leader, to + 1);
 }
 
-static void switchover_answers_when_the_lead_has_moved(void)
+static void transfer_answers_when_the_lead_has_moved(void)
 {
     for (uint64_t seed = unit_seed(); seed < unit_seed() + SEEDS; seed++) {
         struct world_node *leader = lead(seed);
@@ -367,29 +367,29 @@ static void switchover_answers_when_the_lead_has_moved(void)
     }
 }
 
-static void switchover_says_that_the_lead_did_not_move(void)
+static void transfer_says_that_the_lead_did_not_move(void)
 {
     struct world_node *leader = lead(unit_seed());
     size_t to = other(leader), from = leader->number;
     cut_off(from, to); /* no node has noticed yet */
-    UNIT_TRUE(switchover(from, to));
+    UNIT_TRUE(transfer(from, to));
     UNIT_TRUE(strstr(answer.error, "the leader did not change") != NULL);
     UNIT_UINT(answer.leader, from + 1);
     UNIT_TRUE(cluster_leading(leader->cluster));
     end();
 }
 
-static void switchover_to_who_is_not_there_is_refused(void)
+static void transfer_to_who_is_not_there_is_refused(void)
 {
     struct world_node *leader = lead(unit_seed());
     size_t to = other(leader), from = leader->number;
     sim_crash(w.node_hosts[to], SIM_KILL);
     world_run(&w, 100 * ENV_MS);
-    UNIT_TRUE(switchover((from + 2) % 3, to));
+    UNIT_TRUE(transfer((from + 2) % 3, to));
     UNIT_TRUE(strstr(answer.error, "cannot lead now") != NULL);
-    UNIT_TRUE(switchover(from, from));
+    UNIT_TRUE(transfer(from, from));
     UNIT_TRUE(strstr(answer.error, "is already the leader") != NULL);
-    UNIT_TRUE(switchover(from, 6));
+    UNIT_TRUE(transfer(from, 6));
     UNIT_TRUE(strstr(answer.error, "cannot lead now") != NULL);
     UNIT_TRUE(cluster_leading(leader->cluster));
     end();
@@ -1150,9 +1150,9 @@ UNIT_MAIN("lead", UNIT_TEST(a_killed_leader_is_replaced_at_once),
           UNIT_TEST(a_node_whose_raft_has_stopped_ends_and_the_others_go_on),
           UNIT_TEST(followers_hear_of_a_commit_at_once),
           UNIT_TEST(a_read_waits_for_what_was_committed_before),
-          UNIT_TEST(switchover_answers_when_the_lead_has_moved),
-          UNIT_TEST(switchover_says_that_the_lead_did_not_move),
-          UNIT_TEST(switchover_to_who_is_not_there_is_refused),
+          UNIT_TEST(transfer_answers_when_the_lead_has_moved),
+          UNIT_TEST(transfer_says_that_the_lead_did_not_move),
+          UNIT_TEST(transfer_to_who_is_not_there_is_refused),
           UNIT_TEST(a_change_waits_for_the_first_entry_of_its_term),
           UNIT_TEST(a_formed_cluster_admits_its_members_only),
           UNIT_TEST(a_member_cannot_claim_roles_for_a_client),
