@@ -7,9 +7,6 @@
  * the accounts. New views and new settings are passed on from a message on the loop, not inside
  * Raft's state machine. So many log entries that are applied in a row cause only one new view.
  *
- * This file also writes the note about this node's problems. The note is part of the report that
- * this node sends the other members every second, so that the status on each member shows it.
- *
  * A node ends in this order: link to the source, clients, cluster. */
 #include "node/daemon.h"
 
@@ -17,6 +14,7 @@
 #include "node/admin/control.h"
 #include "node/admin/errant.h"
 #include "node/admin/forward.h"
+#include "node/admin/problems.h"
 #include "node/admin/retention.h"
 #include "node/certificate.h"
 #include "node/member_tls.h"
@@ -42,13 +40,8 @@ enum {
     TRANSFER_LOOK_MS = 5, /* milliseconds between two checks whether another node leads */
     /* seconds after the start until clients from the network are admitted, unless this node leads
      * earlier */
-    PATIENCE_S = 2,
-    DISK_CHECK_S = 10 /* seconds between two looks at the free space of the disk */
+    PATIENCE_S = 2
 };
-
-/* The disk counts as almost full if less than a tenth of it is free, and less than this many
- * bytes. */
-#define LITTLE_ROOM (20ull << 30)
 
 struct daemon {
     struct env *loop;
@@ -73,9 +66,6 @@ struct daemon {
     uint64_t transfer_until;
     /* fires PATIENCE_S after the start, and admits clients from the network */
     struct env_timer patience;
-    /* when the free space of the disk was checked; the free bytes plus 1 if the disk is almost
-     * full, else 0 */
-    uint64_t disk_checked_at, little_left;
     bool view_stale, settings_changed;
     bool leading;
     bool gtids_off; /* the value of view.gtids_off that the workers were last sent */
@@ -306,50 +296,6 @@ static void cluster_need(void *owner, struct cluster_need *need)
     }
 }
 
-static void check_disk(struct daemon *d)
-{
-    uint64_t now = env_now(d->loop), left, all;
-    if (d->disk_checked_at && now - d->disk_checked_at < DISK_CHECK_S * ENV_S) {
-        return;
-    }
-    bool little = env_room(d->loop, d->config->data_dir, &left, &all) && left < all / 10 &&
-                  left < LITTLE_ROOM;
-    if (little && !d->little_left) {
-        env_log(d->loop, ENV_WARN, "node: the disk of %s is almost full: %llu MiB are left",
-                d->config->data_dir, (unsigned long long)(left >> 20));
-    }
-    d->disk_checked_at = now;
-    d->little_left = little ? left + 1 : 0;
-}
-
-/* Writes a problem of this node that operators must see on every node. Without a problem the text
- * is "". */
-static void cluster_note(void *owner, char *text, size_t size)
-{
-    struct daemon *d = owner;
-    char more[48] = "";
-    const struct store_damage *damages;
-    size_t n = d->cluster && !d->stopping ? store_damages(cluster_store(d->cluster), &damages) : 0;
-    text[0] = '\0';
-    if (n > 1) {
-        snprintf(more, sizeof more, " (and %zu more)", n - 1);
-    }
-    if (n > 0) {
-        snprintf(text, size,
-                 "binlog file %.80s of era %llu is damaged%s; run: holdfast member replace %llu",
-                 damages[0].name, (unsigned long long)damages[0].era, more,
-                 (unsigned long long)d->config->id);
-        return;
-    }
-    check_disk(d);
-    if (d->little_left) {
-        snprintf(
-            text, size,
-            "its disk is almost full: %llu MiB are left. Make room on all nodes with holdfast log purge --before 7d, or enlarge it",
-            (unsigned long long)(d->little_left >> 20));
-    }
-}
-
 static enum cluster_reach cluster_reaches(void *owner)
 {
     const struct daemon *d = owner;
@@ -365,7 +311,6 @@ static const struct cluster_handler cluster_handler = {.leading = cluster_is_lea
                                                        .restored = cluster_was_restored,
                                                        .refused = cluster_refused,
                                                        .asked = cluster_asked,
-                                                       .note = cluster_note,
                                                        .need = cluster_need,
                                                        .reach = cluster_reaches};
 
@@ -489,6 +434,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     d->control.forward = forward_new(&d->control);
     d->retention = retention_new(&d->control);
     d->control.errant = errant_new(&d->control);
+    d->control.problems = problems_new(&d->control);
     struct view *view = new_view(d);
     serve_hold(d->listener);
     rv = control_serve(&d->control, cluster_store(d->cluster), view, &d->listener, em);
@@ -537,6 +483,11 @@ struct cluster *daemon_cluster(struct daemon *d)
     return d->cluster;
 }
 
+struct control *daemon_control(struct daemon *d)
+{
+    return &d->control;
+}
+
 struct failover *daemon_failover(struct daemon *d)
 {
     return d->control.failover;
@@ -580,6 +531,8 @@ static void stop_parts(struct daemon *d)
     source_stop(d->source);
     lag_free(d->control.lag);
     d->control.lag = NULL;
+    problems_free(d->control.problems);
+    d->control.problems = NULL;
     control_close(&d->control);
     forward_close(d->control.forward);
     serve_close(d->serve, serve_closed, d);

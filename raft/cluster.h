@@ -70,8 +70,9 @@ struct cluster_member_info {
     char version[64];
     uint32_t level;
     uint64_t term, applied, stored, leader_id;
-    /* what the member says about its problems, or about files that it fetches; "": nothing */
-    char note[256];
+    /* bytes of missing binlog files that the member has fetched, and has to fetch in all; 0: it
+     * fetches nothing */
+    uint64_t fetched, to_fetch;
     struct cluster_need need;
     /* Each poll and each read begins a round of reports, which has a number
      * (raft/cluster_report.c). `round` is the newest number that the member has sent us. `answered`
@@ -136,9 +137,6 @@ struct cluster_handler {
     /* Another member has called cluster_ask, in most cases because this node leads. Answer with
      * cluster_answer, now or later. May be NULL. */
     void (*asked)(void *owner, uint64_t from, uint64_t ticket, struct cur *body);
-    /* Writes the problems of this node, as a text for the other members (cluster_member_info.note).
-     * May be NULL. */
-    void (*note)(void *owner, char *text, size_t size);
     /* Fills in the oldest binlog file that the replicas of this node need. May be NULL. */
     void (*need)(void *owner, struct cluster_need *need);
     /* Can this node reach the source? May be NULL. */

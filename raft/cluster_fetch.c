@@ -209,12 +209,12 @@ int cluster_fetch_resume(struct cluster *c, const char *data_dir, struct errmsg 
     return rv;
 }
 
-void cluster_fetch_note(const struct cluster *c, char *text, size_t size)
+void cluster_fetch_report(const struct cluster *c, struct cluster_member_info *report)
 {
     struct fetch_progress p = c->fetch ? fetch_progress(c->fetch)
                                        : (struct fetch_progress){.active = false};
-    if (p.active && !text[0]) {
-        snprintf(text, size, "fetching missing files: %llu of %llu MiB",
-                 (unsigned long long)(p.done >> 20), (unsigned long long)(p.of >> 20));
+    if (p.active) {
+        report->fetched = p.done;
+        report->to_fetch = p.of;
     }
 }

@@ -173,9 +173,8 @@ void cluster_fetch_heard(struct cluster *c, uint64_t from, enum message_kind kin
                          struct cur *body);
 /* Called from inside libraft, when it has restored the state machine from a snapshot. */
 void cluster_fetch_restored(struct cluster *c);
-/* While files are being fetched, writes the progress to `text`, unless `text` is filled in
- * already. */
-void cluster_fetch_note(const struct cluster *c, char *text, size_t size);
+/* Fills in how far this node is with fetching missing files. */
+void cluster_fetch_report(const struct cluster *c, struct cluster_member_info *report);
 
 /* cluster_info.c */
 /* Member `i` of libraft's configuration; while there is none yet, of the list with which the

@@ -1,5 +1,5 @@
 /* cluster_report.c: the reports that members send each other every second: how far their logs are,
- * and their problems.
+ * and whether they reach the source.
  *
  * Some callers wait for new reports: for decisions that must not depend on reports that are a
  * second old (cluster_poll), and for answers that contain everything that was committed before the
@@ -63,7 +63,8 @@ static const struct cluster_member_info *cluster_last_report(const struct cluste
 /* clang-format off */
 #define F(type, name) FIELD(type, struct cluster_member_info, name)
 static const struct field report_fields[] = {
-    F(u32, level), F(text, version), F(u64, term), F(u64, applied), F(u64, stored), F(u64, leader_id), F(text, note),
+    F(u32, level), F(text, version), F(u64, term), F(u64, applied), F(u64, stored), F(u64, leader_id),
+    F(u64, fetched), F(u64, to_fetch),
     F(u64, need.era), F(text, need.name), F(u8, need.cause), F(text, need.who), F(u32, need.up_s),
     F(u8, reach), F(u64, round), F(u64, answered), F(text, address)};
 #undef F
@@ -79,10 +80,7 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
                                       .stored = core_stored(c->core),
                                       .leader_id = cluster_leader(c)};
     snprintf(r->version, sizeof r->version, "%s", c->version);
-    if (c->handler->note) {
-        c->handler->note(c->owner, r->note, sizeof r->note);
-    }
-    cluster_fetch_note(c, r->note, sizeof r->note);
+    cluster_fetch_report(c, r);
     if (c->handler->reach) {
         r->reach = c->handler->reach(c->owner);
     }

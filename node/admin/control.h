@@ -16,6 +16,7 @@ struct monitor;
 struct failover;
 struct forward;
 struct errant;
+struct problems;
 struct source_tables;
 
 /* Everything that statements need; filled in by the daemon. */
@@ -32,6 +33,7 @@ struct control {
      * is accepted */
     struct source_tables *tables;
     struct lag *lag;
+    struct problems *problems;
     uint64_t started_wall;   /* start of this process, microseconds since 1970 */
     const char *server_uuid; /* of this node */
     uint32_t server_id;

@@ -161,7 +161,7 @@ static void put_alarm(const struct judge_run *c, struct entry_alarm *e)
     }
     snprintf(
         e->alarm.text, sizeof e->alarm.text,
-        "it has %stransaction%s that neither the cluster nor its source has (%s), and is %s as a replica. To see what they contain: holdfast source check HOST, with the address of that server",
+        "it has %stransaction%s that neither the cluster nor its source has (%s), and is %s as a replica",
         count, n == 1 ? "" : "s", some, c->refused ? "refused" : "served");
 }
 

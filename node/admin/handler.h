@@ -138,6 +138,10 @@ bool sql_read_time(const char *text, uint32_t *time);
 /* Writes a time in microseconds since 1970 as 2026-11-21T03:12:07Z, or "" for 0. */
 void sql_time_text(uint64_t wall, char text[SQL_TIME_SIZE]);
 
+/* Asks the other members whether a client that this node has refused reads from one of them now.
+ * Such a client is no longer listed as refused (sql_replicas.c). */
+void replicas_forget_refused(struct control *control);
+
 /* Makes the rows of SHOW STATUS. */
 struct table *sql_status_table(struct sql_call *call);
 
@@ -153,7 +157,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(show_grants) X(show_users) X(show_settings) X(purge_logs) X(show_create_user) \
     X(set_password) X(rename_user) X(flush_logs) X(kill) X(change_source) X(run_replica) X(reset_replica) X(create_user) X(alter_user) X(drop_user) X(grant) X(revoke) \
     X(check_source) X(release_source) X(check_logs) X(show_all_logs) X(show_events) \
-    X(show_alarms) X(acknowledge_alarm) X(transfer_leader) X(flush_status) \
+    X(show_problems) X(show_alarms) X(acknowledge_alarm) X(transfer_leader) X(flush_status) \
     X(change_member) X(show_handovers) X(show_master) X(alter_handover) X(check_login) X(start_drill) \
     X(show_writable) X(alter_writable)
 /* clang-format on */

@@ -219,8 +219,9 @@ bool purge_alarm(const struct control *control, const struct purge_plan *plan,
     snprintf(e->alarm.source, sizeof e->alarm.source, "%s", plan->replica);
     snprintf(
         e->alarm.text, sizeof e->alarm.text,
-        "%llu MiB of binlog files that are due to be purged stay on each node, because this replica has not read them. Let it catch up; or stop it, and give it up: holdfast log purge --to %.80s --force",
-        (unsigned long long)(held >> 20), stays.name);
+        "%llu MiB of binlog files that are due to be purged stay on each node, because this replica has not read them",
+        (unsigned long long)(held >> 20));
+    snprintf(e->alarm.from, sizeof e->alarm.from, "%s", stays.name);
     return true;
 }
 

@@ -1,9 +1,8 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
 #include "node/admin/handler.h"
-#include "node/monitor/quorum.h"
 
 static void put_member(struct table *table, const struct cluster_member_info *m,
-                       uint64_t leader_applied, bool shut_out)
+                       uint64_t leader_applied)
 {
     static const char *const roles[] = {[CLUSTER_VOTER] = "voter",
                                         [CLUSTER_STANDBY] = "standby",
@@ -11,8 +10,6 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
                                         [CLUSTER_INVITED] = "none yet"};
     static const char *const goals[] = {
         "", [MEMBER_VOTER] = "voter", [MEMBER_STANDBY] = "standby", [MEMBER_GONE] = "removed"};
-    static const char login[] =
-        "it cannot log in to the source; holdfast source protect creates the account for it there";
     TABLE_ROW(table, m->id, m->address, roles[m->role],
               m->role == CLUSTER_INVITED ? "awaited"
               : m->leader                ? "leader"
@@ -29,11 +26,14 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
     } else {
         table_text(table, NULL);
     }
-    /* the member's problem, or what it waits for */
-    table_text(table, m->wait[0]                ? m->wait
-                      : !m->up                  ? m->trouble
-                      : m->note[0] || !shut_out ? m->note
-                                                : login);
+    /* what the member waits for, or why it is unreachable */
+    if (!m->wait[0] && m->up && m->to_fetch) {
+        table_printf(table, "fetching missing files: %llu of %llu MiB",
+                     (unsigned long long)(m->fetched >> 20),
+                     (unsigned long long)(m->to_fetch >> 20));
+    } else {
+        table_text(table, m->wait[0] ? m->wait : m->up ? "" : m->trouble);
+    }
     table_text(table, goals[m->goal]);
 }
 
@@ -48,7 +48,7 @@ void sql_show_members(struct sql_call *call)
         leader_applied = infos[i].leader && infos[i].reported ? infos[i].applied : leader_applied;
     }
     for (size_t i = 0; i < n; i++) {
-        put_member(table, &infos[i], leader_applied, quorum_is_shut_out(infos, n, i));
+        put_member(table, &infos[i], leader_applied);
     }
     reply_rows(call->reply, table);
 }

@@ -248,9 +248,11 @@ void sql_start_drill(struct sql_call *call)
     if (!sql_expect_end(call)) {
         return;
     }
-    const char *obstacle = failover_obstacle(call->control->failover);
-    if (obstacle) {
-        sql_fail(call, "a failover would not be possible: %s", obstacle);
+    struct failover_obstacle obstacle = failover_obstacle(call->control->failover);
+    if (obstacle.text) {
+        sql_fail(call, "a failover would not be possible: %s. %s%s%s", obstacle.text,
+                 obstacle.action, obstacle.command ? ": " : "",
+                 obstacle.command ? obstacle.command : "");
     } else if (!failover_ask_drill(call->control->failover, dry)) {
         sql_fail_as(call, ADMIN_BUSY, "another drill is running");
     } else {

@@ -3,6 +3,7 @@
  * the text format of Prometheus. Most metrics are variables of SHOW STATUS; status_variables.h says
  * which, and what they mean. */
 #include "node/admin/handler.h"
+#include "node/admin/problems.h"
 #include "protocol/admin/status_variables.h"
 #include "node/monitor/lag.h"
 #include "node/source/source.h"
@@ -44,6 +45,7 @@ static const struct metric metrics[] = {STATUS_VARIABLES(VARIABLE) STATUS_METRIC
 struct metric_rows {
     const struct control *control;
     struct table *table, *status;
+    const struct problem_list *problems;
     const struct metric *metric;
     size_t n; /* number of replicas that have a row so far */
 };
@@ -56,7 +58,7 @@ __attribute__((format(printf, 3, 4))) static void begin_sample(const struct metr
 {
     const char *name = r->metric->name;
     size_t n = strcspn(name, "{");
-    char family[128], labels[160];
+    char family[128], labels[1024];
     va_list ap;
     va_start(ap, fmt);
     vsnprintf(labels, sizeof labels, fmt, ap);
@@ -102,14 +104,54 @@ static void put_build_info(struct metric_rows *r)
     table_number(r->table, 1);
 }
 
-static void put_open_alarms(struct metric_rows *r)
+static void put_label_value(struct buf *b, const char *text)
 {
-    const struct state *state = cluster_state(r->control->cluster);
-#define KIND(name, number, text) \
-    begin_sample(r, NULL, "{kind=\"%s\"}", text); \
-    table_number(r->table, state_alarm_open(state, ALARM_##name) != NULL);
-    ALARM_KINDS(KIND)
-#undef KIND
+    /* A subject may contain a name that a client has chosen. Prometheus drops all metrics of the
+     * node if one label is not valid UTF-8. */
+    for (; *text; text++) {
+        if (*text == '"' || *text == '\\') {
+            buf_u8(b, '\\');
+        }
+        buf_u8(b, *text >= ' ' && *text <= '~' ? (uint8_t)*text : '?');
+    }
+}
+
+/* Problems with the same labels, such as two loss windows, share a sample that counts them. */
+static void put_problem(struct metric_rows *r)
+{
+    enum { LABELS_MAX = 1 << 20 };
+    LOCAL_BUF(labels, LABELS_MAX); /* those of each problem, each ended by a NUL */
+    for (const struct problem *p = r->problems->first; p; p = p->next) {
+        buf_printf(&labels, "{kind=\"%s\",severity=\"%s\",subject=\"",
+                   PROBLEM_KIND_ROWS[p->kind].name, problem_severity(p->kind));
+        put_label_value(&labels, p->subject);
+        buf_bytes(&labels, "\"}", sizeof "\"}");
+    }
+    const char *first = buf_cstr(&labels), *end = first + labels.len;
+    for (const char *at = first; !labels.err && at < end; at += strlen(at) + 1) {
+        size_t before = 0, same = 0;
+        for (const char *other = first; other < end; other += strlen(other) + 1) {
+            before += other < at && !strcmp(other, at);
+            same += !strcmp(other, at);
+        }
+        if (!before) {
+            begin_sample(r, NULL, "%s", at);
+            table_number(r->table, same);
+        }
+    }
+}
+
+static void put_problems(struct metric_rows *r)
+{
+    static const char *const severities[] = {SEVERITY_CRITICAL, SEVERITY_WARNING};
+    for (size_t i = 0; i < 2; i++) {
+        size_t n = 0;
+        for (const struct problem *p = r->problems->first; p; p = p->next) {
+            n += !strcmp(problem_severity(p->kind), severities[i]);
+        }
+        begin_sample(r, NULL, "{severity=\"%s\"}", severities[i]);
+        table_number(r->table, n);
+    }
 }
 
 /* A node always reaches itself, so there is no row for this node. */
@@ -202,7 +244,10 @@ static void put_log_write_duration_seconds(struct metric_rows *r)
 
 void sql_show_metrics(struct sql_call *call)
 {
+    LOCAL_PROBLEMS(problems);
+    problems_find(call->control, &problems);
     struct metric_rows r = {.control = call->control,
+                            .problems = &problems,
                             .table = table_of("Metric Type Help Sample Value"),
                             .status = sql_status_table(call)};
     const struct cluster *cluster = call->control->cluster;

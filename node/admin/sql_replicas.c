@@ -6,40 +6,25 @@
  * Failure modes: a member that does not answer in time causes a warning. If a replica has left one
  * node and reads from another one now, only its row at the new node is shown. The same holds for a
  * client that was refused at one node and logged in at another. */
+#include "node/admin/gather.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/monitor/lag.h"
 
-#include "protocol/base/mem.h"
-
+#include <stdlib.h>
 #include <string.h>
 
-static const char COLUMNS[] = "#Node ~Server_id Address Account State File #Position #Behind_bytes "
-                              "#Behind_seconds Since Host UUID";
+static const char COLUMNS[] = "#Node ~Server_id Address Account State File #Position #Lag_bytes "
+                              "#Lag_seconds Since Host UUID";
 
 enum {
-    COLUMN_SERVER_ID = 1,
+    COLUMN_NODE,
+    COLUMN_SERVER_ID,
     COLUMN_ADDRESS,
     COLUMN_ACCOUNT,
     COLUMN_STATE,
     COLUMN_SINCE = 9,
-    COLUMN_UUID = 11,
-    N_COLUMNS
-};
-
-enum { QUESTION_MAX = 4096 }; /* maximum size of a question to another member, bytes */
-
-/* One statement that waits for the members' answers. */
-struct replica_gathering {
-    struct sql_request *request;
-    struct table *all;
-    unsigned waits; /* number of members that have not answered yet */
-};
-
-/* a member that was asked */
-struct asked_member {
-    struct replica_gathering *gathering;
-    uint64_t id;
+    COLUMN_UUID = 11
 };
 
 /* ---- the replicas of this node ---- */
@@ -102,16 +87,9 @@ static struct table *list_local_replicas(const struct control *control)
 
 /* ---- the replicas of all nodes ---- */
 
-static const char *cell_text(const struct table *t, size_t row, size_t column)
-{
-    size_t n;
-    const char *text = table_cell(t, row, column, &n);
-    return text ? text : "";
-}
-
 static bool has_state(const struct table *t, size_t row, const char *state)
 {
-    return !strcmp(cell_text(t, row, COLUMN_STATE), state);
+    return !strcmp(table_cell_text(t, row, COLUMN_STATE), state);
 }
 
 static bool is_connected(const struct table *t, size_t row)
@@ -123,15 +101,17 @@ static bool is_connected(const struct table *t, size_t row)
  * row has a port, and the address in this row has none. */
 static bool has_logged_in_elsewhere(const struct table *t, size_t row)
 {
-    const char *host = cell_text(t, row, COLUMN_ADDRESS), *since = cell_text(t, row, COLUMN_SINCE);
+    const char *host = table_cell_text(t, row, COLUMN_ADDRESS),
+               *since = table_cell_text(t, row, COLUMN_SINCE);
     for (size_t i = 0; i < table_rows(t); i++) {
         /* an IPv6 address has brackets: [::1]:3306 */
-        const char *address = cell_text(t, i, COLUMN_ADDRESS) +
-                              (cell_text(t, i, COLUMN_ADDRESS)[0] == '[');
+        const char *address = table_cell_text(t, i, COLUMN_ADDRESS) +
+                              (table_cell_text(t, i, COLUMN_ADDRESS)[0] == '[');
         bool same = !strncmp(address, host, strlen(host)) && strchr("]:", address[strlen(host)]);
         if (is_connected(t, i) && same &&
-            !strcmp(cell_text(t, i, COLUMN_ACCOUNT), cell_text(t, row, COLUMN_ACCOUNT)) &&
-            strcmp(cell_text(t, i, COLUMN_SINCE), since) >= 0) {
+            !strcmp(table_cell_text(t, i, COLUMN_ACCOUNT),
+                    table_cell_text(t, row, COLUMN_ACCOUNT)) &&
+            strcmp(table_cell_text(t, i, COLUMN_SINCE), since) >= 0) {
             return true;
         }
     }
@@ -140,30 +120,14 @@ static bool has_logged_in_elsewhere(const struct table *t, size_t row)
 
 static bool is_connected_elsewhere(const struct table *t, size_t row)
 {
-    bool has_uuid = cell_text(t, row, COLUMN_UUID)[0];
+    bool has_uuid = table_cell_text(t, row, COLUMN_UUID)[0];
     size_t by = has_uuid ? COLUMN_UUID : COLUMN_SERVER_ID;
     for (size_t i = 0; i < table_rows(t); i++) {
-        if (is_connected(t, i) && !strcmp(cell_text(t, i, by), cell_text(t, row, by))) {
+        if (is_connected(t, i) && !strcmp(table_cell_text(t, i, by), table_cell_text(t, row, by))) {
             return true;
         }
     }
     return false;
-}
-
-static void copy_rows(struct table *to, const struct table *from,
-                      bool (*leave_out)(const struct table *t, size_t row))
-{
-    for (size_t row = 0; row < table_rows(from); row++) {
-        if (leave_out && leave_out(from, row)) {
-            continue;
-        }
-        table_begin_row(to);
-        for (size_t i = 0; i < N_COLUMNS; i++) {
-            size_t n = 0;
-            const char *text = table_cell(from, row, i, &n);
-            table_bytes(to, text, n);
-        }
-    }
 }
 
 static bool is_superseded(const struct table *t, size_t row)
@@ -173,68 +137,59 @@ static bool is_superseded(const struct table *t, size_t row)
                : has_state(t, row, STATE_GONE) && is_connected_elsewhere(t, row);
 }
 
-static void finish_gathering(struct replica_gathering *g)
-{
-    struct table *shown = table_of(COLUMNS);
-    copy_rows(shown, g->all, is_superseded);
-    table_free(g->all);
-    reply_rows(&g->request->reply, shown);
-    control_reply(g->request);
-    mem_free(g);
-}
+static const char ASK_LOCAL[] = "SHOW CLUSTER REPLICAS LOCAL";
 
-static void member_replied(void *arg, int status, struct cur *answer)
+static void replicas_gathered(void *arg, const struct gathered *all)
 {
-    struct asked_member *m = arg;
-    struct replica_gathering *g = m->gathering;
-    struct reply reply = {.kind = REPLY_OK};
-    uint64_t index;
-    if (status || !reply_read(answer, &reply, &index)) {
-        reply_fail(&reply, "%s", status ? err_text(status) : "its answer is invalid");
+    struct sql_request *request = arg;
+    struct table *shown = table_of(COLUMNS);
+    for (size_t row = 0; row < table_rows(all->rows); row++) {
+        if (!is_superseded(all->rows, row)) {
+            table_copy_row(shown, all->rows, row);
+        }
     }
-    if (reply.kind == REPLY_ROWS && table_columns(reply.table) == N_COLUMNS) {
-        copy_rows(g->all, reply.table, NULL);
-    } else {
-        reply_note(&g->request->reply, "Warning", ADMIN_MEMBER_SILENT,
-                   "cannot list the replicas of node %llu: %s", (unsigned long long)m->id,
-                   reply.kind == REPLY_ERROR ? reply.message : "it runs another version");
-    }
-    reply_free(&reply);
-    mem_free(m);
-    if (--g->waits == 0) {
-        finish_gathering(g);
-    }
+    gather_warn(all, "replicas", &request->reply);
+    reply_rows(&request->reply, shown);
+    control_reply(request);
 }
 
 void sql_show_cluster_replicas(struct sql_call *call)
 {
-    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
-    struct control *control = call->control;
     bool local = sql_take_word(call, "LOCAL");
     if (!sql_expect_end(call)) {
         return;
     }
+    struct table *own = list_local_replicas(call->control);
     if (local) {
-        reply_rows(call->reply, list_local_replicas(control));
+        reply_rows(call->reply, own);
         return;
     }
-    struct replica_gathering *g = MEM_NEW(struct replica_gathering, .request = call->request,
-                                          .all = list_local_replicas(control), .waits = 1);
     call->later = true;
-    LOCAL_BUF(question, QUESTION_MAX);
-    buf_u8(&question, CONTROL_STATEMENT);
-    buf_lenenc_str(&question, "SHOW CLUSTER REPLICAS LOCAL");
-    sql_session_put(call->session, &question);
-    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    for (size_t i = 0; i < n; i++) {
-        if (infos[i].self || infos[i].role == CLUSTER_INVITED) {
-            continue;
+    gather_rows(call->control, call->session, ASK_LOCAL, own, replicas_gathered, call->request);
+}
+
+/* ---- refused clients that have gone to another node ---- */
+
+static void replicas_gathered_to_forget(void *arg, const struct gathered *all)
+{
+    const struct control *control = arg;
+    const struct table *t = all->rows;
+    for (size_t row = 0; !control->closing && row < table_rows(t); row++) {
+        bool own = strtoull(table_cell_text(t, row, COLUMN_NODE), NULL, 10) ==
+                   cluster_id(control->cluster);
+        if (own && has_state(t, row, "refused") && has_logged_in_elsewhere(t, row)) {
+            serve_forget_refused(control->serve, table_cell_text(t, row, COLUMN_ACCOUNT),
+                                 table_cell_text(t, row, COLUMN_ADDRESS));
         }
-        struct asked_member *m = MEM_NEW(struct asked_member, .gathering = g, .id = infos[i].id);
-        g->waits++;
-        cluster_ask(control->cluster, infos[i].id, &question, member_replied, m);
     }
-    if (--g->waits == 0) {
-        finish_gathering(g);
+}
+
+void replicas_forget_refused(struct control *control)
+{
+    const struct sql_session node = {.by_socket = true, .roles = ROLE_MONITOR};
+    size_t at = 0;
+    if (refused_next(serve_refused(control->serve), &at, env_wall(control->loop))) {
+        gather_rows(control, &node, ASK_LOCAL, list_local_replicas(control),
+                    replicas_gathered_to_forget, control);
     }
 }

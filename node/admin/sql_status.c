@@ -2,13 +2,12 @@
  * variable is the verdict on whether commits are protected. Everything runs on the loop. */
 #include "build.h"
 #include "node/admin/handler.h"
+#include "node/admin/problems.h"
 #include "protocol/admin/status_variables.h"
 #include "node/serve/serve.h"
 #include "node/monitor/failover.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
-#include "node/monitor/quorum.h"
-#include "node/monitor/verdict.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,36 +56,13 @@ static void put_time(struct table *t, const char *name, uint64_t wall)
 
 /* ---- protection ---- */
 
-/* How long does the source wait for an ACK? False: the source has not told its timeout. */
-static bool semi_sync_timeout(const struct status_facts *f, uint64_t *seconds)
-{
-    const struct checks *checks = f->report.checks;
-    for (size_t i = 0; i < checks->n; i++) {
-        const struct check_result *c = &checks->results[i];
-        if (!strcmp(c->name, "timeout") && c->state != CHECK_UNKNOWN) {
-            *seconds = strtoull(c->value, NULL, 10) / 1000;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Warns of a short semi-sync timeout: an election or a restart takes longer. A long timeout was
- * somebody's choice, so there is no warning. */
 static void put_weakness(const struct status_facts *f, struct table *t)
 {
-    enum { SHORT_S = 10 };
-    char text[1024];
-    uint64_t seconds;
-    quorum_weakness(f->control->cluster, text, sizeof text);
-    if (semi_sync_timeout(f, &seconds) && seconds < SHORT_S) {
-        table_printf(
-            t,
-            "%s%scommits go on without protection when no ACK arrives for %llu s; to prevent that: holdfast source protect",
-            text, text[0] ? "; " : "", (unsigned long long)seconds);
-    } else {
-        table_text(t, text);
-    }
+    char text[2048];
+    LOCAL_PROBLEMS(list);
+    problems_find_of_cluster(f->control, &list);
+    problem_list_join(&list, EFFECT_WEAKENED, text, sizeof text);
+    table_text(t, text);
 }
 
 static void put_protection(const struct status_facts *f, struct table *t)
@@ -164,7 +140,7 @@ static void put_checks(const struct checks *checks, struct table *t)
 static void put_timeout(const struct status_facts *f, struct table *t)
 {
     uint64_t seconds = 0;
-    bool known = semi_sync_timeout(f, &seconds);
+    bool known = checks_timeout(f->report.checks, &seconds);
     if (known && seconds >= UINT32_MAX / 1000) {
         TABLE_ROW(t, NAME(source_timeout), STATUS_TIMEOUT_NEVER);
     } else {
@@ -176,8 +152,6 @@ static void put_source(const struct status_facts *f, struct table *t)
 {
     const struct source_status *source = &f->source;
     bool set = f->state->has_source;
-    char alarm[1024] = "";
-    verdict_source_alarm(source, &f->report, alarm, sizeof alarm);
     TABLE_ROW(t, NAME(source), set && source->addr.host[0] ? source->address : "");
     TABLE_ROW(t, NAME(source_phase), SOURCE_PHASE_NAMES[source->phase]);
     TABLE_ROW(t, NAME(source_error), source->error);
@@ -197,18 +171,13 @@ static void put_source(const struct status_facts *f, struct table *t)
     put_timeout(f, t);
     uint64_t stalled = source->stalled / ENV_S, hanging = f->report.hanging_s;
     TABLE_ROW(t, NAME(source_waits), stalled > hanging ? stalled : hanging); /* seconds */
-    TABLE_ROW(t, NAME(source_alarm), alarm);
 }
 
 /* ---- changes of the master ---- */
 
 static void put_newest_handover(const struct status_facts *f, struct table *t)
 {
-    /* seconds after the start of a handover; then status warns if the [failover] command has not
-     * succeeded */
-    enum { TELL_S = 60 };
-    const struct handover *h = handover_newest(f->state), *untold = handover_untold(f->state);
-    const struct control *control = f->control;
+    const struct handover *h = handover_newest(f->state);
     char from[MEMBER_ADDRESS_SIZE] = "", to[MEMBER_ADDRESS_SIZE] = "";
     if (h) {
         handover_address(h->from_host, h->from_port, from);
@@ -220,15 +189,6 @@ static void put_newest_handover(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(change_from), from);
     TABLE_ROW(t, NAME(change_to), to);
     put_time(t, NAME(change_since), h ? h->since : 0);
-    TABLE_ROW(
-        t, NAME(change_alarm),
-        !cluster_leading(control->cluster) ? ""
-        : handover_unfinished(f->state) && failover_runner_is_gone(control->failover)
-            ? "a change of the master is not finished, so clients may not be able to write. Run: holdfast source resume --target-user USER"
-        : untold && control->config->failover_command[0] &&
-                env_wall(control->loop) > untold->since + TELL_S * UINT64_C(1000000)
-            ? "the [failover] command has not announced the new master; its output is in the leader's log"
-            : "");
 }
 
 static void put_handovers(const struct status_facts *f, struct table *t)

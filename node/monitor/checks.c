@@ -491,6 +491,17 @@ void checks_keep(struct checks *c, const struct checks *before)
     }
 }
 
+bool checks_timeout(const struct checks *c, uint64_t *seconds)
+{
+    for (size_t i = 0; i < c->n; i++) {
+        if (!strcmp(c->results[i].name, "timeout") && c->results[i].state != CHECK_UNKNOWN) {
+            *seconds = strtoull(c->results[i].value, NULL, 10) / 1000;
+            return true;
+        }
+    }
+    return false;
+}
+
 size_t checks_count(const struct checks *c, enum check_state state)
 {
     size_t n = 0;

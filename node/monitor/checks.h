@@ -74,6 +74,8 @@ void checks_answer(struct checks *c, int status, const struct result *result);
 /* Replaces each result that is unknown this time by that of the previous check, `before`. */
 void checks_keep(struct checks *c, const struct checks *before);
 size_t checks_count(const struct checks *c, enum check_state state);
+/* The source's semi-sync timeout. False: it is unknown. */
+bool checks_timeout(const struct checks *c, uint64_t *seconds);
 
 /* The source's own semi-sync counters (SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%'). */
 struct source_counters {

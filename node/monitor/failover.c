@@ -282,37 +282,54 @@ static bool majority_hears_nothing(const struct failover *f)
 
 /* ---- the decision ---- */
 
-const char *failover_obstacle(struct failover *f)
+struct failover_obstacle failover_obstacle(struct failover *f)
 {
     const struct state *state = cluster_state(f->cluster);
     if (!f->has_account) {
-        return "the leader has no [failover] user in its configuration";
+        return (struct failover_obstacle){
+            "the leader has no [failover] user in its configuration",
+            "Set [failover] user and password_file on every node, and restart one at a time", NULL};
     }
     if (setting_is(f, SETTING_ID_candidates, "") ||
         !setting_is(f, SETTING_ID_start_read_only, "on")) {
-        return "the servers are not prepared: holdfast source prepare --auto HOST...";
+        return (struct failover_obstacle){
+            "the servers are not prepared", "Name the replicas that may take over",
+            "holdfast source prepare --auto HOST... --target-user USER"};
     }
     if (handover_unfinished(state)) {
-        return "a change of the master is under way";
+        return (struct failover_obstacle){"a source change is in progress",
+                                          "Wait. To see how far it is", "holdfast source changes"};
     }
     if (!state->source.running || strchr(state->source.host, ',')) {
-        return "the cluster does not follow exactly one address";
+        return (struct failover_obstacle){"the cluster does not follow exactly one address",
+                                          "Protect the source under one address",
+                                          "holdfast source protect HOST --target-user USER"};
     }
-    return failover_fence_fault(f);
+    return (struct failover_obstacle){
+        failover_fence_fault(f),
+        "If the source is alive, protect it without a timeout. If it is gone, only a person can "
+        "promote a replica",
+        "holdfast source protect HOST --target-user USER"};
 }
 
-static const char *failover_obstacle_or_pause(struct failover *f)
+static struct failover_obstacle failover_obstacle_or_pause(struct failover *f)
 {
     const struct state *state = cluster_state(f->cluster);
     uint64_t pause = setting_number(state, SETTING_ID_failover_pause) * 1000000;
     for (size_t i = state->n_handovers; !handover_unfinished(state) && i--;) {
         const struct handover *h = &state->handovers[i];
         uint64_t wait = handover_is_final(h) ? pause : ATTEMPT_PAUSE_S * 1000000;
-        if (h->kind == HANDOVER_AUTO && env_wall(f->loop) < h->since + wait) {
-            return handover_is_final(h)
-                       ? "the last failover was less than failover_pause seconds ago (holdfast setting list)"
-                       : "an attempt has just failed; the leader's log says why";
+        if (h->kind != HANDOVER_AUTO || env_wall(f->loop) >= h->since + wait) {
+            continue;
         }
+        if (handover_is_final(h)) {
+            return (struct failover_obstacle){
+                "the last failover was less than failover_pause seconds ago",
+                "Wait, or shorten the pause", "holdfast setting set failover_pause=SECONDS"};
+        }
+        return (struct failover_obstacle){"an attempt has just failed",
+                                          "Read in the leader's log why. It tries again soon",
+                                          NULL};
     }
     return failover_obstacle(f);
 }
@@ -320,21 +337,24 @@ static const char *failover_obstacle_or_pause(struct failover *f)
 bool failover_is_due(struct failover *f)
 {
     return cluster_leading(f->cluster) && failover_is_silent(f) && majority_hears_nothing(f) &&
-           !failover_obstacle_or_pause(f);
+           !failover_obstacle_or_pause(f).text;
 }
 
 void failover_get_report(struct failover *f, struct failover_report *report)
 {
-    const char *obstacle = failover_obstacle_or_pause(f), *reason = "";
+    struct failover_obstacle obstacle = failover_obstacle_or_pause(f);
+    const char *reason = "";
     *report = (struct failover_report){
         .finding = f->finding, .drill = f->drill_state, .drill_result = f->drill_result};
     if (!setting_is(f, SETTING_ID_failover, "auto")) {
         report->state = FAILOVER_OFF;
     } else if (!cluster_leading(f->cluster)) {
         report->state = FAILOVER_UNKNOWN;
-    } else if (obstacle) {
+    } else if (obstacle.text) {
         report->state = FAILOVER_NOT_POSSIBLE;
-        reason = obstacle;
+        reason = obstacle.text;
+        report->action = obstacle.action;
+        report->command = obstacle.command;
     } else if (!failover_is_silent(f)) {
         report->state = FAILOVER_READY;
     } else if (!majority_hears_nothing(f)) {
@@ -343,6 +363,8 @@ void failover_get_report(struct failover *f, struct failover_report *report)
     } else if (f->refusal[0]) {
         report->state = FAILOVER_NOT_POSSIBLE;
         reason = f->refusal;
+        report->action = "The source is gone. Correct the candidate, or promote another replica";
+        report->command = "holdfast source promote HOST --target-user USER";
     } else {
         report->state = FAILOVER_PROMOTING;
         reason = "the source does not answer a majority";

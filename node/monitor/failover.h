@@ -32,9 +32,16 @@ void failover_settings_changed(struct failover *f);
 
 /* Has this node had no answer from the master for failover_after seconds? */
 bool failover_is_silent(const struct failover *f);
-/* On the leader: could the cluster promote a replica if the master died now, apart from
- * failover_pause? NULL: yes. Otherwise the reason, which is valid until the next call. */
-const char *failover_obstacle(struct failover *f);
+/* What stands in the way of a failover, and the action and command that remove it (struct
+ * problem). */
+struct failover_obstacle {
+    const char *text; /* NULL: nothing does */
+    const char *action, *command;
+};
+
+/* On the leader: could the cluster promote a replica if the source died now, apart from
+ * failover_pause? The text is valid until the next call. */
+struct failover_obstacle failover_obstacle(struct failover *f);
 /* On the leader: is the master gone, and does nothing speak against a failover? */
 bool failover_is_due(struct failover *f);
 
@@ -42,6 +49,7 @@ struct failover_report {
     enum failover_state state;
     /* why a failover is not possible, or what it waits for; "": nothing */
     char reason[600];
+    const char *action, *command; /* if a failover is not possible: those of the obstacle */
     /* what the last inspection of the candidates has found; "": all is well */
     const char *finding;
     enum drill_state drill;

@@ -74,6 +74,7 @@ struct monitor {
     char address[SOURCE_ADDRESS_SIZE];
     uint64_t retry_at; /* when the connection may be opened again, ns */
     char error[512];
+    uint16_t error_code;
 
     /* the check that is under way, and the last complete one */
     struct checks running, last;
@@ -320,11 +321,9 @@ static void watch_other_clients(struct monitor *m, bool ours)
     const struct gtid_set *held = cluster_state(m->cluster)->executed;
     struct alarm a = {.kind = ALARM_OTHER_CLIENT};
     if (bad && m->others_for >= SUSTAINED) {
-        snprintf(
-            a.text, sizeof a.text,
-            "%" PRIu64
-            " other semi-sync replica%s may send ACKs in place of the cluster; for what to do, run: holdfast source check",
-            others, others == 1 ? "" : "s");
+        snprintf(a.text, sizeof a.text,
+                 "%" PRIu64 " other semi-sync replica%s may send ACKs in place of the cluster",
+                 others, others == 1 ? "" : "s");
         monitor_propose_alarm(m, ALARM_BEGIN, &a, held);
     } else if (!bad && m->alone_for >= SUSTAINED) {
         a = *open;
@@ -752,6 +751,7 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
     struct monitor *m = owner;
     bool answering = m->answering;
     snprintf(m->error, sizeof m->error, "%.500s", why);
+    m->error_code = code;
     env_log(m->loop, ENV_INFO, "source: second connection: %s code=%u", why, (unsigned)code);
     monitor_drop_client(m);
     /* Only this statement of the check counts as unanswered. Continue with the next one. */
@@ -903,26 +903,50 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
     report->protect_error = m->protect.error;
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);
+    report->error_code = m->error_code;
+}
+
+/* The facts for a verdict, with the values that they point to. */
+struct gathered_facts {
+    struct verdict_facts facts;
+    struct source_status link;
+    struct monitor_report report;
+    char quorum[1024], address[MEMBER_ADDRESS_SIZE];
+};
+
+static void monitor_gather_facts(struct monitor *m, struct gathered_facts *g)
+{
+    bool joining = quorum_own_address_to_add(m->cluster, g->address, sizeof g->address);
+    quorum_text(m->cluster, m->loop, false, g->quorum, sizeof g->quorum);
+    source_get_status(m->source, &g->link);
+    monitor_get_report(m, &g->report);
+    g->facts = (struct verdict_facts){.voters = cluster_voters(m->cluster),
+                                      .self = cluster_id(m->cluster),
+                                      .leader = cluster_leader(m->cluster),
+                                      .quorum = g->quorum,
+                                      .formed = cluster_formed(m->cluster),
+                                      .joining = joining ? g->address : NULL,
+                                      .leaderless_since = cluster_leaderless_since(m->cluster),
+                                      .state = cluster_state(m->cluster),
+                                      .source = &g->link,
+                                      .report = &g->report};
+}
+
+void monitor_find_problems(struct monitor *m, struct problem_list *list)
+{
+    struct gathered_facts g;
+    monitor_gather_facts(m, &g);
+    verdict_find_problems(&g.facts, list);
 }
 
 bool monitor_verdict(struct monitor *m, char *reason, size_t size, uint64_t *since)
 {
-    char quorum[1024];
-    struct monitor_report report;
-    quorum_text(m->cluster, m->loop, false, quorum, sizeof quorum);
-    struct source_status link = link_status(m);
-    monitor_get_report(m, &report);
-    struct verdict_facts facts = {.voters = cluster_voters(m->cluster),
-                                  .self = cluster_id(m->cluster),
-                                  .leader = cluster_leader(m->cluster),
-                                  .quorum = quorum,
-                                  .state = cluster_state(m->cluster),
-                                  .source = &link,
-                                  .report = &report};
-    bool protected = verdict(&facts, reason, size);
+    struct gathered_facts g;
+    monitor_gather_facts(m, &g);
+    bool protected = verdict(&g.facts, reason, size);
     /* Only the leader knows since when the verdict holds. This node starts counting again when it
      * leads. */
-    if (facts.leader && facts.leader != facts.self) {
+    if (g.facts.leader && g.facts.leader != g.facts.self) {
         m->judged = false;
         *since = 0;
         return protected;

@@ -14,6 +14,7 @@
 #include "node/source/source.h"
 
 struct monitor;
+struct problem_list;
 
 struct monitor_report {
     /* results of the last check of this source; checks->n is 0 before the first one */
@@ -25,7 +26,8 @@ struct monitor_report {
     /* Seconds for which commits have been waiting at the source while no semi-sync replica is
      * registered. 0: no commit waits, or the wait has only just begun. */
     uint64_t hanging_s;
-    char error[512]; /* why the monitor is not connected to the source; "": no error */
+    char error[512];     /* why the monitor is not connected to the source; "": no error */
+    uint16_t error_code; /* MySQL's number of that error */
     /* why semi-sync could not be switched on after the source's restart; "": no error */
     const char *protect_error;
 };
@@ -49,6 +51,8 @@ void monitor_get_report(const struct monitor *monitor, struct monitor_report *re
  * only, so it is never earlier than the start of this process. 0: another node leads, and only that
  * one knows the time. */
 bool monitor_verdict(struct monitor *monitor, char *reason, size_t size, uint64_t *since);
+/* Adds the problems that the verdict is made of. */
+void monitor_find_problems(struct monitor *monitor, struct problem_list *list);
 
 enum monitor_question {
     /* Are the source's settings right? They are checked now, even if the source is not followed

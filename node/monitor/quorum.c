@@ -12,15 +12,17 @@ enum {
     TEXT_MAX = 64 << 10 /* bytes */
 };
 
-static void add_join_hint(struct buf *b, const struct cluster_member_info *infos, size_t n)
+bool quorum_own_address_to_add(const struct cluster *cluster, char *address, size_t size)
 {
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_joining(cluster) ? cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX) : 0;
+    address[0] = 0;
     for (size_t i = 0; i < n; i++) {
         if (infos[i].self) {
-            buf_printf(b, "not a member yet: on any member run holdfast member add %llu %s",
-                       (unsigned long long)infos[i].id,
-                       infos[i].address[0] ? infos[i].address : "HOST:PORT");
+            snprintf(address, size, "%s", infos[i].address);
         }
     }
+    return cluster_joining(cluster);
 }
 
 static void add_missing_voters(struct buf *b, const struct cluster_member_info *infos, size_t n)
@@ -54,7 +56,7 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
         strftime(when, sizeof when, " since %H:%M:%SZ", gmtime_r(&seconds, &tm));
     }
     if (cluster_joining(cluster)) {
-        add_join_hint(&b, infos, n);
+        buf_str(&b, "not a member yet");
     } else if (!cluster_formed(cluster)) {
         buf_printf(&b, "the cluster is being formed: %zu of %zu members answer", up, n);
         add_missing_voters(&b, infos, n);
@@ -86,45 +88,4 @@ bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_
     }
     return another && infos[which].role == CLUSTER_VOTER && infos[which].up &&
            infos[which].reach >= CLUSTER_REACH_NO;
-}
-
-void quorum_weakness(const struct cluster *cluster, char *text, size_t size)
-{
-    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
-    size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX), voters = 0, missing = 0;
-    LOCAL_BUF(b, TEXT_MAX);
-    for (size_t i = 0; i < n; i++) {
-        const struct cluster_member_info *m = &infos[i];
-        if (m->role != CLUSTER_VOTER) {
-            continue;
-        }
-        voters++;
-        if (quorum_is_missing(m)) {
-            missing++;
-            buf_printf(&b, "%snode %llu has been unreachable", missing > 1 ? ", " : "",
-                       (unsigned long long)m->id);
-            if (m->reported) {
-                buf_printf(&b, " for %llu s", (unsigned long long)(m->age / ENV_S));
-            }
-        }
-    }
-    size_t majority = voters / 2 + 1, up = voters - missing,
-           spare = up > majority ? up - majority : 0;
-    if (missing && spare) {
-        buf_printf(&b, ": the cluster survives %zu more failure%s", spare, spare == 1 ? "" : "s");
-    } else if (missing) {
-        buf_printf(&b, ": the next failure stops commits");
-    } else if (voters == 2) {
-        buf_printf(
-            &b,
-            "with two voters the failure of either stops commits; add a third one: holdfast member add ID ADDR");
-    }
-    for (size_t i = 0; i < n; i++) {
-        if (quorum_is_shut_out(infos, n, i)) {
-            buf_printf(&b,
-                       "%snode %llu cannot log in to the source: commits stop if it has to lead",
-                       b.len ? "; " : "", (unsigned long long)infos[i].id);
-        }
-    }
-    snprintf(text, size, "%s", buf_cstr(&b));
 }

@@ -14,9 +14,9 @@
 void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time, char *text,
                  size_t size);
 
-/* What weakens a cluster that is protected, such as "node 3 has been unreachable for 40 s: the next
- * failure stops commits". "": nothing, or the cluster has only one voter. */
-void quorum_weakness(const struct cluster *cluster, char *text, size_t size);
+/* True if this node waits to be added to the cluster. Then `address` gets the address with which to
+ * add it; "": unknown. */
+bool quorum_own_address_to_add(const struct cluster *cluster, char *address, size_t size);
 
 /* Has the member been unreachable for longer than a restart takes? Also true if it is unreachable
  * and has never reported to this node. */

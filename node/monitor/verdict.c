@@ -1,147 +1,232 @@
-/* verdict.c: see verdict.h. The reasons are independent of each other: after one problem is solved,
- * the others still show. */
+/* verdict.c: finds the reasons why commits are not protected; see verdict.h. The reasons are
+ * independent of each other: after one problem is solved, the others still show. */
 #include "node/monitor/verdict.h"
 
 #include "node/monitor/monitor.h"
 
-#include "protocol/base/buf.h"
+#include "protocol/wire/packet.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-/* Begins another reason. Its text is then added to the buffer. */
-static struct buf *next_reason(struct buf *r)
+enum { CANNOT_CONNECT = 2003 /* the error number that MySQL's clients use for a failed connect */ };
+
+static void advise_protect(struct problem *p, const char *action, const char *address)
 {
-    if (r->len) {
-        buf_str(r, "; ");
-    }
-    return r;
+    problem_advise(p, action, "holdfast source protect %s --target-user USER", address);
 }
 
-static void add_catching_up(struct buf *r, const struct source_status *link,
-                            const struct monitor_report *report)
+static void advise_password(struct problem *p)
 {
-    buf_printf(next_reason(r), "catching up: %llu bytes behind", (unsigned long long)link->behind);
+    problem_advise(p, "If the account's password was changed on the source, tell the cluster",
+                   "holdfast source set password=-");
+}
+
+/* ---- the source, while the link reads its binlog ---- */
+
+static void find_catching_up(struct problem_list *list, const struct source_status *link,
+                             const struct monitor_report *report)
+{
+    char estimate[48] = "";
     if (report && report->catch_up_s) {
-        buf_printf(r, ", about %llu s", (unsigned long long)report->catch_up_s);
+        snprintf(estimate, sizeof estimate, ", about %" PRIu64 " s", report->catch_up_s);
+    }
+    problem_add(list, PROBLEM_catching_up, link->address, "catching up: %" PRIu64 " bytes behind%s",
+                link->behind, estimate)
+        ->action = "Wait until the cluster has caught up";
+}
+
+static void find_semi_sync_off(struct problem_list *list, const struct source_status *link,
+                               const struct monitor_report *report)
+{
+    /* The link learns that the source waits only when the source asks for an ACK. The source's own
+     * counters show it earlier. */
+    bool counters_on = report && report->counters.on;
+    const char *error = report && report->protect_error ? report->protect_error : "";
+    if (link->semi_sync && report && report->counters.known && !counters_on) {
+        problem_advise(
+            problem_add(list, PROBLEM_semi_sync_off, link->address,
+                        "the source %s commits without waiting (its semi-sync status is OFF)",
+                        link->address),
+            "The source waits again when the cluster has caught up. Check its semi-sync timeout",
+            "holdfast source check");
+    } else if (link->semi_sync || link->catching_up) {
+        return;
+    } else if (!counters_on) {
+        advise_protect(
+            problem_add(list, PROBLEM_semi_sync_off, link->address,
+                        "the source %s does not wait for acknowledgements (semi-sync is off)%s%s",
+                        link->address,
+                        error[0] ? "; after its restart semi-sync could not be switched on: " : "",
+                        error),
+            "Its newest commits are lost if it dies. Switch the protection on", link->address);
+    } else if (!link->registered) {
+        problem_add(
+            list, PROBLEM_source_disconnected, link->address,
+            "the source %s waits for acknowledgements, and the cluster has not registered for them yet",
+            link->address)
+            ->action = "Wait: the leader reconnects by itself";
     }
 }
 
-/* Adds the problems that the monitor has found at the source, as far as they break the promise. */
-static void add_source_problems(struct buf *r, const struct source_status *link,
-                                const struct monitor_report *report)
+static void find_unsafe_settings(struct problem_list *list, const struct source_status *link,
+                                 const struct monitor_report *report)
 {
     const struct checks *checks = report->checks;
-    if (report->counters.known && !report->counters.on && link->semi_sync) {
-        buf_printf(next_reason(r),
-                   "the source %s commits without waiting (its semi-sync status is OFF)",
-                   link->address);
-    }
     if (!checks->n) {
-        buf_printf(next_reason(r), "the source's settings were not checked yet%s%s",
-                   report->error[0] ? ": " : "", report->error);
+        struct problem *p = problem_add(list, PROBLEM_settings_unchecked, link->address,
+                                        "the source's settings were not checked yet%s%s",
+                                        report->error[0] ? ": " : "", report->error);
+        if (report->error[0] && report->error_code == ER_ACCESS_DENIED) {
+            advise_password(p);
+        } else {
+            problem_advise(p, "If this lasts, run the checks now", "holdfast source check");
+        }
     }
     for (size_t i = 0; i < checks->n; i++) {
         const struct check_result *c = &checks->results[i];
-        if (c->state == CHECK_CRITICAL) {
-            if (!strcmp(c->name, "other_clients")) {
-                buf_printf(
-                    next_reason(r),
-                    "another semi-sync replica is connected to the source; its ACK could replace the cluster's");
-            } else {
-                buf_printf(next_reason(r), "the source's %s is %s, not %s", c->name, c->value,
-                           c->wanted);
-            }
+        char subject[SOURCE_ADDRESS_SIZE + 64];
+        if (c->state != CHECK_CRITICAL) {
+            continue;
         }
+        snprintf(subject, sizeof subject, "%s %s", link->address, c->name);
+        struct problem *p =
+            !strcmp(c->name, "other_clients")
+                ? problem_add(
+                      list, PROBLEM_unsafe_setting, subject,
+                      "another semi-sync replica is connected to the source; its ACK could replace the cluster's")
+                : problem_add(list, PROBLEM_unsafe_setting, subject,
+                              "the source's %s is %s, not %s", c->name, c->value, c->wanted);
+        problem_advise(p, "Get the statement that corrects it", "holdfast source check");
     }
 }
 
-/* Does the source wait for ACKs? The link only learns it when the source asks for an ACK. The
- * source's own counters show it earlier. */
-static bool source_waits(const struct source_status *link, const struct monitor_report *report)
+/* ---- the link ---- */
+
+static void find_broken_link(struct problem_list *list, const struct source_status *link)
 {
-    return link->semi_sync || (report && report->counters.on);
+    uint16_t code = link->error[0] ? link->error_code : 0;
+    enum problem_kind kind = link->phase == SOURCE_REFUSED ? PROBLEM_source_rejected
+                             : code == CANNOT_CONNECT      ? PROBLEM_source_unreachable
+                             : code == ER_ACCESS_DENIED    ? PROBLEM_source_login_refused
+                                                           : PROBLEM_source_disconnected;
+    struct problem *p = problem_add(list, kind, link->address, "not following %s (%s%s%s)",
+                                    link->address, SOURCE_PHASE_NAMES[link->phase],
+                                    link->error[0] ? ": " : "", link->error);
+    if (kind == PROBLEM_source_unreachable) {
+        problem_advise(p,
+                       "Start the source again if its data is intact. If it is lost for good, "
+                       "promote a replica",
+                       "holdfast source promote HOST --target-user USER");
+    } else if (kind == PROBLEM_source_login_refused) {
+        advise_password(p);
+    } else if (kind == PROBLEM_source_rejected) {
+        problem_advise(p, "Remove the cause that the text names. Then let the cluster try again",
+                       "holdfast source start");
+    } else {
+        p->action = "Wait: the leader reconnects by itself. If this lasts, read the source's log";
+    }
 }
 
-static void add_link_problems(struct buf *r, const struct source_status *link,
-                              const struct monitor_report *report)
+static void find_link_problems(struct problem_list *list, const struct source_status *link,
+                               const struct monitor_report *report)
 {
     if (link->phase != SOURCE_STREAMING) {
-        buf_printf(next_reason(r), "not following %s (%s%s%s)", link->address,
-                   SOURCE_PHASE_NAMES[link->phase], link->error[0] ? ": " : "", link->error);
+        find_broken_link(list, link);
         return;
     }
     if (link->catching_up) {
-        add_catching_up(r, link, report);
-    } else if (!link->semi_sync && !link->registered && report && report->counters.on) {
-        buf_printf(
-            next_reason(r),
-            "the source %s waits for acknowledgements, and the cluster has not registered for them yet",
-            link->address);
-    } else if (!source_waits(link, report)) {
-        buf_printf(next_reason(r),
-                   "the source %s does not wait for acknowledgements (semi-sync is off)",
-                   link->address);
+        find_catching_up(list, link, report);
     }
+    find_semi_sync_off(list, link, report);
     if (report) {
-        add_source_problems(r, link, report);
+        find_unsafe_settings(list, link, report);
     }
+}
+
+static void find_waiting_commits(struct problem_list *list, const struct source_status *link,
+                                 const struct monitor_report *report)
+{
+    if (report && report->hanging_s) {
+        problem_advise(problem_add(list, PROBLEM_commits_waiting, link->address,
+                                   "commits on %s have been waiting for %" PRIu64
+                                   " s, and no semi-sync replica is registered there",
+                                   link->address, report->hanging_s),
+                       "To let them continue unprotected, run on the source (in a session that "
+                       "is already open, if logins hang)",
+                       "SET GLOBAL rpl_semi_sync_%s_enabled = OFF",
+                       report->counters.master ? "master" : "source");
+    }
+}
+
+/* ---- the cluster ---- */
+
+static void find_no_leader(struct problem_list *list, const struct verdict_facts *facts)
+{
+    const char *why = facts->quorum ? facts->quorum : "no leader is known";
+    struct problem *p;
+    if (facts->joining) {
+        p = problem_add(list, PROBLEM_not_a_member, problem_node(facts->self).text, "%s", why);
+        problem_advise(p, "Add the node: run on any member", "holdfast member add %" PRIu64 " %s",
+                       facts->self, facts->joining[0] ? facts->joining : "HOST:PORT");
+        return;
+    }
+    if (facts->state->has_source && facts->state->source.running) {
+        p = problem_add(list, PROBLEM_no_leader, "cluster", "%s. No ACKs; commits on %s wait", why,
+                        facts->source->address);
+        problem_advise(p,
+                       "Start the nodes that are down. Only if commits cannot wait, let them "
+                       "continue without protection",
+                       "holdfast source release --target-user USER");
+    } else {
+        p = problem_add(list, PROBLEM_no_leader, "cluster", "%s", why);
+        p->action = facts->formed ? "Start the nodes that are down"
+                                  : "Start all nodes that initial_cluster lists";
+    }
+    p->since = facts->leaderless_since;
+}
+
+void verdict_find_problems(const struct verdict_facts *facts, struct problem_list *list)
+{
+    const struct state *state = facts->state;
+    const char *address = facts->source->address;
+    if (facts->voters < 2 && facts->leader) {
+        problem_advise(
+            problem_add(list, PROBLEM_single_voter, "cluster", "one voter, no redundancy"),
+            "Add two more nodes", "holdfast member add ID HOST:PORT");
+    }
+    if (!facts->leader) {
+        find_no_leader(list, facts);
+    } else if (!state->has_source || !state->source.host[0]) {
+        advise_protect(problem_add(list, PROBLEM_no_source, "cluster", "no source is set"),
+                       "Name the server to protect", "HOST");
+    } else if (!state->source.running && handover_owns_source(state)) {
+        problem_advise(
+            problem_add(list, PROBLEM_source_changing, "cluster", "the source is being changed"),
+            "Wait. To see how far the change is", "holdfast source changes");
+    } else if (!state->source.running) {
+        advise_protect(
+            problem_add(list, PROBLEM_source_stopped, address, "following %s is stopped", address),
+            "Follow it again with holdfast source start, or follow and protect it", address);
+    } else if (facts->leader == facts->self) {
+        find_link_problems(list, facts->source, facts->report);
+    }
+    find_waiting_commits(list, facts->source, facts->report);
 }
 
 bool verdict(const struct verdict_facts *facts, char *reason, size_t size)
 {
-    enum { REASONS_MAX = 64 << 10 };
-    LOCAL_BUF(r, REASONS_MAX);
-    if (facts->voters < 2 && facts->leader) {
-        buf_printf(next_reason(&r), "one voter, no redundancy");
+    LOCAL_PROBLEMS(list);
+    verdict_find_problems(facts, &list);
+    if (problem_list_join(&list, EFFECT_UNPROTECTED, reason, size)) {
+        return false;
     }
-    const struct state *state = facts->state;
-    if (facts->leader == 0) {
-        buf_printf(next_reason(&r), "%s", facts->quorum ? facts->quorum : "no leader is known");
-        if (state->has_source && state->source.running) {
-            buf_printf(&r, ". No ACKs; commits on %s wait", facts->source->address);
-        }
-    } else if (!state->has_source || !state->source.host[0]) {
-        buf_printf(next_reason(&r), "no source is set");
-    } else if (!state->source.running && handover_owns_source(state)) {
-        buf_printf(next_reason(&r), "the master is being changed");
-    } else if (!state->source.running) {
-        buf_printf(next_reason(&r), "following %s is stopped", facts->source->address);
-    } else if (facts->leader != facts->self) {
-        buf_printf(next_reason(&r),
-                   "node %llu leads and knows the rest; ask it (SHOW CLUSTER STATUS)",
-                   (unsigned long long)facts->leader);
-    } else {
-        add_link_problems(&r, facts->source, facts->report);
+    if (facts->leader != facts->self) {
+        snprintf(reason, size,
+                 "node %" PRIu64 " leads and knows the rest; ask it (SHOW CLUSTER STATUS)",
+                 facts->leader);
+        return false;
     }
-    if (facts->report && facts->report->hanging_s) {
-        buf_printf(
-            next_reason(&r),
-            "commits on %s have been waiting for %llu s, and no semi-sync replica is registered there",
-            facts->source->address, (unsigned long long)facts->report->hanging_s);
-    }
-    snprintf(reason, size, "%s", buf_cstr(&r));
-    return !reason[0];
-}
-
-void verdict_source_alarm(const struct source_status *link, const struct monitor_report *report,
-                          char *text, size_t size)
-{
-    text[0] = '\0';
-    if (report->hanging_s) {
-        snprintf(
-            text, size,
-            "commits on %s have been waiting for %llu s, and no semi-sync replica is registered there. To let them continue unprotected, run on the source (in a session that is already open, if logins hang): SET GLOBAL rpl_semi_sync_%s_enabled = OFF",
-            link->address, (unsigned long long)report->hanging_s,
-            report->counters.master ? "master" : "source");
-    } else if (link->phase == SOURCE_STREAMING && !link->catching_up &&
-               !source_waits(link, report)) {
-        const char *error = report->protect_error ? report->protect_error : "";
-        snprintf(
-            text, size,
-            "%s does not wait for acknowledgements: transactions that it commits now are lost if it dies.%s%s%s Run: holdfast source protect %s",
-            link->address,
-            error[0] ? " It was restarted, and semi-sync could not be switched on: " : "", error,
-            error[0] ? "." : "", link->address);
-    }
+    return true;
 }

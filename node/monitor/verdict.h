@@ -1,33 +1,35 @@
 /* verdict.h: is everything that the source commits safe? The answer is the first line of `status`.
+ * Commits are protected if the leader finds none of the problems here.
  *
  * Pure. Called on the loop. */
 #ifndef HOLDFAST_NODE_MONITOR_VERDICT_H
 #define HOLDFAST_NODE_MONITOR_VERDICT_H
 
+#include "node/monitor/problem_list.h"
 #include "node/source/source.h"
-#include "raft/cluster.h"
 #include "raft/state/state.h"
-
-#include "protocol/base/env.h"
 
 struct monitor_report;
 
 struct verdict_facts {
     size_t voters;
     uint64_t self, leader; /* ids of this node and of the leader; leader 0: none is known */
-    const char *quorum;    /* why there is no leader, in words; NULL: unknown */
+    /* why there is no leader, in words (quorum_text); NULL: unknown */
+    const char *quorum;
+    bool formed;               /* the cluster exists: its first members have found each other */
+    const char *joining;       /* this node's address while it waits to be added; otherwise NULL */
+    uint64_t leaderless_since; /* microseconds since 1970; 0: unknown */
     const struct state *state;
     /* this node's link, which follows the source while this node leads */
     const struct source_status *source;
     const struct monitor_report *report; /* what the monitor knows of the source; NULL: nothing */
 };
 
+/* Adds the problems with EFFECT_UNPROTECTED. If another node leads, only that one knows the source,
+ * so an empty list does not mean that commits are protected: use verdict(). */
+void verdict_find_problems(const struct verdict_facts *facts, struct problem_list *list);
+
 /* True: protected. False: `reason` has everything that is missing, separated by "; ". */
 bool verdict(const struct verdict_facts *facts, char *reason, size_t size);
-
-/* If the source's commits hang or are not protected, says what an operator must do, with the
- * statement or command. Otherwise the text is "". */
-void verdict_source_alarm(const struct source_status *source, const struct monitor_report *report,
-                          char *text, size_t size);
 
 #endif

@@ -540,6 +540,11 @@ const struct refused *serve_refused(const struct serve *serve)
     return &serve->refused_logins;
 }
 
+void serve_forget_refused(struct serve *serve, const char *user, const char *host)
+{
+    refused_passed(&serve->refused_logins, user, host);
+}
+
 void serve_each_known(struct serve *serve,
                       void (*each)(void *arg, const struct serve_replica *replica,
                                    uint64_t departed),

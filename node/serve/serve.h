@@ -134,6 +134,7 @@ typedef void serve_need(void *arg, const struct serve_replica *replica, bool set
  * and did not come back to this node. */
 void serve_each_need(struct serve *serve, uint64_t grace, serve_need *each, void *arg);
 const struct refused *serve_refused(const struct serve *serve);
+void serve_forget_refused(struct serve *serve, const char *user, const char *host);
 /* A logged-in connection that is not a replica's. */
 struct serve_session {
     uint32_t connection_id;

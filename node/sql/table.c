@@ -209,6 +209,22 @@ const char *table_cell(const struct table *table, size_t row, size_t column, siz
     return cell->at == CELL_NULL ? NULL : (const char *)table->bytes.data + cell->at;
 }
 
+const char *table_cell_text(const struct table *table, size_t row, size_t column)
+{
+    const char *text = table_cell(table, row, column, NULL);
+    return text ? text : "";
+}
+
+void table_copy_row(struct table *to, const struct table *from, size_t row)
+{
+    table_begin_row(to);
+    for (size_t i = 0; i < table_columns(from); i++) {
+        size_t n = 0;
+        const char *text = table_cell(from, row, i, &n);
+        table_bytes(to, text, n);
+    }
+}
+
 /* Clears the reply, except for its notes. */
 static void reset_reply(struct reply *reply, enum reply_kind kind)
 {

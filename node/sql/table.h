@@ -105,6 +105,10 @@ const char *table_name(const struct table *table, size_t column);
 enum table_type table_type(const struct table *table, size_t column);
 /* Returns NULL for the SQL value NULL. *n gets the length of the text; n may be NULL. */
 const char *table_cell(const struct table *table, size_t row, size_t column, size_t *n);
+/* Like table_cell, but "" for the SQL value NULL. */
+const char *table_cell_text(const struct table *table, size_t row, size_t column);
+/* Appends a row of another table, which has the same columns. */
+void table_copy_row(struct table *to, const struct table *from, size_t row);
 
 /* reply_ok, reply_error and reply_rows overwrite the reply, but keep its notes. The reply must be
  * zeroed or have been used before. */

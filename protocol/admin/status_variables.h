@@ -13,8 +13,8 @@
  * of the one before it. */
 #define STATUS_VARIABLES(V) \
     V(protected, "holdfast_protected", true, "is every commit on the disks of a majority before it returns?") \
-    V(protected_but, "", true, "a weakness of this protection") \
-    V(protected_reason, "", true, "why commits are protected, or not") \
+    V(protected_but, "", true, "the problems that weaken this protection") \
+    V(protected_reason, "", true, "the problems because of which commits are not protected") \
     V(protected_since, "", true, "since when that has been so") \
     V(version, "", false, "version of this node's program") \
     V(node_id, "", false, "number of this node") \
@@ -50,7 +50,6 @@
     V(source_lag, "holdfast_source_lag_bytes", true, "bytes of binlog that the source has and the cluster still lacks, while it catches up") \
     V(source_timeout, "", true, "semi-sync timeout of the source: seconds after which a commit returns without an ACK, or never") \
     V(source_waits, "holdfast_source_waiting_seconds", true, "for how long commits have been waiting at the source without any progress") \
-    V(source_alarm, "", true, "what somebody should do about the source") \
     V(source_server_id, "", false, "server_id of the server from which the newest binlog file comes") \
     V(source_registered, "", true, "would the cluster acknowledge a commit of the source now?") \
     V(source_fenced, "", true, "is the source unable to commit without the cluster, so that it could not commit beside a new source?") \
@@ -63,14 +62,13 @@
     V(change_from, "", false, "") \
     V(change_to, "", false, "") \
     V(change_since, "", false, "") \
-    V(change_alarm, "", true, "what somebody should do about that change") \
     V(failover, "", true, "state of the automatic failover: off, ready, not possible, waiting or promoting; unknown on a node that does not lead") \
     V(failover_reason, "", true, "why a failover is not possible, or what it waits for") \
     V(failover_account, "", false, "does this node have an account with which it can change the source?") \
     V(drill, "", false, "the last drill that this node ran: none, running, passed or failed") \
     V(drill_result, "", false, "the last message of that drill") \
     V(address, "", false, "where replicas reach this node") \
-    V(alarms, "holdfast_alarms", false, "alarms that somebody should look at") \
+    V(alarms, "", false, "stored alarms that are open or not acknowledged") \
     V(alarms_dropped, "", false, "alarms that were dropped to make room, before anybody had acknowledged them") \
     V(damaged_files, "holdfast_damaged_files", false, "binlog files of this node with damage") \
     V(damage, "", false, "what is damaged in them") \
@@ -100,7 +98,8 @@
 #define STATUS_METRICS(M) \
     M(uptime_seconds, "time since the node was started") \
     M(build_info, "always 1; the label has the version") \
-    M(open_alarms, "alarms that have not ended, by their kind") \
+    M(problem, "a problem that this node reports, with its kind, severity and subject; there is no sample without a problem") \
+    M(problems, "number of problems that this node reports, by severity") \
     M(member_up, "does this node reach the member?") \
     M(member_lag_entries, "log entries that the member has not applied yet") \
     M(replica_lag_bytes, "binlog that a replica of this node has not received yet; the label is its server_id") \

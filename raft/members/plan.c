@@ -217,9 +217,9 @@ void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text
                  p->address, trouble[0] ? ": " : "", trouble);
     } else if (s && s->role == RAFT_SPARE) {
         snprintf(text, size, "waits until the cluster can connect to it");
-    } else if (s && r && r->note[0]) {
-        /* the member's own status text: its progress in fetching files, or its problem */
-        snprintf(text, size, "%s", r->note);
+    } else if (s && r && r->to_fetch) {
+        snprintf(text, size, "fetching missing files: %" PRIu64 " of %" PRIu64 " MiB",
+                 r->fetched >> 20, r->to_fetch >> 20);
     } else if (s && s->role == RAFT_STANDBY && p->goal == MEMBER_VOTER) {
         snprintf(text, size, "catching up: %" PRIu64 " of %" PRIu64 " entries",
                  has < end ? has : end, end);

@@ -502,7 +502,7 @@ const char *alarm_kind_text(enum alarm_kind kind)
 {
     switch (kind) {
 #define ALARM_TEXT(name, number, text) \
-    case ALARM_##name: return text;
+    case ALARM_##name: return #text;
         ALARM_KINDS(ALARM_TEXT)
 #undef ALARM_TEXT
     }

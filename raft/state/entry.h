@@ -167,10 +167,10 @@ struct entry_reset {
  * - FILES_HELD: many files that are due to be purged stay because a replica needs them; `source`
  *   names the replica. */
 #define ALARM_KINDS(X) \
-    X(LOSS_WINDOW, 1, "loss_window") \
-    X(OTHER_CLIENT, 2, "other_client") \
-    X(ERRANT_REPLICA, 3, "errant_replica") \
-    X(FILES_HELD, 4, "files_held")
+    X(LOSS_WINDOW, 1, loss_window) \
+    X(OTHER_CLIENT, 2, other_client) \
+    X(ERRANT_REPLICA, 3, errant_replica) \
+    X(FILES_HELD, 4, files_held)
 
 enum alarm_kind {
 #define ALARM_ENUM(name, number, text) ALARM_##name = number,

@@ -5,6 +5,7 @@
 #include "tests/unit/node/admin/control_script.h"
 
 #include "node/admin/forward.h"
+#include "node/admin/problems.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/monitor/failover.h"
@@ -276,6 +277,7 @@ static void node_run_start(struct sim_process *process, struct env *env, void *a
     run->control.failover = failover_new(env, run->cluster, run->source, run->control.monitor,
                                          false);
     run->control.forward = forward_new(&run->control);
+    run->control.problems = problems_new(&run->control);
     CHECK(control_serve(&run->control, cluster_store(run->cluster), run->view, &run->serve, &em) ==
           0);
     run->control.serve = run->serve;
@@ -342,6 +344,7 @@ static void node_run_stop(struct sim_process *process, void *arg)
     failover_stop(run->control.failover);
     monitor_stop(run->control.monitor);
     source_tables_stop(run->control.tables);
+    problems_free(run->control.problems);
     control_close(&run->control);
     forward_close(run->control.forward);
     serve_close(run->serve, serve_closed, run);

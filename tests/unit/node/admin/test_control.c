@@ -687,10 +687,10 @@ static void a_secret_comes_and_changes(void)
         {"SHOW CREATE USER old", "*AS '*462366917EEDD1970A48E87D8EF59EB67D2CA26F'"},
     };
     static const char *const other[][2] = {
-        {"SHOW ALARMS",
-         "*,db1,~,~,the password for the source was encrypted with another [raft] secret_file, so the node cannot log in there. "
-         "Set it again: holdfast source set password=-|"},
-        {"SHOW ALARMS", "*,repl,~,~,2 accounts have a password that was encrypted with another"},
+        {"SHOW PROBLEMS",
+         "*the password for the source was encrypted with another [raft] secret_file, so node 1 "
+         "cannot log in there,Set the password again,holdfast source set password=-,1,~"},
+        {"SHOW PROBLEMS", "*2 accounts have a password that was encrypted with another"},
         {"SHOW CREATE USER old", "1105 the password of 'old'@'%' was encrypted with another"},
         {"SHOW CREATE USER repl",
          "*`repl`@`%` IDENTIFIED WITH 'caching_sha2_password' AS 0x2441243030352"},
@@ -698,7 +698,7 @@ static void a_secret_comes_and_changes(void)
         {"CHANGE MASTER TO MASTER_PASSWORD='geheim'", "OK"},
         {"ALTER USER repl IDENTIFIED BY 'geheim', old IDENTIFIED BY 'geheim'", "OK"},
         {"SHOW CREATE USER old", "*AS '*462366917EEDD1970A48E87D8EF59EB67D2CA26F'"},
-        {"SHOW ALARMS", "Id,Kind,State,Acknowledged,Since,Until,Source,From_gtid,To_gtid,Text"},
+        {"SHOW METRICS", "*holdfast_problems{severity=\"warning\"},0|"},
     };
     struct control_script lives[] = {{STEPS(with_passwords), .roles = SQL_ALL_ROLES},
                                      {STEPS(meanwhile), .roles = SQL_ALL_ROLES, .secret = 1},

@@ -602,6 +602,23 @@ static void the_timeout_is_raised_when_acks_come(void)
 
 /* ---- the verdict ---- */
 
+/* Returns the command of the problem of this kind; "": it has none; NULL: there is no such problem.
+ */
+static const char *advice_for(const struct verdict_facts *facts, enum problem_kind kind)
+{
+    static char command[256];
+    LOCAL_PROBLEMS(list);
+    verdict_find_problems(facts, &list);
+    for (const struct problem *p = list.first; p; p = p->next) {
+        UNIT_TRUE(p->action[0]);
+        if (p->kind == kind) {
+            snprintf(command, sizeof command, "%s", p->command ? p->command : "");
+            return command;
+        }
+    }
+    return NULL;
+}
+
 static void the_verdict_says_why(void)
 {
     struct state *state = state_new();
@@ -641,18 +658,15 @@ static void the_verdict_says_why(void)
     report.catch_up_s = 4;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(reason, "catching up: 123 bytes behind, about 4 s");
-    char alarm[1024];
     report.hanging_s = 12;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(
         reason,
         "catching up: 123 bytes behind, about 4 s; commits on db1:3306 have been waiting for 12 s, and no semi-sync replica is registered there");
-    verdict_source_alarm(&link, &report, alarm, sizeof alarm);
-    UNIT_TRUE(strstr(alarm, "have been waiting for 12 s") &&
-              strstr(alarm, ": SET GLOBAL rpl_semi_sync_source_enabled = OFF"));
+    UNIT_STR(advice_for(&facts, PROBLEM_commits_waiting),
+             "SET GLOBAL rpl_semi_sync_source_enabled = OFF");
     report.hanging_s = 0;
-    verdict_source_alarm(&link, &report, alarm, sizeof alarm);
-    UNIT_STR(alarm, "");
+    UNIT_TRUE(!advice_for(&facts, PROBLEM_commits_waiting));
     link.catching_up = false;
     /* semi-sync was switched on after the link had connected: commits wait, but we have not
      * registered for ACKs */
@@ -665,8 +679,18 @@ static void the_verdict_says_why(void)
     report.counters.on = false;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(reason, "the source db1:3306 does not wait for acknowledgements (semi-sync is off)");
-    verdict_source_alarm(&link, &report, alarm, sizeof alarm);
-    UNIT_TRUE(strstr(alarm, "db1:3306 does not wait for acknowledgements") == alarm);
+    UNIT_STR(advice_for(&facts, PROBLEM_semi_sync_off),
+             "holdfast source protect db1:3306 --target-user USER");
+    /* the kind comes from the error's number, whatever its text says */
+    struct source_status broken = {
+        .phase = SOURCE_WAITING, .error = "Access denied", .error_code = 2003};
+    facts.source = &broken;
+    UNIT_TRUE(advice_for(&facts, PROBLEM_source_unreachable));
+    broken.error_code = 1045;
+    UNIT_STR(advice_for(&facts, PROBLEM_source_login_refused), "holdfast source set password=-");
+    broken.error_code = 2013;
+    UNIT_STR(advice_for(&facts, PROBLEM_source_disconnected), "");
+    facts.source = &link;
     link.catching_up = true;
     char small[20];
     UNIT_TRUE(!verdict(&facts, small, sizeof small)); /* the text is cut to fit the buffer */

@@ -15,6 +15,7 @@
 #include "raft/core/io_impl.h"
 #include "tests/sim/cluster_world.h"
 #include "tests/sim/puppet_sim.h"
+#include "node/admin/problems.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -1126,19 +1127,17 @@ static void a_row_of_commits_needs_few_messages(void)
     end();
 }
 
-/* All members tell of a disk that is almost full, not only the one that has it. */
+/* The disks have 100 GB. Only the node with that disk reports it, and only below a tenth. */
 static void a_disk_that_is_almost_full_is_told(void)
 {
-    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t leader = lead(unit_seed())->number, full = (leader + 1) % 3;
     for (int gb = 15; gb > 0; gb -= 7) { /* 15, 8, 1 */
         sim_host_room(w.node_hosts[full], (uint64_t)gb * 1000000000);
-        world_run(&w, 15 * ENV_S);
-        size_t n = cluster_infos(w.nodes[leader].cluster, infos, CLUSTER_MEMBERS_MAX);
-        UNIT_UINT(n, 3);
-        for (size_t i = 0; i < n; i++) {
-            bool told = strstr(infos[i].note, "almost full") != NULL;
-            UNIT_TRUE(told == (gb < 10 && infos[i].id == full + 1));
+        for (size_t i = 0; i < 3; i++) {
+            LOCAL_PROBLEMS(list);
+            problems_find_of_node(daemon_control(w.nodes[i].cluster->owner), &list);
+            bool told = list.first && list.first->kind == PROBLEM_disk_almost_full;
+            UNIT_TRUE(told == (gb < 10 && i == full));
         }
     }
     end();

@@ -1,0 +1,225 @@
+/* problems_cluster.c: finds the problems of the whole cluster: of the source, the members and the
+ * failover, and the stored alarms. See problems.h. Each function looks at one topic. */
+#include "node/admin/problems.h"
+
+#include "node/admin/handler.h"
+#include "node/monitor/failover.h"
+#include "node/monitor/monitor.h"
+#include "node/monitor/quorum.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    /* A semi-sync timeout below this many seconds may be over before an election or a restart. A
+     * longer one was somebody's choice. */
+    SHORT_TIMEOUT_S = 10,
+    HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
+};
+
+/* ---- the members ---- */
+
+/* What it means for commits that `missing` voters do not answer. */
+static void describe_margin(size_t voters, size_t missing, char *text, size_t size)
+{
+    size_t majority = voters / 2 + 1, up = voters - missing;
+    if (up > majority) {
+        snprintf(text, size, ": the cluster survives %zu more failure%s", up - majority,
+                 up - majority == 1 ? "" : "s");
+    } else {
+        snprintf(text, size, "%s", up == majority ? ": the next failure stops commits" : "");
+    }
+}
+
+static void add_unreachable_member(const struct control *control,
+                                   const struct cluster_member_info *m, const char *margin,
+                                   struct problem_list *list)
+{
+    char age[40] = "";
+    if (m->reported) {
+        snprintf(age, sizeof age, " for %llu s", (unsigned long long)(m->age / ENV_S));
+    }
+    struct problem *p = problem_add(list, PROBLEM_member_unreachable, problem_node(m->id).text,
+                                    "node %" PRIu64 " has been unreachable%s%s", m->id, age,
+                                    m->role == CLUSTER_VOTER ? margin : "");
+    p->since = m->reported ? env_wall(control->loop) - m->age / 1000 : control->started_wall;
+    if (cluster_leader(control->cluster)) {
+        problem_advise(
+            p, "Start holdfastd there, or check the network to it. Only if its disk is lost",
+            "holdfast member replace %" PRIu64, m->id);
+    } else { /* only a majority can replace a member */
+        p->action = "Start holdfastd there, or check the network to it";
+    }
+}
+
+static void find_member_problems(const struct control *control, struct problem_list *list)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX), voters = 0, missing = 0;
+    char margin[64];
+    for (size_t i = 0; i < n; i++) {
+        voters += infos[i].role == CLUSTER_VOTER;
+        missing += infos[i].role == CLUSTER_VOTER && quorum_is_missing(&infos[i]);
+    }
+    describe_margin(voters, missing, margin, sizeof margin);
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_member_info *m = &infos[i];
+        struct node_subject node = problem_node(m->id);
+        if (quorum_is_missing(m)) {
+            add_unreachable_member(control, m, margin, list);
+        } else if (m->up && m->reported && m->to_fetch) {
+            problem_advise(problem_add(list, PROBLEM_member_fetching, node.text,
+                                       "%s is fetching missing files: %" PRIu64 " of %" PRIu64
+                                       " MiB",
+                                       node.text, m->fetched >> 20, m->to_fetch >> 20),
+                           "Wait. To see how far it is", "holdfast member list");
+        }
+        if (quorum_is_shut_out(infos, n, i)) {
+            problem_advise(
+                problem_add(list, PROBLEM_member_cannot_reach_source, node.text,
+                            "%s cannot log in to the source: commits stop if it has to lead",
+                            node.text),
+                "Check the firewall. If the source has no account for this node's address, create it",
+                "holdfast source protect HOST --target-user USER");
+        }
+    }
+    if (voters == 2 && !missing) {
+        problem_advise(problem_add(list, PROBLEM_two_voters, "cluster",
+                                   "with two voters the failure of either stops commits"),
+                       "Add a third node", "holdfast member add ID HOST:PORT");
+    }
+}
+
+/* ---- settings of the source that do not break the promise ---- */
+
+static void find_risky_settings(const struct control *control, const char *address,
+                                struct problem_list *list)
+{
+    struct monitor_report report;
+    uint64_t timeout;
+    monitor_get_report(control->monitor, &report);
+    for (size_t i = 0; i < report.checks->n; i++) {
+        const struct check_result *c = &report.checks->results[i];
+        char subject[SOURCE_ADDRESS_SIZE + 64];
+        if (c->state == CHECK_WARN) {
+            snprintf(subject, sizeof subject, "%s %s", address, c->name);
+            problem_advise(
+                problem_add(list, PROBLEM_risky_setting, subject, "the source's %s is %s, not %s",
+                            c->name, c->value, c->wanted),
+                "See why it matters, and the statement that corrects it", "holdfast source check");
+        }
+    }
+    if (checks_timeout(report.checks, &timeout) && timeout < SHORT_TIMEOUT_S) {
+        problem_advise(
+            problem_add(list, PROBLEM_short_timeout, address,
+                        "commits go on without protection when no ACK arrives for %" PRIu64 " s",
+                        timeout),
+            "Let commits wait for the cluster without a timeout",
+            "holdfast source protect %s --target-user USER", address);
+    }
+}
+
+/* ---- source changes ---- */
+
+static void find_failover_problems(const struct control *control, struct problem_list *list)
+{
+    struct failover_report r;
+    failover_get_report(control->failover, &r);
+    if (r.state == FAILOVER_OFF || handover_unfinished(cluster_state(control->cluster))) {
+        return;
+    }
+    if (r.state == FAILOVER_NOT_POSSIBLE) {
+        struct problem *p = problem_add(list, PROBLEM_failover_not_possible, "cluster",
+                                        "a failover is not possible: %s", r.reason);
+        p->action = r.action;
+        if (r.command) {
+            problem_advise(p, r.action, "%s", r.command);
+        }
+    }
+    if (r.finding[0]) {
+        problem_advise(problem_add(list, PROBLEM_candidate_problem, "cluster", "%s", r.finding),
+                       "Correct the server that the text names. Then check the candidates again",
+                       "holdfast source drill --dry-run");
+    }
+}
+
+/* The subject is not the source's address, which changes meanwhile. */
+static void find_change_problems(const struct control *control, struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct handover *untold = handover_untold(state);
+    if (handover_unfinished(state) && failover_runner_is_gone(control->failover)) {
+        problem_advise(
+            problem_add(list, PROBLEM_change_unfinished, "cluster",
+                        "a source change is not finished, so clients may not be able to write"),
+            "Finish or undo it", "holdfast source resume --target-user USER");
+    } else if (untold && control->config->failover_command[0] &&
+               env_wall(control->loop) > untold->since + HOOK_S * UINT64_C(1000000)) {
+        problem_add(list, PROBLEM_failover_hook_failed, "cluster",
+                    "the [failover] command has not announced the new source, so clients may "
+                    "still use the old one")
+            ->action = "Read the command's output in the leader's log, and correct it. The leader "
+                       "runs it again every 10 seconds";
+    }
+}
+
+/* ---- stored alarms ---- */
+
+static void advise_on_alarm(struct problem *p, const struct alarm *a)
+{
+    bool errant = a->kind == ALARM_ERRANT_REPLICA && strcmp(a->to, ALARM_NONE_LEFT) != 0;
+    if (errant) {
+        problem_advise(
+            p,
+            "Look at what the transactions contain, and acknowledge the alarm afterwards "
+            "(holdfast alarm list). HOST is the replica's address",
+            "holdfast source check HOST --target-user USER");
+    } else if (a->until) {
+        problem_advise(p, "It is over. When you have dealt with it, acknowledge the alarm",
+                       "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->kind == ALARM_FILES_HELD) {
+        problem_advise(p, "Let the replica catch up. Or stop it, give it up, and purge the files",
+                       "holdfast log purge --to %s --force", a->from);
+    } else {
+        problem_advise(p, "Find the setting or the replica that causes it",
+                       "holdfast source check");
+    }
+}
+
+/* An alarm is a problem until it has ended and somebody has acknowledged it. */
+static void find_stored_alarms(const struct state *state, struct problem_list *list)
+{
+    static const enum problem_kind kinds[] = {
+#define SAME_NAME(NAME, number, name) [ALARM_##NAME] = PROBLEM_##name,
+        ALARM_KINDS(SAME_NAME)
+#undef SAME_NAME
+    };
+    for (size_t i = 0; i < state->n_alarms; i++) {
+        const struct alarm *a = &state->alarms[i];
+        if ((!a->until || !a->acknowledged) && a->kind && a->kind < sizeof kinds / sizeof *kinds) {
+            struct problem *p = problem_add(list, kinds[a->kind], a->source, "%s", a->text);
+            p->since = a->since;
+            p->alarm = a->id;
+            advise_on_alarm(p, a);
+        }
+    }
+}
+
+void problems_find_of_cluster(const struct control *control, struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
+    monitor_find_problems(control->monitor, list);
+    if (cluster_joining(control->cluster)) {
+        return; /* this node knows nothing of the cluster yet */
+    }
+    find_member_problems(control, list);
+    find_stored_alarms(state, list);
+    if (!cluster_leading(control->cluster) || !state->has_source) {
+        return;
+    }
+    struct source_status link;
+    source_get_status(control->source, &link);
+    find_risky_settings(control, link.address, list);
+    find_failover_problems(control, list);
+    find_change_problems(control, list);
+}

@@ -1,0 +1,79 @@
+/* problem_list.c: builds and frees a list of problems; see problem_list.h. */
+#include "node/monitor/problem_list.h"
+
+#include "protocol/base/mem.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { TEXT_SIZE = 2048 /* bytes; a longer text or command is cut */ };
+
+__attribute__((format(printf, 1, 0))) static char *problem_format(const char *fmt, va_list ap)
+{
+    char text[TEXT_SIZE];
+    vsnprintf(text, sizeof text, fmt, ap);
+    return mem_str(text);
+}
+
+struct problem *problem_add(struct problem_list *list, enum problem_kind kind, const char *subject,
+                            const char *fmt, ...)
+{
+    struct problem **at = &list->first;
+    while (*at && (*at)->kind <= kind) {
+        at = &(*at)->next;
+    }
+    va_list ap;
+    va_start(ap, fmt);
+    char *text = problem_format(fmt, ap);
+    va_end(ap);
+    *at = MEM_NEW(struct problem, .next = *at, .kind = kind, .subject = mem_str(subject),
+                  .text = text, .action = "");
+    return *at;
+}
+
+void problem_advise(struct problem *p, const char *action, const char *command, ...)
+{
+    va_list ap;
+    va_start(ap, command);
+    mem_free(p->command);
+    p->command = problem_format(command, ap);
+    va_end(ap);
+    p->action = action;
+}
+
+struct node_subject problem_node(uint64_t id)
+{
+    struct node_subject subject;
+    snprintf(subject.text, sizeof subject.text, "node %llu", (unsigned long long)id);
+    return subject;
+}
+
+bool problem_list_join(const struct problem_list *list, enum problem_effect effect, char *text,
+                       size_t size)
+{
+    size_t length = 0;
+    bool found = false;
+    text[0] = 0;
+    for (const struct problem *p = list->first; p; p = p->next) {
+        if (PROBLEM_KIND_ROWS[p->kind].effect != effect) {
+            continue;
+        }
+        if (length < size) {
+            length += (size_t)snprintf(text + length, size - length, "%s%s", found ? "; " : "",
+                                       p->text);
+        }
+        found = true;
+    }
+    return found;
+}
+
+void problem_list_free(struct problem_list *list)
+{
+    for (struct problem *p; (p = list->first);) {
+        list->first = p->next;
+        mem_free(p->subject);
+        mem_free(p->text);
+        mem_free(p->command);
+        mem_free(p);
+    }
+}

@@ -1,0 +1,57 @@
+/* problem_list.h: a list of problems, and how the code that finds a problem adds it:
+ *
+ *     struct problem *p = problem_add(list, PROBLEM_source_stopped, address,
+ *                                     "following %s is stopped", address);
+ *     problem_advise(p, "Protect the source again", "holdfast source protect %s", address);
+ *
+ * node/admin/problems.h makes the list of a node. The caller owns the list. No I/O. */
+#ifndef HOLDFAST_NODE_MONITOR_PROBLEM_LIST_H
+#define HOLDFAST_NODE_MONITOR_PROBLEM_LIST_H
+
+#include "protocol/admin/problem_kinds.h"
+
+#include <stddef.h>
+#include <stdint.h>
+
+struct problem {
+    struct problem *next;
+    enum problem_kind kind;
+    /* What has the problem: "db1:3306", "node 2", "cluster". Kind and subject identify a problem
+     * while it lasts, so the subject must not contain a value that changes. */
+    char *subject;
+    /* When it began, in microseconds since 1970. Leave it 0 unless a better time is known than that
+     * at which the problem was first found. */
+    uint64_t since;
+    char *text;         /* what is wrong: in lower case, without a full stop and without advice */
+    const char *action; /* what to do: a constant that begins with a capital, without a full stop */
+    char *command;      /* the command or statement that the action refers to; NULL: none */
+    uint64_t alarm;     /* id of the stored alarm that this problem shows; 0: none */
+};
+
+struct problem_list {
+    struct problem *first; /* in the order of PROBLEM_KINDS */
+};
+
+void problem_list_free(struct problem_list *list);
+/* Declares an empty list. It is freed at the end of its block. */
+#define LOCAL_PROBLEMS(name) \
+    __attribute__((cleanup(problem_list_free))) struct problem_list name = {NULL}
+
+/* Adds a problem with this text. Then call problem_advise, or set p->action if there is no
+ * command. */
+struct problem *problem_add(struct problem_list *list, enum problem_kind kind, const char *subject,
+                            const char *fmt, ...) __attribute__((format(printf, 4, 5)));
+void problem_advise(struct problem *p, const char *action, const char *command, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* The subject "node 2". */
+struct node_subject {
+    char text[32];
+};
+struct node_subject problem_node(uint64_t id);
+
+/* Writes the texts of the problems with this effect, separated by "; ". False: there are none. */
+bool problem_list_join(const struct problem_list *list, enum problem_effect effect, char *text,
+                       size_t size);
+
+#endif

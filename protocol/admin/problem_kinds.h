@@ -1,0 +1,98 @@
+/* problem_kinds.h: every kind of problem that a node can report. SHOW PROBLEMS lists the problems
+ * that exist now (node/admin/problems.h). Status, JSON, the page, the alarm hook and the metrics
+ * only show that list, so a new kind needs no code in any of them.
+ *
+ * CONTRIBUTING.md says how to add a kind. */
+#ifndef HOLDFAST_PROTOCOL_ADMIN_PROBLEM_KINDS_H
+#define HOLDFAST_PROTOCOL_ADMIN_PROBLEM_KINDS_H
+
+#include <stdbool.h>
+
+/* What a problem means for commits. Its severity follows from that. */
+enum problem_effect {
+    /* critical: the verdict is "protected: no", and the problem's text is among the reasons */
+    EFFECT_UNPROTECTED,
+    EFFECT_URGENT,   /* critical, although the verdict may be "protected: yes" */
+    EFFECT_WEAKENED, /* warning: the verdict is "protected: yes, but" and the problem's text */
+    EFFECT_OTHER     /* warning */
+};
+
+/* Which node finds a problem. That node has it in its metrics, and runs the alarm hook for it. */
+enum problem_scope {
+    SCOPE_CLUSTER, /* the leader; while there is none, every node */
+    SCOPE_NODE     /* the node that has the problem */
+};
+
+/* clang-format off */
+
+/* K(name, effect, scope, delay, meaning). delay: seconds that the problem must last before the
+ * alarm hook runs. It is not 0 for problems that an election, a restart or a switchover causes for
+ * a moment. Problems are listed in this order, the critical ones first. */
+#define PROBLEM_KINDS(K) \
+    K(not_a_member, UNPROTECTED, NODE, 15, "this node waits to be added to the cluster") \
+    K(single_voter, UNPROTECTED, CLUSTER, 15, "the cluster has one voter, so each commit is on one node's disk only") \
+    K(no_leader, UNPROTECTED, CLUSTER, 10, "this node reaches no leader; without a leader no ACKs are sent, and commits wait") \
+    K(no_source, UNPROTECTED, CLUSTER, 15, "no source is set") \
+    K(source_changing, UNPROTECTED, CLUSTER, 15, "a switchover or a failover is in progress") \
+    K(source_stopped, UNPROTECTED, CLUSTER, 15, "an operator has told the cluster to stop following the source") \
+    K(source_unreachable, UNPROTECTED, CLUSTER, 10, "the leader cannot connect to the source") \
+    K(source_login_refused, UNPROTECTED, CLUSTER, 10, "the source refuses the cluster's account") \
+    K(source_rejected, UNPROTECTED, CLUSTER, 0, "the cluster refuses to follow the source, for example because it lacks transactions") \
+    K(source_disconnected, UNPROTECTED, CLUSTER, 15, "the leader is connecting to the source, or its connection has failed for another reason") \
+    K(catching_up, UNPROTECTED, CLUSTER, 15, "the cluster copies old binlog files; commits do not wait for it until it has caught up") \
+    K(semi_sync_off, UNPROTECTED, CLUSTER, 10, "the source commits without waiting for an ACK") \
+    K(settings_unchecked, UNPROTECTED, CLUSTER, 15, "the source's settings have not been checked yet") \
+    K(unsafe_setting, UNPROTECTED, CLUSTER, 10, "a setting of the source lets a commit return before the cluster has it") \
+    K(commits_waiting, UNPROTECTED, CLUSTER, 0, "commits wait for an ACK, and no semi-sync replica is registered at the source") \
+    K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
+    K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
+    K(damaged_file, URGENT, NODE, 0, "a node's disk returned wrong data for a binlog file; replicas get none of that data") \
+    K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
+    K(two_voters, WEAKENED, CLUSTER, 15, "the cluster has two voters, so the failure of either one stops commits") \
+    K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \
+    K(short_timeout, WEAKENED, CLUSTER, 0, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
+    K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
+    K(candidate_problem, OTHER, CLUSTER, 0, "a failover candidate could not take over, or is writable beside the source") \
+    K(risky_setting, OTHER, CLUSTER, 0, "a setting of the source is risky, although commits are protected") \
+    K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; stays until it is acknowledged") \
+    K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; stays until it is acknowledged") \
+    K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; stays until it is acknowledged") \
+    K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than 10 GB of binlog files beyond their retention; stays until it is acknowledged") \
+    K(member_fetching, OTHER, CLUSTER, 15, "a member was away for long, and copies binlog files from the others") \
+    K(disk_almost_full, OTHER, NODE, 0, "less than a tenth of a node's disk is free, and less than 20 GB") \
+    K(certificate_expiring, OTHER, NODE, 0, "a node's certificate expires within two weeks") \
+    K(password_unreadable, OTHER, NODE, 0, "a stored password was encrypted with another secret than this node has") \
+    K(replica_refused, OTHER, NODE, 0, "a node refuses the login of a replica's account")
+
+/* clang-format on */
+
+enum problem_kind {
+#define PROBLEM_ENUM(name, ...) PROBLEM_##name,
+    PROBLEM_KINDS(PROBLEM_ENUM)
+#undef PROBLEM_ENUM
+};
+
+struct problem_kind_row {
+    const char *name;
+    enum problem_effect effect;
+    enum problem_scope scope;
+    unsigned delay_s;
+};
+
+#define PROBLEM_ONE(...) +1
+enum { PROBLEM_KINDS_COUNT = 0 PROBLEM_KINDS(PROBLEM_ONE) };
+#undef PROBLEM_ONE
+
+extern const struct problem_kind_row PROBLEM_KIND_ROWS[PROBLEM_KINDS_COUNT];
+
+/* NULL: the name is unknown. A member with a newer version may report such a problem. Show it all
+ * the same: its row has all that a person needs. */
+const struct problem_kind_row *problem_kind_find(const char *name);
+
+/* The values of the column Severity. */
+#define SEVERITY_CRITICAL "critical"
+#define SEVERITY_WARNING "warning"
+
+const char *problem_severity(enum problem_kind kind);
+
+#endif
