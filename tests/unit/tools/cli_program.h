@@ -46,10 +46,15 @@ void cli_expect_log(const struct fake_node *node, const char *want);
     "Holdfast_version\t0.1.0\nHoldfast_node_id\t1\nHoldfast_leader_id\t1\nHoldfast_term\t3\n" \
     "Holdfast_applied_index\t42\nHoldfast_source\tdb1:3306\nHoldfast_source_phase\tstreaming\n" \
     "Holdfast_source_error\t\nHoldfast_source_semi_sync\tno\nHoldfast_acks\t17\n" \
-    "Holdfast_source_alarm\tdb1:3306 does not wait for acknowledgements\n" \
     "Holdfast_ack_position\tmysql-bin.000002:4711\nHoldfast_received_position\tmysql-bin.000002:4800\n" \
     "Holdfast_committed_position\tmysql-bin.000002:4711\nHoldfast_transactions\t17\n" \
     "Holdfast_gtid_executed\t3f1c:1-17"
+
+#define PROBLEM_COLUMNS "Kind\tSeverity\tSubject\tSince\tText\tAction\tCommand\tNode#\tAlarm#"
+#define PROBLEM_ROWS \
+    PROBLEM_COLUMNS \
+    "\nsingle_voter\tcritical\tcluster\tT1\tone voter\tAdd two\tholdfast member add\t1\t\\N" \
+    "\nfrom_the_future\twarning\tnode 2\tT2\tsomething\tWait\t\\N\t2\t\\N"
 
 #define MEMBER_ROWS \
     "Id#\tAddress\tRole\tState\tVersion\tApplied#\tSelf\n1\t127.0.0.1:4307\tvoter\tleader\t0.1.0\t42\tyes"

@@ -96,7 +96,7 @@ static void no_node_is_3(void)
 
 static void status_for_people(void)
 {
-    START(node, {"SHOW STATUS LIKE 'Holdfast_%'", STATUS_ROWS},
+    START(node, {"SHOW STATUS LIKE 'Holdfast_%'", STATUS_ROWS}, {"SHOW PROBLEMS", PROBLEM_ROWS},
           {"SHOW CLUSTER MEMBERS", MEMBER_ROWS},
           {"SHOW CLUSTER REPLICAS", "Server_Id#\tHost\tPort#"});
     struct ran r = cli_run("", "-S", node.socket, "status", NULL);
@@ -107,7 +107,11 @@ static void status_for_people(void)
                               "   1  127.0.0.1:4307  voter  leader  0.1.0         42  yes\n"));
     UNIT_TRUE(cli_has(&r.out, "  acknowledged:  mysql-bin.000002:4711\n"));
     UNIT_TRUE(cli_has(&r.out, "Replicas:\n  none\n"));
-    EXPECT(r, 0, "Alarms:\n  db1:3306 does not wait for acknowledgements\n", "");
+    EXPECT(
+        r, 0,
+        "Problems:\n  critical: single_voter (cluster) since T1\n    one voter\n    Add two:\n"
+        "      holdfast member add\n  warning: from_the_future (node 2) since T2\n    something\n    Wait.\n",
+        "");
     fake_node_stop(&node);
 }
 
@@ -128,40 +132,28 @@ static void status_for_programs(void)
     fake_node_stop(&node);
 }
 
-/* Checks which alarms `holdfast status` prints if the link to the source is in this phase. Its last
- * error is "broken". */
-static void expect_alarms(const char *phase, const char *leader, const char *want)
+/* Runs `holdfast status --check` at a protected node that answers SHOW PROBLEMS like this. */
+static void expect_check(const char *problems, int status, const char *line)
 {
-    char rows[1024];
-    snprintf(
-        rows, sizeof rows,
-        "Variable_name\tValue\nHoldfast_protected\tno\nHoldfast_node_id\t1\nHoldfast_leader_id\t%s\n"
-        "Holdfast_source\tdb1:3306\nHoldfast_source_phase\t%s\nHoldfast_source_error\tbroken\n"
-        "Holdfast_source_semi_sync\tyes",
-        leader, phase);
-    const struct fake_answer answers[] = {{"SHOW STATUS", rows}, {"SHOW", "Id#"}};
+    const struct fake_answer answers[] = {
+        {"SHOW STATUS",
+         "Variable_name\tValue\nHoldfast_protected\tyes\nHoldfast_node_id\t1\nHoldfast_leader_id\t1"},
+        {"SHOW PROBLEMS", problems}};
     struct fake_node node;
     fake_node_start(&node, answers, 2, false, NULL);
-    struct ran r = cli_run("", "-S", node.socket, "status", NULL);
-    const char *alarms = strstr(buf_cstr(&r.out), "Alarms:\n");
-    UNIT_STR(alarms ? alarms + strlen("Alarms:\n") : "", want);
-    cli_ran_free(&r);
+    struct ran r = cli_run("", "-S", node.socket, "status", "--check", NULL);
+    EXPECT(r, status, line, "");
     fake_node_stop(&node);
 }
 
-static void alarms_are_what_is_wrong_now(void)
+static void the_check_is_as_bad_as_the_worst_problem(void)
 {
-    expect_alarms("streaming", "1", "  none\n");
-    expect_alarms("waiting to reconnect", "1", "  source db1:3306: broken\n");
-    expect_alarms("not following", "1", "  not following db1:3306: broken\n");
-    expect_alarms(
-        "off", "1",
-        "  db1:3306 is not followed: it was stopped. To protect it: holdfast source protect db1:3306. "
-        "To only follow it: holdfast source start\n");
-    expect_alarms("off", "2", "  none\n");
-    expect_alarms("off", "0",
-                  "  the cluster has no leader: no ACKs are sent, commits on the source wait. "
-                  "To let them continue unprotected: holdfast source release --target-user USER\n");
+    expect_check(PROBLEM_COLUMNS, 0, "HOLDFAST OK - protected: yes\n");
+    expect_check(PROBLEM_COLUMNS "\nk\twarning\ts\tT\tt\tA\tc\t1\t1", 1, "HOLDFAST WARNING");
+    expect_check(PROBLEM_ROWS, 2, "HOLDFAST CRITICAL");
+    expect_check(PROBLEM_COLUMNS "\nk\tunheard of\ts\tT\tt\tA\tc\t1\t1", 2, "HOLDFAST CRITICAL");
+    /* an older node does not know the statement */
+    expect_check("ERR 1064 syntax", 3, "HOLDFAST UNKNOWN");
 }
 
 static void another_server_is_recognized(void)
@@ -450,22 +442,8 @@ static void alarms_are_listed_and_acknowledged(void)
            "3\tloss_window\tended\tno\tT1\tT2\tdb1:3306\tu:1\tu:2\tone commit\n"
            "4\tloss_window\tended\tyes\tT3\tT4\tdb1:3306\tu:1\tu:2\tread already\n"
            "5\tother_client\topen\tyes\tT5\t\\N\tdb1:3306\tu:1\t\\N\tsomebody"},
-          {"ACKNOWLEDGE ALARM 3", "OK"}, {"ACKNOWLEDGE ALARM 9", "ERR 1105 unknown alarm 9"},
-          {"SHOW STATUS",
-           STATUS_ROWS "\nHoldfast_source_checks\t0 critical, 2 warn, 0 unknown, 9 ok\n"
-                       "Holdfast_protected_since\t2026-11-21T03:12:07Z"},
-          {"SHOW", "Id#"});
-    struct ran r = cli_run("", "-S", node.socket, "status", NULL);
-    UNIT_TRUE(cli_has(
-        &r.out,
-        "\n  settings of db1:3306: 0 critical, 2 warn, 0 unknown, 9 ok. Run: holdfast source check\n"));
-    UNIT_TRUE(cli_has(
-        &r.out,
-        "\n  loss_window on db1:3306 since T1 until T2: one commit. To acknowledge it: holdfast alarm ack 3\n"));
-    UNIT_TRUE(cli_has(&r.out, "\n  other_client on db1:3306 since T5, ongoing: somebody\n"));
-    UNIT_TRUE(!strstr(buf_cstr(&r.out), "read already"));
-    EXPECT(r, 0, "protected: no since 2026-11-21T03:12:07Z (one voter, no redundancy)\n", "");
-    r = cli_run("", "-S", node.socket, "alarm", "list", NULL);
+          {"ACKNOWLEDGE ALARM 3", "OK"}, {"ACKNOWLEDGE ALARM 9", "ERR 1105 unknown alarm 9"});
+    struct ran r = cli_run("", "-S", node.socket, "alarm", "list", NULL);
     EXPECT(r, 0, "read already", "");
     r = cli_run("", "-S", node.socket, "alarm", "ack", "3", NULL);
     EXPECT(r, 0, "acknowledged", "");
@@ -579,13 +557,14 @@ static void sql_is_sent_as_it_is(void)
 
 UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table),
           UNIT_TEST(no_node_is_3), UNIT_TEST(status_for_people), UNIT_TEST(status_for_programs),
-          UNIT_TEST(alarms_are_what_is_wrong_now), UNIT_TEST(another_server_is_recognized),
-          UNIT_TEST(source_set_quotes), UNIT_TEST(source_set_knows_tls_and_compression),
-          UNIT_TEST(source_starts_and_stops), UNIT_TEST(source_show_knows_both_flavours),
-          UNIT_TEST(user_add_creates_and_grants), UNIT_TEST(users_have_hosts_and_plugins),
-          UNIT_TEST(settings_are_set), UNIT_TEST(gtids_are_compared),
-          UNIT_TEST(gtids_are_waited_for), UNIT_TEST(options_come_from_a_file),
-          UNIT_TEST(user_add_takes_back), UNIT_TEST(passwords_are_wanted),
-          UNIT_TEST(lists_show_what_comes), UNIT_TEST(logs_are_verified_file_by_file),
-          UNIT_TEST(events_are_asked_for_as_told), UNIT_TEST(source_check_says_what_to_do),
-          UNIT_TEST(alarms_are_listed_and_acknowledged), UNIT_TEST(sql_is_sent_as_it_is))
+          UNIT_TEST(the_check_is_as_bad_as_the_worst_problem),
+          UNIT_TEST(another_server_is_recognized), UNIT_TEST(source_set_quotes),
+          UNIT_TEST(source_set_knows_tls_and_compression), UNIT_TEST(source_starts_and_stops),
+          UNIT_TEST(source_show_knows_both_flavours), UNIT_TEST(user_add_creates_and_grants),
+          UNIT_TEST(users_have_hosts_and_plugins), UNIT_TEST(settings_are_set),
+          UNIT_TEST(gtids_are_compared), UNIT_TEST(gtids_are_waited_for),
+          UNIT_TEST(options_come_from_a_file), UNIT_TEST(user_add_takes_back),
+          UNIT_TEST(passwords_are_wanted), UNIT_TEST(lists_show_what_comes),
+          UNIT_TEST(logs_are_verified_file_by_file), UNIT_TEST(events_are_asked_for_as_told),
+          UNIT_TEST(source_check_says_what_to_do), UNIT_TEST(alarms_are_listed_and_acknowledged),
+          UNIT_TEST(sql_is_sent_as_it_is))
