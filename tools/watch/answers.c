@@ -19,13 +19,22 @@ enum { DISK_HANGS_S = 30 };
 
 #define NODE_STATUS "SHOW STATUS LIKE 'Holdfast_%'"
 
+/* Reads the node's status, and returns the variable. NULL: the node does not answer, or has no such
+ * variable; then the path's answer must be "unavailable". */
+static const char *read_variable(struct watch *watch, enum status_variable variable,
+                                 struct result *status)
+{
+    return node_query(&watch->node, NODE_STATUS, status) ? NULL : status_value(status, variable);
+}
+
 static int answer_alive(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
-    if (node_query(&watch->node, NODE_STATUS, &status)) {
+    const char *seconds = read_variable(watch, STATUS_log_writing, &status);
+    if (!seconds) {
         return HTTP_UNAVAILABLE;
     }
-    long writing = strtol(status_get_text(&status, "log_writing"), NULL, 10);
+    long writing = strtol(seconds, NULL, 10);
     if (writing > DISK_HANGS_S) {
         buf_printf(text, "the log's disk has not answered for %ld s\n", writing);
         return HTTP_UNAVAILABLE;
@@ -37,10 +46,11 @@ static int answer_alive(struct watch *watch, struct buf *text)
 static int answer_ready(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
-    if (node_query(&watch->node, NODE_STATUS, &status)) {
+    const char *joining = read_variable(watch, STATUS_joining, &status);
+    if (!joining) {
         return HTTP_UNAVAILABLE;
     }
-    if (watch->draining || value_is_yes(status_get(&status, "joining"))) {
+    if (watch->draining || value_is_yes(joining)) {
         buf_str(text,
                 watch->draining ? "the node is stopping\n" : "the node is joining the cluster\n");
         return HTTP_UNAVAILABLE;
@@ -52,12 +62,12 @@ static int answer_ready(struct watch *watch, struct buf *text)
 static int answer_leader(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
-    if (node_query(&watch->node, NODE_STATUS, &status)) {
+    const char *leader = read_variable(watch, STATUS_leader_id, &status);
+    if (!leader) {
         return HTTP_UNAVAILABLE;
     }
-    const char *leader = status_get_text(&status, "leader_id");
     buf_printf(text, "the leader is node %s\n", strcmp(leader, "0") == 0 ? "(none)" : leader);
-    return value_is_yes(status_get(&status, "leads")) ? HTTP_OK : HTTP_UNAVAILABLE;
+    return value_is_yes(status_value(&status, STATUS_leads)) ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
 static int answer_source(struct watch *watch, struct buf *text)
@@ -68,13 +78,13 @@ static int answer_source(struct watch *watch, struct buf *text)
     }
     /* Without a majority SHOW SOURCE fails only after a second, in which nobody else is answered.
      */
-    if (strtoul(status_get_text(&r, "voters_up"), NULL, 10) <=
-            strtoul(status_get_text(&r, "voters"), NULL, 10) / 2 ||
+    if (strtoul(status_shown(&r, STATUS_voters_up), NULL, 10) <=
+            strtoul(status_shown(&r, STATUS_voters), NULL, 10) / 2 ||
         node_try(&watch->node, "SHOW SOURCE", &r)) {
         buf_str(text, "unknown: no majority of the cluster answers\n");
         return HTTP_UNAVAILABLE;
     }
-    buf_printf(text, "%s\n", r.nrows ? rows_cell(&r, 0, "Address") : "no server is the master now");
+    buf_printf(text, "%s\n", r.nrows ? rows_cell(&r, 0, "Address") : "no server is the source now");
     return r.nrows ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
@@ -86,22 +96,16 @@ bool watch_names_source(const struct buf *source, const char *name)
            !memcmp(source->data, name, n);
 }
 
-/* Runs `holdfast status`: with --check if `check` is set, otherwise with --format=json. Returns its
- * exit status. */
-static int run_status(struct watch *watch, bool check, struct buf *text)
-{
-    return status_show(&watch->node, check ? STATUS_AS_CHECK : STATUS_AS_JSON, text);
-}
-
 static int answer_protected(struct watch *watch, struct buf *text)
 {
-    enum { CRITICAL = 2 }; /* exit status as for monitoring plugins: 0 is OK, 1 is a warning */
-    return run_status(watch, true, text) < CRITICAL ? HTTP_OK : HTTP_UNAVAILABLE;
+    bool is_protected;
+    (void)status_show_verdict(&watch->node, STATUS_AS_CHECK, text, &is_protected);
+    return is_protected ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
 static int answer_status(struct watch *watch, struct buf *text)
 {
-    return run_status(watch, false, text) ? HTTP_UNAVAILABLE : HTTP_OK;
+    return status_show(&watch->node, STATUS_AS_JSON, text) ? HTTP_UNAVAILABLE : HTTP_OK;
 }
 
 /* Writes the time at which the oldest binlog file was begun, in seconds since 1970. It is the time

@@ -29,7 +29,7 @@ void history_take_sample(struct watch *watch)
     watch->next = (watch->next + 1) % HISTORY_SAMPLES;
     /* without a leader, SHOW CLUSTER METRICS below would wait for one */
     if (node_try(&watch->node, "SHOW STATUS LIKE 'Holdfast_leader_id'", &r) ||
-        !strcmp(status_get_text(&r, "leader_id"), "0")) {
+        !strcmp(status_shown(&r, STATUS_leader_id), "0")) {
         return;
     }
     result_reset(&r);

@@ -283,14 +283,15 @@ static int usage(FILE *to, int status)
         "usage: holdfast-watch [--socket PATH] [--listen HOST:PORT [--cert FILE --key FILE]]\n"
         "                      [--alarm-command PROGRAM]\n"
         "\n"
-        "Tells how a Holdfast node is: over HTTP (a status page, metrics, health), and by running a\n"
-        "program for each alarm. The node starts it as [http] and [alarm] in its configuration say.\n"
+        "Reports the state of a Holdfast node: over HTTP (status page, metrics, health checks), and by\n"
+        "running an alarm hook. The node starts it if its configuration has [http] or [alarm].\n"
         "\n"
         "  --socket PATH        the node's socket (default %s)\n"
         "  --listen HOST:PORT   answer HTTP requests there, such as 127.0.0.1:8307\n"
         "  --cert, --key FILE   use TLS, and let clients log in with an account of the cluster\n"
         "  --alarm-command PROGRAM\n"
-        "                       run PROGRAM begins|ends KIND WHERE TEXT for each alarm\n"
+        "                       the hook: run for each problem, as PROGRAM begins|ends KIND SUBJECT\n"
+        "                       TEXT SEVERITY SINCE ACTION COMMAND\n"
         "  --version, --help\n",
         HOLDFAST_SOCKET);
     return status;
@@ -326,7 +327,7 @@ int main(int argc, char **argv)
         case 'l': listen = optarg; break;
         case 'c': cert = optarg; break;
         case 'k': key = optarg; break;
-        case 'a': server.watch.alarm_command = optarg; break;
+        case 'a': server.watch.hook.program = optarg; break;
         case 'p': end_with_parent(strtol(optarg, NULL, 10)); break;
         case 'v': printf("holdfast-watch %s\n", HOLDFAST_VERSION); return OUTCOME_OK;
         case 'h': return usage(stdout, OUTCOME_OK);
@@ -334,7 +335,7 @@ int main(int argc, char **argv)
         }
     }
     struct node *node = &server.watch.node;
-    if (optind < argc || (!listen && !server.watch.alarm_command) || !cert != !key ||
+    if (optind < argc || (!listen && !server.watch.hook.program) || !cert != !key ||
         strlen(socket) >= sizeof node->addrs->host) {
         return usage(stderr, OUTCOME_USAGE);
     }
@@ -359,16 +360,17 @@ int main(int argc, char **argv)
     struct MHD_Daemon *daemon = listen ? listen_at(listen, cert ? buf_cstr(&cert_text) : NULL,
                                                    key ? buf_cstr(&key_text) : NULL)
                                        : NULL;
-    /* The first poll of the node comes after LOOK_S. Right after the start the members are still
-     * connecting to each other, which would raise false alarms. */
-    double sampled = clock_seconds();
+    double sampled = clock_seconds(), looked = sampled;
     while (!(listen && !daemon) && !ending) {
-        if (clock_seconds() - sampled >= LOOK_S) {
+        if (clock_seconds() - sampled >= HISTORY_STEP_S) {
             sampled = clock_seconds();
             history_take_sample(&server.watch);
-            alarms_look(&server.watch);
         }
-        alarms_end_commands(&server.watch);
+        if (server.watch.hook.program && clock_seconds() - looked >= HOOK_LOOK_S) {
+            hook_look(&server.watch.hook, node);
+            looked = clock_seconds();
+        }
+        hook_reap(&server.watch.hook);
         if (daemon) {
             MHD_run_wait(daemon, TURN_MS);
         } else {
@@ -378,6 +380,7 @@ int main(int argc, char **argv)
     if (daemon) {
         MHD_stop_daemon(daemon);
     }
+    hook_free(&server.watch.hook);
     node_close(node);
     return listen && !daemon ? OUTCOME_FAILED : OUTCOME_OK;
 }

@@ -1,5 +1,5 @@
 /* watch.h: the program holdfast-watch: tells others the state of one node. It answers HTTP requests
- * of monitoring systems, load balancers and people, and runs a command for each alarm.
+ * of monitoring systems, load balancers and people, and runs the alarm hook for each problem.
  *
  * It is a process of its own, so that nothing that comes over HTTP can delay or end the node. The
  * node starts it if its configuration has [http] listen or [alarm] command. It asks the node with
@@ -14,8 +14,7 @@
 #include <sys/types.h>
 
 enum {
-    LOOK_S = 10 /* seconds between two looks at the node */,
-    HISTORY_STEP_S = LOOK_S,
+    HISTORY_STEP_S = 10, /* seconds between two samples */
     HISTORY_SAMPLES = 3600 / HISTORY_STEP_S,
     HISTORY_BUCKETS = 32
 };
@@ -34,19 +33,17 @@ struct sample {
     size_t n_buckets;
 };
 
-enum { ALARMS_SEEN = 128, RUNNING_MAX = 16 };
+enum { HOOK_LOOK_S = 2 /* seconds between two looks at the problems */, HOOK_RUNNING_MAX = 16 };
 
-struct alarm_seen {
-    char kind[64]; /* "": this slot of the array is free */
-    char where[300], text[1200];
-    /* numbers of the first and of the last look at the node that found this alarm */
-    unsigned first, look;
-    bool told; /* this process has run the command for the beginning of the alarm */
-};
-
-struct alarm_run { /* a command that was started for an alarm */
-    pid_t pid;     /* 0: this slot of the array is free */
-    double since;  /* when it was started (clock_seconds()) */
+/* The operator's alarm hook, and the problems that it was run for. */
+struct hook {
+    const char *program; /* its path; NULL: there is no hook */
+    struct seen_problem *seen;
+    double leaderless_at; /* when the node last had no leader (clock_seconds) */
+    struct hook_run {
+        pid_t pid;    /* 0: this slot of the array is free */
+        double since; /* when it was started (clock_seconds) */
+    } running[HOOK_RUNNING_MAX];
 };
 
 struct watch {
@@ -54,13 +51,7 @@ struct watch {
     bool draining;                          /* the node is about to end */
     struct sample history[HISTORY_SAMPLES]; /* a ring of the newest samples */
     size_t next;                            /* index in `history` for the next sample */
-    const char *alarm_command;              /* path of the command to run for alarms; NULL: none */
-    unsigned look;                          /* how often alarms_look has asked the node */
-    unsigned long newest_alarm;             /* number of the newest alarm of the cluster */
-    /* since when commits have been unprotected (clock_seconds()); 0: they are protected */
-    double unprotected_since;
-    struct alarm_seen alarms[ALARMS_SEEN];
-    struct alarm_run running[RUNNING_MAX];
+    struct hook hook;
 };
 
 /* ---- answers.c ---- */
@@ -76,7 +67,7 @@ struct path {
     bool is_open;
 };
 
-/* Answers /source/NAME from the answer to /source: is this server the master? */
+/* Answers /source/NAME from the answer to /source: is this server the source? */
 bool watch_names_source(const struct buf *source, const char *name);
 /* Converts the answer to /metrics from the text format of Prometheus to OpenMetrics. */
 void watch_put_open_metrics(const char *metrics, struct buf *text);
@@ -93,10 +84,11 @@ enum admission watch_admits(const struct watch *watch, const char *user, const c
 void history_take_sample(struct watch *watch);
 int history_answer(struct watch *watch, struct buf *text);
 
-/* ---- alarms.c ---- */
+/* ---- hook.c ---- */
 
-/* asks the node for its alarms, and runs the command for those that began or ended */
-void alarms_look(struct watch *watch);
-void alarms_end_commands(struct watch *watch); /* call it every second or so */
+/* Asks the node for its problems, and runs the hook for those that began or ended. */
+void hook_look(struct hook *hook, struct node *node);
+void hook_reap(struct hook *hook); /* notices hooks that have ended; call it every second or so */
+void hook_free(struct hook *hook);
 
 #endif
