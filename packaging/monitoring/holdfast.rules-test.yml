@@ -7,21 +7,15 @@ tests:
     input_series:
       - {series: 'holdfast_protected{instance="a"}', values: '1x40'}
       - {series: 'holdfast_source_waiting_seconds{instance="a"}', values: '0x40'}
-      - {series: 'holdfast_member_up{instance="a",member="2"}', values: '1x40'}
-      # another node that does not reach it is no reason
-      - {series: 'holdfast_member_up{instance="b",member="2"}', values: '0x40'}
       - {series: 'holdfast_disk_size_bytes{instance="a"}', values: '100x40'}
       - {series: 'holdfast_disk_free_bytes{instance="a"}', values: '50x40'}
       - {series: 'holdfast_replica_lag_seconds{instance="a",replica="7"}', values: '2x40'}
       - {series: 'holdfast_leader{instance="a"}', values: '1x40'}
       - {series: 'holdfast_leader{instance="b"}', values: '0x40'}
-      - {series: 'holdfast_alarms{instance="a"}', values: '0x40'}
       - {series: 'up{job="holdfast",instance="a"}', values: '1x40'}
-      - {series: 'holdfast_damaged_files{instance="a"}', values: '0x40'}
-      - {series: 'holdfast_certificate_expiry_timestamp_seconds{instance="a",certificate="clients"}', values: '9e9x40'}
     promql_expr_test:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 10m, exp_samples: [{labels: '{}', value: 0}]}
-  - name: the master is lost
+  - name: the source is lost
     interval: 15s
     input_series:
       - {series: 'holdfast_protected{instance="a"}', values: '1x10 0x20'}
@@ -32,7 +26,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: Commits are not protected. If the master is lost now, so are its newest transactions.
+              summary: Commits are not protected. If the source is lost now, so are its newest transactions.
               action: "Run: holdfast status"
   - name: all nodes are lost
     interval: 15s
@@ -43,11 +37,12 @@ tests:
   - name: a node is missing, and commits wait
     interval: 15s
     input_series:
-      - {series: 'holdfast_member_up{instance="a",member="3"}', values: '0x20'}
-      - {series: 'holdfast_member_up{instance="b",member="3"}', values: '0x20'}
+      # Without a leader both nodes report it, and there is one alert.
+      - {series: 'holdfast_problem{instance="a",kind="member_unreachable",severity="warning",subject="node 3"}', values: '1x20'}
+      - {series: 'holdfast_problem{instance="b",kind="member_unreachable",severity="warning",subject="node 3"}', values: '1x20'}
       - {series: 'holdfast_source_waiting_seconds{instance="a"}', values: '0+15x20'}
     promql_expr_test:
-      - {expr: 'count(ALERTS{alertname="HoldfastNodeMissing",alertstate="firing",member="3"})', eval_time: 2m, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="HoldfastProblem",alertstate="firing",severity="warning",subject="node 3"})', eval_time: 2m, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: 'count(ALERTS{alertname="HoldfastCommitsWait",alertstate="firing"})', eval_time: 2m, exp_samples: [{labels: '{}', value: 1}]}
   - name: limits of a node
     interval: 1m
@@ -57,19 +52,13 @@ tests:
       - {series: 'holdfast_disk_size_bytes{instance="a"}', values: '1000x90'}
       - {series: 'holdfast_disk_free_bytes{instance="b"}', values: '40x90'}
       - {series: 'holdfast_disk_size_bytes{instance="b"}', values: '1000x90'}
-      - {series: 'holdfast_certificate_expiry_timestamp_seconds{instance="a",certificate="members"}', values: '864000x90'}
       - {series: 'holdfast_replica_lag_seconds{instance="a",replica="7"}', values: '400x90'}
-      - {series: 'holdfast_alarms{instance="a"}', values: '1x90'}
-      - {series: 'holdfast_damaged_files{instance="b"}', values: '1x90'}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing",alertname!="HoldfastNotProtected"})'
         eval_time: 85m
         exp_samples:
           - {labels: '{alertname="HoldfastDiskFullSoon"}', value: 2}
-          - {labels: '{alertname="HoldfastCertificateExpires"}', value: 1}
-          - {labels: '{alertname="HoldfastReplicaBehind"}', value: 1}
-          - {labels: '{alertname="HoldfastAlarm"}', value: 1}
-          - {labels: '{alertname="HoldfastDamagedFile"}', value: 1}
+          - {labels: '{alertname="HoldfastReplicaLag"}', value: 1}
   - name: when the disk will be full
     interval: 1m
     input_series:
