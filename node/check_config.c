@@ -49,7 +49,10 @@ static int check_tls(struct env *env, const struct config *config, struct errmsg
     tls_ctx_free(peers.client);
     explicit_bzero(&seal_key, sizeof seal_key);
     /* If no certificate is configured, there is nothing to check: the first start makes one. */
-    return rv || !config->mysql_ssl_cert[0] ? rv : check_certificate(env, config, em);
+    if (!rv && config->mysql_ssl_cert[0]) {
+        rv = check_certificate(env, config, em);
+    }
+    return rv;
 }
 
 int check_config(struct env *env, const struct config *config, struct errmsg *em)

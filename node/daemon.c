@@ -396,7 +396,9 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     rv = rv == E_EXISTS ? 0 : rv;
     rv = rv ? rv : identity_open(d->loop, config->data_dir, config->id, &d->identity, em);
     rv = rv ? rv : control_listen(d->loop, config, &d->listener, em);
-    rv = rv || config->tls_off ? rv : certificate_open(d->loop, config, &d->certificate, em);
+    if (!rv && !config->tls_off) {
+        rv = certificate_open(d->loop, config, &d->certificate, em);
+    }
     options.incarnation = d->identity.incarnation;
     rv = rv ? rv : member_tls_open(d->loop, config, &options.tls, &options.seal_key, em);
     if (!rv && !options.seal_key.id && !config->tls_off) {

@@ -307,7 +307,9 @@ static int cluster_open_parts(struct cluster *c, const struct cluster_options *o
 {
     int rv = env_make_dir(c->loop, o->data_dir, "raft", em);
     rv = rv ? rv : rio_open(c->loop, dir, &rio_handler, c, &c->rio, em);
-    rv = rv || o->forgets ? rv : rio_remember(c->rio, em);
+    if (!rv && !o->forgets) {
+        rv = rio_remember(c->rio, em);
+    }
     rv = rv ? rv : cluster_fetch_resume(c, o->data_dir, em);
     rv = rv ? rv : store_open(c->loop, o->data_dir, NULL, &c->store, em);
     if (rv) {
@@ -468,7 +470,9 @@ int cluster_open(const struct cluster_options *o, const struct cluster_handler *
         rv = cluster_open_net(c, o, em);
     }
     rv = rv ? rv : cluster_fetch_open(c, o->data_dir, em);
-    rv = rv || !start ? rv : cluster_start_raft(c, em);
+    if (!rv && start) {
+        rv = cluster_start_raft(c, em);
+    }
     cluster_join_open(c, o);
     if (!rv && (c->formation.phase == FORMATION_JOINING ||
                 (c->formation.phase == FORMATION_JOINED && !core_members(c->core)->n))) {

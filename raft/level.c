@@ -23,8 +23,12 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
         struct entry_head head;
         struct entry_member m = {0};
         rv = r->type == RAFT_COMMAND ? entry_read(r->data, r->len, &head, &c) : E_NOTFOUND;
-        rv = rv || head.kind != ENTRY_MEMBER ? rv : entry_read_member(&c, &m);
-        level = !rv && m.verb == MEMBER_LEVEL && m.level > level ? m.level : level;
+        if (!rv && head.kind == ENTRY_MEMBER) {
+            rv = entry_read_member(&c, &m);
+        }
+        if (!rv && m.verb == MEMBER_LEVEL && m.level > level) {
+            level = m.level;
+        }
         rv = rv == E_VERSION ? rv : 0; /* a malformed entry is reported where it is applied */
     }
     if (rv == E_VERSION) {

@@ -210,5 +210,8 @@ int checkpoint_extend_list(struct env *env, const char *binlog_dir, uint64_t lis
                       : env_open(env, path, ENV_READ | ENV_WRITE | ENV_CREATE, &file, em);
     rv = rv ? rv : env_pwrite(file, more.data, more.len, had, em);
     rv = rv ? rv : env_sync(file, em);
-    return rv || had ? rv : env_sync_dir(env, binlog_dir, em);
+    if (!rv && !had) {
+        rv = env_sync_dir(env, binlog_dir, em);
+    }
+    return rv;
 }

@@ -494,7 +494,10 @@ int filelist_search(const struct filelist *list, size_t n,
         rv = is_state_admitted(list, i, admits, arg, em);
         *at = i;
     }
-    return rv == 1 ? 0 : rv ? rv : err_set(em, E_NOTFOUND, "no file is early enough");
+    if (rv == 0) {
+        return err_set(em, E_NOTFOUND, "no file is early enough");
+    }
+    return rv == 1 ? 0 : rv;
 }
 
 /* ---- adding ---- */
@@ -627,10 +630,11 @@ int filelist_from(const struct filelist *old, size_t at, struct filelist **out_l
         put_record(&out, &sum, r.bytes, r.n_bytes);
     }
     *out_list = NULL;
-    return rv || key.err || out.err
-               ? err_set(em, E_CORRUPT, "invalid GTID state of file %zu in the list of files",
-                         at + 1)
-               : filelist_load(out.data, out.len, false, out_list, em);
+    if (rv || key.err || out.err) {
+        return err_set(em, E_CORRUPT, "invalid GTID state of file %zu in the list of files",
+                       at + 1);
+    }
+    return filelist_load(out.data, out.len, false, out_list, em);
 }
 
 /* ---- bytes ---- */

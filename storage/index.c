@@ -172,7 +172,10 @@ int index_record_set(const struct index_record *record, struct gtid_set *set, st
         return err_set(em, E_CORRUPT, "a GTID set of the wrong flavour (MySQL or MariaDB)");
     }
     int rv = gtid_set_decode(set, &c, em);
-    return rv || cur_done(&c) ? rv : err_set(em, E_CORRUPT, "unexpected bytes after a GTID set");
+    if (!rv && !cur_done(&c)) {
+        rv = err_set(em, E_CORRUPT, "unexpected bytes after a GTID set");
+    }
+    return rv;
 }
 
 int index_check_sealed(const void *data, size_t n, uint64_t era, const char *name, uint64_t size,

@@ -90,7 +90,9 @@ static int purge_step(struct purge *p, size_t max, struct errmsg *em)
         rv = rv ? rv : unlink_one(p, &walk.file, em);
         p->next += !rv;
     }
-    rv = rv || !era ? rv : dirs_sync_era(w->env, w->binlog_dir, w->store->index_dir, era, em);
+    if (!rv && era) {
+        rv = dirs_sync_era(w->env, w->binlog_dir, w->store->index_dir, era, em);
+    }
     if (rv || p->next < p->n) {
         return rv ? rv : 1;
     }
@@ -221,9 +223,9 @@ int purge_resume(struct writer *w, uint64_t list, const struct filelist *files, 
     size_t first = 0;
     /* remove the next list file: it exists if the node stopped before a checkpoint named it */
     int rv = dirs_unlink(w->env, checkpoint_list_path(w->binlog_dir, list + 1), em);
-    rv = rv || list == CHECKPOINT_FIRST_LIST
-             ? rv
-             : purge_load_list(w->env, w->binlog_dir, list - 1, &old, torn, em);
+    if (!rv && list != CHECKPOINT_FIRST_LIST) {
+        rv = purge_load_list(w->env, w->binlog_dir, list - 1, &old, torn, em);
+    }
     if (rv || list == CHECKPOINT_FIRST_LIST) {
         return rv == E_NOTFOUND ? 0 : rv;
     }

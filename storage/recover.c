@@ -216,7 +216,10 @@ static int sweep_era(struct writer *w, const char *parent, uint64_t era,
             any = true;
         }
     }
-    return rv || !any ? rv : env_sync_dir(w->env, dir, em);
+    if (!rv && any) {
+        rv = env_sync_dir(w->env, dir, em);
+    }
+    return rv;
 }
 
 static int sweep_all(struct writer *w, const char *parent, const struct filelist *files,
@@ -258,11 +261,15 @@ int recover(struct writer *w, struct checkpoint *cp, struct filelist **files, st
     rv = rv ? rv : recover_load_checkpoint(w, cp, files, &later, &torn, em);
     /* The crash may also have come before the directory of a new checkpoint file was synced. */
     rv = rv ? rv : env_sync_dir(w->env, w->binlog_dir, em);
-    rv = rv || !cp->n ? rv : check_newest(w, *files, cp->size, em);
+    if (!rv && cp->n) {
+        rv = check_newest(w, *files, cp->size, em);
+    }
     rv = rv ? rv : remove_all_later(w, *files, later, em);
     rv = rv ? rv : reset_resume(w, cp->list, em);
     rv = rv ? rv : purge_resume(w, cp->list, *files, &torn, em);
-    rv = rv || !torn ? rv : sweep(w, *files, em);
+    if (!rv && torn) {
+        rv = sweep(w, *files, em);
+    }
     rv = rv ? rv : mend_names(w, *files, em);
     /* Cut the list of files last: its records after the checkpoint name the files to remove, and
      * are needed again if this start is interrupted. */

@@ -130,7 +130,9 @@ static int reset_move_all(struct writer *w, const struct filelist *old, const ch
         rv = rv ? rv
                 : dirs_unlink(w->env, index_path(w->store->index_dir, era, walk.file.name), em);
     }
-    rv = rv || !era ? rv : reset_move_era(w, to, era, em);
+    if (!rv && era) {
+        rv = reset_move_era(w, to, era, em);
+    }
     rv = rv ? rv : env_sync_dir(w->env, to, em);
     return rv ? rv : env_sync_dir(w->env, w->binlog_dir, em);
 }

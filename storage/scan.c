@@ -43,9 +43,10 @@ int scan_magic(struct env_file *file, const char *path, struct errmsg *em)
     uint8_t magic[EVENT_MAGIC_SIZE];
     size_t got;
     int rv = env_pread(file, magic, sizeof magic, 0, &got, em);
-    return rv || (got == sizeof magic && memcmp(magic, EVENT_MAGIC, sizeof magic) == 0)
-               ? rv
-               : err_set(em, E_CORRUPT, "%s is not a binlog file", path);
+    if (!rv && (got != sizeof magic || memcmp(magic, EVENT_MAGIC, sizeof magic) != 0)) {
+        rv = err_set(em, E_CORRUPT, "%s is not a binlog file", path);
+    }
+    return rv;
 }
 
 int scan_window_load(struct scan_window *window, struct env_file *file, uint64_t at, size_t n,

@@ -207,7 +207,9 @@ static int write_resumed_index(struct writer *w, uint64_t era, uint64_t kept, st
     struct buf *out = index_builder_out(w->index.builder);
     int rv = env_open(w->env, w->index.path, ENV_READ | ENV_WRITE | ENV_CREATE, &file, em);
     rv = rv ? rv : env_truncate(file, kept, em);
-    rv = rv || !out->len ? rv : env_pwrite(file, out->data, out->len, kept, em);
+    if (!rv && out->len) {
+        rv = env_pwrite(file, out->data, out->len, kept, em);
+    }
     rv = rv ? rv : dirs_sync(w->env, dirs_era(w->store->index_dir, era), em);
     w->index.at = kept + out->len;
     w->index.dirty = true;

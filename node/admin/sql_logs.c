@@ -200,7 +200,11 @@ static int read_file_time(struct store_sub *files, const struct catalog_file *fi
     struct event_header h;
     int rv = reader_open_position(files, file->era, file->name, EVENT_MAGIC_SIZE, &reader, em);
     rv = rv ? rv : reader_next(reader, &ev, em);
-    rv = rv == 1 ? event_header_read(ev.bytes, ev.n, &h, em) : rv ? rv : READER_NOT_YET;
+    if (rv == 1) {
+        rv = event_header_read(ev.bytes, ev.n, &h, em);
+    } else if (rv == 0) {
+        rv = READER_NOT_YET;
+    }
     *time = rv ? UINT32_MAX : h.timestamp;
     reader_close(reader);
     return rv == READER_NOT_YET ? 0 : rv;

@@ -435,7 +435,11 @@ void sql_run(struct control *control, struct sql_request *request)
     call.env = control->loop;
     call.control = control;
     call.request = request;
-    (s->asks ? send_asked_values : run_row)(&call);
+    if (s->asks) {
+        send_asked_values(&call);
+    } else {
+        run_row(&call);
+    }
     if (reply_must_wait(&call)) {
         return;
     }

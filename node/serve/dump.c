@@ -205,7 +205,9 @@ static void dump_send_events(struct dump *d)
     size_t max;
     while (!dump_is_over(d) && rv != 0 && (max = queue_room(d)) > 0) {
         rv = send_next_event(d, max, &em);
-        rv = rv == READER_ERA_END ? cross_era(d) : rv;
+        if (rv == READER_ERA_END) {
+            rv = cross_era(d);
+        }
         if (dump_is_over(d)) {
             break;
         }

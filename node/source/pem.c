@@ -47,7 +47,10 @@ int pem_read_file(struct env *env, const char *path, struct buf *text, struct er
     int rv = path[0] ? env_read_file(env, path, text, em) : 0;
     /* To the TLS code an empty text means that no file is set. So with an empty CA file, nobody
      * would have to show a certificate. */
-    return rv || text->len || !path[0] ? rv : err_set(em, E_INVALID, "%s is empty", path);
+    if (!rv && !text->len && path[0]) {
+        rv = err_set(em, E_INVALID, "%s is empty", path);
+    }
+    return rv;
 }
 
 int pem_read_now(struct env *env, const char *const paths[PEM_FILES], struct buf texts[PEM_FILES],

@@ -216,7 +216,10 @@ int event_rotate_read(const struct event_format *f, const uint8_t *event, size_t
     c.bad = rc; /* after an error all fields are read as zeros */
     r->pos = cur_u64(&c);
     cur_text(&c, cur_left(&c), r->name, sizeof r->name);
-    return rc || (cur_done(&c) && r->name[0]) ? rc : event_malformed(event, n, em);
+    if (!rc && (!cur_done(&c) || !r->name[0])) {
+        rc = event_malformed(event, n, em);
+    }
+    return rc;
 }
 
 /* `c` is a cursor over the event's body, or over only the first part of the body. */

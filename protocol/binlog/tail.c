@@ -232,11 +232,13 @@ int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from,
         if (!rv && txn_feed(&t->txn, &t->format, event, h.size, em) < 0) {
             rv = E_MALFORMED;
         }
-        rv = rv                      ? rv
-             : event_is_gtid(h.type) ? tail_take_gtid(t, event, &h, offset, em)
-             : h.type == EVENT_TRANSACTION_PAYLOAD
-                 ? tail_take_payload(t, event, h.size, em)
-                 : tail_take_content(t, &t->format, event, &h, em);
+        if (!rv && event_is_gtid(h.type)) {
+            rv = tail_take_gtid(t, event, &h, offset, em);
+        } else if (!rv && h.type == EVENT_TRANSACTION_PAYLOAD) {
+            rv = tail_take_payload(t, event, h.size, em);
+        } else if (!rv) {
+            rv = tail_take_content(t, &t->format, event, &h, em);
+        }
         t->in_use = t->in_use && h.type != EVENT_STOP;
         if (!rv && t->found && t->list) {
             t->list(t->list_arg, &t->format, event, offset);

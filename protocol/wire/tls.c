@@ -238,8 +238,13 @@ static int tls_setup_ctx(SSL_CTX *ssl, const struct tls_files *files, bool serve
         return tls_fail(em, E_TLS, "cannot set up TLS");
     }
     int rc = is_given(files->ca) ? use_ca(ssl, files->ca, server, em) : 0;
-    rc = rc || !is_given(files->cert) ? rc : use_cert(ssl, files->cert, em);
-    return rc || !is_given(files->key) ? rc : use_key(ssl, files->key, em);
+    if (!rc && is_given(files->cert)) {
+        rc = use_cert(ssl, files->cert, em);
+    }
+    if (!rc && is_given(files->key)) {
+        rc = use_key(ssl, files->key, em);
+    }
+    return rc;
 }
 
 /* The new context owns `ssl`. */

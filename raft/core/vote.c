@@ -89,7 +89,9 @@ static int vote_read_slots(struct env *env, struct vote *vote, const char *path,
                 em, rv, "%s was written by a newer version of holdfastd; install that one", path);
         }
         good += !rv;
-        newest = !rv && number[slot] == vote->number ? slot : newest;
+        if (!rv && number[slot] == vote->number) {
+            newest = slot;
+        }
     }
     if (good == 0) {
         return err_set(

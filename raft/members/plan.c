@@ -113,7 +113,10 @@ static int plan_check_leave(const struct cluster *c, const struct entry_member *
         return err_set(em, E_INVALID, "node %" PRIu64 " is not a voter", wish->id);
     }
     int rv = s->role == RAFT_VOTER ? plan_check_quorum(c, wish->id, what, em) : 0;
-    return rv || !wish->fresh ? rv : plan_check_address(c, wish, em);
+    if (!rv && wish->fresh) {
+        rv = plan_check_address(c, wish, em);
+    }
+    return rv;
 }
 
 static int plan_check_promote(const struct cluster *c, const struct entry_member *wish,

@@ -258,7 +258,10 @@ int entry_read_events(struct cur *body, struct entry_events *e)
     uint32_t raw = how == ENTRY_LZ4 ? cur_u32(body) : 0;
     e->bytes = cur_lenenc_bytes(body, &e->n);
     int rv = cur_done(body) ? 0 : E_MALFORMED;
-    return rv || how == ENTRY_PLAIN ? rv : entry_unpack(e, raw, e->bytes, e->n);
+    if (!rv && how != ENTRY_PLAIN) {
+        rv = entry_unpack(e, raw, e->bytes, e->n);
+    }
+    return rv;
 }
 
 void entry_txn_put(struct buf *txns, struct store_txn *last, const struct store_txn *txn)
