@@ -44,7 +44,7 @@ rewind() { hf 1 source rewind --data-dir "$SCRATCH/$1/data" --server-config "$SC
 make_accounts() {
     local grants="GRANT ALL ON *.* TO ops WITH GRANT OPTION"
     if ! old_words db1; then # exactly those that the documentation names
-        grants=$(sed -n "s/^ *mysql> \(GRANT .* TO \)'ops'@'[^']*'/\1ops/p" "$E2E/../../docs/protect-a-master.md")
+        grants=$(sed -n "s/^ *mysql> \(GRANT .* TO \)'ops'@'[^']*'/\1ops/p" "$E2E/../../docs/protect-a-source.md")
     fi
     load_prepare db1
     on db1 "CREATE USER ops IDENTIFIED BY 'secret'; CREATE USER app IDENTIFIED BY 'secret'; CREATE USER repl IDENTIFIED BY 'secret';

@@ -251,7 +251,7 @@ static void source_print_advice(struct buf *b, const struct result *r)
     }
     if (global) {
         /* This advice is not given for the statement that switches semi-sync on: the cluster
-         * repeats that one after each start of the server. See docs/protect-a-master.md. */
+         * repeats that one after each start of the server. See docs/protect-a-source.md. */
         buf_str(
             b,
             "\nSET GLOBAL lasts until the server's next start: add these settings to its configuration file, too.\n");
