@@ -8,7 +8,7 @@
  * - The source's semi-sync is off while we stream. It counts nothing then.
  * - We receive a transaction that the source committed while its semi-sync was off.
  *
- * Pure. Owner: node/monitor/monitor.c. */
+ * Pure. Owner: node/monitor/monitor_alarms.c. */
 #ifndef HOLDFAST_NODE_MONITOR_LOSS_H
 #define HOLDFAST_NODE_MONITOR_LOSS_H
 

@@ -6,8 +6,8 @@
  * and the leader switches it on when it follows again. The leader does so once for each start of
  * the server: if an operator switches semi-sync off later, it stays off.
  *
- * Pure: it makes statements and takes answers. Owner: node/monitor/monitor.c, on the loop. Nothing
- * has to be freed. */
+ * Pure: it makes statements and takes answers. Owner: node/monitor/monitor_sample.c, on the loop.
+ * Nothing has to be freed. */
 #ifndef HOLDFAST_NODE_MONITOR_SEMI_SYNC_START_H
 #define HOLDFAST_NODE_MONITOR_SEMI_SYNC_START_H
 

@@ -1,0 +1,227 @@
+/* monitor_alarms.c: begins and ends two replicated alarms, from the samples of the source's
+ * counters: commits have returned without our ACK (a loss window, see loss.h), and another
+ * semi-sync replica may acknowledge in our place.
+ *
+ * Failure mode: a proposal is lost. The next sample, or the next leader, finds the same facts. */
+#include "node/monitor/monitor_impl.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    /* Number of equal samples after which an alarm about other semi-sync clients begins or ends.
+     * One is not enough: the source also counts connections that died a moment ago. */
+    SUSTAINED = 5,
+    KEPT_INTERVALS = 4096,  /* a GTID set with more intervals is not copied every second */
+    SET_TEXT_MAX = 64 << 20 /* bytes of a GTID set as text */
+};
+
+/* Stores the source's semi-sync counters in the replicated state, for the next leader. Does so when
+ * the source is first protected, and whenever its count of commits without an ACK has changed. */
+static void replicate_counters(struct monitor *m)
+{
+    struct loss before = loss_stored(&cluster_state(m->cluster)->records, m->address);
+    if (!m->loss.protected_once || (before.protected_once && before.no_tx == m->loss.no_tx)) {
+        return;
+    }
+    struct record counters = loss_record(&m->loss, m->address);
+    monitor_propose_record(m, &counters);
+}
+
+/* ---- loss windows ---- */
+
+/* Prints what we hold: GTIDs, or file and position if there are none. */
+static void print_held(const struct monitor *m, const struct gtid_set *set, char *text, size_t size)
+{
+    const struct state *state = cluster_state(m->cluster);
+    const struct state_file *file = state_file(state);
+    if (set && !gtid_set_is_empty(set)) {
+        LOCAL_BUF(b, SET_TEXT_MAX);
+        gtid_set_print(set, &b);
+        bool fits = b.len < size;
+        snprintf(text, size, "%.*s%s", (int)(fits ? b.len : size - 4), buf_cstr(&b),
+                 fits ? "" : "...");
+    } else if (file) {
+        snprintf(text, size, "%s:%llu", file->name, (unsigned long long)state->boundary);
+    }
+}
+
+/* Proposes that an alarm begins or ends now. `held`: what we hold at that time. */
+static void monitor_propose_alarm(struct monitor *m, enum alarm_verb verb, struct alarm *alarm,
+                                  const struct gtid_set *held)
+{
+    LOCAL_BUF(b, ENTRY_MAX);
+    if (verb == ALARM_BEGIN) {
+        alarm->since = env_wall(m->loop);
+        snprintf(alarm->source, sizeof alarm->source, "%s", m->address);
+        print_held(m, held, alarm->from, sizeof alarm->from);
+    } else {
+        alarm->until = env_wall(m->loop);
+        print_held(m, held, alarm->to, sizeof alarm->to);
+    }
+    entry_put_alarm(&b, &(struct entry_alarm){.verb = verb, .alarm = *alarm});
+    monitor_propose(m, &b);
+    env_log(m->loop, ENV_WARN, "alarm: kind=%s %s source=%s from=%s to=%s: %s",
+            alarm_kind_text(alarm->kind), verb == ALARM_BEGIN ? "begins" : "ends", alarm->source,
+            alarm->from, alarm->to, alarm->text);
+}
+
+/* The GTIDs that we held when the source may have begun to commit without us. If the source was
+ * restarted, the link found its semi-sync off when it connected, and remembers what we held
+ * then. */
+static const struct gtid_set *gtids_before_window(const struct monitor *m)
+{
+    const struct gtid_set *held;
+    bool known = source_maybe_unprotected(m->source, &held) && held;
+    return known && (!m->stopped_here || !m->held) ? held : m->held;
+}
+
+static void begin_loss_window(struct monitor *m)
+{
+    const struct gtid_set *before = gtids_before_window(m);
+    struct alarm a = {.kind = ALARM_LOSS_WINDOW};
+    m->counted = m->loss.lost && m->counters.on;
+    if (m->loss.lost) {
+        snprintf(a.text, sizeof a.text,
+                 "transactions committed without protection: %" PRIu64 " so far", m->loss.lost);
+    } else {
+        snprintf(a.text, sizeof a.text,
+                 "transactions commit without protection: the source's semi-sync is OFF");
+    }
+    monitor_propose_alarm(m, ALARM_BEGIN, &a,
+                          before ? before : cluster_state(m->cluster)->executed);
+}
+
+static void end_loss_window(struct monitor *m, const struct alarm *open)
+{
+    struct alarm a = *open;
+    const struct gtid_set *end = m->window_target ? m->window_target
+                                                  : cluster_state(m->cluster)->executed;
+    loss_text(a.text, sizeof a.text, a.from, end, m->loss.lost, m->counted);
+    monitor_propose_alarm(m, ALARM_END, &a, end);
+}
+
+void monitor_remember_held(struct monitor *m)
+{
+    const struct gtid_set *now = cluster_state(m->cluster)->executed;
+    gtid_set_free(m->held);
+    m->held = now && gtid_set_intervals(now) <= KEPT_INTERVALS ? gtid_set_copy(now) : NULL;
+}
+
+void monitor_end_stale_window(struct monitor *m)
+{
+    struct source_status link;
+    const struct alarm *open = state_alarm_open(cluster_state(m->cluster), ALARM_LOSS_WINDOW);
+    if (!open || m->proposals || !m->leading) {
+        return;
+    }
+    if (!monitor_find_source(m, &link) ||
+        (link.phase == SOURCE_STREAMING && strcmp(open->source, link.address) != 0)) {
+        struct alarm a = *open;
+        snprintf(a.text, sizeof a.text,
+                 "it was still open when the cluster left %.200s for another source", open->source);
+        monitor_propose_alarm(m, ALARM_END, &a, cluster_state(m->cluster)->executed);
+    }
+}
+
+/* ---- samples ---- */
+
+static void watch_other_clients(struct monitor *m, bool ours)
+{
+    if (source_is_new(m->source)) {
+        return;
+    }
+    const struct alarm *open = state_alarm_open(cluster_state(m->cluster), ALARM_OTHER_CLIENT);
+    uint64_t others = m->counters.clients > ours ? m->counters.clients - ours : 0;
+    uint64_t wanted = m->last.n ? m->last.acks_wanted : 1;
+    bool bad = others && wanted <= others;
+    if ((bad && !m->others_for) || (!bad && !m->alone_for)) {
+        m->check_at = 0; /* repeat the check, so that it says the same as the alarm */
+    }
+    m->others_for = bad ? m->others_for + 1 : 0;
+    m->alone_for = bad ? 0 : m->alone_for + 1;
+    if (m->proposals || (bad ? !!open : !open)) {
+        return;
+    }
+    const struct gtid_set *held = cluster_state(m->cluster)->executed;
+    struct alarm a = {.kind = ALARM_OTHER_CLIENT};
+    if (bad && m->others_for >= SUSTAINED) {
+        snprintf(a.text, sizeof a.text,
+                 "%" PRIu64 " other semi-sync replica%s may send ACKs in place of the cluster",
+                 others, others == 1 ? "" : "s");
+        monitor_propose_alarm(m, ALARM_BEGIN, &a, held);
+    } else if (!bad && m->alone_for >= SUSTAINED) {
+        a = *open;
+        monitor_propose_alarm(m, ALARM_END, &a, held);
+    }
+}
+
+void monitor_forget_window_target(struct monitor *m)
+{
+    gtid_set_free(m->window_target);
+    m->window_target = NULL;
+}
+
+static void note_all_protected(struct monitor *m)
+{
+    monitor_remember_held(m);
+    monitor_forget_window_target(m);
+    source_set_protected(m->source);
+    m->stopped_here = false;
+}
+
+/* Have we received a transaction that the source committed while its semi-sync was off? */
+static bool received_unguarded(const struct monitor *m)
+{
+    const struct gtid_set *now = cluster_state(m->cluster)->executed, *held;
+    bool unguarded = source_maybe_unprotected(m->source, &held);
+    held = gtids_before_window(m);
+    return unguarded && now && held && !gtid_set_subset(now, held);
+}
+
+void monitor_take_sample(struct monitor *m, bool caught_up)
+{
+    const struct alarm *open = state_alarm_open(cluster_state(m->cluster), ALARM_LOSS_WINDOW);
+    const struct gtid_set *held;
+    struct source_status link = monitor_link(m);
+    uint64_t now = env_wall(m->loop);
+    struct loss_sample s = {.counters = m->counters,
+                            .unguarded = received_unguarded(m),
+                            .streaming = link.phase == SOURCE_STREAMING && !link.catching_up,
+                            .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000
+                                                                 : 0,
+                            .open = open != NULL,
+                            .caught_up = caught_up};
+    if (m->proposals) {
+        return; /* our proposed entries must be applied first; try at the next sample */
+    }
+    if (m->counters.known && m->off_seen == m->counters.on) {
+        m->off_seen = !m->counters.on;
+        m->check_at = 0;
+    }
+    uint64_t lost = m->loss.lost;
+    enum loss_step step = loss_take(&m->loss, &s);
+    bool guarded = m->counters.known && m->counters.on && s.streaming && (caught_up || s.unguarded);
+    m->counted = m->counted && m->counters.on;
+    if (!m->counters.on || m->loss.lost != lost) {
+        /* the source may have committed more without our ACK: ask for its GTIDs again */
+        monitor_forget_window_target(m);
+    }
+    switch (step) {
+    case LOSS_BEGIN: begin_loss_window(m); break;
+    case LOSS_END:
+        end_loss_window(m, open);
+        note_all_protected(m);
+        break;
+    case LOSS_NONE:
+        if (!open && (guarded || (m->counters.on && !source_maybe_unprotected(m->source, &held)))) {
+            note_all_protected(m);
+        }
+        break;
+    }
+    replicate_counters(m);
+    if (m->counters.known) {
+        watch_other_clients(m, s.streaming);
+    }
+}

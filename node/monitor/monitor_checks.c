@@ -1,0 +1,84 @@
+/* monitor_checks.c: runs the checks of the source's settings (checks.h), one statement after the
+ * other, and logs each result that has changed. */
+#include "node/monitor/monitor_impl.h"
+
+#include "raft/state/settings.h"
+
+#include <string.h>
+
+enum { CHECK_EVERY_S = 60 /* seconds between two complete checks */ };
+
+static void log_check_changes(struct monitor *m)
+{
+    for (size_t i = 0; i < m->running.n; i++) {
+        const struct check_result *now = &m->running.results[i];
+        enum check_state before = CHECK_OK;
+        for (size_t k = 0; k < m->last.n; k++) {
+            if (!strcmp(m->last.results[k].name, now->name)) {
+                before = m->last.results[k].state;
+            }
+        }
+        if (now->state != before) {
+            env_log(m->loop, now->state <= CHECK_OK ? ENV_INFO : ENV_WARN,
+                    "source: check=%s state=%s value=%s%s%s", now->name,
+                    check_state_text(now->state), now->value, now->statement[0] ? " mend=" : "",
+                    now->statement);
+        }
+    }
+}
+
+static void finish_check(struct monitor *m)
+{
+    checks_keep(&m->running, &m->last);
+    log_check_changes(m);
+    m->last = m->running;
+    m->checking = false;
+    m->checked_wall = env_wall(m->loop);
+    m->check_at = env_now(m->loop) + CHECK_EVERY_S * ENV_S;
+    monitor_answer_requests(m, MONITOR_CHECK, REQUEST_SENT,
+                            &(struct monitor_answer){.checks = &m->last});
+}
+
+static void check_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    m->answering = false;
+    checks_answer(&m->running, status, r);
+    monitor_send_next_check(m);
+}
+
+void monitor_send_next_check(struct monitor *m)
+{
+    const char *sql = checks_query(&m->running);
+    if (sql) {
+        m->answering = true;
+        monitor_query(m, sql, check_answered);
+    } else {
+        finish_check(m);
+        monitor_next_step(m);
+    }
+}
+
+void monitor_begin_check(struct monitor *m)
+{
+    const struct client_auth_result *server = client_server(m->client);
+    const struct state *state = cluster_state(m->cluster);
+    struct source_status link = monitor_link(m);
+    uint64_t give_up_ms = setting_number(state, SETTING_ID_give_up_after) * 1000;
+    checks_begin(&m->running, server->is_mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL, server->version,
+                 link.phase == SOURCE_STREAMING && !link.catching_up,
+                 source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT));
+    /* the operator has chosen a shorter timeout */
+    if (give_up_ms && give_up_ms < m->running.least_ms) {
+        m->running.least_ms = give_up_ms;
+    }
+    /* The check demands REPLICATION MASTER ADMIN only while the setting `protect` is on. To give
+     * this privilege, an operator runs a GRANT. The GRANT waits for an ACK, and a source that is
+     * not followed yet gets none. So nobody should be asked to run it without need. */
+    m->running.has_admin = m->running.has_admin &&
+                           !strcmp(setting_text(state, SETTING_ID_protect), "on");
+    m->link_since = link.since_wall;
+    m->checking = true;
+    monitor_mark_sent(m, MONITOR_CHECK);
+    monitor_send_next_check(m);
+}

@@ -1,0 +1,122 @@
+/* monitor_impl.h: private to the monitor_*.c files and monitor.c. Everything runs on the loop. */
+#ifndef HOLDFAST_NODE_MONITOR_MONITOR_IMPL_H
+#define HOLDFAST_NODE_MONITOR_MONITOR_IMPL_H
+
+#include "node/monitor/monitor.h"
+
+#include "node/monitor/loss.h"
+#include "node/monitor/semi_sync_start.h"
+#include "node/source/client.h"
+
+/* REQUEST_SENT: the statement, or the check, that answers the request is under way. REQUEST_ANY:
+ * either of the two states. */
+enum request_state { REQUEST_WAITS = 1, REQUEST_SENT = 2, REQUEST_ANY = 3 };
+
+struct monitor {
+    struct env *loop;
+    struct cluster *cluster;
+    struct source *source;
+    struct env_addr serve; /* the address at which replicas reach this node */
+    struct env_timer tick;
+    bool leading, stopped;
+
+    struct client *client;
+    /* The address that the client is connected to, and that the counters in `loss` belong to. */
+    char address[SOURCE_ADDRESS_SIZE];
+    uint64_t retry_at; /* when the connection may be opened again, ns */
+    char error[512];
+    uint16_t error_code;
+
+    /* the check that is under way, and the last complete one */
+    struct checks running, last;
+    bool checking;     /* a check is under way: `running` */
+    bool answering;    /* the check waits for the answer to a statement */
+    uint64_t check_at; /* when the next check is due, ns */
+    uint64_t checked_wall;
+    uint64_t link_since; /* since_wall of the link when it was checked last */
+    struct monitor_request *requests;
+    struct protect protect;
+
+    struct source_counters counters;
+    struct loss loss;
+    /* The GTIDs that we held at the last sample in which everything was protected. NULL: unknown,
+     * or too large. */
+    struct gtid_set *held;
+    /* The GTIDs that the source had when it waited for ACKs again. The loss window ends when we
+     * hold them. NULL: not asked yet. */
+    struct gtid_set *window_target;
+    /* The source has counted every transaction that it committed without us in this window. */
+    bool counted;
+    bool stopped_here; /* an operator has stopped the link since `held` was recorded */
+    bool off_seen;     /* semi-sync was off at the last sample */
+    /* Commits wait, and none has got its ACK since stuck_since (ns), when the source's counter was
+     * stuck_yes_tx. */
+    uint64_t stuck_since, stuck_yes_tx;
+    /* Since when commits have waited while no replica is registered, ns. 0: none waits. */
+    uint64_t hanging_since;
+    /* number of samples in a row with other semi-sync clients, and without */
+    unsigned others_for, alone_for;
+    /* number of entries that were proposed and are not applied yet */
+    unsigned proposals;
+
+    /* bytes that the link was behind at the last tick, and the time of it */
+    uint64_t behind, behind_at;
+    double rate; /* bytes per second by which the link catches up */
+
+    /* judged: this node has made a verdict. protected: the result of the last verdict. */
+    bool judged, protected;
+    uint64_t judged_since;
+};
+
+/* ---- monitor.c */
+
+struct source_status monitor_link(const struct monitor *m);
+bool monitor_link_streams(const struct monitor *m);
+/* Sends a statement, with a time limit. The connection must be idle. */
+void monitor_query(struct monitor *m, const char *sql, client_answer *answer);
+/* The proposal counts in m->proposals until it has ended. */
+void monitor_propose(struct monitor *m, struct buf *entry);
+void monitor_propose_record(struct monitor *m, const struct record *record);
+/* Finds the address of the source. While the source is not followed, the link only knows the
+ * configured hosts, which may be a list. The first of them is used then. */
+bool monitor_find_source(const struct monitor *m, struct source_status *link);
+/* Begins the next task that is due, if the connection is idle. */
+void monitor_next_step(struct monitor *m);
+
+/* ---- monitor_requests.c */
+
+bool monitor_has_requests(const struct monitor *m, enum monitor_question question,
+                          enum request_state states);
+void monitor_mark_sent(struct monitor *m, enum monitor_question question);
+/* If a done() makes a new request, that one is not answered here. */
+void monitor_answer_requests(struct monitor *m, enum monitor_question question,
+                             enum request_state states, const struct monitor_answer *answer);
+void monitor_fail_requests(struct monitor *m, enum monitor_question question,
+                           enum request_state states, const char *error);
+/* Switches semi-sync off. MySQL 8 and later remember it (SET PERSIST) for their later starts. */
+void monitor_switch_semi_sync_off(struct monitor *m);
+void monitor_send_gtid_request(struct monitor *m);
+/* NULL: `text` is NULL or invalid. */
+struct gtid_set *monitor_parse_gtids(enum flavour flavour, const char *text);
+
+/* ---- monitor_checks.c */
+
+void monitor_begin_check(struct monitor *m);
+void monitor_send_next_check(struct monitor *m);
+
+/* ---- monitor_sample.c */
+
+void monitor_begin_sample(struct monitor *m);
+
+/* ---- monitor_alarms.c */
+
+/* Judges m->counters. `caught_up`: we hold everything that the source has. */
+void monitor_take_sample(struct monitor *m, bool caught_up);
+/* Sets m->held to the GTIDs that we hold now. */
+void monitor_remember_held(struct monitor *m);
+void monitor_forget_window_target(struct monitor *m);
+/* Ends the alarm about commits without our ACK (a loss window) if its source was forgotten or
+ * replaced. Nobody watches that server any more, so the alarm would never end. */
+void monitor_end_stale_window(struct monitor *m);
+
+#endif

@@ -1,0 +1,156 @@
+/* monitor_sample.c: what the monitor asks the source each second.
+ *
+ * Happy path: first come the semi-sync counters, and the source's GTIDs if commits may have been
+ * unprotected; monitor_alarms.c judges both. Then comes the next step of semi_sync_start.h, or else
+ * the variables that describe the binlog (source_variables.h). */
+#include "node/monitor/monitor_impl.h"
+
+#include "node/monitor/source_variables.h"
+#include "raft/state/settings.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum {
+    /* seconds; if commits wait at the source for so long and none gets its ACK, the link
+     * reconnects */
+    STUCK_S = 5
+};
+
+/* ---- settings that describe the binlog ---- */
+
+static void variables_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    struct record change;
+    size_t at = 0;
+    while (!status && r->nrows &&
+           source_variables_changed(&cluster_state(m->cluster)->records, r, &at, &change)) {
+        monitor_propose_record(m, &change);
+    }
+    monitor_next_step(m);
+}
+
+/* Called after the semi-sync counters of this second were read, so that it never delays them. */
+static void query_variables(struct monitor *m)
+{
+    if (m->client && client_idle(m->client) && monitor_link_streams(m) && !m->proposals) {
+        monitor_query(m, SOURCE_VARIABLES_QUERY, variables_answered);
+    }
+}
+
+/* ---- semi-sync after the source's restart ---- */
+
+static struct protect_facts monitor_protect_facts(const struct monitor *m)
+{
+    const struct state *state = cluster_state(m->cluster);
+    struct source_status link = monitor_link(m);
+    return (struct protect_facts){
+        .ready = link.registered && !link.catching_up &&
+                 !strcmp(setting_text(state, SETTING_ID_protect), "on") &&
+                 client_server(m->client)->is_mariadb,
+        .give_up_s = setting_number(state, SETTING_ID_give_up_after),
+        .done = records_get(&state->records, RECORD_PROTECTED_START)->protected_start,
+        .counters = &m->counters};
+}
+
+static void monitor_protect_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    struct protect_facts facts = monitor_protect_facts(m);
+    if (protect_answer(&m->protect, &facts, status, r)) {
+        monitor_propose_record(m, &(struct record){.kind = RECORD_PROTECTED_START,
+                                                   .protected_start = m->protect.start});
+        m->check_at = 0; /* check again: the timeout has changed */
+        env_log(m->loop, ENV_INFO,
+                "source: switched semi-sync on, until the server restarts server_id=%" PRIu32
+                " started=%" PRIu64,
+                m->protect.start.server_id, m->protect.start.started);
+    } else if (status) {
+        env_log(m->loop, ENV_WARN, "source: cannot switch semi-sync on: %s", m->protect.error);
+    }
+}
+
+static void monitor_protect_source(struct monitor *m)
+{
+    if (!m->client || !client_idle(m->client) || m->proposals) {
+        return;
+    }
+    struct protect_facts facts = monitor_protect_facts(m);
+    const char *sql = protect_next(&m->protect, &facts);
+    if (sql) {
+        monitor_query(m, sql, monitor_protect_answered);
+    }
+}
+
+/* ---- the counters ---- */
+
+static void finish_sample(struct monitor *m, bool caught_up)
+{
+    monitor_take_sample(m, caught_up);
+    monitor_next_step(m);
+    monitor_protect_source(m);
+    query_variables(m);
+}
+
+/* Takes the GTIDs that the source has: do we hold all of them? */
+static void source_gtids_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    const struct gtid_set *held = cluster_state(m->cluster)->executed;
+    const char *text = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
+    bool caught_up = !text; /* without GTIDs, the source's semi-sync status has to suffice */
+    if (text && held) {
+        m->window_target = m->window_target ? m->window_target
+                                            : monitor_parse_gtids(gtid_set_flavour(held), text);
+        caught_up = m->window_target && gtid_set_subset(m->window_target, held);
+    }
+    finish_sample(m, caught_up);
+}
+
+static void renew_stuck_link(struct monitor *m)
+{
+    const struct source_counters *c = &m->counters;
+    uint64_t now = env_now(m->loop);
+    if (!c->waiting || !c->clients || c->yes_tx != m->stuck_yes_tx) {
+        m->stuck_since = now;
+        m->stuck_yes_tx = c->yes_tx;
+    } else if (now - m->stuck_since >= STUCK_S * ENV_S) {
+        m->stuck_since = now;
+        source_reconnect(m->source);
+    }
+}
+
+static void counters_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    const struct gtid_set *held;
+    if (status) {
+        m->counters = (struct source_counters){0};
+    } else {
+        counters_read(&m->counters, r);
+    }
+    if (m->counters.known) {
+        source_register_semi_sync(m->source);
+    }
+    renew_stuck_link(m);
+    if (!m->counters.waiting || m->counters.clients) {
+        m->hanging_since = 0;
+    } else if (!m->hanging_since) {
+        m->hanging_since = env_now(m->loop);
+    }
+    if (m->counters.on && (state_alarm_open(cluster_state(m->cluster), ALARM_LOSS_WINDOW) ||
+                           source_maybe_unprotected(m->source, &held))) {
+        bool mariadb = client_server(m->client)->is_mariadb;
+        monitor_query(m,
+                      mariadb ? "SELECT @@GLOBAL.gtid_binlog_pos" : "SELECT @@GLOBAL.gtid_executed",
+                      source_gtids_answered);
+        return;
+    }
+    finish_sample(m, false);
+}
+
+void monitor_begin_sample(struct monitor *m)
+{
+    monitor_query(m, COUNTERS_QUERY, counters_answered);
+}
