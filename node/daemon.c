@@ -40,7 +40,7 @@ enum {
     TRANSFER_LOOK_MS = 5, /* milliseconds between two checks whether another node leads */
     /* seconds after the start until clients from the network are admitted, unless this node leads
      * earlier */
-    PATIENCE_S = 2
+    ADMIT_AFTER_S = 2
 };
 
 struct daemon {
@@ -64,8 +64,8 @@ struct daemon {
     struct env_msg refresh_msg;
     struct env_timer transfer;
     uint64_t transfer_until;
-    /* fires PATIENCE_S after the start, and admits clients from the network */
-    struct env_timer patience;
+    /* fires ADMIT_AFTER_S after the start, and admits clients from the network */
+    struct env_timer admit_timer;
     bool view_stale, settings_changed;
     bool leading;
     bool gtids_off; /* the value of view.gtids_off that the workers were last sent */
@@ -153,12 +153,12 @@ static void apply_changes(struct env_msg *msg)
     }
 }
 
-/* Admits clients from the network PATIENCE_S after the start. If the cluster has a leader, this
+/* Admits clients from the network ADMIT_AFTER_S after the start. If the cluster has a leader, this
  * node has normally received the newest state from it by now. Without a leader nothing newer can
  * arrive, so this node serves what it has. */
 static void admission_timer_fired(struct env_timer *timer)
 {
-    struct daemon *d = CONTAINER_OF(timer, struct daemon, patience);
+    struct daemon *d = CONTAINER_OF(timer, struct daemon, admit_timer);
     if (d->serve && !d->stopping) {
         serve_admit(d->serve);
     }
@@ -443,8 +443,8 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     view_unref(view);
     d->control.serve = d->serve = d->listener;
     if (!rv) {
-        env_timer_open(d->loop, &d->patience, admission_timer_fired);
-        env_timer_start(&d->patience, PATIENCE_S * ENV_S);
+        env_timer_open(d->loop, &d->admit_timer, admission_timer_fired);
+        env_timer_start(&d->admit_timer, ADMIT_AFTER_S * ENV_S);
     }
     return rv;
 }
@@ -523,7 +523,7 @@ static void serve_closed(void *arg)
 static void stop_parts(struct daemon *d)
 {
     d->stopping = true;
-    env_timer_close(&d->patience);
+    env_timer_close(&d->admit_timer);
     env_timer_close(&d->transfer);
     failover_stop(d->control.failover);
     monitor_stop(d->monitor);

@@ -95,7 +95,7 @@ static int reader_load_hashes(struct reader *r, struct errmsg *em)
     bool bare = r->format.checksum == CHECKSUM_NONE;
     /* no file is visible, because a reset has moved them all away */
     if (!store_sub_visible_end(r->sub, &end, &size)) {
-        return err_set(em, READER_PURGED, "%s was put away", r->file->path);
+        return err_set(em, READER_PURGED, "%s was moved away by a source reset", r->file->path);
     }
     bool sealed = end->file->ordinal != r->file->ordinal;
     int rv = sealed ? reader_sealed_size(r, &size, em) : 0;

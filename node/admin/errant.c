@@ -550,7 +550,7 @@ static void ask_about_suspect(struct errant *e, struct suspect *s)
 
 /* ---- every second ---- */
 
-/* Has the replica read transactions that a rewind has cut from an old master? Then it is not served
+/* Has the replica read transactions that a rewind has cut from an old source? Then it is not served
  * until the leader has judged it, however long that takes. */
 static bool has_cut_gtids(const struct errant *e, const struct suspect *s)
 {

@@ -4,7 +4,7 @@
  * - The replica is only ahead of this node. It has read from the source before our ACK, or from
  *   another node that has more. The replica waits.
  * - The replica has errant transactions, which neither the cluster nor the source has. Example: an
- *   old master with commits that nobody acknowledged. The log and an alarm name the replica and its
+ *   old source with commits that nobody acknowledged. The log and an alarm name the replica and its
  *   GTIDs. It is refused if a server of its flavour would refuse it, too.
  *
  * Only the leader's committed state and the source together can prove this. So no replica is called

@@ -1,9 +1,9 @@
 /* sql_handover.c: the statements with which `holdfast source switch`, `promote` and `rewind` read
- * and write the record of a change of the master (raft/state/handover.h).
+ * and write the record of a source change (raft/state/handover.h).
  *
  * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded
  * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
- * a stale answer could name the wrong master, or make somebody cut acknowledged transactions. */
+ * a stale answer could name the wrong source, or make somebody cut acknowledged transactions. */
 #include "node/admin/handler.h"
 #include "node/monitor/failover.h"
 
@@ -17,12 +17,12 @@ static bool majority_confirms(struct sql_call *call)
     sql_wants_current(call);
     if (call->request->current < 0) {
         sql_fail_as(call, ADMIN_NO_MAJORITY,
-                    "no majority of the cluster answers, so the master may have changed");
+                    "no majority of the cluster answers, so the source may have changed");
     }
     return call->request->current > 0;
 }
 
-/* Returns the reason why the old master's binlog must not be cut at the end of its era. "": cutting
+/* Returns the reason why the old source's binlog must not be cut at the end of its era. "": cutting
  * is safe. */
 static const char *doubt_about_end(const struct cluster *cluster, const struct era_end *end)
 {
@@ -66,8 +66,8 @@ void sql_show_handovers(struct sql_call *call)
 }
 
 /* SHOW SOURCE: the address at which clients should write. There is no row during a handover, from
- * the end of the old master's era until the new master is writable. */
-void sql_show_master(struct sql_call *call)
+ * the end of the old source's era until the new source is writable. */
+void sql_show_source(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
     const struct handover *h = handover_unfinished(state);
@@ -113,7 +113,7 @@ static bool build_handover(struct control *control, const void *what, struct rep
                  (e.verb == HANDOVER_BEGIN && handover_unfinished(state));
     if (takes && !failover_runner_is_gone(control->failover)) {
         return reply_fail_as(reply, ADMIN_BUSY,
-                             "another program is still working on a change of the master");
+                             "another program is still working on a source change");
     }
     e.with.since = env_wall(control->loop);
     failover_judge_end(control->failover, &e.with.end);
@@ -143,14 +143,14 @@ static bool read_server_address(struct sql_call *call, struct env_addr *addr)
             sql_fail_as(call, ADMIN_STEP_REFUSED, "invalid address '%.64s'", text));
 }
 
-/* Refuses a promotion while the cluster receives a master's binlog. The runner has checked that
- * too, but the master may have changed since then, for example by a failover. */
+/* Refuses a promotion while the cluster receives a source's binlog. The runner has checked that
+ * too, but the source may have changed since then, for example by a failover. */
 static void refuse_if_master_answers(struct sql_call *call)
 {
     struct source_status link;
     source_get_status(call->control->source, &link);
     if (link.phase == SOURCE_STREAMING) {
-        sql_fail_as(call, ADMIN_STEP_REFUSED, "the master %s answers", link.address);
+        sql_fail_as(call, ADMIN_STEP_REFUSED, "the source %s answers", link.address);
     }
 }
 

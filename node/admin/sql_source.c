@@ -378,7 +378,7 @@ static bool may_change_source(struct sql_call *call)
            (!handover_owns_source(cluster_state(call->control->cluster)) ||
             sql_fail(
                 call,
-                "the master is being changed. If the command for that has died, run: holdfast source resume"));
+                "the source is being changed. If the command for that has died, run: holdfast source resume"));
 }
 
 static void read_channel(struct sql_call *call)

@@ -173,7 +173,7 @@ static void put_source(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(source_waits), stalled > hanging ? stalled : hanging); /* seconds */
 }
 
-/* ---- changes of the master ---- */
+/* ---- source changes ---- */
 
 static void put_newest_handover(const struct status_facts *f, struct table *t)
 {

@@ -415,12 +415,12 @@ void sql_select_schema(struct sql_call *call)
 /* A node has no databases. It asks the source whether the database exists, so that a misspelt name
  * gives the same error as on a server.
  *
- * Failure modes: every name is accepted if the source does not answer within PATIENCE_MS, or if it
+ * Failure modes: every name is accepted if the source does not answer within TIMEOUT_MS, or if it
  * does not show its databases to the cluster's account. So clients can log in while the source is
  * down. */
 
 enum {
-    PATIENCE_MS = 1000 /* time limit for the source's answer, in milliseconds */
+    TIMEOUT_MS = 1000 /* time limit for the source's answer, in milliseconds */
 };
 
 /* The query also asks for the database mysql. An account that sees this one sees all of them, so
@@ -430,7 +430,7 @@ static const char FIND[] =
 
 struct use_question {
     struct sql_request *request; /* NULL: the client has its reply */
-    struct env_timer patience;
+    struct env_timer timeout;
     char name[65];
 };
 
@@ -438,7 +438,7 @@ static void answer_use(struct use_question *q, bool unknown)
 {
     struct sql_request *request = q->request;
     q->request = NULL;
-    env_timer_close(&q->patience);
+    env_timer_close(&q->timeout);
     if (unknown) {
         reply_error(&request->reply, 1049, "42000", "Unknown database '%s'", q->name);
     } else {
@@ -462,15 +462,15 @@ static void database_told(void *arg, const struct result *r, uint16_t code, cons
 static void use_timed_out(struct env_timer *timer)
 {
     /* the source's answer, when it comes, is passed to database_told(), which frees the question */
-    answer_use(CONTAINER_OF(timer, struct use_question, patience), false);
+    answer_use(CONTAINER_OF(timer, struct use_question, timeout), false);
 }
 
 static void ask_source_for_database(struct sql_call *call, const char *name)
 {
     struct use_question *q = MEM_NEW(struct use_question, .request = call->request);
     snprintf(q->name, sizeof q->name, "%s", name);
-    env_timer_open(call->control->loop, &q->patience, use_timed_out);
-    env_timer_start(&q->patience, PATIENCE_MS * ENV_MS);
+    env_timer_open(call->control->loop, &q->timeout, use_timed_out);
+    env_timer_start(&q->timeout, TIMEOUT_MS * ENV_MS);
     LOCAL_BUF(sql, sizeof FIND + 4 * sizeof q->name);
     buf_str(&sql, FIND);
     statement_quote(&sql, name);

@@ -1,14 +1,14 @@
 /* failover.c: see failover.h.
  *
- * Happy path: with failover=auto each node asks the master a short question twice a second. A node
+ * Happy path: with failover=auto each node asks the source a short question twice a second. A node
  * that hears nothing for failover_after seconds says so in its report to the other members. If the
  * leader and a majority of the voters say so, a replica is promoted.
  *
  * Failure modes:
- * - The master answers with an error, such as "too many connections" or "access denied". It is
+ * - The source answers with an error, such as "too many connections" or "access denied". It is
  *   alive, so any byte from it counts as an answer.
- * - This node cannot even try, because the master's name is unknown or a TLS file is missing. That
- *   says nothing about the master, and does not count as silence.
+ * - This node cannot even try, because the source's name is unknown or a TLS file is missing. That
+ *   says nothing about the source, and does not count as silence.
  * - The leader changes. The new leader counts the silence from zero. */
 #include "node/monitor/failover.h"
 
@@ -25,7 +25,7 @@
 
 enum {
     TICK_MS = 500,
-    ANSWER_S = 10,           /* time limit of the query that tests whether the master answers */
+    ANSWER_S = 10,           /* time limit of the query that tests whether the source answers */
     REPORT_AGE_MAX_S = 3,    /* a member's report that is older than this is ignored */
     RUNNER_SILENT_S = 5,     /* a runner that gives no sign of life for this long is gone */
     JOB_RETRY_S = 3,         /* pause after a job that failed */
@@ -43,11 +43,11 @@ struct failover {
     struct env_timer tick;
     bool has_account, ticking, proposing;
 
-    struct client *probe; /* the connection that tests whether the master answers */
-    struct env_addr master;
-    /* when the master last answered, and when `probe` was opened, ns */
+    struct client *probe; /* the connection that tests whether the source answers */
+    struct env_addr address;
+    /* when the source last answered, and when `probe` was opened, ns */
     uint64_t heard_at, opened_at;
-    /* when the master was last seen to wait for our ACKs, seconds since 1970 */
+    /* when the source was last seen to wait for our ACKs, seconds since 1970 */
     uint64_t fence_seen;
 
     uint64_t runner_at; /* when the handover's runner last gave a sign of life, ns */
@@ -55,7 +55,7 @@ struct failover {
     uint64_t retry_at, inspect_at;
     char finding[512]; /* the problem that the last JOB_INSPECT has found */
     /* source_status.since_wall when JOB_RESUME was last started to check for a restart of the
-     * master. A different value means that the link has reconnected, so the master may have
+     * source. A different value means that the link has reconnected, so the source may have
      * restarted. */
     uint64_t link_seen;
     char refusal[512]; /* why the last JOB_PROMOTE failed */
@@ -123,8 +123,8 @@ static void fence_renew(struct failover *f)
         handover_owns_source(state) || f->proposing || !fence_from_checks(&report, &now)) {
         return;
     }
-    /* Use the time when the master last sent something, not the present time: the monitor's
-     * counters stay valid for some seconds after the master has fallen silent. */
+    /* Use the time when the source last sent something, not the present time: the monitor's
+     * counters stay valid for some seconds after the source has fallen silent. */
     f->fence_seen = wall_s - (env_now(f->loop) - link.heard_at) / ENV_S - 1;
     if (old.era == state_era(state)->id && !strcmp(old.cluster, cluster_name(f->cluster)) &&
         old.timeout == now.timeout && old.unprotected == now.unprotected &&
@@ -168,12 +168,12 @@ const char *failover_fence_fault(struct failover *f)
 {
     struct record_fence fence = fence_judge(f);
     if (fence.unprotected) {
-        snprintf(f->obstacle, sizeof f->obstacle, "the master was not protected when last seen: %s",
+        snprintf(f->obstacle, sizeof f->obstacle, "the source was not protected when last seen: %s",
                  fence.why);
         return f->obstacle;
     }
     return fence.timeout < NEVER_GIVES_UP
-               ? "the master gives up waiting for ACKs, so two masters could commit"
+               ? "the source's semi-sync timeout is not endless, so two sources could commit"
                : NULL;
 }
 
@@ -185,7 +185,7 @@ void failover_judge_end(const struct failover *f, struct era_end *end)
     end->fenced_until = (f->fence_seen > r.seen ? f->fence_seen : r.seen) + r.timeout;
 }
 
-/* ---- does the master answer? ---- */
+/* ---- does the source answer? ---- */
 
 static uint64_t failover_after_ns(const struct failover *f)
 {
@@ -197,7 +197,7 @@ static bool probe_is_wanted(const struct failover *f)
     return setting_is(f, SETTING_ID_failover, "auto") && cluster_state(f->cluster)->source.running;
 }
 
-/* When did this node last hear from the master, on any connection? */
+/* When did this node last hear from the source, on any connection? */
 static uint64_t probe_heard_at(const struct failover *f)
 {
     struct source_status link;
@@ -240,12 +240,12 @@ static void probe_failed(void *owner, uint16_t code, const char *why)
     probe_close(f);
 }
 
-static void probe_master(struct failover *f)
+static void probe_source(struct failover *f)
 {
     static const struct client_handler handler = {.ready = probe_logged_in, .failed = probe_failed};
-    uint64_t now = env_now(f->loop), patience = failover_after_ns(f) / 3;
-    bool quiet = now - probe_heard_at(f) >= patience, old = now - f->opened_at >= patience;
-    /* A single connection may hang although the master is alive. So try a new connection before
+    uint64_t now = env_now(f->loop), quiet_ns = failover_after_ns(f) / 3;
+    bool quiet = now - probe_heard_at(f) >= quiet_ns, old = now - f->opened_at >= quiet_ns;
+    /* A single connection may hang although the source is alive. So try a new connection before
      * failover_after is over. */
     if (f->probe && quiet && old && !failover_is_silent(f)) {
         probe_close(f);
@@ -255,11 +255,11 @@ static void probe_master(struct failover *f)
     } else if (!f->probe && (quiet || old)) {
         f->opened_at = now;
         f->probe = client_open(f->loop, &cluster_state(f->cluster)->source,
-                               cluster_seal_key(f->cluster), &f->master, &handler, f);
+                               cluster_seal_key(f->cluster), &f->address, &handler, f);
     }
 }
 
-/* Counts the voters whose recent report about the master equals `reach`. */
+/* Counts the voters whose recent report about the source equals `reach`. */
 static size_t count_voters_that(const struct failover *f, enum cluster_reach reach)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
@@ -272,7 +272,7 @@ static size_t count_voters_that(const struct failover *f, enum cluster_reach rea
     return count;
 }
 
-/* True if the master is silent for a majority of the voters, and no voter reaches it. If a voter
+/* True if the source is silent for a majority of the voters, and no voter reaches it. If a voter
  * does reach it, that voter becomes the leader instead: see source_ready.c. */
 static bool majority_hears_nothing(const struct failover *f)
 {
@@ -394,7 +394,7 @@ static void failover_ticked(struct env_timer *timer)
     struct failover *f = CONTAINER_OF(timer, struct failover, tick);
     env_timer_start(timer, TICK_MS * ENV_MS);
     if (probe_is_wanted(f)) {
-        probe_master(f);
+        probe_source(f);
     }
     if (!cluster_leading(f->cluster)) {
         return;
@@ -480,14 +480,14 @@ bool failover_ask_drill(struct failover *f, bool dry)
 
 void failover_settings_changed(struct failover *f)
 {
-    struct env_addr master = {0};
+    struct env_addr address = {0};
     bool wanted = setting_is(f, SETTING_ID_protect, "on") || probe_is_wanted(f);
     if (probe_is_wanted(f)) {
-        (void)source_candidate(&cluster_state(f->cluster)->source, 0, &master);
+        (void)source_candidate(&cluster_state(f->cluster)->source, 0, &address);
     }
-    if (master.port != f->master.port || strcmp(master.host, f->master.host) != 0) {
+    if (address.port != f->address.port || strcmp(address.host, f->address.host) != 0) {
         probe_close(f);
-        f->master = master;
+        f->address = address;
         f->finding[0] = 0;
         f->heard_at = env_now(f->loop);
     }

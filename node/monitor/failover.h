@@ -1,9 +1,9 @@
 /* failover.h: decides when the cluster acts on the database servers without a person: it promotes a
- * replica because the master is gone (failover=auto), finishes a handover whose runner has died, or
- * makes a restarted master writable. node/jobs.c starts the program that does the work.
+ * replica because the source is gone (failover=auto), finishes a handover whose runner has died, or
+ * makes a restarted source writable. node/jobs.c starts the program that does the work.
  *
- * This file also keeps the "fence record": was the master set up so that no commit could return
- * without our ACK? A dead master cannot be asked, so the answer is replicated while it lives.
+ * This file also keeps the "fence record": was the source set up so that no commit could return
+ * without our ACK? A dead source cannot be asked, so the answer is replicated while it lives.
  *
  * The daemon owns struct failover; everything runs on its loop. */
 #ifndef HOLDFAST_NODE_MONITOR_FAILOVER_H
@@ -16,7 +16,7 @@ struct failover;
 enum failover_job {
     JOB_NONE,
     JOB_PROMOTE,
-    JOB_RESUME, /* finish or undo a handover, or make a restarted master writable */
+    JOB_RESUME, /* finish or undo a handover, or make a restarted source writable */
     JOB_DRILL,  /* rehearse a failover: really switch to the best candidate */
     JOB_DRY_DRILL,
     JOB_INSPECT /* look for a problem with the candidates; changes nothing */
@@ -30,7 +30,7 @@ void failover_leading(struct failover *f); /* this node has begun or ceased to l
 /* call it when a cluster setting or a source setting has changed */
 void failover_settings_changed(struct failover *f);
 
-/* Has this node had no answer from the master for failover_after seconds? */
+/* Has this node had no answer from the source for failover_after seconds? */
 bool failover_is_silent(const struct failover *f);
 /* What stands in the way of a failover, and the action and command that remove it (struct
  * problem). */
@@ -42,7 +42,7 @@ struct failover_obstacle {
 /* On the leader: could the cluster promote a replica if the source died now, apart from
  * failover_pause? The text is valid until the next call. */
 struct failover_obstacle failover_obstacle(struct failover *f);
-/* On the leader: is the master gone, and does nothing speak against a failover? */
+/* On the leader: is the source gone, and does nothing speak against a failover? */
 bool failover_is_due(struct failover *f);
 
 struct failover_report {
@@ -63,10 +63,10 @@ void failover_get_report(struct failover *f, struct failover_report *report);
 void failover_runner_lives(struct failover *f);
 bool failover_runner_is_gone(const struct failover *f);
 
-/* Why could the master commit without the cluster? NULL: it cannot. Valid until the next call. */
+/* Why could the source commit without the cluster? NULL: it cannot. Valid until the next call. */
 const char *failover_fence_fault(struct failover *f);
-/* Call it when the master's era is closed. Fills in end->cluster, end->doubt and end->fenced_until,
- * which later decide whether that master may be rewound. */
+/* Call it when the source's era is closed. Fills in end->cluster, end->doubt and end->fenced_until,
+ * which later decide whether that source may be rewound. */
 void failover_judge_end(const struct failover *f, struct era_end *end);
 
 /* Returns the job to start now. No other job is returned until failover_job_ended. */

@@ -21,7 +21,7 @@ static void log_check_changes(struct monitor *m)
         if (now->state != before) {
             env_log(m->loop, now->state <= CHECK_OK ? ENV_INFO : ENV_WARN,
                     "source: check=%s state=%s value=%s%s%s", now->name,
-                    check_state_text(now->state), now->value, now->statement[0] ? " mend=" : "",
+                    check_state_text(now->state), now->value, now->statement[0] ? " fix=" : "",
                     now->statement);
         }
     }

@@ -367,8 +367,8 @@ enum { AHEAD_MAX = 1000 };
 
 void dump_held(struct dump *d, const struct gtid_set *held)
 {
-    /* Refuse a MariaDB replica that has transactions which a rewind has cut from an old master.
-     * errant.c would miss them if that server has been the master again: a MariaDB GTID state seems
+    /* Refuse a MariaDB replica that has transactions which a rewind has cut from an old source.
+     * errant.c would miss them if that server has been the source again: a MariaDB GTID state seems
      * to contain every lower sequence number of the same server. */
     LOCAL_GTIDS(cut) = gtid_find_cut(d->session->worker->view->cuts, d->have);
     if (cut && held && gtid_set_flavour(cut) == FLAVOUR_MARIADB && gtid_set_subset(cut, held)) {

@@ -413,7 +413,7 @@ static bool check_follow_rule(struct source *s)
     const struct state *state = cluster_state(s->cluster);
     if (!source_is_another(s) && state_era(state) &&
         handover_has_closed(state, state_era(state)->id)) {
-        return source_refused_for_now(s, "it is the old master, whose era is closed");
+        return source_refused_for_now(s, "it is the old source, whose era is closed");
     }
     return !source_is_another(s) || source_follow_rule(s);
 }

@@ -176,7 +176,7 @@ bool source_follow_rule(struct source *s)
     }
     if (!s->found_file[0]) {
         const struct state *state = cluster_state(s->cluster);
-        /* The new master of a handover needs no search of its older files (PROBE_BEFORE): it is
+        /* The new source of a handover needs no search of its older files (PROBE_BEFORE): it is
          * read-only, and has nothing that we lack. During a handover the search could make clients
          * wait for seconds. */
         s->found_is_final = handover_owns_source(state) &&

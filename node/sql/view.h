@@ -24,7 +24,7 @@ struct view {
     struct user_account *users;
     size_t n_users;
     struct records records; /* for the source's variables, see node/monitor/source_variables.h */
-    /* GTIDs that rewinds have cut from old masters, as text for gtid_find_cut; NULL: none */
+    /* GTIDs that rewinds have cut from old sources, as text for gtid_find_cut; NULL: none */
     char *cuts;
     struct tls_ctx *tls; /* holds a reference; NULL: TLS is not offered */
     /* holds a reference; NULL: clients cannot send a password over an unencrypted connection */

@@ -258,7 +258,7 @@ bool gtid_lacking_is_known(const struct gtid_set *lacking, const struct gtid_set
 void gtid_lacking_print(const struct gtid_set *lacking, const struct gtid_set *has, size_t max,
                         struct buf *out);
 
-/* Finds the GTIDs of `has` that a rewind has cut from an old master. NULL: there are none. `cuts`
+/* Finds the GTIDs of `has` that a rewind has cut from an old source. NULL: there are none. `cuts`
  * may be NULL. For MySQL it is a set as text. For MariaDB it is a list of ranges, such as
  * "0-1-91..94,0-2-7..7". */
 struct gtid_set *gtid_find_cut(const char *cuts, const struct gtid_set *has);

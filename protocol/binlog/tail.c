@@ -1,6 +1,6 @@
 /* tail.c: see tail.h.
  *
- * Happy path: each client of the dead master has left at most one transaction, which changes rows
+ * Happy path: each client of the dead source has left at most one transaction, which changes rows
  * and ends with an XID event. The last transaction of the tail may be incomplete.
  *
  * Failure modes: the tail must not be cut if the server has committed one of its transactions, or
@@ -73,7 +73,7 @@ static int tail_take_gtid(struct tail *t, const uint8_t *event, const struct eve
     if (t->restarted || h->server_id != t->server_id) {
         return err_set(
             em, E_CONTRADICTION,
-            "the server has been used since it was the master, and has written transactions that the cluster lacks");
+            "the server has been used since it was the source, and has written transactions that the cluster lacks");
     }
     if (!t->found) {
         t->found = true;

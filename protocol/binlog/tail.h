@@ -1,4 +1,4 @@
-/* tail.h: reads the end of a dead master's binlog, and finds out whether it can be cut off.
+/* tail.h: reads the end of a dead source's binlog, and finds out whether it can be cut off.
  *
  * The tail is everything after the place where the cluster's copy ends. Its transactions were never
  * acknowledged, so InnoDB has only prepared them. If they are not in the binlog at the server's
@@ -14,7 +14,7 @@
 struct tail {
     /* True: the tail has a transaction that the cluster does not hold. The cut is before the first
      * such transaction, at `file` and `offset`. The cluster may hold earlier transactions of the
-     * tail, because the new master may have replicated them from the old one. */
+     * tail, because the new source may have replicated them from the old one. */
     bool found;
     size_t file; /* the file to cut; 0 is the first file that was given to tail_read_file */
     uint64_t offset;

@@ -33,7 +33,7 @@
 enum {
     WINDOW = 24, /* max pieces that are requested at a time */
     TICK_MS = 50,
-    PATIENCE_S = 20, /* after this long, a piece is requested again in any case */
+    TIMEOUT_S = 20, /* after this long, a piece is requested again in any case */
     /* Files that an earlier fetch left are deleted this long after the start, if no fetch has begun
      * by then. */
     LEFTOVER_S = 300,
@@ -358,16 +358,16 @@ static bool fetch_send_request(struct fetch *f, struct piece_request *s)
     }
     s->ticket = q.ticket;
     s->peer = peer;
-    s->until = env_now(f->loop) + PATIENCE_S * ENV_S;
+    s->until = env_now(f->loop) + TIMEOUT_S * ENV_S;
     return true;
 }
 
 /* Has a request to be sent again? Yes, if neither its piece nor any other has come for STALL_S. On
- * a slow connection other pieces still come, so the request has time until PATIENCE_S have
+ * a slow connection other pieces still come, so the request has time until TIMEOUT_S have
  * passed. */
 static bool fetch_is_overdue(const struct fetch *f, const struct piece_request *s)
 {
-    uint64_t now = env_now(f->loop), asked = s->until - PATIENCE_S * ENV_S;
+    uint64_t now = env_now(f->loop), asked = s->until - TIMEOUT_S * ENV_S;
     return now >= s->until ||
            now - (asked > f->progress_at ? asked : f->progress_at) > STALL_S * ENV_S;
 }

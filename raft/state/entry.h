@@ -38,7 +38,7 @@ enum entry_kind {
     ENTRY_PURGE,    /* all files before a certain one are removed */
     ENTRY_MEMBER,   /* a plan for a member begins or ends, or the feature level rises */
     ENTRY_RESET,    /* all files are moved away, and their GTIDs forgotten */
-    ENTRY_HANDOVER, /* a step of a change of the master: see handover.h */
+    ENTRY_HANDOVER, /* a step of a source change: see handover.h */
     ENTRY_RECORD,   /* a fact that the cluster stores for itself: see records.h */
 };
 

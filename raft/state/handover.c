@@ -4,7 +4,7 @@
  * "undoing" instead.
  *
  * Failure modes: an entry has no effect if it skips a step, or if it comes from a runner that was
- * replaced. So two runners can never both decide, one for the old master and one for the new. */
+ * replaced. So two runners can never both decide, one for the old source and one for the new. */
 #include "raft/state/handover.h"
 
 #include "protocol/base/env.h"
@@ -170,15 +170,15 @@ static const char *handover_begin_obstacle(const struct state *s, const struct h
 {
     const struct handover *last = handover_newest(s);
     if (!state_file(s) || !state_era(s) || !s->source.host[0]) {
-        return "the cluster has not followed a master yet";
+        return "the cluster has not followed a source yet";
     }
     if (with->number != (last ? last->number : 0) + 1) {
-        return "somebody else has begun a change of the master meanwhile";
+        return "somebody else has begun a source change meanwhile";
     }
-    /* A handover that has reached FINAL cannot finish if its new master has died. So an operator
+    /* A handover that has reached FINAL cannot finish if its new source has died. So an operator
      * may promote another server although such a handover is unfinished. */
     if (handover_owns_source(s) || (handover_unfinished(s) && with->kind != HANDOVER_PROMOTE)) {
-        return "another change of the master is not finished; see holdfast source changes";
+        return "another source change is not finished; see holdfast source changes";
     }
     return NULL;
 }
@@ -193,7 +193,7 @@ const char *handover_obstacle(const struct state *s, const struct entry_handover
         return "unknown change; holdfast source changes lists them";
     }
     if (e->verb == HANDOVER_TOLD || e->verb == HANDOVER_CUT) {
-        return handover_is_final(h) ? NULL : "no other server has become the master";
+        return handover_is_final(h) ? NULL : "no other server has become the source";
     }
     if (e->verb == HANDOVER_STEP && e->with.runner != h->runner) {
         return "another program has taken this change over; see holdfast source changes";
@@ -208,7 +208,7 @@ const char *handover_obstacle(const struct state *s, const struct entry_handover
         return "this step is not possible now";
     }
     if (e->with.step == HANDOVER_FINAL && state_era(s)->id == h->end.era) {
-        return "the cluster does not follow the new master yet";
+        return "the cluster does not follow the new source yet";
     }
     return NULL;
 }

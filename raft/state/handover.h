@@ -1,4 +1,4 @@
-/* handover.h: the cluster's record of each change of the master. Users see it as "change 7"; the
+/* handover.h: the cluster's record of each source change. Users see it as "change 7"; the
  * code says "handover", because many other things are changes too.
  *
  * A program outside of the node, the runner, sends the statements to the database servers
@@ -6,7 +6,7 @@
  * the handover if the first one dies.
  *
  * The steps also decide which server the cluster follows. The step CLOSED fixes the end of the old
- * master's era. Later entries cannot add a byte to that era, so no node can acknowledge anything
+ * source's era. Later entries cannot add a byte to that era, so no node can acknowledge anything
  * after its end.
  *
  * The records are part of the replicated state (state.h). The functions do no I/O. */
@@ -20,18 +20,18 @@ struct state;
 
 enum { HANDOVERS_MAX = 64 /* max handovers that the replicated state remembers */ };
 
-/* Where the old master's era ends, and whether its binlog may be cut there. */
+/* Where the old source's era ends, and whether its binlog may be cut there. */
 struct era_end {
     uint64_t era;       /* 0: the era has not been closed */
-    uint32_t server_id; /* server_id of the old master */
+    uint32_t server_id; /* server_id of the old source */
     char file[FILE_NAME_SIZE];
     uint64_t offset;
     uint32_t crc;                 /* checksum of the file up to `offset` */
     char cluster[UUID_TEXT_SIZE]; /* id of the cluster that closed the era */
-    /* Why the old master may have confirmed commits after `offset` to its clients, so that cutting
+    /* Why the old source may have confirmed commits after `offset` to its clients, so that cutting
      * its binlog is unsafe. "": no such reason was known when the era was closed. */
     char doubt[256];
-    /* The earliest time at which the old master may stop waiting for ACKs and commit without them
+    /* The earliest time at which the old source may stop waiting for ACKs and commit without them
      * (its semi-sync timeout), in seconds since 1970. */
     uint64_t fenced_until;
 };
@@ -44,18 +44,18 @@ struct handover {
     uint64_t since;  /* when the handover began: the leader's wall clock, in microseconds */
     char from_host[256], to_host[256];
     uint16_t from_port, to_port;
-    /* The old master is read-only because of this handover, or of an unfinished one that this one
-     * has replaced. So undoing this handover must make the old master writable again. */
+    /* The old source is read-only because of this handover, or of an unfinished one that this one
+     * has replaced. So undoing this handover must make the old source writable again. */
     bool stops_old;
-    bool scheduler; /* the old master's event scheduler was on */
-    /* the operator's failover_command has run successfully, to announce the new master */
+    bool scheduler; /* the old source's event scheduler was on */
+    /* the operator's failover_command has run successfully, to announce the new source */
     bool told;
     struct era_end end;
-    /* The GTIDs that a rewind has cut from the old master's binlog, in the text format that
+    /* The GTIDs that a rewind has cut from the old source's binlog, in the text format that
      * gtid_find_cut reads. "": nothing was cut. */
     char cut[512];
     /* The tables that the transactions in `cut` changed: a line "database<TAB>table" for each.
-     * Emptied when a rejoin has compared these tables on the old and the new master. */
+     * Emptied when a rejoin has compared these tables on the old and the new source. */
     char tables[2048];
 };
 
@@ -89,18 +89,18 @@ void handover_apply(struct state *s, const struct entry_handover *e);
 const struct handover *handover_find(const struct state *s, uint64_t number);
 const struct handover *handover_newest(const struct state *s);
 const struct handover *handover_unfinished(const struct state *s);
-/* The handover to the present master, if the operator's failover_command has not yet run
- * successfully to announce that master. */
+/* The handover to the present source, if the operator's failover_command has not yet run
+ * successfully to announce that source. */
 const struct handover *handover_untold(const struct state *s);
 
-/* Has the new master taken over for good? */
+/* Has the new source taken over for good? */
 bool handover_is_final(const struct handover *h);
 /* True while the newest handover is before the step FINAL. Meanwhile only that handover may change
  * the source. */
 bool handover_owns_source(const struct state *s);
 bool handover_has_closed(const struct state *s, uint64_t era);
-/* Returns the end of the master's era as an earlier, undone handover has recorded it. NULL: there
- * is no such record, or the newest era comes from that master anyway.
+/* Returns the end of the source's era as an earlier, undone handover has recorded it. NULL: there
+ * is no such record, or the newest era comes from that source anyway.
  *
  * Example: db1 dies. An attempt to promote db2 begins era 2, and fails. The cluster returns to db1,
  * which is still dead. The next attempt has to record the end of era 1, because era 2 has the files
@@ -108,7 +108,7 @@ bool handover_has_closed(const struct state *s, uint64_t era);
 const struct era_end *handover_earlier_end(const struct state *s);
 /* Writes "host:port". */
 void handover_address(const char *host, uint16_t port, char text[MEMBER_ADDRESS_SIZE]);
-/* Appends the GTIDs that rewinds have cut from old masters (handover.cut of all remembered
+/* Appends the GTIDs that rewinds have cut from old sources (handover.cut of all remembered
  * handovers), separated by commas. */
 void handovers_put_cuts(const struct state *s, struct buf *text);
 

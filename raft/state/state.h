@@ -83,7 +83,7 @@ struct state {
     /* number of alarms that were dropped to make room while still open or unacknowledged */
     uint64_t dropped_alarms;
     struct state_members members;
-    struct handover *handovers; /* changes of the master, oldest first */
+    struct handover *handovers; /* source changes, oldest first */
     size_t n_handovers;
 };
 
