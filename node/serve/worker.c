@@ -70,7 +70,7 @@ static void worker_left_store(struct store_sub *sub)
 {
     struct worker *w = sub->owner;
     env_timer_close(&w->reporting);
-    env_timer_close(&w->patience);
+    env_timer_close(&w->finish_timer);
     throttle_free(w->throttle);
     env_post_run(w->loop, &w->closed_msg, report_worker_closed);
 }
@@ -82,11 +82,11 @@ static void leave_store_when_empty(struct worker *w)
     }
 }
 
-static void end_all_sessions(struct worker *w, bool patiently)
+static void end_all_sessions(struct worker *w, bool after_transaction)
 {
     for (size_t i = 0; i < WORKER_BUCKETS; i++) {
         for (struct session *s = w->sessions[i]; s; s = s->next) {
-            if (patiently) {
+            if (after_transaction) {
                 session_finish(s);
             } else {
                 session_stop(s, END_SHUTDOWN);
@@ -97,14 +97,14 @@ static void end_all_sessions(struct worker *w, bool patiently)
 
 static void finish_timer_fired(struct env_timer *timer)
 {
-    end_all_sessions(CONTAINER_OF(timer, struct worker, patience), false);
+    end_all_sessions(CONTAINER_OF(timer, struct worker, finish_timer), false);
 }
 
 static void begin_closing(struct worker *w)
 {
     CHECK(!w->closing);
     w->closing = true;
-    env_timer_start(&w->patience, FINISH_LIMIT);
+    env_timer_start(&w->finish_timer, FINISH_LIMIT);
     end_all_sessions(w, true);
     leave_store_when_empty(w);
 }
@@ -264,7 +264,7 @@ static void worker_run_open(struct env_msg *msg)
 {
     struct worker *w = CONTAINER_OF(msg, struct worker, open_msg);
     env_timer_open(w->env, &w->reporting, report_moved_dumps);
-    env_timer_open(w->env, &w->patience, finish_timer_fired);
+    env_timer_open(w->env, &w->finish_timer, finish_timer_fired);
     w->throttle = throttle_new();
     w->sub.owner = w;
     store_subscribe(w->store, &w->sub, w->env, worker_store_changed);

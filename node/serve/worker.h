@@ -58,7 +58,7 @@ struct worker {
     struct env_timer reporting;
     bool reporting_soon; /* `reporting` is running */
     /* when the worker closes: time limit for dumps that finish a transaction */
-    struct env_timer patience;
+    struct env_timer finish_timer;
     bool closing;
     struct env_msg open_msg, closed_msg;
 };

@@ -176,7 +176,7 @@ static void a_master_that_could_commit_alone_is_not_replaced(void)
         world_run(&w, 65 * ENV_S);
         sim_crash(w.db, SIM_KILL);
         UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
-        status_says(off ? "was not protected" : "two masters could commit");
+        status_says(off ? "was not protected" : "two sources could commit");
         world_free(&w);
     }
 }
