@@ -2,7 +2,7 @@
 #
 #     kubectl create secret generic holdfast --from-literal=secret="$(openssl rand -hex 32)"
 #
-# After: kubectl exec holdfast-0 -- holdfast status. To follow a master: kubectl exec -it holdfast-0 -- holdfast source protect --help
+# After: kubectl exec holdfast-0 -- holdfast status. To follow a source: kubectl exec -it holdfast-0 -- holdfast source protect --help
 apiVersion: v1
 kind: Service
 metadata:
