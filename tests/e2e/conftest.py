@@ -15,8 +15,8 @@ from harness import TIERS, Topology, World  # noqa: E402
 
 
 def pytest_addoption(parser):
-    parser.addoption("--tier", choices=TIERS, default="full",
-                     help="run only the tests of this tier and of the smaller ones (default: full)")
+    parser.addoption("--tier", choices=TIERS, default="soak",
+                     help="run only the tests of this tier and of the smaller ones (default: all tests)")
 
 
 def pytest_configure(config):
@@ -26,7 +26,8 @@ def pytest_configure(config):
 
 
 def pytest_sessionstart():
-    try:  # SIGTERM ends a run like Ctrl-C: with the teardown of the test
+    try:  # both signals end a run with the teardown of the test, also in a shell's background
+        signal.signal(signal.SIGINT, signal.default_int_handler)
         signal.signal(signal.SIGTERM, signal.default_int_handler)
     except ValueError:  # xdist does not always use a worker's main thread
         pass

@@ -3,12 +3,14 @@ from .process import CommandFailed
 from .programs import BUILD, SOURCES, need, need_program
 from .server import PASSWORD
 from .sql import SqlError
-from .tiers import BOTH, MARIADB, MARIADB_11, MYSQL, OLDER, TIERS, flavours, rounds
+from .tiers import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, OLDER, TIERS,
+                    flavours, rounds)
 from .timing import check_times, holds_for, limit, now, wait_for, wait_until
 from .topology import Topology
 from .world import World
 
 __all__ = [
+    "ALL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST",
     "BOTH", "BUILD", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL", "OLDER", "PASSWORD", "SOURCES",
     "SqlError", "TIERS", "Topology", "World", "check_times", "flavours", "holds_for", "limit", "need",
     "need_program", "now", "rounds", "wait_for", "wait_until",

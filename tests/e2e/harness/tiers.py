@@ -3,18 +3,31 @@ import os
 
 import pytest
 
-TIERS = ("quick", "default", "full")  # each tier includes those before it
+# Each tier includes those before it. "soak" is not a tier of tools/check: it only repeats tests of "full", with
+# more servers and more rounds.
+TIERS = ("quick", "default", "full", "soak")
 
-MYSQL, MARIADB, MARIADB_11 = "mysql-9.7", "mariadb-10.11", "mariadb-11.8"
+MYSQL, MYSQL_8_4, MYSQL_8_0, MYSQL_5_7 = "mysql-9.7", "mysql-8.4", "mysql-8.0", "mysql-5.7"
+MARIADB, MARIADB_11 = "mariadb-10.11", "mariadb-11.8"
 BOTH = [MYSQL, MARIADB]
-OLDER = ["mysql-8.4", "mysql-8.0", "mysql-5.7"]
+NEWEST = [*BOTH, MARIADB_11]
+OLDER = [MYSQL_8_4, MYSQL_8_0, MYSQL_5_7]
+ALL = NEWEST + OLDER
+
+
+def tier_marks(tiers):
+    """Turns {tier: a flavour or a list} into {flavour: the mark of the smallest tier that names it}."""
+    marks = {}
+    for tier in sorted(tiers, key=TIERS.index):
+        for flavour in [tiers[tier]] if isinstance(tiers[tier], str) else tiers[tier]:
+            marks.setdefault(flavour, getattr(pytest.mark, tier))
+    return marks
 
 
 def flavours(**tiers):
-    """Runs a test once for each flavour, in the tier named: @flavours(default=BOTH, full=[MARIADB_11])."""
-    return pytest.mark.parametrize("flavour", [
-        pytest.param(name, marks=getattr(pytest.mark, tier))
-        for tier, names in tiers.items() for name in ([names] if isinstance(names, str) else names)])
+    """Runs a test once for each flavour, in the tier named: @flavours(default=BOTH, full=MYSQL_5_7, soak=ALL)."""
+    return pytest.mark.parametrize("flavour", [pytest.param(flavour, marks=tier)
+                                               for flavour, tier in tier_marks(tiers).items()])
 
 
 def rounds(count):

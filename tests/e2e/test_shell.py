@@ -1,0 +1,170 @@
+"""The tests that are still shell scripts. New tests are never shell.
+
+A row is a command of this directory, in which {} stands for the flavour, and the flavours for each tier. A script
+can also be run by hand, with BUILD=DIR; --help tells its arguments.
+"""
+import contextlib
+import os
+import re
+import signal
+import subprocess
+
+import pytest
+
+from harness import ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, need
+from harness.ports import REGISTER
+from harness.programs import E2E
+from harness.tiers import tier_marks
+
+# Limits for pauses, in ms, on a machine that runs other tests too. "make bench" measures the pauses.
+GENEROUS = {"KILL_MS": "3000", "SILENT_MS": "10000", "QUIET_MS": "3000", "SOURCELESS_MS": "40000", "PAUSE_MS": "4000"}
+
+
+def row(command, alone=False, **tiers):
+    """A test that runs `alone` gets the strict limits of its script."""
+    return [pytest.param(command.format(flavour), {} if alone else GENEROUS,
+                         id=command.format(flavour).replace(" ", "-"), marks=[tier] + [pytest.mark.alone] * alone)
+            for flavour, tier in tier_marks(tiers).items()]
+
+
+ROWS = [
+    # ---- one source, one node, one replica
+    *row("selftest {}", full=BOTH, soak=ALL),
+    *row("pair {}", quick=MARIADB, default=MYSQL, soak=ALL),
+    *row("pair kill9 {} 2", default=MYSQL, full=MARIADB),
+    *row("pair kill9 {}", soak=ALL),
+    *row("pair source-dies {}", default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL),
+    *row("kill-loop {} 8", default=MARIADB, full=MYSQL),
+    *row("walkthrough {}", default=BOTH, full=[MYSQL_5_7, MYSQL_8_0, MYSQL_8_4], soak=ALL),
+    *row("remote-binlog {}", default=MYSQL, full=MARIADB, soak=NEWEST),
+    *row("archive {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
+    *row("mariadb-ways {}", default=MARIADB, soak=MARIADB_11),
+
+    # ---- all kinds of events between different servers; {} is the replica
+    *row("pair mysql-9.7 {} gtid", default=MYSQL),
+    *row("pair mysql-9.7 {} file", default=MARIADB, soak=[MYSQL, MARIADB_11]),
+    *row("pair mysql-8.4 {} gtid", soak=MYSQL),
+    *row("pair mysql-8.0 {} gtid", full=MYSQL_8_4),
+    *row("pair mysql-8.0 {} file", full=MARIADB_11, soak=MYSQL_8_4),
+    *row("pair mysql-5.7 {} gtid", default=MYSQL_8_0, soak=MYSQL_5_7),
+    *row("pair mysql-5.7 {} file", soak=[MYSQL_8_0, MYSQL_5_7, MARIADB, MARIADB_11]),
+    *row("pair mariadb-10.11 {} gtid", soak=[MARIADB, MARIADB_11]),
+    *row("pair mariadb-10.11 {} file", full=MYSQL_5_7, soak=[MARIADB, MARIADB_11]),
+    *row("pair mariadb-11.8 {} gtid", default=MARIADB, soak=MARIADB_11),
+    *row("pair mariadb-11.8 {} file", soak=[MARIADB, MARIADB_11]),
+
+    # ---- faults and changes of a source
+    *row("follow restart {}", default=BOTH, soak=ALL),
+    *row("follow torn {}", default=BOTH, full=MARIADB_11, soak=ALL),
+    *row("follow flush-purge {}", default=MYSQL, full=MARIADB, soak=ALL),
+    *row("follow purged-needed {}", default=MARIADB, full=MYSQL, soak=ALL),
+    *row("follow reset {}", default=BOTH, full=MYSQL_5_7, soak=ALL),
+    *row("follow impostor {}", default=BOTH, full=MYSQL_8_0, soak=ALL),
+    *row("follow gtid-off {}", default=MYSQL, full=MYSQL_5_7, soak=[MYSQL_8_0, MYSQL_8_4]),
+    *row("follow checksum {}", default=MARIADB, full=MYSQL_8_0, soak=ALL),
+    *row("follow semisync {}", default=BOTH, soak=ALL),
+    *row("follow password {}", full=[MYSQL, MARIADB_11], soak=ALL),
+    *row("follow stopped {}", full=MARIADB, soak=ALL),
+    *row("follow far-behind {}", full=MYSQL, soak=ALL),
+    *row("follow waiting {}", default=MYSQL, full=MARIADB, soak=ALL),
+    *row("follow starts {}", default=MARIADB, full=MYSQL, soak=ALL),
+    *row("follow purged {}", default=MYSQL, full=[MARIADB, MYSQL_8_4], soak=ALL),
+    *row("follow huge {}", full=MARIADB, soak=ALL),
+    *row("follow candidates {}", default=MARIADB, full=MYSQL, soak=ALL),
+    *row("follow encrypted {}", full=BOTH, soak=MARIADB_11),
+    *row("follow hidden {}", full=MARIADB_11, soak=MARIADB),
+    *row("follow verify {}", full=MYSQL, soak=ALL),
+    *row("follow rotations {}", default=MYSQL, full=MARIADB, soak=ALL),
+    *row("follow promoted {}", full=MYSQL),
+    *row("follow beyond-4gib {}", full=MYSQL),
+    *row("source-check {}", default=BOTH, full=MYSQL_5_7, soak=ALL),
+    *row("source-auth {}", default=MYSQL, full=MARIADB_11, soak=NEWEST),
+
+    # ---- clients of a node
+    *row("clients {}", default=MYSQL, full=MARIADB_11, soak=NEWEST),
+    *row("client-auth{}", default=""),
+    *row("accounts {}", full=BOTH, soak=NEWEST),
+    *row("variables {}", default=MARIADB, full=MYSQL, soak=ALL),
+    *row("columns {}", full=BOTH, soak=NEWEST),
+    *row("table-columns {}", default=MYSQL, full=MARIADB_11, soak=NEWEST),
+    *row("cdc {}", full=MYSQL, soak=NEWEST),
+    *row("pages {}", full=MARIADB, soak=NEWEST),
+    *row("abuse {} 3", default=MYSQL),
+    *row("abuse {}", alone=True, soak=NEWEST),
+
+    # ---- three nodes
+    *row("members {}", default=MYSQL, soak=NEWEST),
+    *row("member-tls{}", full=""),
+    *row("container{}", default=""),
+    *row("purge {}", default=MARIADB, soak=NEWEST),
+    *row("catch-up {}", full=MYSQL, soak=NEWEST),
+    *row("upgrade {} 30", default=MYSQL),
+    *row("upgrade {}", soak=NEWEST),
+    *row("current-reads {} 15", default=MARIADB),
+    *row("current-reads {}", soak=NEWEST),
+    *row("moving {}", full=MARIADB, soak=NEWEST),
+    *row("followers {}", full=BOTH, soak=NEWEST),
+    *row("failover {} 1 kill-leader kill-follower switchover kill-all", default=BOTH),
+    *row("failover {} 1 create-user", default=MYSQL),
+    *row("failover {} 1 stop-leader restart-source", full=BOTH),
+    *row("failover {} 3", alone=True, soak=NEWEST),
+    *row("failover {} 2 kill-leader switchover create-user", alone=True, soak=[MYSQL_5_7, MYSQL_8_0, MYSQL_8_4]),
+    *row("partition {}", default=MYSQL),
+    *row("partition {} 3", alone=True, soak=NEWEST),
+
+    # ---- what an operator sees
+    *row("watching {}", default=MYSQL, soak=NEWEST),
+    *row("web {}", default=MYSQL, soak=NEWEST),
+    *row("web {} page", full=MYSQL),
+    *row("web {} alarms", full=MARIADB),
+    *row("alerts {}", full=MYSQL, soak=NEWEST),
+
+    # ---- source protect
+    *row("protect appears {}", full=MYSQL, soak=MYSQL_8_0),
+    *row("protect hanging {}", full=BOTH, soak=[MYSQL_8_0, MYSQL_5_7]),
+    *row("protect reset {}", full=BOTH, soak=[MYSQL_8_0, MYSQL_5_7]),
+    *row("protect load {}", default=MYSQL, full=[MARIADB, MYSQL_5_7], soak=MYSQL_8_0),
+    *row("protect killed {}", default=MARIADB, soak=MARIADB_11),
+    *row("protect undone {}", full=BOTH, soak=[MYSQL_8_0, MYSQL_5_7]),
+    *row("protect release {}", full=BOTH, soak=MYSQL_8_0),
+    *row("protect password {}", full=BOTH, soak=[MYSQL_8_0, MYSQL_5_7]),
+    *row("protect manual {}", full=BOTH, soak=MYSQL_8_0),
+    *row("protect majority {}", default=MYSQL, soak=[MARIADB, MYSQL_8_0, MYSQL_5_7]),
+    *row("protect replica {}", default=MARIADB, soak=[MYSQL, MYSQL_8_0, MYSQL_5_7]),
+
+    # ---- the source is lost, and another one is followed
+    *row("master-loss {} 1", default=BOTH, full=MYSQL_5_7),
+    *row("master-loss {} 5", soak=ALL),
+    *row("topologies {} upper behind list", default=MYSQL),
+    *row("topologies {} chain circular intermediate fresh", full=MARIADB),
+    *row("topologies {} behind", full=MYSQL_5_7, soak=[MYSQL_8_0, MYSQL_8_4]),
+    *row("topologies {}", soak=NEWEST),
+    *row("runbook {}", default=MARIADB, full=MYSQL, soak=ALL),
+    *row("twin {} 1", full=BOTH),
+    *row("twin {} 20", soak=NEWEST),
+]
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("command, limits", ROWS)
+def test_shell(world, command, limits):
+    program, *words = command.split()
+    for word in words:
+        if word in ALL:
+            need(word)
+    environment = {**limits, "BUILD": str(BUILD), "TMPDIR": str(world.dir), "HOLDFAST_PORTS": str(REGISTER)}
+    # A script ends its servers when it gets SIGTERM. SIGKILL would leave them running.
+    script = world.start("setpriv", "--pdeathsig", "TERM", "env", "-u", "HOLDFAST_TARGET_PASSWORD", E2E / program,
+                         *words, env=environment, log="output")
+    try:
+        status = script.wait(None)
+    finally:
+        if script.running:
+            os.killpg(script.pid, signal.SIGTERM)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                script.wait(20)
+        print(script.output)
+    if status == 77:
+        pytest.skip(re.search(r"^SKIP (.*)", script.output, re.M)[1])
+    if status != 0:
+        pytest.fail("\n".join(re.findall(r"^FAIL .*", script.output, re.M)) or f"exit status {status}", pytrace=False)
