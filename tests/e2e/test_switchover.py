@@ -1,0 +1,233 @@
+"""holdfast source switch: the planned source change, its refusals, and switchovers that are interrupted."""
+import re
+
+import pytest
+
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, SOURCES, Topology,
+                     check_times, flavours, limit, need, now, rounds, wait_until)
+
+
+def start_haproxy(world, topology):
+    """Runs the configuration that we ship, without TLS. Returns the port for clients."""
+    front = world.port()
+    text = (SOURCES / "packaging/monitoring/haproxy.cfg").read_text()
+    text = re.sub(" ssl ca-file.*", "", text).replace("8300", str(world.port()))
+    text = text.replace("127.0.0.1:3306", f"127.0.0.1:{front}")
+    for server, node in zip(topology.servers, topology.cluster):
+        text = text.replace(f"{server}:3306", server.address).replace(f"{node}:8307", node.http_address)
+    world.start(need("haproxy") / "bin/haproxy", "-db", "-n", "200", "-f", world.file("haproxy.cfg", text),
+                log="haproxy.log")
+    return front
+
+
+def switch_under_load(world, topology, count):
+    """Returns the longest pause of a client in each switchover."""
+    pauses = []
+    topology.load(start_haproxy(world, topology), clients=4)
+    for _ in rounds(count):
+        began = now()
+        assert "warning" not in topology.switch(topology.heir).text
+        world.ledger.wait_commits()
+        pauses.append(world.ledger.longest_pause(began))
+        assert world.ledger.committed_at_once(began) == []
+        topology.wait_announced()
+    assert topology.cluster[2].get("/source").text.strip() == topology.source.address
+    topology.check_all_equal()
+    return pauses
+
+
+@flavours(quick=MARIADB, default=MYSQL, full=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+def test_clients_follow_a_switchover_through_haproxy(world, topology):
+    check_times("longest pause of a client", switch_under_load(world, topology, 2), median=5)
+
+
+@pytest.mark.alone
+@flavours(full=MYSQL, soak=NEWEST)
+def test_a_switchover_stops_clients_for_a_fraction_of_a_second(world, topology):
+    check_times("longest pause of a client", switch_under_load(world, topology, 10), median=0.5, worst=2)
+
+
+@flavours(default=MYSQL, full=MARIADB, soak=NEWEST)
+def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
+    topology = Topology(world)
+    source, heir, account = topology.source, topology.heir, "holdfast@'127.0.0.1'"
+    if not source.is_mariadb:
+        topology.refused("lacks the semi-sync plugin", "switch", heir)
+    topology.prepare()
+    before = topology.change()
+    topology.load()
+
+    topology.ops("switch", heir, "--dry-run")
+    topology.refused("is the (master|source) already", "switch", source)
+    topology.refused("is the (master|source)", "rejoin", source)
+    topology.refused("still answers", "promote", heir)
+    topology.cluster.refused("start read-only", "setting", "set", "failover=auto")
+
+    heir.sql("STOP REPLICA")
+    topology.refused("does not replicate", "switch", heir)
+    heir.sql("START REPLICA")
+
+    heir.locally(f"ALTER USER {account} ACCOUNT LOCK")
+    topology.refused("the cluster cannot log in there", "switch", heir)
+    heir.locally(f"ALTER USER {account} ACCOUNT UNLOCK")
+
+    heir.locally(f"REVOKE REPLICATION SLAVE ON *.* FROM {account}; REVOKE RELOAD ON *.* FROM ops")
+    topology.refused("(?s)lacks (RELOAD|ALL).*lacks REPLICATION SLAVE", "switch", heir)
+    heir.locally(f"GRANT REPLICATION SLAVE ON *.* TO {account}; GRANT RELOAD ON *.* TO ops")
+
+    with heir.connect() as blocker:
+        blocker.sql("LOCK TABLES hf_load.commits READ")
+        world.background(source.sql, "DO SLEEP(60)")
+        wait_until(lambda: source.sql(
+            "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%' AND TIME >= 3"))
+        topology.refused("a statement has been running", "switch", heir)
+        source.kill_sessions("INFO LIKE 'DO SLEEP%'")
+        topology.refused("is behind", "switch", heir, "--wait", "1", "--yes")
+
+    assert topology.change() == before
+    topology.check_all_equal()
+
+
+@pytest.mark.alone
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
+    topology.source.sql("CREATE TABLE hf_load.locked (i INT PRIMARY KEY)")
+    topology.load()
+    began = now()
+    with topology.source.connect() as blocker:
+        blocker.sql("LOCK TABLES hf_load.locked WRITE")
+        topology.refused("did not get its lock within 200 ms", "switch", topology.heir, "--yes", "--wait", "30")
+    assert topology.change()["step"] == "undone"
+    world.ledger.wait_commits()
+    assert world.ledger.longest_pause(began) < limit(0.6)
+    topology.check_all_equal()
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_scheduled_events_move_to_the_new_source(topology):
+    old, new = topology.source, topology.heir
+    old.sql("SET GLOBAL event_scheduler = ON; CREATE EVENT hf_load.a ON SCHEDULE EVERY 1 DAY DO DO 1;"
+            "CREATE DEFINER = app EVENT hf_load.b ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1")
+    topology.load()
+    topology.switch(new)
+    topology.check_all_equal()
+
+    a, b = new.sql("SELECT STATUS, DEFINER FROM information_schema.EVENTS ORDER BY EVENT_NAME")
+    assert a == ("ENABLED", "root@localhost")
+    assert b[0].endswith("DISABLED") and b[1] == "app@%"
+    assert [server.value("SELECT @@event_scheduler") for server in (new, old)] == ["ON", "OFF"]
+
+
+@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
+    heir = topology.heir
+    heir.catch_up(topology.source)
+    heir.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (1, 0, 'local')")
+    topology.refused("transactions of its own", "switch", heir, "--accept-own")
+    topology.refused("that the cluster does not hold", "rejoin", heir)
+
+    topology.load(topology.source, clients=1, pause=0.001).stop()
+    heir.catch_up(topology.source)
+    topology.refused("transactions of its own", "promote", heir, "--unattended", "--dry-run")
+    if heir.is_mariadb:
+        topology.ops("prepare", heir, topology.third, "--accept-own")
+        topology.ops("switch", heir, "--dry-run")
+    topology.rebuild(heir, topology.third)
+    topology.check_all_equal()
+
+
+# ---- interrupted switchovers
+
+STEPS = ["begun", "closed", "following", "final", "writable"]
+
+
+def wait_settled(world, topology):
+    """The change is done or undone, and clients write on the one source."""
+    topology.cluster.wait_variable("change_step", "^(done|undone)$")
+    topology.update_roles()
+    world.ledger.wait_commits()
+
+
+def check_replicas(topology):
+    topology.check_all_equal()
+    wait_until(topology.heir.replicates)
+    wait_until(topology.third.replicates)
+
+
+def interrupt_switchover(world, topology, step, victim):
+    cluster, old, new = topology.cluster, topology.source, topology.heir
+    leader, began = cluster.leader(), now()
+    topology.load()
+    command = world.start(*cluster.followers()[0].command(*topology.ops_words("switch", new, "--wait", "30")),
+                          env={"HOLDFAST_PAUSE_AFTER": step}, log="switch.log")
+    wait_until(lambda: command.paused, what=f"the switchover reaches the step {step}")
+
+    dead = {"leader": leader, "both": leader, "old": old, "new": new}.get(victim)
+    if victim in ("command", "both"):
+        command.kill()
+    if dead:
+        dead.kill()
+    if victim == "asleep":  # the command wakes up when the leader has done its work
+        cluster.wait_variable("change_step", "^(done|undone)$")
+    command.resume()
+    command.wait(90)
+    if dead:
+        dead.start()
+
+    wait_settled(world, topology)
+    if victim == "old" and not topology.third.replicates():
+        topology.ops("rejoin", topology.third)
+    check_replicas(topology)
+    assert world.ledger.committed_at_once(began) == []
+
+
+def allow_restarts(topology):
+    """The leader makes a restarted source writable again, but promotes no server."""
+    topology.enable_failover()
+    topology.set("failover=off")
+
+
+@flavours(default=BOTH)
+def test_the_leader_undoes_or_finishes_the_switchover_of_a_killed_command(world, topology):
+    allow_restarts(topology)
+    old, new = topology.source, topology.heir
+    interrupt_switchover(world, topology, "closed", "command")
+    assert (topology.change()["step"], topology.source) == ("undone", old)
+    interrupt_switchover(world, topology, "final", "both")
+    assert (topology.change()["step"], topology.source) == ("done", new)
+
+
+@pytest.mark.parametrize("victim", ["command", "leader", "both", "asleep"])
+@flavours(full=MARIADB, soak=NEWEST)
+def test_the_command_or_the_leader_is_interrupted_after_each_step(world, topology, victim):
+    allow_restarts(topology)
+    for step in STEPS:
+        interrupt_switchover(world, topology, step, victim)
+
+
+@pytest.mark.parametrize("victim", ["old", "new"])
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_server_is_killed_after_each_step(world, topology, victim):
+    allow_restarts(topology)
+    for step in STEPS:
+        interrupt_switchover(world, topology, step, victim)
+
+
+@pytest.mark.parametrize("fault, role, statement, outcome", [
+    pytest.param("fail", "source", "read_only", "undone", id="old-stays-writable"),
+    pytest.param("lose_answer", "heir", "read_only *= *(OFF|0)", "done", id="new-is-writable-unseen"),
+])
+@flavours(default=MARIADB, full=MYSQL)
+def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, role, statement, outcome):
+    topology = Topology(world, cables=True).prepare()
+    topology.load()
+    cable = topology.cables[getattr(topology, role)]
+    trouble = getattr(cable, fault)(matching=f"(?i)^SET .*{statement}", user="ops")
+
+    topology.ops("switch", topology.heir, "--wait", "30", check=False)
+
+    assert trouble.statement
+    wait_settled(world, topology)
+    assert topology.change()["step"] == outcome
+    check_replicas(topology)
+    assert world.ledger.committed_at_once() == []
