@@ -1,4 +1,6 @@
 """The harness for tests with real servers. CONTRIBUTING.md shows how to write and run such a test."""
+from .browser import Browser
+from .disk import SmallDisk
 from .process import CommandFailed
 from .programs import BUILD, SOURCES, need, need_program
 from .server import PASSWORD
@@ -10,8 +12,8 @@ from .topology import Topology
 from .world import World
 
 __all__ = [
-    "ALL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST",
-    "BOTH", "BUILD", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL", "OLDER", "PASSWORD", "SOURCES",
-    "SqlError", "TIERS", "Topology", "World", "check_times", "flavours", "holds_for", "limit", "need",
-    "need_program", "now", "rounds", "wait_for", "wait_until",
+    "ALL", "BOTH", "BUILD", "Browser", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL", "MYSQL_5_7",
+    "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "SOURCES", "SmallDisk", "SqlError", "TIERS",
+    "Topology", "World", "check_times", "flavours", "holds_for", "limit", "need", "need_program", "now",
+    "rounds", "wait_for", "wait_until",
 ]

@@ -1,0 +1,393 @@
+"""Each kind of problem is raised for real, and is found in all five outputs.
+
+A test names its kinds in @raises, and calls outputs.expect() for each. The last test fails if a kind of
+protocol/admin/problem_kinds.h has no test here.
+"""
+import re
+import secrets
+
+import pytest
+
+from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SmallDisk, flavours, holds_for, wait_for,
+                     wait_until)
+
+raises = pytest.mark.raises_problems
+
+
+class Outputs:
+    """Makes a cluster whose nodes have a page and an alarm hook, and looks for problems there."""
+
+    def __init__(self, world):
+        self.world, self.browser, self.hook, self.found = world, Browser(world), world.hook("page-me"), set()
+
+    def new_cluster(self, size=3, config=None, **options):
+        self.cluster = self.world.cluster(size, {"alarm": {"command": self.hook.path}, **(config or {})},
+                                          http=True, **options)
+        return self.cluster
+
+    def listed(self, kind, subject="", node=None):
+        problems = (node or self.cluster.any()).status()["problems"]
+        return next((p for p in problems if p["kind"] == kind and subject in p["subject"]), None)
+
+    def expect(self, kind, subject="", command=None, node=None, seconds=60):
+        """Waits for a problem whose subject contains `subject`, and whose command begins with `command`.
+
+        `node` is asked, by default the first that runs. Returns the problem as JSON has it.
+        """
+        __tracebackhide__ = True
+        node = node or self.cluster.any()
+
+        def everywhere():
+            p = self.listed(kind, subject, node)
+            assert p, node.status()["problems"]
+            assert p["text"] and p["action"] and p["since"] and (p["command"] or "").startswith(command or "")
+            advice = p["command"] or p["action"]
+
+            calls = [call for call in self.hook.calls() if call[1:3] == [kind, p["subject"]]]
+            assert calls and calls[-1][0] == "begins" and calls[-1][4] == p["severity"], self.hook.calls()
+            assert advice in calls[-1][6:]
+
+            status = node.holdfast("status", quiet=True).out
+            assert f"{p['severity']}: {kind} ({p['subject']}) since " in status and advice in status
+
+            labels = f'kind="{kind}",severity="{p["severity"]}",subject="{p["subject"]}"'
+            assert f"holdfast_problem{{{labels}}} " in self.cluster[p["node"]].get("/metrics").text
+
+            page = self.browser.text(node)
+            assert kind.replace("_", " ").capitalize() in page and advice in page, page
+            return p
+
+        self.found.add(kind)
+        return wait_until(everywhere, seconds, f"{kind} is in all five outputs")
+
+    def expect_end(self, kind):
+        __tracebackhide__ = True
+        wait_until(lambda: not self.listed(kind), what=f"{kind} has ended")
+        wait_for(lambda: [call[0] for call in self.hook.calls() if call[1] == kind][-1], "ends")
+        for node in self.cluster:
+            assert not node.awake or f'kind="{kind}"' not in node.get("/metrics").text
+
+
+@pytest.fixture
+def outputs(world, request):
+    outputs = Outputs(world)
+    yield outputs
+    if not world.keep:  # a failed test need not have got to all its kinds
+        assert not outputs.found or outputs.found == set(request.node.get_closest_marker("raises_problems").args)
+
+
+def ops(cluster, *words, **options):
+    return cluster.holdfast("source", *words, "--target-user", "ops", "--yes", **options)
+
+
+def protect(world, cluster, *words):
+    source = world.server("source", config="read_only = ON")
+    source.sql("SET GLOBAL read_only = OFF")
+    source.add_admin("ops")
+    ops(cluster, "protect", source.address, *words)
+    cluster.add_user("repl")
+    return source
+
+
+def candidate_of(world, cluster, source):
+    candidate = world.replica(cluster[1], "candidate", config="read_only = ON")
+    candidate.catch_up(source)
+    return candidate
+
+
+# ---- the members
+
+@pytest.mark.full
+@raises("single_voter", "no_source", "not_a_member", "two_voters")
+def test_a_cluster_that_is_being_set_up(outputs):
+    cluster = outputs.new_cluster(2, start=False)
+    first, second = cluster
+    first.configure({"raft": {"initial_cluster": f"1@{first.raft_address}"}})
+    second.configure({"raft": {"join": first.raft_address}})
+    del second.config["raft"]["initial_cluster"]
+    first.start()
+    second.start()
+
+    outputs.expect("single_voter", command="holdfast member add")
+    outputs.expect("no_source", command="holdfast source protect")
+    advice = outputs.expect("not_a_member", "node 2", "holdfast member add 2", node=second)["command"]
+
+    first.holdfast(*advice.split()[1:])
+    outputs.expect("two_voters")
+    outputs.expect_end("single_voter")
+
+
+@flavours(full=MARIADB)
+@raises("member_unreachable", "no_leader")
+def test_nodes_that_are_down(world, outputs):
+    cluster = outputs.new_cluster()
+    world.protected_source(cluster)
+    cluster[3].kill()
+    outputs.expect("member_unreachable", "node 3", "holdfast member replace 3")
+    cluster[2].kill()
+    outputs.expect("no_leader", command="holdfast source release")
+    assert outputs.listed("member_unreachable", "node 3")["command"] is None  # replacing needs a majority
+
+    cluster.start()
+    outputs.expect_end("no_leader")
+
+
+@flavours(full=MARIADB)
+@raises("member_cannot_reach_source")
+def test_a_voter_that_cannot_log_in(world, outputs):
+    certificate, key = world.certificate("source")
+    source = world.server("source", options=[f"--ssl-cert={certificate}", f"--ssl-key={key}"])
+    source.add_user("follower")
+    cluster = outputs.new_cluster(start=False)
+    for node in cluster:  # each node has a file of its own at the same path, and that of node 3 is wrong
+        (node.dir / "ca.pem").symlink_to(world.certificate("stranger")[0] if node.id == 3 else certificate)
+        node.wrapper = ["env", "-C", node.dir]
+    cluster.start()
+    if cluster.leader().id == 3:
+        cluster.holdfast("member", "lead", "1")
+    cluster.follow(source, "ssl_mode=verify_ca", "ssl_ca=/proc/self/cwd/ca.pem")
+    outputs.expect("member_cannot_reach_source", "node 3")
+
+
+@flavours(full=MARIADB)
+@raises("member_fetching")
+def test_a_member_that_fetches_files(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    cluster.holdfast("setting", "set", "fetch_rate=512K")
+    cluster[3].stop()
+    source.sql("CREATE DATABASE big; CREATE TABLE big.t (b LONGBLOB)")
+    for _ in range(30):  # more than the others keep in their log for a missing member
+        source.sql("INSERT INTO big.t VALUES (REPEAT('x', 4 << 20))")
+    cluster[3].start()
+    outputs.expect("member_fetching", "node 3")
+
+
+# ---- the source
+
+@flavours(full=MARIADB, soak=BOTH)
+@raises("semi_sync_off", "unsafe_setting", "risky_setting", "loss_window")
+def test_a_source_with_wrong_settings(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    source.sql("SET GLOBAL sync_binlog = 0; SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
+    cluster.holdfast("source", "check", check=False)
+    outputs.expect("unsafe_setting", "wait_point", "holdfast source check")
+    outputs.expect("risky_setting", "sync_binlog", "holdfast source check")
+
+    source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE unprotected")
+    outputs.expect("semi_sync_off", source.address)
+    outputs.expect("loss_window", source.address)
+
+    source.enable_semi_sync()
+    advice = wait_until(lambda: re.match("holdfast (alarm ack .*)", outputs.listed("loss_window")["command"]))
+    cluster.holdfast(*advice[1].split())
+    outputs.expect_end("loss_window")
+
+
+@flavours(full=MARIADB)
+@raises("short_timeout", "other_client")
+def test_a_protection_that_is_weakened(world, outputs):
+    cluster = outputs.new_cluster()
+    source = protect(world, cluster, "--give-up-after", "5s")
+    outputs.expect("short_timeout", source.address, f"holdfast source protect {source.address}")
+
+    source.add_user("repl")
+    world.replica(source, options=["--rpl-semi-sync-slave-enabled"])
+    outputs.expect("other_client", source.address, "holdfast source check")
+
+
+@flavours(full=MYSQL, soak=BOTH)
+@raises("source_stopped", "source_login_refused", "source_disconnected", "source_unreachable")
+def test_a_source_that_is_not_followed(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    cluster.holdfast("source", "stop", "--yes")
+    outputs.expect("source_stopped", source.address, "holdfast source protect")
+
+    def change_account(how):
+        source.sql(f"SET sql_log_bin = 0; ALTER USER follower {how}")
+        source.kill_sessions("USER = 'follower'")
+
+    change_account("IDENTIFIED BY 'another'")
+    cluster.holdfast("source", "start")
+    outputs.expect("source_login_refused", source.address, "holdfast source set password=-")
+
+    change_account(f"IDENTIFIED BY '{PASSWORD}' ACCOUNT LOCK")
+    outputs.expect("source_disconnected", source.address)
+
+    source.kill()
+    outputs.expect("source_unreachable", source.address, "holdfast source promote")
+
+
+@flavours(full=MYSQL)
+@raises("source_rejected", "commits_waiting")
+def test_a_source_that_has_lost_its_binlog(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    source.sql("RESET BINARY LOGS AND GTIDS")
+    source.kill_sessions("COMMAND LIKE 'Binlog Dump%'")
+    outputs.expect("source_rejected", source.address)
+
+    commit = world.background(source.sql, "CREATE DATABASE waits")
+    source.sql(outputs.expect("commits_waiting", source.address, "SET GLOBAL")["command"])
+    commit.result(30)
+
+
+@flavours(full=MARIADB)
+@raises("catching_up", "settings_unchecked")
+def test_a_source_that_is_slow(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.server("source")
+    source.add_user("follower")
+    source.sql("CREATE DATABASE big; CREATE TABLE big.t (b LONGBLOB)")
+    for _ in range(15):
+        source.sql("INSERT INTO big.t VALUES (REPEAT('x', 4 << 20))")
+    cable = world.cable(source)
+    cable.delay = 0.1
+    for check in ("GLOBAL.rpl_semi_sync_master_enabled", "wait_point", "master_timeout", "wait_no_slave",
+                  "sync_binlog", "innodb_flush_log", "GLOBAL.binlog_format", "binlog_expire", "expire_logs_days",
+                  "SHOW GRANTS", "MASTER STATUS"):
+        cable.hold(matching=check)  # each check waits two seconds for its answer
+    cluster.follow(source, "start=oldest")
+    outputs.expect("settings_unchecked", source.address)
+    outputs.expect("catching_up", source.address)
+
+
+# ---- source changes
+
+@flavours(full=MARIADB)
+@raises("source_changing", "change_unfinished", "failover_hook_failed")
+def test_a_switchover_that_is_not_completed(world, outputs):
+    announce = world.file("announce", f"#!/bin/sh\ntest -e {world.dir}/mended\n", 0o700)
+    cluster = outputs.new_cluster(config={"failover": {"command": announce}})
+    source = protect(world, cluster)
+    candidate = candidate_of(world, cluster, source)
+    ops(cluster, "prepare", candidate.address)
+
+    def switch_and_die():
+        runner = world.start(*cluster[1].command("source", "switch", candidate.address, "--target-user", "ops",
+                                                 "--yes"), log="switch.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
+        wait_until(lambda: runner.paused)
+        runner.kill()
+
+    switch_and_die()
+    outputs.expect("change_unfinished", command="holdfast source resume")
+    outputs.expect("source_changing")
+    ops(cluster, "resume")
+    outputs.expect_end("change_unfinished")
+
+    if cluster.variable("source") != candidate.address:
+        ops(cluster, "switch", candidate.address)
+    outputs.expect("failover_hook_failed", seconds=120)
+    cluster.holdfast("member", "lead")
+    holds_for(lambda: ["ends", "failover_hook_failed"] not in [call[:2] for call in outputs.hook.calls()], 12)
+    world.file("mended", "")
+    outputs.expect_end("failover_hook_failed")
+    assert [call[:2] for call in outputs.hook.calls()].count(["begins", "failover_hook_failed"]) == 1
+
+
+@flavours(default=MARIADB, soak=MYSQL)
+@raises("failover_not_possible", "candidate_problem")
+def test_a_failover_that_would_not_work(world, outputs):
+    cluster = outputs.new_cluster(config={"failover": {"user": "ops", "password_file": world.file("pw", PASSWORD)}})
+    source = protect(world, cluster)
+    candidate = candidate_of(world, cluster, source)
+    ops(cluster, "prepare", "--auto", candidate.address)
+    cluster.wait_variable("failover", "^ready$")
+
+    cluster.holdfast("setting", "set", "protect=off")
+    candidate.sql("SET GLOBAL read_only = OFF")
+    outputs.expect("failover_not_possible", command="holdfast source protect")
+    assert candidate.address in outputs.expect("candidate_problem")["text"]
+
+
+# ---- replicas
+
+@flavours(full=MYSQL, soak=BOTH)
+@raises("errant_replica", "replica_refused", "files_held")
+def test_replicas_with_trouble(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    replica = world.replica(cluster[2])
+    replica.catch_up(source)
+
+    replica.sql("STOP REPLICA")
+    for setting in ("replica_holds_most=1K", "binlog_expire_logs_seconds=1"):
+        cluster.holdfast("setting", "set", setting)
+    for number in range(8):
+        source.sql(f"CREATE DATABASE d{number}; FLUSH BINARY LOGS")
+    # For a minute after its start a node keeps all files, whatever its replicas need.
+    outputs.expect("files_held", command="holdfast log purge --to mysql-bin.", seconds=150)
+
+    replica.replicate_from(cluster[2], password="old")
+    outputs.expect("replica_refused", "node 2 repl@127.0.0.1")
+    replica.replicate_from(cluster[3])  # node 2 hears nothing of it
+    outputs.expect_end("replica_refused")
+
+    replica.catch_up(source)
+    replica.sql("STOP REPLICA; CREATE DATABASE errant")
+    replica.sql("CHANGE MASTER TO MASTER_USE_GTID = current_pos; START REPLICA" if replica.is_mariadb else
+                "START REPLICA")
+    outputs.expect("errant_replica", command="holdfast source check")
+
+
+# ---- a node's own problems, seen from another node
+
+@flavours(full=MARIADB)
+@raises("damaged_file", "certificate_expiring", "password_unreadable")
+def test_a_node_with_bad_files(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    source.sql("FLUSH BINARY LOGS; CREATE DATABASE later")
+    cluster[2].wait_files_equal(source)
+    with open(cluster[2].binlogs()[-2], "r+b") as file:
+        file.seek(300)
+        file.write(b"rot")
+    cluster[2].holdfast("log", "verify", check=False)
+    outputs.expect("damaged_file", "node 2", "holdfast member replace 2")
+    assert cluster[1].get("/protected").status == 200
+    assert cluster[1].holdfast("status", "--check", check=False).status == 2
+
+    for node in cluster:
+        node.stop()
+    world.file("members-secret", secrets.token_urlsafe(32))
+    world.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=node", "-days", "5",
+              "-keyout", world.dir / "short.key", "-out", world.dir / "short.pem", quiet=True)
+    cluster[3].configure({"mysql": {"ssl_cert": world.dir / "short.pem", "ssl_key": world.dir / "short.key"}})
+    cluster.start()
+    outputs.expect("certificate_expiring", "node 3 clients")
+    outputs.expect("password_unreadable", "node 2 source", "holdfast source set password=-")
+    outputs.expect("password_unreadable", "node 2 accounts", "holdfast user passwd repl@")
+
+
+@pytest.mark.full
+@raises("disk_almost_full")
+def test_a_disk_that_is_almost_full(world, outputs):
+    cluster = outputs.new_cluster(start=False)
+    disk = SmallDisk(world, cluster[3])
+    cluster.start()
+    disk.fill()
+    outputs.expect("disk_almost_full", "node 3", "holdfast log purge")
+    disk.empty()
+    outputs.expect_end("disk_almost_full")
+
+
+# ---- the list as a whole
+
+@flavours(default=MARIADB)
+def test_a_silent_leader_is_never_an_empty_list(world):
+    cluster = world.cluster()
+    world.protected_source(cluster)
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    wait_for(lambda: follower.rows("SHOW PROBLEMS"), [])
+    leader.pause()
+    assert "no_leader" in [row["Kind"] for row in follower.rows("SHOW PROBLEMS")]
+
+
+@pytest.mark.quick
+def test_every_kind_has_a_test():
+    kinds = re.findall(r"^ +K\((\w+),", (SOURCES / "protocol/admin/problem_kinds.h").read_text(), re.M)
+    raised = {kind for test in globals().values() if callable(test) and hasattr(test, "__code__")
+              for mark in getattr(test, "pytestmark", []) if mark.name == "raises_problems" for kind in mark.args}
+    assert kinds and raised == set(kinds), "give each kind a test with @raises in this file"
