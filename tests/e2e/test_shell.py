@@ -113,11 +113,6 @@ ROWS = [
     *row("partition {} 3", alone=True, soak=NEWEST),
 
     # ---- what an operator sees
-    *row("watching {}", default=MYSQL, soak=NEWEST),
-    *row("web {}", default=MYSQL, soak=NEWEST),
-    *row("web {} page", full=MYSQL),
-    *row("web {} alarms", full=MARIADB),
-    *row("alerts {}", full=MYSQL, soak=NEWEST),
 
     # ---- source protect
     *row("protect appears {}", full=MYSQL, soak=MYSQL_8_0),

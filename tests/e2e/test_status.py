@@ -1,0 +1,77 @@
+"""What an operator sees of a cluster in `holdfast status` and in the lists of replicas."""
+import re
+import time
+
+from harness import MARIADB, MARIADB_11, MYSQL, SOURCES, flavours, wait_for, wait_until
+
+
+def wait_check(node, status, text, seconds=30):
+    """Waits until `holdfast status --check` ends with this status, and prints this text."""
+    __tracebackhide__ = True
+
+    def says_so():
+        result = node.holdfast("status", "--check", check=False, quiet=True)
+        assert result.status == status and text in result.out, result
+        return True
+
+    wait_until(says_so, seconds)
+
+
+def replicas_at(node):
+    return [(row["Node"], row["Server_id"], row["Account"], row["State"])
+            for row in node.rows("SHOW CLUSTER REPLICAS")]
+
+
+@flavours(default=MARIADB, soak=[MYSQL, MARIADB_11])
+def test_every_node_lists_the_replicas_of_all_nodes(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    replica = world.replica(cluster[3])
+    replica.catch_up(source)
+    wait_for(lambda: replicas_at(cluster[1]), [(3, replica.port, "repl", "connected")])
+    wait_for(lambda: [(row["lag_bytes"], row["lag_seconds"]) for row in cluster[1].status()["replicas"]], [(0, 0)])
+
+    replica.sql("STOP REPLICA")
+    wait_for(lambda: replicas_at(cluster[2]), [(3, replica.port, "repl", "gone")])
+    replica.replicate_from(cluster[1])
+    wait_for(lambda: replicas_at(cluster[2]), [(1, replica.port, "repl", "connected")])
+
+
+@flavours(default=MYSQL, soak=[MARIADB, MARIADB_11])
+def test_a_replica_with_an_old_password_is_counted_and_then_named(world):
+    cluster = world.cluster()
+    world.protected_source(cluster)
+    replica = world.replica(cluster[1])
+    changed = cluster[2].holdfast("user", "passwd", "repl", input="newer")
+    assert "1 connected replica logged in with the old password" in changed.text
+    assert replica.replicates()
+
+    replica.sql("STOP REPLICA; START REPLICA")
+    wait_check(cluster[3], 1, "replica_refused (node 1 repl@127.0.0.1)")
+    replica.replicate_from(cluster[2], password="newer")
+    wait_check(cluster[3], 0, "HOLDFAST OK")
+
+
+@flavours(default=MARIADB, soak=MYSQL)
+def test_missing_nodes_are_in_the_verdict_and_in_the_exit_status(world):
+    cluster = world.cluster()
+    world.protected_source(cluster)
+    leader, (lost, last) = cluster.leader(), cluster.followers()
+    wait_check(leader, 0, "HOLDFAST OK - protected: yes")
+
+    lost.kill()
+    wait_check(leader, 1, f"HOLDFAST WARNING - protected: yes, but node {lost.id} has been unreachable for ")
+
+    before = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+    leader.kill()
+    wait_check(last, 2, "(quorum lost: 1 of 3 voters answers")
+    assert last.status()["protected_since"] >= before
+
+    last.kill()
+    wait_check(last, 3, "")
+
+
+def test_a_node_has_the_status_variables_of_the_manual(world):
+    node = world.cluster(1)[1]
+    manual = re.findall(r"Cm (Holdfast_\w+)", (SOURCES / "docs/man/holdfastd.8").read_text())
+    assert sorted(name for name, _ in node.sql("SHOW STATUS LIKE 'Holdfast_%'")) == sorted(set(manual))
