@@ -30,8 +30,8 @@ static void add_missing_voters(struct buf *b, const struct cluster_member_info *
     const char *between = " (";
     for (size_t i = 0; i < n; i++) {
         if (infos[i].role == CLUSTER_VOTER && !infos[i].up) {
-            buf_printf(b, "%s%llu %s %s", between, (unsigned long long)infos[i].id,
-                       infos[i].address, infos[i].trouble);
+            buf_printf(b, "%snode %llu: %s", between, (unsigned long long)infos[i].id,
+                       infos[i].trouble[0] ? infos[i].trouble : "no connection");
             between = "; ";
         }
     }

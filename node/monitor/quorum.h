@@ -8,8 +8,8 @@
 
 #include "protocol/base/env.h"
 
-/* The text while no leader is known: "quorum lost since 03:12:07: 1 of 3 voters answers (2
- * 10.0.0.2:4307 connection refused; ...)", or that an election is under way. `with_time`: with the
+/* The text while no leader is known: "quorum lost since 03:12:07: 1 of 3 voters answers (node 2:
+ * cannot connect; ...)", or that an election is under way. `with_time`: with the
  * time since when. */
 void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time, char *text,
                  size_t size);
