@@ -274,7 +274,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
     switch_and_die()
     outputs.expect("change_unfinished", command="holdfast source resume")
     outputs.expect("source_changing")
-    ops(cluster, "resume")
+    cluster.holdfast("source", "resume", "--target-user", "ops")
     outputs.expect_end("change_unfinished")
 
     if cluster.variable("source") != candidate.address:
