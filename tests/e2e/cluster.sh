@@ -1,8 +1,7 @@
 # shellcheck shell=bash
 # What the end-to-end tests of several nodes share; sourced after lib.sh. NODES says how many there are.
 #
-# Happy path: leader and follower print a node's number; the pulse is one client whose commits are noted with the server's clock; measure lets something
-# happen and says how long commits stood still, which pauses_summary sums up.
+# Happy path: leader and follower print a node's number; the pulse is one client whose commits are noted with the server's clock.
 # Failure modes: as in lib.sh: what does not come in time ends the test.
 
 # ---- the cluster --------------------------------------------------------------------------------------------------------------------
@@ -62,31 +61,6 @@ pulse_stop() {
 longest_pause() { tail -n "+$1" "$SCRATCH/pulse" | awk 'NR > 1 { d = $1 - last; if (d > max) max = d } { last = $1 } END { print max + 0 }'; }
 beats() { wc -l <"$SCRATCH/pulse"; }
 beats_past() { [ "$(beats)" -gt "$1" ] || { echo "$(beats) commits so far"; return 1; }; }
-measure() { # KIND LIMIT_MS FUNCTION
-    local from pause
-    wait_until 60 "the source is protected" is_protected
-    sleep 0.5
-    from=$(beats)
-    "$3"
-    wait_until 60 "commits go on after $1" beats_past $(($(beats) + 20))
-    pause=$(longest_pause "$from")
-    echo "$1 $pause" >>"$SCRATCH/pauses"
-    [ "$pause" -le "$2" ] || fail "$1: commits stood still for $pause ms, $2 are allowed"
-    ok "$1: commits stood still for $pause ms"
-}
-
-# The median of the pauses after KIND, of those that were measured, is no longer than LIMIT_MS.
-median_below() { # KIND LIMIT_MS
-    local median
-    median=$(sed -n "s/^$1 //p" "$SCRATCH/pauses" | sort -n | awk '{ v[NR] = $1 } END { if (NR) print v[int((NR + 1) / 2)] }')
-    [ -z "$median" ] && return
-    [ "$median" -le "$2" ] || fail "$1: at the median commits stood still for $median ms, $2 are allowed"
-    ok "$1: at the median commits stood still for $median ms"
-}
-pauses_summary() {
-    awk '{ n[$1]++; v[$1, n[$1]] = $2 } END { for (k in n) { for (i = 1; i <= n[k]; i++) for (j = i + 1; j <= n[k]; j++) if (v[k, j] < v[k, i]) { t = v[k, i]; v[k, i] = v[k, j]; v[k, j] = t }
-        printf "pause after %s: median %d ms, worst %d ms, of %d\n", k, v[k, int((n[k] + 1) / 2)], v[k, n[k]], n[k] } }' "$SCRATCH/pauses"
-}
 
 # ---- members come and go ----------------------------------------------------------------------------------------------------------------
 

@@ -17,7 +17,7 @@ from harness.programs import E2E
 from harness.tiers import tier_marks
 
 # Limits for pauses, in ms, on a machine that runs other tests too. "make bench" measures the pauses.
-GENEROUS = {"KILL_MS": "3000", "SILENT_MS": "10000", "QUIET_MS": "3000", "SOURCELESS_MS": "40000", "PAUSE_MS": "4000"}
+GENEROUS = {"PAUSE_MS": "4000"}
 
 
 def row(command, alone=False, **tiers):
@@ -104,32 +104,8 @@ ROWS = [
     *row("current-reads {}", soak=NEWEST),
     *row("moving {}", full=MARIADB, soak=NEWEST),
     *row("followers {}", full=BOTH, soak=NEWEST),
-    *row("failover {} 1 kill-leader kill-follower switchover kill-all", default=BOTH),
-    *row("failover {} 1 create-user", default=MYSQL),
-    *row("failover {} 1 stop-leader restart-source", full=BOTH),
-    *row("failover {} 3", alone=True, soak=NEWEST),
-    *row("failover {} 2 kill-leader switchover create-user", alone=True, soak=[MYSQL_5_7, MYSQL_8_0, MYSQL_8_4]),
-    *row("partition {}", default=MYSQL),
-    *row("partition {} 3", alone=True, soak=NEWEST),
-
-    # ---- what an operator sees
-
-    # ---- source protect
-    *row("protect appears {}", full=MYSQL, soak=MYSQL_8_0),
-    *row("protect hanging {}", full=BOTH, soak=[MYSQL_8_0, MYSQL_5_7]),
-    *row("protect reset {}", full=BOTH, soak=[MYSQL_8_0, MYSQL_5_7]),
-    *row("protect load {}", default=MYSQL, full=[MARIADB, MYSQL_5_7], soak=MYSQL_8_0),
-    *row("protect killed {}", default=MARIADB, soak=MARIADB_11),
-    *row("protect undone {}", full=BOTH, soak=[MYSQL_8_0, MYSQL_5_7]),
-    *row("protect release {}", full=BOTH, soak=MYSQL_8_0),
-    *row("protect password {}", full=BOTH, soak=[MYSQL_8_0, MYSQL_5_7]),
-    *row("protect manual {}", full=BOTH, soak=MYSQL_8_0),
-    *row("protect majority {}", default=MYSQL, soak=[MARIADB, MYSQL_8_0, MYSQL_5_7]),
-    *row("protect replica {}", default=MARIADB, soak=[MYSQL, MYSQL_8_0, MYSQL_5_7]),
 
     # ---- the source is lost, and another one is followed
-    *row("master-loss {} 1", default=BOTH, full=MYSQL_5_7),
-    *row("master-loss {} 5", soak=ALL),
     *row("topologies {} upper behind list", default=MYSQL),
     *row("topologies {} chain circular intermediate fresh", full=MARIADB),
     *row("topologies {} behind", full=MYSQL_5_7, soak=[MYSQL_8_0, MYSQL_8_4]),

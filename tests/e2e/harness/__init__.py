@@ -1,19 +1,20 @@
 """The harness for tests with real servers. CONTRIBUTING.md shows how to write and run such a test."""
 from .browser import Browser
+from .busy_source import BusySource
 from .disk import SmallDisk
 from .process import CommandFailed
 from .programs import BUILD, SOURCES, need, need_program
 from .server import PASSWORD
 from .sql import SqlError
 from .tiers import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, OLDER, TIERS,
-                    flavours, rounds)
+                    flavours, rounds, with_slack)
 from .timing import check_times, holds_for, limit, now, wait_for, wait_until
 from .topology import Topology
 from .world import World
 
 __all__ = [
-    "ALL", "BOTH", "BUILD", "Browser", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL", "MYSQL_5_7",
-    "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "SOURCES", "SmallDisk", "SqlError", "TIERS",
-    "Topology", "World", "check_times", "flavours", "holds_for", "limit", "need", "need_program", "now",
-    "rounds", "wait_for", "wait_until",
+    "ALL", "BOTH", "BUILD", "Browser", "BusySource", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL",
+    "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "SOURCES", "SmallDisk", "SqlError",
+    "TIERS", "Topology", "World", "check_times", "flavours", "holds_for", "limit", "need", "need_program",
+    "now", "rounds", "wait_for", "wait_until", "with_slack",
 ]

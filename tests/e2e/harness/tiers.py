@@ -30,6 +30,16 @@ def flavours(**tiers):
                                                for flavour, tier in tier_marks(tiers).items()])
 
 
+def with_slack(strict):
+    """Runs a test that measures pauses twice. It multiplies its limits by its argument `slack`.
+
+    Among other tests the limits are generous. In the tier `strict` it also runs alone, with the real limits.
+    """
+    return pytest.mark.parametrize("slack", [
+        pytest.param(4, id="generous"),
+        pytest.param(1, id="strict", marks=[pytest.mark.alone, getattr(pytest.mark, strict)])])
+
+
 def rounds(count):
     """The rounds of a loop. HOLDFAST_ROUNDS multiplies their number, for soak runs."""
     return range(count * int(os.environ.get("HOLDFAST_ROUNDS", 1)))

@@ -1,0 +1,252 @@
+"""The source is lost for good, and an operator fails over by hand, as docs/failover-by-hand.md describes it.
+
+No commit that returned is lost. The old source comes back with errant transactions, and is refused.
+"""
+import random
+import re
+import time
+
+import pytest
+
+from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, flavours, holds_for, rounds, wait_for,
+                     wait_until)
+from harness.programs import E2E
+
+
+class Site:
+    """Three nodes follow `source`. The replica `second` follows node 3 all the time."""
+
+    def __init__(self, world):
+        self.world, self.ledger = world, world.ledger
+        self.source = self.new_server("source1")
+        self.ledger.prepare(self.source)
+        self.source.enable_semi_sync()
+        self.cluster = world.cluster()
+        self.cluster.add_user("repl")
+        self.cluster.follow(self.source, "start=oldest")
+        self.second = self.new_server("second")
+        self.second.replicate_from(self.cluster[3])
+        self.cluster.wait_protected()
+
+    def new_server(self, name):
+        server = self.world.server(name)
+        for user, grants in [("follower", "REPLICATION SLAVE, REPLICATION CLIENT"), ("ops", "ALL"),
+                             ("repl", "REPLICATION SLAVE, REPLICATION CLIENT")]:
+            server.locally(f"CREATE USER {user} IDENTIFIED BY '{PASSWORD}'; GRANT {grants} ON *.* TO {user}")
+        return server
+
+    def commit_some(self, count=100):
+        with self.world.load(self.source):
+            self.ledger.wait_commits(count)
+
+    def follow(self, *servers):
+        """With two servers, the cluster chooses by itself."""
+        self.cluster.holdfast("source", "stop", "--yes")
+        if len(servers) > 1:
+            keys = ["host=" + ",".join(server.address for server in servers), "follow=auto"]
+        else:
+            keys = [f"host={servers[0].host}", f"port={servers[0].port}"]
+        self.cluster[1].holdfast("source", "set", *keys)
+        self.cluster[2].holdfast("source", "start")
+
+    def compensate(self, *words):
+        words = [getattr(word, "address", word) for word in words]
+        return self.cluster[2].holdfast("compensate", *words, "--target-user", "ops",
+                                        "--via", self.cluster[2].address).out
+
+    def check_words(self, server, *words):
+        return ["source", "check", server.address, "--target-user", "ops", *words]
+
+    def held(self):
+        """The GTIDs that each node holds."""
+        return [node.rows("SHOW STATUS LIKE 'Holdfast_gtid_executed'")[0]["Value"] for node in self.cluster]
+
+    def wait_quiet(self):
+        """The leader may still commit what it got last, and the others hear of that a moment later."""
+        def nothing_changes():
+            before = self.held()
+            time.sleep(0.5)
+            return len(set(before + self.held())) == 1
+
+        wait_until(nothing_changes, 30)
+
+    def errant_line(self, node, server):
+        """What `replica list` says about a server's errant transactions, or ""."""
+        lines = node.holdfast("replica", "list", quiet=True).out.splitlines()
+        return next((line for line in lines if f"{server.address}: it has " in line), "")
+
+
+def ids_in_files(site, node):
+    """The rows in a node's files, as the server's own mysqlbinlog reads them."""
+    ids = set()
+    for file in node.dir.glob("data/binlog/[0-9]*/mysql-bin.[0-9]*"):
+        text = site.world.run(site.second.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS",
+                              file, quiet=True, check=False).out
+        ids.update(map(int, re.findall(r"^###   @1=(\d{9,})", text, re.M)))
+    return ids
+
+
+def newest_era_equals(site, node):
+    """Of a later source, the nodes hold the files from some file on."""
+    ours = node.binlogs()
+    theirs = [file for file in site.source.binlogs() if ours and file.name >= ours[0].name]
+    assert ours and [file.name for file in ours] == [file.name for file in theirs]
+    return all(site.world.run(E2E / "binlog-same", *pair, quiet=True) for pair in zip(theirs, ours))
+
+
+def lose_the_source(site, heir, rotate):
+    """The replica `heir` stops long before the source dies, at a random moment."""
+    heir.replicate_from(site.source)
+    heir.catch_up(site.source)
+    with site.world.load(site.source, pause=0.002):
+        site.ledger.wait_commits(100)
+        heir.sql("STOP REPLICA")
+        if rotate:
+            site.source.sql("FLUSH LOGS")
+        site.ledger.wait_commits(200)
+        time.sleep(random.uniform(0, 1.5))
+        site.source.kill()
+    assert site.ledger.lost(heir)
+    site.wait_quiet()
+
+
+def compensate(site, heir):
+    # Of two servers, the one that lacks nothing is ranked first.
+    wait_until(lambda: re.match(rf"{site.second.address} +0 ", site.compensate(site.second, heir).splitlines()[1]))
+    held, had = site.held(), heir.gtids()
+    assert "Would run" in site.compensate(heir, "--dry-run")
+    assert (site.held(), heir.gtids()) == (held, had)
+
+    assert "has every transaction that the cluster holds" in site.compensate(heir, "--wait", "60")
+    assert f"{heir.address} lacks nothing" in site.compensate(heir)
+    site.ledger.check(heir)
+    heir.sql("STOP REPLICA; RESET REPLICA ALL")
+
+
+def check_all_hold_all(site):
+    site.second.catch_up(site.source)
+    assert site.second.replicates()
+    site.ledger.check(site.source)
+    assert site.second.content() == site.source.content()
+    returned = {commit.id for commit in site.ledger.commits()}
+    for node in site.cluster:
+        wait_for(lambda: returned - ids_in_files(site, node), set(), 30)
+        wait_until(lambda: newest_era_equals(site, node), 30)
+    assert site.source.semi_sync()["no_tx"] == 0
+
+
+def old_source_is_refused(site, old):
+    """It comes back, and commits without any cluster. It can be neither a replica nor the source."""
+    cluster = site.cluster
+    old.start()
+    old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE hf_errant;"
+            "CREATE TABLE hf_errant.t (id INT PRIMARY KEY); INSERT INTO hf_errant.t VALUES (1)")
+    report = cluster[3].holdfast(*site.check_words(old)).out
+    count = int(re.search(r"has (\d+) transactions that the cluster does not hold", report)[1])
+    assert report.count(" Gtid ") == count and "hf_errant" in report and "cannot rejoin" in report
+    errant = cluster[3].json(*site.check_words(old))["errant_gtids"]
+    assert errant
+
+    if old.is_mariadb:
+        old.sql("SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos")
+    old.replicate_from(cluster[1])
+    wait_until(lambda: re.search("fatal error 1236 .*(has more GTIDs than|not in the master.s binlog)",
+                                 old.replica_status()["Last_IO_Error"]), 30)
+    assert old.replica_status()["Replica_IO_Running"] == "No"
+    assert re.search(rf"errant: replica has errant .*server_id={old.port} .*refused=1", cluster[1].log_text())
+    for node in cluster:
+        wait_until(lambda: errant in site.errant_line(node, old), 10)
+    listed = [row for row in cluster[2].json("replica", "list")["errant"] if row["replica"] == old.address]
+    assert errant in str(listed)
+    assert ("errant_replica", old.address) in [(p["kind"], p["subject"]) for p in cluster[2].status()["problems"]]
+    # Anybody who may replicate can make the cluster name a host. No password goes there without a confirmation.
+    cluster[2].refused("known only from an alarm", *site.check_words(old))
+    assert "cannot rejoin" in cluster[2].holdfast(*site.check_words(old, "--yes"), check=False).out
+    old.sql("STOP REPLICA; RESET REPLICA ALL")
+
+    site.follow(old)
+    cluster.wait_variable("source_error", r"it lacks \d+ transactions? held here")
+    site.follow(site.source)
+    cluster.wait_protected()
+    old.kill()
+
+
+def fail_over(site, number, by_itself):
+    old, heir = site.source, site.new_server(f"source{number}")
+    lose_the_source(site, heir, rotate=number % 3 != 0)
+    if not by_itself:  # the cluster follows no server that lacks something, and says what to do
+        site.follow(heir)
+        site.cluster.wait_variable("source_error", rf"it lacks \d+ .* run: holdfast compensate {heir.address}")
+    compensate(site, heir)
+
+    if by_itself:  # the cluster has two addresses, and takes the server that is writable and waits for ACKs
+        heir.sql("SET GLOBAL read_only = ON")
+        site.follow(old, heir)
+        site.cluster.wait_variable("source_error", "it is read-only")
+        heir.enable_semi_sync()
+        heir.sql("SET GLOBAL read_only = OFF")
+        wait_for(lambda: [site.cluster.variable(name) for name in ("source", "source_phase")],
+                 [heir.address, "streaming"])
+    else:
+        heir.enable_semi_sync()
+        site.follow(heir)
+    site.source = heir
+    site.commit_some(200)
+    site.cluster.wait_protected()
+    check_all_hold_all(site)
+    old_source_is_refused(site, old)
+
+
+@flavours(default=BOTH, full=MYSQL_5_7)
+def test_a_failover_by_hand_loses_no_commit(world):
+    fail_over(Site(world), 2, by_itself=False)
+
+
+@pytest.mark.timeout(900 * len(rounds(1)))
+@flavours(full=MARIADB, soak=ALL)
+def test_one_source_after_the_other_is_lost(world):
+    site = Site(world)
+    for number in rounds(4):
+        fail_over(site, number + 2, by_itself=number % 2 == 0)
+
+
+@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+def test_a_replica_that_is_ahead_of_its_node_is_not_errant(world):
+    """Neither while that node is alone and cannot ask anybody, nor when it catches up."""
+    site = Site(world)
+    cluster, second = site.cluster, site.second
+    cluster[1].stop()
+    site.commit_some()
+    second.catch_up(site.source)
+    second.sql("STOP REPLICA")
+    cluster[2].stop()
+    cluster[3].stop()
+    cluster[1].start()
+    second.replicate_from(cluster[1])
+    # longer than the node keeps such a replica waiting
+    holds_for(lambda: "fatal error" not in second.replica_status()["Last_IO_Error"], 9)
+
+    cluster.start()
+    cluster.wait_protected()
+    site.commit_some(50)
+    second.catch_up(site.source)
+    assert "errant: replica has errant" not in cluster.log_text()
+    assert "errant_replica" not in [alarm["Kind"] for alarm in cluster[1].rows("SHOW ALARMS")]
+
+
+@flavours(default=MYSQL)  # in MariaDB's one domain, such a replica is refused
+def test_a_replica_with_a_transaction_of_its_own_is_named_and_served(world):
+    site = Site(world)
+    source, second, node = site.source, site.second, site.cluster[1]
+    second.catch_up(source)
+    second.sql("STOP REPLICA; CREATE DATABASE hf_own; START REPLICA")
+    own = second.value("SELECT @@GLOBAL.server_uuid") + ":1"
+    wait_until(lambda: own in site.errant_line(node, second), 30)
+    wait_until(second.replicates, 30)
+    source.sql("CREATE DATABASE hf_after")
+    second.catch_up(source)
+    assert "It can rejoin as a replica; the nodes serve it" in node.holdfast(*site.check_words(second, "--yes")).out
+
+    # An empty transaction with that GTID on the source ends the alarm.
+    source.sql(f"SET GTID_NEXT = '{own}'; BEGIN; COMMIT; SET GTID_NEXT = 'AUTOMATIC'")
+    wait_for(lambda: site.errant_line(node, second), "", 30)

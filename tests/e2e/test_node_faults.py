@@ -1,0 +1,111 @@
+"""Nodes die, hang and come back while clients commit. The commits go on by themselves, and none is lost."""
+import pytest
+
+from harness import (ALL, BOTH, MARIADB, MYSQL, NEWEST, BusySource, check_times, flavours, rounds, wait_until,
+                     with_slack)
+
+
+@pytest.fixture
+def busy(world):
+    return BusySource(world)
+
+
+def check_no_strangers(busy):
+    """The connections of a former leader, and those for early ACKs, are not taken for another replica's."""
+    busy.cluster.wait_protected()
+    assert "check=other_clients state=critical" not in busy.cluster.log_text()
+
+
+def kill_and_start(busy, node):
+    pause = busy.pause_after(node.kill)
+    check_no_strangers(busy)
+    node.start()
+    return pause
+
+
+def hang(busy, node, then=lambda: None):
+    """The dump of a node that hangs stays at a MariaDB source, so it may count as another replica."""
+    pause = busy.pause_after(lambda: (node.pause(), then()))
+    node.resume()
+    return pause
+
+
+def transfer_leader(busy):
+    return busy.pause_after(lambda: busy.cluster.followers()[0].holdfast("member", "lead"))
+
+
+def kill_all(busy):
+    def fault():
+        for node in busy.cluster:
+            node.kill()
+        busy.cluster.start()
+
+    return busy.pause_after(fault)
+
+
+def restart_source(busy):
+    busy.load.stop()
+    busy.source.restart()
+    busy.cluster.wait_protected()
+    busy.load = busy.world.load(busy.source)
+
+
+@with_slack(strict="full")
+@flavours(default=BOTH, soak=ALL)
+def test_commits_go_on_when_a_node_is_killed_or_the_leader_is_transferred(busy, slack):
+    cluster = busy.cluster
+    # Tools find the leader in the source's list of replicas.
+    wait_until(lambda: (cluster.leader().host, cluster.leader().port) in
+               [(row["Host"], row["Port"]) for row in busy.source.rows("SHOW REPLICAS")], 10)
+
+    pauses = [kill_and_start(busy, cluster.leader()) for _ in rounds(3)]
+    check_times("the leader is killed", pauses, 0.5 * slack, 1 * slack)
+    pauses = [kill_and_start(busy, cluster.followers()[0]) for _ in rounds(1)]
+    check_times("a follower is killed", pauses, 1 * slack, 1 * slack)
+    pauses = [transfer_leader(busy) for _ in rounds(2)]
+    check_times("a leader transfer", pauses, 1 * slack, 1 * slack)
+    check_no_strangers(busy)
+    busy.check_nothing_lost()
+
+
+@with_slack(strict="soak")
+@flavours(full=BOTH, soak=NEWEST)
+def test_commits_go_on_when_the_leader_hangs(busy, slack):
+    pauses = [hang(busy, busy.cluster.leader()) for _ in rounds(3)]
+    check_times("the leader hangs", pauses, 2.5 * slack, 5 * slack)
+    busy.check_nothing_lost()
+
+
+@with_slack(strict="soak")
+@flavours(default=MYSQL, soak=ALL)
+def test_the_next_leader_needs_no_login(busy, slack):
+    """On MySQL, CREATE USER holds a lock while it waits for its ACK, and every login needs that lock."""
+    for number in rounds(2):
+        created = []
+        pause = hang(busy, busy.cluster.leader(),
+                     lambda: created.append(busy.world.background(busy.source.sql, f"CREATE USER user{number}")))
+        created[0].result(10)
+        check_times("the leader hangs during CREATE USER", [pause], 5 * slack)
+    busy.check_nothing_lost()
+
+
+@flavours(default=BOTH, soak=NEWEST)
+def test_commits_go_on_when_all_nodes_are_killed_or_the_source_restarts(busy):
+    for _ in rounds(1):
+        check_times("all nodes are killed", [kill_all(busy)], 20)
+        restart_source(busy)
+    busy.check_nothing_lost()
+
+
+@flavours(full=MARIADB, soak=NEWEST)
+def test_one_fault_after_the_other_loses_nothing(busy):
+    cluster = busy.cluster
+    for _ in rounds(2):
+        for node in (cluster.leader(), cluster.followers()[0]):
+            busy.pause_after(node.kill)
+            node.start()
+        hang(busy, cluster.leader())
+        transfer_leader(busy)
+        kill_all(busy)
+        restart_source(busy)
+    busy.check_nothing_lost()

@@ -1,0 +1,463 @@
+"""A source that is in use is protected and released without being stopped. No commit may hang meanwhile."""
+import re
+import shlex
+import signal
+import time
+
+import pytest
+
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SOURCES, SqlError,
+                     flavours, holds_for, limit, now, wait_for, wait_until, with_slack)
+
+ENDLESS = 2**64 - 1  # MariaDB's longest timeout
+
+
+class Site:
+    """A source with its own defaults and an administrator's account, and nodes that do not know it yet."""
+
+    def __init__(self, world, nodes=1, admin=True):
+        self.world = world
+        self.source = world.server("source")
+        if admin:
+            self.source.add_admin("ops")
+        world.ledger.prepare(self.source)
+        self.cluster = world.cluster(nodes)
+        self.node = self.cluster[1]
+
+    def protect_words(self, *words):
+        return ["source", "protect", self.source.address, "--target-user", "ops", *words]
+
+    def protect(self, *words):
+        return self.node.holdfast(*self.protect_words(*words))
+
+    def release(self, *words):
+        return self.node.holdfast("source", "release", *words)
+
+    def follow_by_hand(self, semi_sync):
+        self.source.add_user("follower")
+        if semi_sync:
+            self.source.enable_semi_sync()
+        self.cluster.follow(self.source)
+        self.wait_streaming()
+
+    def wait_streaming(self):
+        self.cluster.wait_variable("source_phase", "^streaming$")
+
+    def commit(self, seconds=10):
+        """Fails if the commit does not return in time."""
+        self.source.sql("INSERT INTO hf_load.commits SELECT COALESCE(MAX(id), 0) + 1, 0, '' FROM hf_load.commits",
+                        timeout=seconds)
+
+    def problem(self, kind):
+        return next((problem for problem in self.node.status()["problems"] if problem["kind"] == kind), None)
+
+    def timeout(self):
+        return self.source.value("SELECT @@GLOBAL.rpl_semi_sync_source_timeout")
+
+    def last_gtid_number(self):
+        return int(re.search(r"\d+$", self.source.gtids())[0])
+
+    def check_acknowledged(self):
+        counters = self.source.semi_sync()
+        assert counters["status"] == "ON" and counters["yes_tx"] > 0 and counters["no_tx"] == 0, counters
+
+    def check_settings(self):
+        assert "All settings are as they should be" in self.node.holdfast("source", "check").out
+
+    def check_released(self):
+        assert self.source.semi_sync()["status"] == "OFF"
+        assert self.cluster.variable("source_phase") == "off"
+        self.commit(5)
+
+    def wait_alarm_names(self, after, up_to):
+        """The newest loss window is over. It names the GTID numbers from after + 1 to at least up_to."""
+        def alarm_names_them():
+            alarm = [row for row in self.node.rows("SHOW ALARMS") if row["Kind"] == "loss_window"][-1:]
+            assert alarm and alarm[0]["State"] == "ended", alarm
+            named = re.search(r"without protection: (?:\S+:|\d+-\d+-)(\d+)", alarm[0]["Text"])
+            assert named and int(named[1]) == after + 1, alarm
+            return int(re.search(r"\d+$", alarm[0]["Text"])[0]) >= up_to
+
+        wait_until(alarm_names_them, 15)
+
+    def take_the_way_out(self, waiting_commit):
+        """Runs the statement that status advises while commits hang. That must let the commit return."""
+        problem = wait_until(lambda: self.problem("commits_waiting"), 30)
+        assert not self.node.status()["protected"]
+        assert problem["command"] in self.node.holdfast("status").out
+        assert not waiting_commit.done()
+        self.source.sql(problem["command"])
+        waiting_commit.result(10)
+
+
+# ---- source protect
+
+
+@with_slack(strict="soak")
+@flavours(default=MYSQL, full=[MARIADB, MYSQL_5_7], soak=ALL)
+def test_a_source_under_load_is_protected_without_a_pause(world, slack):
+    site, clients = Site(world), 16
+    source, ledger = site.source, world.ledger
+    with world.load(source, clients=clients, pause=0):
+        for last_try in (False, False, True):
+            began = now()
+            time.sleep(3)
+            usual, began = ledger.longest_pause(began), now()
+            site.protect()
+            ledger.wait_commits(10 * clients)
+            pause = ledger.longest_pause(began)
+            world.note(f"the longest pause of a client was {pause:.3f} s, and {usual:.3f} s before")
+            if pause < limit(1 * slack):
+                break
+            # If the clients also pause without us, the machine is busy, and this says nothing.
+            assert usual >= 0.3 and not last_try
+            site.release("--target-user", "ops")
+
+        before = source.semi_sync()  # no_tx counts the commits that were running when semi-sync was switched on
+        holds_for(lambda: source.semi_sync()["no_tx"] == before["no_tx"], 2)
+        assert source.semi_sync()["yes_tx"] > before["yes_tx"] + clients
+        assert {attempt.outcome for attempt in ledger.tries[:]} == {"ok"}
+    site.cluster.wait_variable("source_timeout", "^never$", 10)
+    site.check_settings()
+
+    site.protect()  # a second run does no harm
+    site.commit()
+
+    if not source.is_mariadb:
+        source.restart()
+        site.commit(30)
+        site.check_acknowledged()
+    site.node.stop()
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
+    site = Site(world)
+    source = site.source
+
+    def settings():
+        return [source.sql(query) for query in (
+            "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync%' "
+            "OR Variable_name IN ('sync_binlog', 'innodb_flush_log_at_trx_commit')",
+            "SELECT User, Host FROM mysql.user ORDER BY 1, 2",
+            "SELECT plugin_name FROM information_schema.plugins WHERE plugin_name LIKE '%semi%'")]
+
+    def interrupt_at(pattern, log):
+        """Nobody commits, so the command waits for some seconds when semi-sync is on."""
+        command = world.start(*site.node.command(*site.protect_words()), log=log)
+        wait_until(lambda: re.search(pattern, command.output), 20)
+        command.signal(signal.SIGTERM)
+        assert command.wait() != 0, command.output
+
+    switches_on = r"SET GLOBAL rpl_semi_sync_\w+_enabled = ON;"
+    if not source.is_mariadb:  # as after the load of a dump: the plugin has its row, but is not loaded
+        source.locally("INSERT INTO mysql.plugin VALUES ('rpl_semi_sync_source', 'semisync_source.so')")
+    before = settings()
+    assert re.search(switches_on, site.protect("--dry-run").out)
+    assert settings() == before
+
+    interrupt_at(switches_on, "first.log")
+    assert settings() == before
+    site.commit()
+
+    # The next run protects the source, and ends with the verdict of status.
+    assert re.search(r"^protected: no .*one voter", site.protect().out, re.M)
+
+    interrupt_at("already on", "second.log")
+    assert [source.semi_sync()[name] for name in ("clients", "status")] == [1, "ON"]
+    site.commit()
+
+    site.protect("--give-up-after", "60s")
+    site.check_settings()
+    assert site.node.status()["source"]["timeout_seconds"] == 60
+    assert re.search(r"timeout: +60 s", site.node.holdfast("status").out)
+    site.node.stop()
+
+
+@flavours(default=MARIADB, soak=ALL)
+def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
+    site = Site(world)
+    source = site.source
+    source.add_user("repl")
+    replica = world.replica(source)
+    replica.catch_up(source)
+    before = replica.gtids()
+    site.node.refused(f"nothing was changed: .* is a replica of {source.address}",
+                      "source", "protect", replica.address, "--target-user", "ops")
+    assert replica.gtids() == before
+
+    # So far the source has waited for this replica, which could acknowledge in place of the cluster.
+    role = "slave" if replica.has_old_words else "replica"
+    if not replica.is_mariadb:
+        replica.sql(f"INSTALL PLUGIN rpl_semi_sync_{role} SONAME 'semisync_{role}.so'")
+    replica.sql(f"SET GLOBAL rpl_semi_sync_{role}_enabled = ON")
+    source.enable_semi_sync()
+    replica.sql("STOP REPLICA; START REPLICA")
+    wait_for(lambda: source.semi_sync()["clients"], 1, 30)
+
+    assert "1 other semi-sync replica" in site.protect().text
+    wait_until(lambda: "other_clients" in (site.problem("unsafe_setting") or {}).get("subject", ""), 20)
+    assert not site.node.status()["protected"]
+    site.commit(5)
+
+
+@flavours(full=MYSQL, soak=MYSQL_8_0)  # MariaDB has semi-sync built in
+def test_the_cluster_registers_when_the_plugin_is_installed_later(world):
+    site = Site(world)
+    site.follow_by_hand(semi_sync=False)
+    site.source.sql("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so';"
+                    "SET PERSIST rpl_semi_sync_source_timeout = 3600000;"
+                    "SET PERSIST rpl_semi_sync_source_enabled = ON")
+    site.commit()
+    wait_for(lambda: site.source.semi_sync()["clients"], 1, 10)  # an early ACK's connection counts for a moment
+    assert site.source.semi_sync()["yes_tx"] >= 1
+    site.cluster.wait_variable("source_semi_sync", "^yes$", 10)
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_the_password_changes_while_the_source_is_followed(world):
+    site = Site(world)
+    site.protect()
+    connections = site.node.log_text().count("source: connected")
+    site.node.refused("the source refuses the new login", "source", "set", "password=-", input="wrong")
+
+    site.source.sql("ALTER USER 'holdfast'@'127.0.0.1' IDENTIFIED BY 'rotated'")
+    site.node.holdfast("source", "set", "password=-", input="rotated")
+    site.commit(5)
+    assert site.node.log_text().count("source: connected") == connections > 0
+
+    site.node.kill()
+    site.node.start()
+    site.wait_streaming()
+    site.commit()
+    site.node.refused("", "source", "set", "host=127.0.0.2")
+    site.node.stop()
+
+
+# ---- after a restart of MariaDB, the cluster switches semi-sync on
+
+
+def protect_and_configure(site):
+    """As an operator would: the lines that the command prints go into the server's configuration."""
+    lines = re.search(r"^ *\[mysqld\]\n((?:.+ = .+\n){4,})", site.protect().out, re.M)
+    with site.source.config.open("a") as config:
+        config.write(lines[1])
+
+
+@flavours(default=MARIADB, soak=MARIADB_11)
+def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(world):
+    site = Site(world)
+    source, node = site.source, site.node
+    protect_and_configure(site)
+    node.pause()
+    world.background(source.sql, "CREATE OR REPLACE TABLE hf_load.ddl AS SELECT 1 AS a")
+    wait_for(lambda: source.semi_sync()["wait_sessions"], 1)
+    source.kill()
+    source.start()
+    assert "DDL_LOG: Crash recovery executed" in source.log.read_text()
+    before = site.last_gtid_number()
+    for _ in range(3):
+        site.commit(5)
+    last = site.last_gtid_number()
+
+    node.resume()
+    wait_until(lambda: "switched semi-sync on" in node.log_text(), 30)
+    assert [source.semi_sync()["status"], site.timeout()] == ["ON", ENDLESS]
+    site.commit()
+    site.wait_alarm_names(before, last)
+
+    # An operator switches semi-sync off. It stays off, also under a new leader.
+    source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
+    node.stop()
+    node.start()
+    site.wait_streaming()
+    holds_for(lambda: source.value("SELECT @@GLOBAL.rpl_semi_sync_source_enabled") == 0, 5)
+
+
+@flavours(default=MARIADB, soak=MARIADB_11)
+@pytest.mark.parametrize("meanwhile", ["SET GLOBAL rpl_semi_sync_source_enabled = ON", "SET GLOBAL read_only = ON"],
+                         ids=["protected", "read_only"])
+def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source(world, meanwhile):
+    """A failover relies on the endless timeout: with a short one, the old source would commit alone."""
+    site = Site(world)
+    cable = world.cable(site.source)
+    protect_and_configure(site)
+    site.node.holdfast("setting", "set", "give_up_after=60")  # not even to this value
+    site.source.kill()
+    runs = site.node.log_text().count("switched semi-sync on")
+    # The node has seen a writable source without semi-sync. That changes before its statement arrives.
+    statement = cable.hold(matching="enabled = ON", user="holdfast")
+    site.source.start()
+    wait_until(lambda: statement.statement)
+    site.source.sql(meanwhile)
+    statement.release()
+
+    timeouts = set()
+    wait_until(lambda: timeouts.add(site.timeout()) or site.node.log_text().count("switched semi-sync on") > runs)
+    assert timeouts | {site.timeout()} == {ENDLESS}
+    site.commit()
+    site.check_acknowledged()
+
+
+# ---- source release, and commits that hang
+
+
+@flavours(full=BOTH, soak=MYSQL_8_0)  # MySQL 5.7 has no SET PERSIST
+def test_release_ends_the_protection_for_good(world):
+    site = Site(world)
+    source, node = site.source, site.node
+    site.protect()
+    node.refused("holdfast source release", "source", "stop")  # it asks while commits depend on it
+    assert site.cluster.variable("source_phase") == "streaming"
+    assert "each commit there now waits" in node.rows("STOP REPLICA; SHOW WARNINGS")[0]["Message"]
+    node.holdfast("source", "start")
+    site.wait_streaming()
+    time.sleep(2)  # the leader notes each second which transactions were protected
+
+    before = site.last_gtid_number()
+    site.release("--target-user", "ops")
+    site.check_released()
+    last = site.last_gtid_number()
+    site.protect()
+    site.wait_alarm_names(before, last)
+
+    if not source.is_mariadb:
+        source.sql("SET PERSIST_ONLY rpl_semi_sync_source_enabled = OFF")
+        before = site.last_gtid_number()
+        source.restart()
+        for _ in range(3):
+            site.commit(5)
+        last = site.last_gtid_number()
+        site.protect()
+        site.wait_alarm_names(before, last)
+
+        # The cluster's own account may not set variables. The cluster must go on acknowledging.
+        node.refused("--target-user", "source", "release")
+        assert site.cluster.variable("source_phase") == "streaming"
+        source.sql("GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO 'holdfast'@'127.0.0.1'")
+    site.release()
+    site.check_released()
+
+    source.restart()
+    node.holdfast("source", "start")
+    site.wait_streaming()
+    holds_for(lambda: source.semi_sync()["status"] == "OFF", 5)
+    node.stop()
+
+
+@flavours(default=MYSQL, soak=ALL)
+def test_release_needs_no_leader(world):
+    site = Site(world, nodes=3)
+    site.protect()
+    site.cluster[2].kill()
+    site.cluster[3].kill()
+    commit = world.background(site.commit, 120)
+    assert "quorum lost" in wait_until(lambda: site.problem("no_leader"), 30)["text"]
+
+    assert "no longer wait" not in site.release("--target-user", "ops", "--dry-run").text
+    site.node.refused("--yes", "source", "release", "--target-user", "ops")  # is there another source?
+    assert site.source.semi_sync()["status"] == "ON" and not commit.done()
+
+    site.release("--target-user", "ops", "--yes")
+    commit.result(10)
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_status_names_the_way_out_when_commits_hang(world):
+    site = Site(world)
+    site.follow_by_hand(semi_sync=True)
+    site.commit()
+    site.cluster.wait_variable("source_status", "^ON$", 10)
+    time.sleep(2)  # the leader stores that the source was protected
+    site.node.sql("STOP REPLICA")
+    commit = world.background(site.commit, 120)
+
+    wait_until(lambda: site.problem("commits_waiting"), 30)
+    site.node.refused("1 commit on .* waits for an .* that nobody sends",
+                      "source", "check", site.source.address, "--target-user", "ops")
+    site.take_the_way_out(commit)
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_status_names_the_way_out_after_a_reset_of_the_binlog(world):
+    """After the reset, MariaDB waits for its replicas at a file that it does not send them."""
+    site = Site(world)
+    site.follow_by_hand(semi_sync=True)
+    site.commit()
+    site.source.sql("RESET BINARY LOGS AND GTIDS")
+    commit = world.background(site.commit, 120)
+
+    wait_until(lambda: site.problem("source_rejected"), 30)
+    site.take_the_way_out(commit)
+
+
+# ---- the commands of docs/protect-a-source.md
+
+
+def run_section(site, title):
+    """Runs the commands of one section of the page for this flavour, in their order."""
+    page = (SOURCES / "docs/protect-a-source.md").read_text()
+    section = re.search(rf"^## {title}\n(.*?)(?=^## |\Z)", page, re.M | re.S)[1]
+    section = (section.replace("10.0.0.%", "127.0.0.1").replace(" db1 ", f" {site.source.address} ")
+               .replace("db1 port=3306", f"127.0.0.1 port={site.source.port}"))
+    prompt = "mariadb> " if site.source.is_mariadb else "mysql> "
+    commands = re.findall(rf"^    ({prompt}|holdfast )(.*)", section, re.M)
+    assert commands, f"the page has no commands under '{title}'"
+    for program, text in commands:
+        if program == prompt:
+            site.world.note(prompt + text)
+            site.source.sql(text, timeout=20)
+        elif text != "setting set protect=on" or site.source.is_mariadb:
+            site.node.holdfast(*shlex.split(text), input=PASSWORD)
+        if text == "source start":
+            site.wait_streaming()
+        if text.endswith("_enabled = ON;"):
+            site.commit()
+
+
+def lock_out_and_kill(site, user):
+    """While CREATE USER waits for its ACK, nobody can log in to MySQL. The node stays paused."""
+    def login_hangs():
+        try:
+            site.source.sql("SELECT 1", timeout=3)
+        except SqlError as error:
+            return "timed out" in str(error)
+
+    site.node.pause()
+    site.world.background(site.source.sql, f"CREATE USER {user}")
+    wait_until(login_hangs, 20)
+    site.source.kill()
+
+
+@flavours(full=BOTH, soak=MYSQL_8_0)  # MySQL 5.7 has no SET PERSIST
+def test_the_commands_of_the_manual_work(world):
+    site = Site(world, admin=False)
+    source, node = site.source, site.node
+    run_section(site, "An account for the commands")
+    run_section(site, "By hand")
+    site.commit()
+    site.check_acknowledged()
+    wait_for(lambda: source.semi_sync()["clients"], 1, 10)
+    site.check_settings()
+
+    if not source.is_mariadb:  # both ways out of a source on which nobody can log in
+        lock_out_and_kill(site, "first")
+        node.resume()
+        source.start()
+        site.commit(30)
+        wait_for(lambda: source.semi_sync()["clients"], 1, 30)
+
+        lock_out_and_kill(site, "second")
+        source.start("--persisted-globals-load=OFF")
+        site.commit()
+        node.resume()
+        source.restart()
+        wait_for(lambda: source.semi_sync()["clients"], 1, 30)
+
+    run_section(site, "Commits hang")
+    site.check_released()
+    for way_out in ("Stopping", "Leaving Holdfast"):
+        run_section(site, "With one command")
+        run_section(site, way_out)
+        site.check_released()
+    node.stop()
