@@ -1,10 +1,11 @@
 /* test_lead: three nodes in the simulated world.
  *
  * - Which of them leads, and how soon: after the leader's process has ended, when the leader is
- *   silent, and when it is asked to hand over.
+ *   silent, and when it is asked for a leader transfer.
  * - Which nodes may connect to the members.
  * - A node that is no longer a member remembers that.
- * - Members that have nothing to do send each other few messages. */
+ * - Members that have nothing to do send each other few messages.
+ * - The bytes that wait for a silent member are bounded. */
 #include "tests/unit/unit.h"
 
 #include "node/daemon.h"
@@ -1143,7 +1144,37 @@ static void a_disk_that_is_almost_full_is_told(void)
     end();
 }
 
+/* ---- a member that takes no bytes ---- */
+
+/* libraft sends the same entries again and again to a member that does not answer. */
+static void send_entries_again_and_again(struct env_msg *msg)
+{
+    static uint8_t bytes[512 << 10];
+    struct world_node *leader = world_leader(&w);
+    struct raft_entry entry = {.term = 1, .type = RAFT_COMMAND, .buf = {bytes, sizeof bytes}};
+    struct raft_message append = {.type = RAFT_APPEND_ENTRIES,
+                                  .server_id = other(leader) + 1,
+                                  .append_entries = {.term = 1, .entries = &entry, .n_entries = 1}};
+    (void)msg;
+    for (size_t sent = 0; sent < 4 * PEERS_PENDING_MAX; sent += sizeof bytes) {
+        net_send(leader->cluster, &append);
+    }
+}
+
+static void bytes_for_a_silent_member_are_bounded(void)
+{
+    struct world_node *leader = lead(unit_seed());
+    struct env_msg msg = {.run = send_entries_again_and_again};
+    sim_cut(w.sim, leader->host, w.node_hosts[other(leader)]);
+    env_post(leader->cluster->loop, &msg);
+    world_run(&w, 10 * ENV_MS);
+    size_t pending = peers_pending(leader->cluster->peers, other(leader) + 1);
+    UNIT_TRUE(pending >= PEERS_PENDING_MAX && pending < PEERS_PENDING_MAX + (1 << 20));
+    end();
+}
+
 UNIT_MAIN("lead", UNIT_TEST(a_killed_leader_is_replaced_at_once),
+          UNIT_TEST(bytes_for_a_silent_member_are_bounded),
           UNIT_TEST(a_silent_leader_is_replaced_after_an_election_timeout),
           UNIT_TEST(one_link_that_is_cut_moves_nothing),
           UNIT_TEST(a_node_whose_raft_has_stopped_ends_and_the_others_go_on),
