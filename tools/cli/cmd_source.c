@@ -5,7 +5,7 @@
  *
  * Failure modes: an invalid key or value is refused before anything is asked or sent. The node may
  * refuse a change, for example while the source is being followed; its message is printed. */
-#include "tools/cli/target.h"
+#include "tools/ops/server.h"
 
 #include "protocol/wire/compress.h"
 

@@ -1,11 +1,11 @@
-/* handover_server.c: the statements that change a database server's role; see handover.h.
+/* replica.c: the statements that change a database server's role; see handover.h.
  *
  * Each function can be called again on a server where it has run already, or has run only in part.
  * That is how a second program finishes the work of one that died.
  *
  * Failure modes: the server refuses a statement, or does not answer. If it does not answer, the
  * connection is closed, and every later statement for this server fails. */
-#include "tools/cli/handover.h"
+#include "tools/ops/run.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* lists.c: commands that need little more than one statement: for replicas, alarms, binlog files,
+/* cmd_log.c: commands that need little more than one statement: for replicas, alarms, binlog files,
  * settings, GTIDs, the leader, any SQL.
  *
  * The columns are those of the node's answer. So an old program also shows the new columns of a

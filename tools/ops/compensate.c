@@ -18,7 +18,7 @@
  *   refused before anything is changed.
  * - Its replication stops with an error, or the time of --wait is over. The reason is printed, and
  *   what the server still lacks. */
-#include "tools/cli/target.h"
+#include "tools/ops/server.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/gtid.h"

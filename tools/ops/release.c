@@ -11,7 +11,7 @@
  *   source would wait forever otherwise.
  * - The cluster has no leader. With HOST or --target-user semi-sync is switched off all the same,
  *   so that commits go on. The cluster still follows the source when it has a leader again. */
-#include "tools/cli/target.h"
+#include "tools/ops/server.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,14 +1,14 @@
-/* handover.h: what the commands share that change the master: source switch, promote, resume,
+/* run.h: what the commands share that change the master: source switch, promote, resume,
  * prepare, drill, rewind and rejoin. raft/state/handover.h describes the cluster's side.
  *
  * Errors are sticky. After the first one, the functions below do nothing and return false or "". So
  * a procedure reads as the list of its statements. run_recover ends that state.
  *
  * One thread. run_command owns the struct run. */
-#ifndef HOLDFAST_CLI_HANDOVER_H
-#define HOLDFAST_CLI_HANDOVER_H
+#ifndef HOLDFAST_TOOLS_OPS_RUN_H
+#define HOLDFAST_TOOLS_OPS_RUN_H
 
-#include "tools/cli/target.h"
+#include "tools/ops/server.h"
 
 enum { RUN_TEXT_MAX = 1 << 20 /* bytes of a statement or a list */ };
 

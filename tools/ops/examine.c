@@ -8,7 +8,7 @@
  * Failure modes: the server refuses the dump, because the account lacks the privilege or the files
  * are purged. Or MariaDB cannot be told where to begin. Then the events in its last files are
  * listed, and the reason is printed. */
-#include "tools/cli/target.h"
+#include "tools/ops/server.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"

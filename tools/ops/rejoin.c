@@ -7,7 +7,7 @@
  *
  * Failure modes: a server with transactions of its own is refused before anything is changed. If a
  * table differs, replication is stopped, and the server stays closed to clients. */
-#include "tools/cli/handover.h"
+#include "tools/ops/run.h"
 
 #include "protocol/base/mem.h"
 

@@ -1,4 +1,4 @@
-/* run.c: functions that all commands use: errors, the connection, statements.
+/* cli.c: functions that all commands use: errors, the connection, statements.
  *
  * Happy path: the first statement connects to the first node that answers. Later statements use
  * this connection.

@@ -1,4 +1,4 @@
-/* handover.c: `holdfast source switch`, `promote` and `resume`: another server becomes the master.
+/* source_change.c: `holdfast source switch`, `promote` and `resume`: another server becomes the master.
  *
  * Happy path; the cluster records the step on the left when the work on the right is done:
  *
@@ -12,7 +12,7 @@
  * Failure modes: before "final", an error or a signal undoes the change. After it, the change can
  * only be finished. If this program dies, `source resume` does the one or the other; a leader with
  * a [failover] account runs it by itself. */
-#include "tools/cli/handover.h"
+#include "tools/ops/run.h"
 
 #include "protocol/base/mem.h"
 

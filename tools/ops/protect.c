@@ -14,7 +14,7 @@
  *
  * Failure modes: after an error, a signal or the end of --wait, all steps are undone, the last one
  * first. If this program dies, the timeout of one second limits the harm. */
-#include "tools/cli/target.h"
+#include "tools/ops/server.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>

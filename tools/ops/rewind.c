@@ -10,7 +10,7 @@
  *
  * Failure modes: any doubt refuses the rewind before a file is changed. If the program dies in the
  * middle, the server can start from each state, and the program can be run again. */
-#include "tools/cli/handover.h"
+#include "tools/ops/run.h"
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"

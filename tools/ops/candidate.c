@@ -7,7 +7,7 @@
  *
  * Failure modes: the error lists everything that speaks against a server, so that a person can mend
  * all of it at once. */
-#include "tools/cli/handover.h"
+#include "tools/ops/run.h"
 
 #include "protocol/base/mem.h"
 

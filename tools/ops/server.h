@@ -1,10 +1,10 @@
-/* target.h: a database server as this program sees it: which transactions it has, what it
+/* server.h: a database server as this program sees it: which transactions it has, what it
  * replicates from, and the statements that point it elsewhere. Also what the commands share that
  * log in to database servers.
  *
  * Owner: compensate.c; one thread. Only target_run, steps_run and steps_undo change the server. */
-#ifndef HOLDFAST_CLI_TARGET_H
-#define HOLDFAST_CLI_TARGET_H
+#ifndef HOLDFAST_TOOLS_OPS_SERVER_H
+#define HOLDFAST_TOOLS_OPS_SERVER_H
 
 #include "protocol/binlog/gtid.h"
 #include "tools/cli/cli.h"

@@ -1,11 +1,11 @@
-/* target.c: see target.h.
+/* server.c: see server.h.
  *
  * Happy path: the server's greeting tells its flavour. A SELECT returns its GTIDs, and SHOW REPLICA
  * STATUS the rest (on older servers SHOW SLAVE STATUS).
  *
  * Failure modes: the server cannot be reached, the account lacks a privilege, or GTIDs are off. The
  * errors contain the server's own message. */
-#include "tools/cli/target.h"
+#include "tools/ops/server.h"
 
 #include "protocol/base/mem.h"
 

@@ -1,9 +1,9 @@
-/* handover_cluster.c: how the commands that change the master talk to the cluster, wait, and report
+/* run.c: how the commands that change the master talk to the cluster, wait, and report
  * errors. See handover.h.
  *
  * Failure modes: the leader may die at any moment. So a statement is sent again until a new leader
  * answers, and through another node of -h if the connection is lost. */
-#include "tools/cli/handover.h"
+#include "tools/ops/run.h"
 
 #include <inttypes.h>
 #include <stdio.h>
