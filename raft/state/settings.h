@@ -62,9 +62,7 @@ enum setting_kind {
     X(failover_pause, SETTING_NUMBER, 0, 31536000, NULL, "3600", \
       "seconds after a failover in which the cluster does not begin another one") \
     X(start_read_only, SETTING_CHOICE, 0, 0, "off|on", "off", \
-      "on: all servers start read-only, and the leader makes the source writable; set by holdfast source prepare --auto") \
-    X(writable_run, SETTING_TEXT, 0, 0, "SERVER_ID@START", "", \
-      "the start of the source after which it was made writable; set by the cluster")
+      "on: all servers start read-only, and the leader makes the source writable; set by holdfast source prepare --auto")
 
 enum setting_id {
 #define SETTING_ENUM(name, ...) SETTING_ID_##name,

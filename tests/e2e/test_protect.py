@@ -149,7 +149,7 @@ def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
         command.signal(signal.SIGTERM)
         assert command.wait() != 0, command.output
 
-    switches_on = r"SET GLOBAL rpl_semi_sync_\w+_enabled = ON;"
+    switches_on = r"SET GLOBAL .*_enabled = ON;"
     if not source.is_mariadb:  # as after the load of a dump: the plugin has its row, but is not loaded
         source.locally("INSERT INTO mysql.plugin VALUES ('rpl_semi_sync_source', 'semisync_source.so')")
     before = settings()

@@ -6,256 +6,21 @@
  *
  * Failure mode: the command line is wrong: OUTCOME_USAGE, and a message that says what is wrong and
  * what would be right. */
-#include "tools/cli/cli.h"
+#include "tools/cli/commands.h"
+#include "tools/cli/options.h"
 
 #include "build.h"
 #include "protocol/base/mem.h"
 
 #include <ctype.h>
 #include <errno.h>
-#include <limits.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
 
-/* The timeouts are in seconds. EVENTS_MAX: most events that `log events` lists. RATE_MAX: MiB per
- * second. */
-enum { TIMEOUT_DEFAULT = 10, TIMEOUT_MAX = 86400, EVENTS_MAX = 100000, RATE_MAX = 1000000 };
-
-/* ---- the options ---- */
-
-/* Returns the member of struct cli that the option sets. */
-static void *args_member(struct cli *cli, const struct option_row *row)
-{
-    return (char *)cli + row->member;
-}
-
-static int args_set_text(struct cli *cli, const struct option_row *row, const char *value)
-{
-    *(const char **)args_member(cli, row) = value;
-    return OUTCOME_OK;
-}
-
-static int args_set_flag(struct cli *cli, const struct option_row *row, const char *value)
-{
-    (void)value;
-    *(bool *)args_member(cli, row) = true;
-    return OUTCOME_OK;
-}
-
-/* Reads the value of an option that is a number from 1 to `max`. */
-static int args_set_number(const struct option_row *row, const char *what, const char *value,
-                           unsigned long max, unsigned long *number)
-{
-    return input_read_number(value, max, number)
-               ? report_usage("--%s: invalid %s '%s' (1-%lu)", row->name, what, value, max)
-               : OUTCOME_OK;
-}
-
-static int args_set_seconds(struct cli *cli, const struct option_row *row, const char *value)
-{
-    unsigned long number = 0;
-    int rv = args_set_number(row, "number of seconds", value, TIMEOUT_MAX, &number);
-    *(unsigned *)args_member(cli, row) = (unsigned)number;
-    return rv;
-}
-
-static int args_set_tls_mode(struct cli *cli, const struct option_row *row, const char *value)
-{
-    struct tls_choice *choice = args_member(cli, row);
-    choice->has_mode = true;
-    return tls_mode_parse(value, &choice->mode)
-               ? report_usage(
-                     "--%s: unknown mode '%s'; valid modes: disabled, preferred, required, verify_ca, verify_identity",
-                     row->name, value)
-               : OUTCOME_OK;
-}
-
-static int args_set_port(struct cli *cli, const struct option_row *row, const char *value)
-{
-    unsigned long number;
-    if (input_read_number(value, UINT16_MAX, &number)) {
-        return report_usage("--%s: invalid port %s (1-65535)", row->name, value);
-    }
-    cli->port = (uint16_t)number;
-    cli->has_port = true;
-    return OUTCOME_OK;
-}
-
-static int args_set_password(struct cli *cli, const struct option_row *row, const char *value)
-{
-    cli->ask_password = !value;
-    cli->has_password = value != NULL;
-    if (value) {
-        size_t n = strlen(value);
-        if (n >= sizeof cli->node.password) {
-            return report_usage("--%s: longer than %zu bytes", row->name,
-                                sizeof cli->node.password - 1);
-        }
-        memcpy(cli->node.password, value, n + 1);
-    }
-    return OUTCOME_OK;
-}
-
-static int args_set_format(struct cli *cli, const struct option_row *row, const char *value)
-{
-    cli->json = strcmp(value, "json") == 0;
-    return cli->json || strcmp(value, "table") == 0
-               ? OUTCOME_OK
-               : report_usage("--%s: '%s' is neither table nor json", row->name, value);
-}
-
-static int args_set_from(struct cli *cli, const struct option_row *row, const char *value)
-{
-    return input_read_number(value, LONG_MAX, &cli->from)
-               ? report_usage("--%s: invalid position '%s'", row->name, value)
-               : OUTCOME_OK;
-}
-
-static int args_set_limit(struct cli *cli, const struct option_row *row, const char *value)
-{
-    return args_set_number(row, "number of events", value, EVENTS_MAX, &cli->limit);
-}
-
-static int args_set_rate(struct cli *cli, const struct option_row *row, const char *value)
-{
-    cli->has_rate = true;
-    return strcmp(value, "0") != 0 && input_read_number(value, RATE_MAX, &cli->rate)
-               ? report_usage("--%s: invalid number of MiB per second '%s' (0-%d; 0: no limit)",
-                              row->name, value, RATE_MAX)
-               : OUTCOME_OK;
-}
-
-/* Accepts "60" and "60s". */
-static int args_set_give_up_after(struct cli *cli, const struct option_row *row, const char *value)
-{
-    enum { GIVE_UP_MAX = 4294967 }; /* seconds; in milliseconds they must fit in 32 bits */
-    char text[16];
-    size_t n = strlen(value);
-    snprintf(text, sizeof text, "%.*s", (int)(n && value[n - 1] == 's' ? n - 1 : n), value);
-    return n >= sizeof text || input_read_number(text, GIVE_UP_MAX, &cli->give_up_after)
-               ? report_usage("--%s: invalid number of seconds '%s' (1-%d)", row->name, value,
-                              GIVE_UP_MAX)
-               : OUTCOME_OK;
-}
-
-/* Each macro fills two members of a row in OPTIONS: the function that stores the value, and the
- * offset in struct cli where it does so. */
-#define TEXT(member) args_set_text, offsetof(struct cli, member)
-#define FLAG(member) args_set_flag, offsetof(struct cli, member)
-#define SECONDS(member) args_set_seconds, offsetof(struct cli, member)
-#define TLS_MODE(member) args_set_tls_mode, offsetof(struct cli, member)
-
-#define HANDS_OVER "source switch, source promote"
-#define CHANGES_ROLES HANDS_OVER ", source prepare, source rejoin"
-#define LOGS_IN_TO_SERVER \
-    "compensate, source check, source protect, source release, source resume, " CHANGES_ROLES
-#define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
-
-const struct option_row OPTIONS[] = {
-    {'h', "host", "HOST[:P],...", "nodes to try in this order; the first that answers is used",
-     NULL, "", TEXT(hosts)},
-    {'P', "port", "PORT", "port for hosts without one (3307)", NULL, "", args_set_port, 0},
-    {'u', "user", "USER", "account (root on the local socket)", NULL, "", TEXT(node.user)},
-    {'p', "password", "PASSWORD",
-     "its password; without value: ask for it, or read it from standard input", NULL, "",
-     args_set_password, 0},
-    {'S', "socket", "PATH", "local socket of a node", NULL, "", TEXT(socket)},
-    {0, "format", "table|json", "format of the output (table)", NULL, "table json", args_set_format,
-     0},
-    {0, "timeout", "SECONDS", "time limit for each connect and each answer (10)", NULL, "",
-     SECONDS(node.timeout)},
-    {0, "ssl-mode", "MODE", "disabled, preferred (default), required, verify_ca, verify_identity",
-     NULL, "disabled preferred required verify_ca verify_identity", TLS_MODE(node.tls)},
-    {0, "ssl-ca", "FILE", "certificates to trust (PEM); implies verify_ca", NULL, "",
-     TEXT(node.tls.ca)},
-    {0, "get-server-public-key", NULL,
-     "without TLS: send the password encrypted with a key that the server itself sends", NULL, "",
-     FLAG(node.public_key)},
-    {0, "defaults-file", "FILE", "read options from FILE instead of ~/.holdfast.cnf", NULL, "",
-     TEXT(defaults_file)},
-    {0, "role", "ROLE,...", "replica (default), monitor, admin", "user add",
-     "replica monitor admin", TEXT(role)},
-    {0, "auth", "PLUGIN", "default, caching_sha2_password, mysql_native_password", "user add",
-     "default caching_sha2_password mysql_native_password", TEXT(auth)},
-    {0, "to", "[ERA/]FILE", "the oldest file to keep", "log purge", "", TEXT(to)},
-    {0, "before", "TIME", "purge files older than TIME (UTC), or than an age: 36h, 7d", "log purge",
-     "", TEXT(before)},
-    {0, "force", NULL, "also files that a replica needs", "log purge, source reset", "",
-     FLAG(force)},
-    {0, "keep-old", "DIR", "directory for the old files, in binlog/old of each node",
-     "source reset", "", TEXT(keep_old)},
-    {0, "from", "POS", "position in the file to start at (4)", "log events", "", args_set_from, 0},
-    {0, "since", "TIME", "start at the first transaction of TIME (UTC), or of an age: 90m, 2h",
-     "log events", "", TEXT(since)},
-    {0, "limit", "N", "maximum number of events (1000)", "log events", "", args_set_limit, 0},
-    {0, "rate", "MIB", "MiB to read per second (256); 0: no limit", "log verify", "", args_set_rate,
-     0},
-    {0, "rebuild", NULL, "rebuild damaged or missing indexes", "log verify", "", FLAG(rebuild)},
-    {0, "dry-run", NULL, "print the statements, change nothing",
-     "compensate, source protect, source release, " CHANGES_ROLES, "", FLAG(dry_run)},
-    {0, "check", NULL, "print one line, with an exit status for monitoring", "status", "",
-     FLAG(check)},
-    {0, "dry-run", NULL, "only show what would be purged", "log purge", "", FLAG(dry_run)},
-    {0, "wait", "SECONDS", "time limit for catching up (600)", "compensate", "", SECONDS(wait)},
-    {0, "wait", "SECONDS", "time limit for catching up (none)", "source protect", "",
-     SECONDS(wait)},
-    {0, "give-up-after", "SECONDS", "let commits return without an ACK after that time (never)",
-     "source protect", "", args_set_give_up_after, 0},
-    {0, "dry-run", NULL, "only show what would be done", MEMBER_CHANGES, "", FLAG(dry_run)},
-    {0, "wait", "SECONDS",
-     "time limit for the change (none; a minute for a node that does not join)", MEMBER_CHANGES, "",
-     SECONDS(wait)},
-    {0, "no-wait", NULL, "do not wait until it is done", MEMBER_CHANGES, "", FLAG(no_wait)},
-    {0, "standby", NULL, "keep it a standby: it has all data, and does not count for the majority",
-     "member add", "", FLAG(standby)},
-    {0, "data-dir", "DIR", "data directory of the remaining node", "recover", "", TEXT(data_dir)},
-    {0, "data-dir", "DIR", "data directory of the database server", "source rewind", "",
-     TEXT(data_dir)},
-    {0, "server-config", "FILE", "its configuration file (/etc/my.cnf, /etc/mysql/my.cnf)",
-     "source rewind", "", TEXT(server_config)},
-    {0, "dry-run", NULL, "only check, change nothing", "source rewind, source drill", "",
-     FLAG(dry_run)},
-    {0, "best", NULL, "choose the server that lacks the least", HANDS_OVER, "", FLAG(best)},
-    {0, "accept-own", NULL, "accept transactions that only HOST has", HANDS_OVER ", source prepare",
-     "", FLAG(accept_own)},
-    {0, "force", NULL, "promote although the master answers", "source promote", "", FLAG(force)},
-    {0, "wait", "SECONDS", "time limit for catching up, before anything is changed (5)",
-     "source switch", "", SECONDS(wait)},
-    {0, "wait", "SECONDS", "time limit for catching up (600)", "source promote, source resume", "",
-     SECONDS(wait)},
-    {0, "wait", "SECONDS", "time limit for catching up (3600)", "source rejoin", "", SECONDS(wait)},
-    {0, "auto", NULL, "let the cluster promote one of them by itself", "source prepare", "",
-     FLAG(automatic)},
-    {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "source rejoin", "",
-     FLAG(no_checksum)},
-    {0, "unattended", NULL, "only for a node that runs this command by itself",
-     "source resume, source prepare, " HANDS_OVER, "", FLAG(unattended)},
-    {0, "force-new-cluster", NULL, "make the node a cluster of its own", "recover", "",
-     FLAG(force_new_cluster)},
-    {0, "yes", NULL, "do not ask for confirmation", "recover", "", FLAG(yes)},
-    {0, "yes", NULL, "do not ask; answer all questions with yes",
-     "compensate, source check, source protect, source release, source stop, source drill, " CHANGES_ROLES,
-     "", FLAG(yes)},
-    {0, "via", "HOST[:P]", "address of a member as the server reaches it (that of -h)",
-     "compensate, source check, source protect, source release", "", TEXT(via)},
-    {0, "via", "HOST[:P]", "address of a member as the servers reach it (the leader's)",
-     "source resume, " CHANGES_ROLES, "", TEXT(via)},
-    {0, "target-user", "USER", "account on the server (root)", LOGS_IN_TO_SERVER, "",
-     TEXT(target_user)},
-    {0, "target-password-file", "FILE", "its password is the first line of FILE", LOGS_IN_TO_SERVER,
-     "", TEXT(target_password_file)},
-    {0, "target-ssl-mode", "MODE", "like --ssl-mode, for the server", LOGS_IN_TO_SERVER,
-     "disabled preferred required verify_ca verify_identity", TLS_MODE(target_tls)},
-    {0, "target-ssl-ca", "FILE", "like --ssl-ca, for the server", LOGS_IN_TO_SERVER, "",
-     TEXT(target_tls.ca)},
-    {0, "help", NULL, "show this help, or that of a command", NULL, "", FLAG(help)},
-    {'V', "version", NULL, "show the version of this program", NULL, "", FLAG(version)},
-};
-const size_t OPTIONS_COUNT = sizeof OPTIONS / sizeof OPTIONS[0];
+enum { TIMEOUT_DEFAULT = 10 }; /* seconds */
 
 /* ---- reading the options ---- */
 
@@ -285,23 +50,6 @@ static void args_hide_secret(char *arg, bool in_sql, bool in_options)
     } else if (in_sql && (arg[0] != '-' || !in_options)) {
         args_hide(arg);
     }
-}
-
-bool option_needs_value(const struct option_row *row)
-{
-    return row->value && row->letter != 'p'; /* --password without a value asks for the password */
-}
-
-bool option_belongs(const struct option_row *row, const char *command)
-{
-    size_t n = strlen(command);
-    for (const char *at = row->only; at; at = strstr(at, ", ")) {
-        at += at == row->only ? 0 : 2;
-        if (strncmp(at, command, n) == 0 && (!at[n] || at[n] == ',')) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* Finds an option by its long name, of n characters. NULL: there is none. */
@@ -360,7 +108,7 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
     }
     if (!row) {
         /* do not print what follows the '=', because it may be a secret */
-        return report_usage("unknown option '%.*s'; holdfast --help lists the options",
+        return report_usage("unknown option '%.*s'; holdfast COMMAND --help lists the options",
                             equals ? (int)(equals - arg) : 64, arg);
     }
     if (value && !row->value) {
@@ -375,7 +123,7 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
     if (row->only) {
         scoped->rows[scoped->n++] = row;
     }
-    return row->set(cli, row, value);
+    return option_set(cli, row->name, value);
 }
 
 static int args_copy(struct cli *cli, int argc, char **argv)
@@ -542,6 +290,17 @@ static int args_fail_unknown_command(const struct cli *cli)
                  : report_usage("unknown command '%s'; holdfast --help lists the commands", typed);
 }
 
+static int args_fail_other_command(const char *option, const struct command *c)
+{
+    LOCAL_BUF(others, CLI_STATEMENT_MAX);
+    for (size_t i = 0; i < OPTIONS_COUNT; i++) {
+        if (strcmp(OPTIONS[i].name, option) == 0) {
+            buf_printf(&others, "%s%s", others.len ? ", " : "", OPTIONS[i].only);
+        }
+    }
+    return report_usage("--%s is for '%s' only, not for '%s'", option, buf_cstr(&others), c->name);
+}
+
 static int args_find_command(struct cli *cli, const struct scoped_options *scoped)
 {
     size_t used = 0;
@@ -561,8 +320,7 @@ static int args_find_command(struct cli *cli, const struct scoped_options *scope
     memmove(cli->words, cli->words + used, cli->nwords * sizeof cli->words[0]);
     for (size_t i = 0; i < scoped->n; i++) {
         if (!args_option_fits(scoped->rows[i], c)) {
-            return report_usage("--%s is for '%s' only, not for '%s'", scoped->rows[i]->name,
-                                scoped->rows[i]->only, c->name);
+            return args_fail_other_command(scoped->rows[i]->name, c);
         }
     }
     if (!cli->help && (cli->nwords < c->min_words || cli->nwords > c->max_words)) {
@@ -602,15 +360,16 @@ static int args_read_socket(struct cli *cli, const char *path)
     return OUTCOME_OK;
 }
 
-/* Returns the file that --defaults-file names; NULL: the option is not there. */
-static const char *args_find_defaults_file(const struct cli *cli, size_t n)
+/* Returns the value of an option that is needed before the command line is read. NULL: it is not
+ * among the first n arguments. */
+static const char *args_peek(const struct cli *cli, size_t n, const char *name)
 {
-    static const char name[] = "--defaults-file";
+    size_t length = strlen(name);
     for (size_t i = 0; i < n && strcmp(cli->args[i], "--") != 0; i++) {
-        if (strncmp(cli->args[i], name, sizeof name - 1) == 0) {
-            char end = cli->args[i][sizeof name - 1];
+        if (strncmp(cli->args[i], name, length) == 0) {
+            char end = cli->args[i][length];
             if (end == '=' || (!end && i + 1 < n)) {
-                return end ? cli->args[i] + sizeof name : cli->args[i + 1];
+                return end ? cli->args[i] + length + 1 : cli->args[i + 1];
             }
         }
     }
@@ -659,7 +418,9 @@ int args_parse(struct cli *cli, int argc, char **argv)
     cli->node.timeout = TIMEOUT_DEFAULT;
     int rv = args_copy(cli, argc, argv);
     size_t nargs = cli->nargs;
-    rv = rv ? rv : optfile_read(cli, args_find_defaults_file(cli, nargs));
+    const char *format = args_peek(cli, nargs, "--format");
+    cli->json = format && strcmp(format, "json") == 0; /* also for an error in an earlier option */
+    rv = rv ? rv : optfile_read(cli, args_peek(cli, nargs, "--defaults-file"));
     const char *hosts = cli->hosts, *socket = cli->socket;
     bool has_port = cli->has_port;
     for (size_t i = 0; !rv && i < nargs; i++) {

@@ -1,89 +1,79 @@
-/* cli.c: functions that all commands use: errors, the connection, statements.
- *
- * Happy path: the first statement connects to the first node that answers. Later statements use
- * this connection.
- *
- * Failure modes:
- * - No node can be reached: each address is printed, with the reason and some advice.
- * - The login is refused: no other node is tried, because all nodes have the same accounts.
- * - The node refuses a statement, or the connection is lost. */
+/* cli.c: what the commands share: statements that change something, lists, and the forms of a
+ * success and of a failure. */
 #include "tools/cli/cli.h"
 
-#include "protocol/wire/statement.h"
+#include "protocol/admin/errors.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <time.h>
-#include <unistd.h>
-
-int cli_try(struct cli *cli, const char *sql, struct result *result, struct errmsg *em)
-{
-    int rv = node_try(&cli->node, sql, result);
-    if (rv) {
-        (void)err_set(em, E_PEER, "%s", cli->node.error);
-    }
-    return cli->node.error_number ? rv : node_report(&cli->node, rv);
-}
-
-void cli_done(struct cli *cli, const char *done)
-{
-    if (!cli->json) {
-        buf_printf(&cli->out, "%s\n", done);
-        return;
-    }
-    struct json j = json_begin(&cli->out, '{');
-    json_bool(&j, "ok", true);
-    json_end(&j, '}');
-}
 
 void cli_warnings(struct cli *cli)
 {
     LOCAL_RESULT(r);
-    (void)cli_try(cli, "SHOW WARNINGS", &r, NULL);
+    (void)node_try(&cli->node, "SHOW WARNINGS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
         report_warn("%s", rows_cell(&r, i, "Message"));
     }
 }
 
-int cli_change(struct cli *cli, const char *sql, const char *done)
+int cli_change(struct cli *cli, const char *sql)
 {
     LOCAL_RESULT(r);
-    struct errmsg em = {""};
-    int rv = cli_try(cli, sql, &r, &em);
-    if (rv == OUTCOME_FAILED && cli->node.conn) {
-        report_fail(rv, "%s",
-                    /* the server's error names an SQL statement; people who use this program need
-                     * the command */
-                    strstr(em.text, "run STOP REPLICA first") ||
-                            strstr(em.text, "run STOP SLAVE first")
-                        ? "the source is being followed; run first: holdfast source stop"
-                        : em.text);
+    int rv = node_try(&cli->node, sql, &r);
+    unsigned number = cli->node.error_number;
+    if (number == ADMIN_SOURCE_RUNS_MYSQL || number == ADMIN_SOURCE_RUNS_MARIADB) {
+        /* The node's message names an SQL statement; people who use this program need the command.
+         */
+        return report_numbered(rv, number,
+                               "the source is being followed; run first: holdfast source stop");
     }
-    if (!rv && r.warnings) {
+    if (rv) {
+        return node_report(&cli->node, rv);
+    }
+    if (r.warnings) {
         cli_warnings(cli);
     }
-    if (!rv && done) {
-        cli_done(cli, done);
-    }
-    return rv;
+    return OUTCOME_OK;
 }
 
-bool cli_confirm(const struct cli *cli, const char *fmt, ...)
+void cli_done_with(struct cli *cli, const char *text, const char *key, bool value)
 {
-    va_list ap;
-    char answer[16];
-    if (cli->yes || !isatty(STDIN_FILENO)) {
-        return cli->yes;
+    if (!cli->json) {
+        buf_printf(&cli->out, "%s\n", text);
+        return;
     }
-    va_start(ap, fmt);
-    vfprintf(stderr, fmt, ap);
-    va_end(ap);
-    fprintf(stderr, " [y/N] ");
-    return fgets(answer, sizeof answer, stdin) && (answer[0] == 'y' || answer[0] == 'Y');
+    struct json j = json_begin(&cli->out, '{');
+    json_bool(&j, "ok", true);
+    if (key) {
+        json_bool(&j, key, value);
+    }
+    json_end(&j, '}');
+}
+
+int cli_done(struct cli *cli, int outcome, const char *text)
+{
+    if (!outcome) {
+        cli_done_with(cli, text, NULL, false);
+    }
+    return outcome;
+}
+
+void cli_put_failure(struct json *j, int outcome)
+{
+    static const char *const names[] = {[OUTCOME_FAILED] = "failed",
+                                        [OUTCOME_USAGE] = "usage",
+                                        [OUTCOME_UNREACHABLE] = "unreachable"};
+    unsigned number = report_failure_number();
+    const char *name = admin_error_name(number);
+    json_bool(j, "ok", false);
+    json_open(j, "error", '{');
+    json_str(j, "name", name ? name : names[outcome]);
+    if (number) {
+        json_u64(j, "number", number);
+    } else {
+        json_str(j, "number", NULL);
+    }
+    json_str(j, "message", report_failure_text());
+    json_close(j, '}');
 }
 
 void cli_print_rows(struct cli *cli, const struct result *r, const char *none)
@@ -103,6 +93,20 @@ int cli_list(struct cli *cli, const char *sql, const char *none)
     int rv = node_query(&cli->node, sql, &r);
     if (!rv) {
         cli_print_rows(cli, &r, none);
+    }
+    return rv;
+}
+
+int cli_read_status(struct cli *cli, enum status_variable variable, struct result *rows,
+                    const char **value)
+{
+    char sql[128];
+    snprintf(sql, sizeof sql, "SHOW STATUS LIKE '%s'", STATUS_NAMES[variable]);
+    int rv = node_query(&cli->node, sql, rows);
+    *value = status_value(rows, variable);
+    if (!rv && !*value) {
+        return report_error("this is not a Holdfast node: it lacks %s, and calls itself %s",
+                            STATUS_NAMES[variable], conn_version(cli->node.conn));
     }
     return rv;
 }

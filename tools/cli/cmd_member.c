@@ -1,27 +1,46 @@
-/* cmd_member.c: changes the members of the cluster.
+/* cmd_member.c: `holdfast member …`: lists and changes the members, and transfers the leadership.
  *
- * Happy path: one statement says what is wanted. The cluster then does it by itself, and this
- * program only watches. Whenever the member's role changes, or what it waits for, the program
- * prints that on standard error.
+ * Happy path of a change: one statement says what is wanted. The cluster then does it by itself,
+ * and this program only watches. Whenever the member's role changes, or what it waits for, the
+ * program prints that on standard error.
  *
  * Failure modes: the node refuses: its message is printed. The time of --wait is over: the command
  * ends with an error, but the cluster continues with the change. */
 #include "tools/cli/cli.h"
 
+#include "protocol/admin/errors.h"
+#include "protocol/admin/problem_kinds.h"
+
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
 enum {
-    STATEMENT_MAX = 1024, /* max bytes of an SQL statement */
-    COME_S = 60,          /* wait this long for a node that has not connected yet */
-    LOGIN_S = 3,          /* within this time a new voter has tried to log in to the source */
+    COME_S = 60,              /* wait this long for a node that has not connected yet */
+    LOGIN_S = 3,              /* within this time a new voter has tried to log in to the source */
+    TRANSFER_S = 10,          /* wait this long for the new leader */
+    TRANSFER_LOOK_US = 20000, /* pause between two questions for it */
     TEXT_SIZE = 700
 };
 
-struct watch {
-    const char *id;
-    const char *role;        /* the role that the node is to get; NULL: it is to be removed */
-    char printed[TEXT_SIZE]; /* the last line that was printed */
+int cmd_member_list(struct cli *cli)
+{
+    return cli_list(cli, "SHOW CLUSTER MEMBERS", "The cluster has no members yet.");
+}
+
+/* ---- changes ---- */
+
+struct member_change {
+    const char *verb;
+    const char *role; /* the role to wait for; NULL: wait until the node is removed */
+    const char *done; /* what the node is then */
+};
+
+enum progress {
+    PROGRESS_GOES_ON,
+    PROGRESS_AWAITED,  /* the node has not connected yet */
+    PROGRESS_OWN_NODE, /* the node that we ask is being removed, so it cannot report the end */
+    PROGRESS_DONE
 };
 
 /* Returns the row of this node; r->nrows: it has none. */
@@ -34,92 +53,104 @@ static size_t member_find_row(const struct result *r, const char *id)
     return row;
 }
 
-static void member_print_state(const struct cli *cli, struct watch *w, const struct result *r,
-                               size_t row)
+static enum progress member_progress(const struct result *r, size_t row, const char *role)
+{
+    if (row == r->nrows) {
+        return role ? PROGRESS_GOES_ON : PROGRESS_DONE;
+    }
+    if (role && !rows_cell(r, row, "Goal")[0] && !strcmp(rows_cell(r, row, "Role"), role)) {
+        return PROGRESS_DONE;
+    }
+    if (!strcmp(rows_cell(r, row, "State"), "awaited")) {
+        return PROGRESS_AWAITED;
+    }
+    return !role && value_is_yes(rows_cell(r, row, "Self")) ? PROGRESS_OWN_NODE : PROGRESS_GOES_ON;
+}
+
+/* Prints the member's state, unless it is the same as in `printed`. */
+static void member_print_state(const struct result *r, size_t row, char printed[TEXT_SIZE])
 {
     char text[TEXT_SIZE];
     const char *note = rows_cell(r, row, "Note");
-    snprintf(text, sizeof text, "node %s: %s%s%.400s", w->id, rows_cell(r, row, "Role"),
-             note[0] ? ": " : "", note);
-    if (!cli->json && strcmp(text, w->printed) != 0) {
+    snprintf(text, sizeof text, "node %s: %s%s%.400s", rows_cell(r, row, "Id"),
+             rows_cell(r, row, "Role"), note[0] ? ": " : "", note);
+    if (strcmp(text, printed) != 0) {
         fprintf(stderr, "%s\n", text);
-        snprintf(w->printed, sizeof w->printed, "%s", text);
+        memcpy(printed, text, TEXT_SIZE);
     }
 }
 
-/* *state: 0: the change is not done yet. 1: it is done. 2: the node has not connected yet. 3: the
- * node that we are asking is the one that is being removed. */
-static int member_read_state(struct cli *cli, struct watch *w, int *state)
+static bool member_cannot_reach_source(struct cli *cli, const char *id)
 {
     LOCAL_RESULT(r);
-    int rv = node_query(&cli->node, "SHOW CLUSTER MEMBERS", &r);
-    if (!rv) {
-        size_t row = member_find_row(&r, w->id);
-        bool there = row < r.nrows, goes_on = there && rows_cell(&r, row, "Goal")[0];
-        *state = !there                ? !w->role
-                 : !goes_on && w->role ? !strcmp(rows_cell(&r, row, "Role"), w->role)
-                                       : 0;
-        if (!*state && there) {
-            member_print_state(cli, w, &r, row);
-            *state = !strcmp(rows_cell(&r, row, "State"), "awaited")          ? 2
-                     : !w->role && !strcmp(rows_cell(&r, row, "Self"), "yes") ? 3
-                                                                              : 0;
+    char subject[32];
+    snprintf(subject, sizeof subject, "node %s", id);
+    (void)node_try(&cli->node, "SHOW PROBLEMS", &r);
+    for (size_t i = 0; i < r.nrows; i++) {
+        if (problem_kind_find(rows_cell(&r, i, "Kind")) ==
+                &PROBLEM_KIND_ROWS[PROBLEM_member_cannot_reach_source] &&
+            !strcmp(rows_cell(&r, i, "Subject"), subject)) {
+            return true;
         }
     }
-    return rv;
+    return false;
 }
 
 /* Warns if the source refuses the login of a new voter.
  *
  * The new voter tries to log in at once. If it cannot, the cluster looks protected until this voter
  * has to lead. Then commits stop. */
-static void member_check_login(struct cli *cli, const struct watch *w)
+static void member_check_login(struct cli *cli, const char *id)
 {
-    bool shut_out = false;
-    for (double begin = clock_seconds(); !shut_out && clock_seconds() - begin < LOGIN_S;
-         clock_nap()) {
-        LOCAL_RESULT(r);
-        size_t row = cli_try(cli, "SHOW CLUSTER MEMBERS", &r, NULL) ? r.nrows
-                                                                    : member_find_row(&r, w->id);
-        shut_out = row < r.nrows &&
-                   strstr(rows_cell(&r, row, "Note"), "cannot log in to the source");
-    }
-    if (shut_out) {
-        fprintf(
-            stderr,
-            "WARNING: node %s cannot log in to the source. If it becomes the leader, commits stop.\nPrevent that while commits are still acknowledged: holdfast source protect HOST --target-user ADMIN\n",
-            w->id);
+    for (double begin = clock_seconds(); clock_seconds() - begin < LOGIN_S; clock_nap()) {
+        if (member_cannot_reach_source(cli, id)) {
+            fprintf(
+                stderr,
+                "WARNING: node %s cannot log in to the source. If it becomes the leader, commits stop.\nPrevent that while commits are still acknowledged: holdfast source protect HOST --target-user ADMIN\n",
+                id);
+            return;
+        }
     }
 }
 
-static int member_watch(struct cli *cli, struct watch *w, const char *done)
+static int member_watch(struct cli *cli, const char *id, const struct member_change *change)
 {
-    double begin = clock_seconds();
-    int state = 0;
-    for (;;) {
-        int rv = member_read_state(cli, w, &state);
-        double spent = clock_seconds() - begin;
+    unsigned wait = cli->options.member.wait;
+    char printed[TEXT_SIZE] = "", done[TEXT_SIZE];
+    LOCAL_RESULT(r);
+    for (double begin = clock_seconds();; clock_nap()) {
+        int rv = node_query(&cli->node, "SHOW CLUSTER MEMBERS", &r);
         if (rv) {
             return rv;
         }
-        if (state == 1 || state == 3) {
-            cli_done(cli, state == 1 ? done : "The change is complete when this node stops.");
-            if (w->role && !strcmp(w->role, "voter")) {
-                member_check_login(cli, w);
-            }
+        size_t row = member_find_row(&r, id);
+        enum progress progress = member_progress(&r, row, change->role);
+        double spent = clock_seconds() - begin;
+        if (progress == PROGRESS_DONE) {
+            break;
+        }
+        if (row < r.nrows && !cli->json) {
+            member_print_state(&r, row, printed);
+        }
+        if (progress == PROGRESS_OWN_NODE) {
+            cli_done_with(cli, "The change is complete when this node stops.", "complete", false);
             return OUTCOME_OK;
         }
-        if ((cli->wait && spent > (double)cli->wait) ||
-            (state == 2 && !cli->wait && spent > COME_S)) {
+        if (wait ? spent > wait : progress == PROGRESS_AWAITED && spent > COME_S) {
             return report_error(
                 "the change of node %s is not complete yet; the cluster continues by itself. To see the progress: holdfast member list%s",
-                w->id,
-                state == 2
+                id,
+                progress == PROGRESS_AWAITED
                     ? "\nThe node has not joined: start holdfastd there, with an empty data directory and join = in its configuration"
                     : "");
         }
-        clock_nap();
     }
+    snprintf(done, sizeof done, "Node %s is %s.", id, change->done);
+    cli_done_with(cli, done, "complete", true);
+    if (change->role && !strcmp(change->role, "voter")) {
+        member_check_login(cli, id);
+    }
+    return OUTCOME_OK;
 }
 
 /* Warns about the replicas that read from this node. They do not find another node by themselves,
@@ -127,7 +158,7 @@ static int member_watch(struct cli *cli, struct watch *w, const char *done)
 static void member_warn_replicas(struct cli *cli, const char *id)
 {
     LOCAL_RESULT(r);
-    (void)cli_try(cli, "SHOW CLUSTER REPLICAS", &r, NULL);
+    (void)node_try(&cli->node, "SHOW CLUSTER REPLICAS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
         const char *state = rows_cell(&r, i, "State");
         if (!strcmp(rows_cell(&r, i, "Node"), id) && strcmp(state, "gone") != 0 &&
@@ -139,51 +170,122 @@ static void member_warn_replicas(struct cli *cli, const char *id)
     }
 }
 
-static const struct member_change {
-    const char *command, *verb;
-    const char *role; /* the role to wait for; NULL: wait until the node is removed */
-    const char *done;
-} CHANGES[] = {
-    {"member add", "ADD", "voter", "a voter"},
-    {"member replace", "REPLACE", "voter", "a voter again"},
-    {"member remove", "REMOVE", NULL, "removed; its id is never used again"},
-    {"member promote", "PROMOTE", "voter", "a voter"},
-    {"member demote", "DEMOTE", "standby", "a standby"},
-};
-
-int cmd_member_change(struct cli *cli)
+static int member_change(struct cli *cli, struct member_change change)
 {
-    const struct member_change *change = CHANGES;
-    while (strcmp(change->command, cli->command->name) != 0) {
-        change++;
+    const char *id = cli->words[0];
+    bool dry_run = cli->options.member.dry_run;
+    LOCAL_BUF(sql, CLI_STATEMENT_MAX);
+    unsigned long number;
+    if (id[0] == '0' || input_read_number(id, UINT32_MAX, &number)) {
+        return report_usage("member: invalid node id '%s'; holdfast member list shows the ids", id);
     }
-    struct watch w = {.id = cli->words[0], .role = cli->standby ? "standby" : change->role};
-    LOCAL_BUF(sql, STATEMENT_MAX);
-    char done[80];
-    unsigned long id;
-    if (w.id[0] == '0' || input_read_number(w.id, UINT32_MAX, &id)) {
-        return report_usage("member: invalid node id '%s'; holdfast member list shows the ids",
-                            w.id);
+    if (!change.role) {
+        member_warn_replicas(cli, id);
     }
-    if (!w.role) {
-        member_warn_replicas(cli, w.id);
-    }
-    buf_printf(&sql, "ALTER CLUSTER %s MEMBER %s", change->verb, w.id);
+    buf_printf(&sql, "ALTER CLUSTER %s MEMBER %s", change.verb, id);
     if (cli->nwords > 1) {
         sql_literal(&sql, " ", cli->words[1]);
     }
-    buf_str(&sql, cli->standby ? " AS STANDBY" : "");
-    buf_str(&sql, cli->dry_run ? " DRY RUN" : "");
-    snprintf(done, sizeof done, "Node %s is %s.", w.id, cli->standby ? "a standby" : change->done);
-    int rv = sql.err        ? report_usage("member: the address is too long")
-             : cli->dry_run ? cli_list(cli, buf_cstr(&sql), "Nothing would be changed.")
-                            : cli_change(cli, buf_cstr(&sql), NULL);
-    if (rv || cli->dry_run) {
+    buf_str(&sql, cli->options.member.standby ? " AS STANDBY" : "");
+    buf_str(&sql, dry_run ? " DRY RUN" : "");
+    if (dry_run) {
+        return cli_list(cli, buf_cstr(&sql), "Nothing would be changed.");
+    }
+    int rv = cli_change(cli, buf_cstr(&sql));
+    if (rv) {
         return rv;
     }
-    if (cli->no_wait) {
-        cli_done(cli, "The cluster continues by itself. To see the progress: holdfast member list");
-        return OUTCOME_OK;
+    if (!cli->options.member.no_wait) {
+        return member_watch(cli, id, &change);
     }
-    return member_watch(cli, &w, done);
+    cli_done_with(cli, "The cluster continues by itself. To see the progress: holdfast member list",
+                  "complete", false);
+    return OUTCOME_OK;
+}
+
+int cmd_member_add(struct cli *cli)
+{
+    if (cli->options.member.standby) {
+        return member_change(cli, (struct member_change){"ADD", "standby", "a standby"});
+    }
+    return member_change(cli, (struct member_change){"ADD", "voter", "a voter"});
+}
+
+int cmd_member_replace(struct cli *cli)
+{
+    return member_change(cli, (struct member_change){"REPLACE", "voter", "a voter again"});
+}
+
+int cmd_member_remove(struct cli *cli)
+{
+    return member_change(
+        cli, (struct member_change){"REMOVE", NULL, "removed; its id is never used again"});
+}
+
+int cmd_member_promote(struct cli *cli)
+{
+    return member_change(cli, (struct member_change){"PROMOTE", "voter", "a voter"});
+}
+
+int cmd_member_demote(struct cli *cli)
+{
+    return member_change(cli, (struct member_change){"DEMOTE", "standby", "a standby"});
+}
+
+/* ---- leader transfer ---- */
+
+/* "0": no leader is known, or the node does not answer. */
+static void member_read_leader(struct cli *cli, char *id, size_t size)
+{
+    LOCAL_RESULT(r);
+    (void)node_try(&cli->node, "SHOW STATUS LIKE 'Holdfast_leader_id'", &r);
+    const char *value = status_value(&r, STATUS_leader_id);
+    snprintf(id, size, "%s", value ? value : "0");
+}
+
+static void member_print_leader(struct cli *cli, const char *id)
+{
+    if (!cli->json) {
+        buf_printf(&cli->out, "Node %s leads.\n", id);
+        return;
+    }
+    struct json j = json_begin(&cli->out, '{');
+    json_bool(&j, "ok", true);
+    json_number(&j, "leader_id", id);
+    json_end(&j, '}');
+}
+
+int cmd_member_lead(struct cli *cli)
+{
+    LOCAL_RESULT(r);
+    char sql[64] = "ALTER CLUSTER LEADER", before[24], now[24];
+    unsigned long id;
+    if (cli->nwords && input_read_number(cli->words[0], LONG_MAX, &id)) {
+        return report_usage("member lead: invalid node id '%s'; holdfast member list shows the ids",
+                            cli->words[0]);
+    }
+    if (cli->nwords) {
+        snprintf(sql, sizeof sql, "ALTER CLUSTER LEADER %lu", id);
+    }
+    member_read_leader(cli, before, sizeof before);
+    int rv = node_try(&cli->node, sql, &r);
+    /* The chosen node has to win an election. If it stalls just then, a third node wins. In that
+     * case the winner is asked to hand over. */
+    if (cli->node.error_number == ADMIN_OTHER_LEADER) {
+        rv = node_try(&cli->node, sql, &r);
+    }
+    if (rv) {
+        return node_report(&cli->node, rv);
+    }
+    for (double begin = clock_seconds(); clock_seconds() - begin < TRANSFER_S;) {
+        member_read_leader(cli, now, sizeof now);
+        if (strcmp(now, "0") != 0 && strcmp(now, before) != 0) {
+            member_print_leader(cli, now);
+            return OUTCOME_OK;
+        }
+        usleep(TRANSFER_LOOK_US);
+    }
+    return report_error(
+        "member lead: node %s still leads after %d s; holdfast status shows whether the other node is reachable and has caught up",
+        before, TRANSFER_S);
 }

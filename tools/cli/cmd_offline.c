@@ -36,13 +36,18 @@ static int recover_exec(const char *command, char *const *args)
 
 int cmd_recover(struct cli *cli)
 {
-    if (!cli->data_dir || !cli->force_new_cluster) {
+    if (!cli->options.recover.data_dir || !cli->options.recover.force_new_cluster) {
         return report_usage(
             "recover: --data-dir DIR and --force-new-cluster are both needed; see: holdfast recover --help");
     }
-    char *dir = (char *)(uintptr_t)cli->data_dir; /* execv does not change its arguments */
-    char *args[] = {"holdfastd", "--force-new-cluster",     "--data-dir",
-                    dir,         cli->yes ? "--yes" : NULL, NULL};
+    char *dir =
+        (char *)(uintptr_t)cli->options.recover.data_dir; /* execv does not change its arguments */
+    char *args[] = {"holdfastd",
+                    "--force-new-cluster",
+                    "--data-dir",
+                    dir,
+                    cli->options.recover.yes ? "--yes" : NULL,
+                    NULL};
     return recover_exec("recover", args);
 }
 

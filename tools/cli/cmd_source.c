@@ -1,11 +1,12 @@
-/* cmd_source.c: `holdfast source …`: sets, starts, resets, shows and checks the source.
+/* cmd_source.c: `holdfast source …`: the commands that only ask a node: set, start, reset, show,
+ * check and changes. The others are in cmd_procedures.c.
  *
  * Happy path of set: the KEY=VALUE arguments become one CHANGE REPLICATION SOURCE TO. Keys that are
  * not given keep their values. No message contains the password.
  *
  * Failure modes: an invalid key or value is refused before anything is asked or sent. The node may
  * refuse a change, for example while the source is being followed; its message is printed. */
-#include "tools/ops/server.h"
+#include "tools/cli/cli.h"
 
 #include "protocol/wire/compress.h"
 
@@ -145,60 +146,69 @@ static void source_put_change(struct buf *sql, const char *const values[NKEYS])
     }
 }
 
+static int source_set_link(struct cli *cli, const char *values[NKEYS])
+{
+    LOCAL_SECRET(sql, SQL_MAX);
+    char password[PASSWORD_SIZE] = "";
+    const char *given = values[PASSWORD];
+    struct errmsg em;
+    if (given && strcmp(given, "-") == 0) {
+        if (password_ask("Password of the source's account", password, &em)) {
+            return report_usage("source set: %s", em.text);
+        }
+        values[PASSWORD] = password;
+    }
+    source_put_change(&sql, values);
+    values[PASSWORD] = given;
+    explicit_bzero(password, sizeof password);
+    return cli_change(cli, buf_cstr(&sql));
+}
+
+static int source_set_follow(struct cli *cli, bool automatic)
+{
+    if (automatic) {
+        return cli_done(
+            cli, cli_change(cli, "SET GLOBAL holdfast_follow = 'auto'"),
+            "Set. If another one of the addresses becomes the source, the cluster follows it by itself: it must be writable, wait for ACKs and have all transactions of the cluster.");
+    }
+    return cli_done(cli, cli_change(cli, "SET GLOBAL holdfast_follow = 'manual'"),
+                    "Set. Another server is followed only if it is the only address in host=.");
+}
+
 int cmd_source_set(struct cli *cli)
 {
     const char *values[NKEYS] = {NULL};
-    char password[PASSWORD_SIZE] = "";
     int rv = source_read_keys(cli, values);
-    rv = rv ? rv
-            : node_connect(&cli->node); /* connect first, so that nobody types a password in vain */
-    if (!rv && values[PASSWORD] && strcmp(values[PASSWORD], "-") == 0) {
-        struct errmsg em;
-        rv = password_ask("Password of the source's account", password, &em)
-                 ? report_usage("source set: %s", em.text)
-                 : OUTCOME_OK;
-        values[PASSWORD] = password;
-    }
+    rv = rv ? rv : node_connect(&cli->node); /* first, so that nobody types a password in vain */
     if (!rv && cli->nwords > (values[FOLLOW] != NULL)) {
-        LOCAL_SECRET(sql, SQL_MAX);
-        source_put_change(&sql, values);
-        bool place = values[HOST] || values[PORT] || values[START];
-        rv = cli_change(cli, buf_cstr(&sql),
-                        values[FOLLOW] ? NULL
-                        : place        ? "The source is set. To follow it: holdfast source start"
-                                : "Set. It is used from the next connection to the source on.");
+        rv = source_set_link(cli, values);
     }
     if (!rv && values[FOLLOW]) {
-        bool automatic = strcasecmp(values[FOLLOW], "auto") == 0;
-        rv = cli_change(
-            cli,
-            automatic ? "SET GLOBAL holdfast_follow = 'auto'"
-                      : "SET GLOBAL holdfast_follow = 'manual'",
-            automatic
-                ? "Set. If another one of the addresses becomes the master, the cluster follows it by itself: it must be writable, wait for ACKs and have all transactions of the cluster."
-                : "Set. Another server is followed only if it is the only address in host=.");
+        return source_set_follow(cli, strcasecmp(values[FOLLOW], "auto") == 0);
     }
-    explicit_bzero(password, sizeof password);
-    return rv;
+    bool place = values[HOST] || values[PORT] || values[START];
+    return cli_done(cli, rv,
+                    place ? "The source is set. To follow it: holdfast source start"
+                          : "Set. It is used from the next connection to the source on.");
 }
 
 int cmd_source_start(struct cli *cli)
 {
-    return cli_change(cli, "START REPLICA",
-                      "The cluster starts following the source. To see the state: holdfast status");
+    return cli_done(cli, cli_change(cli, "START REPLICA"),
+                    "The cluster starts following the source. To see the state: holdfast status");
 }
 
 int cmd_source_reset(struct cli *cli)
 {
     enum { RESET_MAX = 4096 };
     LOCAL_BUF(sql, RESET_MAX);
-    if (!cli->keep_old) {
+    if (!cli->options.reset.keep_old) {
         return report_usage(
             "source reset: --keep-old DIR is missing: the directory for the old files");
     }
-    sql_literal(&sql, "RESET REPLICA KEEP OLD ", cli->keep_old);
-    buf_str(&sql, cli->force ? " FORCE" : "");
-    return cli_change(cli, buf_cstr(&sql), "The old binlog files were moved away.");
+    sql_literal(&sql, "RESET REPLICA KEEP OLD ", cli->options.reset.keep_old);
+    buf_str(&sql, cli->options.reset.force ? " FORCE" : "");
+    return cli_done(cli, cli_change(cli, buf_cstr(&sql)), "The old binlog files were moved away.");
 }
 
 /* ---- show ---- */
@@ -265,7 +275,7 @@ int cmd_source_check(struct cli *cli)
 {
     LOCAL_RESULT(r);
     if (cli->nwords) {
-        return work_run(cli, true, examine_server);
+        return cmd_source_examine(cli);
     }
     int rv = node_query(&cli->node, "CHECK REPLICATION SOURCE", &r);
     if (!rv && cli->json) {
@@ -274,6 +284,21 @@ int cmd_source_check(struct cli *cli)
         /* The first four columns. The others are advice, which is printed below the table. */
         out_columns(&cli->out, &r, r.ncols < 4 ? r.ncols : 4, TITLES_HUMAN, 0);
         source_print_advice(&cli->out, &r);
+    }
+    return rv;
+}
+
+/* ---- changes ---- */
+
+int cmd_source_changes(struct cli *cli)
+{
+    enum { FOR_PEOPLE = 9 }; /* columns in the table for people; the later ones are for programs */
+    LOCAL_RESULT(r);
+    int rv = node_query(&cli->node, "SHOW SOURCE CHANGES", &r);
+    if (!rv && r.nrows && !cli->json) {
+        out_columns(&cli->out, &r, FOR_PEOPLE, TITLES_HUMAN, 0);
+    } else if (!rv) {
+        cli_print_rows(cli, &r, "There has been no switchover and no failover.");
     }
     return rv;
 }

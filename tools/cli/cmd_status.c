@@ -3,6 +3,8 @@
 
 int cmd_status(struct cli *cli)
 {
-    enum status_form form = cli->json ? STATUS_AS_JSON : STATUS_AS_TEXT;
-    return status_show(&cli->node, cli->check ? STATUS_AS_CHECK : form, &cli->out);
+    if (cli->options.status.check) {
+        return status_show(&cli->node, STATUS_AS_CHECK, &cli->out);
+    }
+    return status_show(&cli->node, cli->json ? STATUS_AS_JSON : STATUS_AS_TEXT, &cli->out);
 }

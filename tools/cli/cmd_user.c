@@ -70,7 +70,7 @@ static int user_read_roles(const char *text, unsigned *grants)
 /* Runs a statement about an account. `verb`: the text before the name. `plugin` and `password` may
  * be NULL. */
 static int user_run_statement(struct cli *cli, const char *verb, const struct account_name *account,
-                              const char *plugin, const char *password, const char *done)
+                              const char *plugin, const char *password)
 {
     LOCAL_SECRET(sql, SQL_MAX);
     buf_printf(&sql, "%s ", verb);
@@ -81,7 +81,7 @@ static int user_run_statement(struct cli *cli, const char *verb, const struct ac
                    plugin ? " " : "");
         sql_literal(&sql, "", password);
     }
-    return cli_change(cli, buf_cstr(&sql), done);
+    return cli_change(cli, buf_cstr(&sql));
 }
 
 static int user_grant_roles(struct cli *cli, const struct account_name *account, unsigned grants)
@@ -93,13 +93,15 @@ static int user_grant_roles(struct cli *cli, const struct account_name *account,
         }
     }
     buf_str(&verb, " ON *.* TO");
-    return user_run_statement(cli, buf_cstr(&verb), account, NULL, NULL, NULL);
+    return user_run_statement(cli, buf_cstr(&verb), account, NULL, NULL);
 }
 
 /* Reads --auth. *plugin: NULL: the node's setting default_auth decides. */
 static int user_read_auth(const struct cli *cli, const char **plugin)
 {
-    *plugin = cli->auth && strcmp(cli->auth, "default") != 0 ? cli->auth : NULL;
+    *plugin = cli->options.user_add.auth && strcmp(cli->options.user_add.auth, "default") != 0
+                  ? cli->options.user_add.auth
+                  : NULL;
     return !*plugin || !strcmp(*plugin, "caching_sha2_password") ||
                    !strcmp(*plugin, "mysql_native_password")
                ? OUTCOME_OK
@@ -111,7 +113,7 @@ static int user_read_auth(const struct cli *cli, const char **plugin)
 /* Asks for a password, and runs the statement with it. Connects first, so that nobody types a
  * password in vain. */
 static int user_set_password(struct cli *cli, const char *verb, const struct account_name *account,
-                             const char *plugin, const char *done)
+                             const char *plugin)
 {
     char password[PASSWORD_SIZE] = "", prompt[128];
     struct errmsg em;
@@ -120,9 +122,14 @@ static int user_set_password(struct cli *cli, const char *verb, const struct acc
     if (!rv && password_ask_new(prompt, password, &em)) {
         rv = report_usage("%s", em.text);
     }
-    rv = rv ? rv : user_run_statement(cli, verb, account, plugin, password, done);
+    rv = rv ? rv : user_run_statement(cli, verb, account, plugin, password);
     explicit_bzero(password, sizeof password);
     return rv;
+}
+
+int cmd_user_list(struct cli *cli)
+{
+    return cli_list(cli, "SHOW USERS", "There are no accounts (holdfast user add NAME).");
 }
 
 int cmd_user_add(struct cli *cli)
@@ -131,25 +138,22 @@ int cmd_user_add(struct cli *cli)
     unsigned grants;
     const char *plugin;
     int rv = user_read_name(cli->words[0], &account);
-    rv = rv ? rv : user_read_roles(cli->role, &grants);
+    rv = rv ? rv : user_read_roles(cli->options.user_add.role, &grants);
     rv = rv ? rv : user_read_auth(cli, &plugin);
-    rv = rv ? rv : user_set_password(cli, "CREATE USER", &account, plugin, NULL);
+    rv = rv ? rv : user_set_password(cli, "CREATE USER", &account, plugin);
     if (rv) {
         return rv;
     }
     rv = user_grant_roles(cli, &account, grants);
     if (rv == OUTCOME_FAILED) {
-        int dropped = user_run_statement(cli, "DROP USER", &account, NULL, NULL, NULL);
+        int dropped = user_run_statement(cli, "DROP USER", &account, NULL, NULL);
         return report_fail(
             rv,
             dropped
                 ? "the account was created, but has no role; remove it with holdfast user drop, and try again"
                 : "the account was not created");
     }
-    if (!rv) {
-        cli_done(cli, "The account was created.");
-    }
-    return rv;
+    return cli_done(cli, rv, "The account was created.");
 }
 
 /* Warns about connected replicas that use this account. They stay connected, but need the new
@@ -158,7 +162,7 @@ static void user_warn_replicas(struct cli *cli, const struct account_name *accou
 {
     LOCAL_RESULT(r);
     size_t n = 0;
-    (void)cli_try(cli, "SHOW CLUSTER REPLICAS", &r, NULL);
+    (void)node_try(&cli->node, "SHOW CLUSTER REPLICAS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
         const char *state = rows_cell(&r, i, "State");
         n += !strcmp(rows_cell(&r, i, "Account"), account->name) && strcmp(state, "gone") != 0 &&
@@ -175,19 +179,17 @@ int cmd_user_passwd(struct cli *cli)
 {
     struct account_name account;
     int rv = user_read_name(cli->words[0], &account);
-    rv = rv ? rv
-            : user_set_password(cli, "ALTER USER", &account, NULL, "The password was changed.");
+    rv = rv ? rv : user_set_password(cli, "ALTER USER", &account, NULL);
     if (!rv) {
         user_warn_replicas(cli, &account);
     }
-    return rv;
+    return cli_done(cli, rv, "The password was changed.");
 }
 
 int cmd_user_drop(struct cli *cli)
 {
     struct account_name account;
     int rv = user_read_name(cli->words[0], &account);
-    return rv ? rv
-              : user_run_statement(cli, "DROP USER", &account, NULL, NULL,
-                                   "The account was removed.");
+    rv = rv ? rv : user_run_statement(cli, "DROP USER", &account, NULL, NULL);
+    return cli_done(cli, rv, "The account was removed.");
 }

@@ -1,24 +1,67 @@
-/* commands.c: the table of commands. Each command is one row. The names are looked up in it, and
- * --help, a command's own help and the completion are printed from it. */
+/* commands.c: the table of commands, and how a name is looked up in it. */
+#include "tools/cli/commands.h"
+
 #include "raft/state/settings.h"
-#include "tools/cli/cli.h"
 
 #include <string.h>
 
 #define OFFER_SETTING(name, ...) #name "= "
 
 const struct command COMMANDS_TABLE[] = {
-    {"status", "[--check]", "show whether commits are protected, and the state of the cluster",
+    {"status", TASK_WATCH, "are commits protected? problems, members, lag", "[--check]",
+     "show whether commits are protected, and the state of the cluster",
      "The first line is the verdict: \"protected: yes\", or \"protected: no\" with the reason. \"protected: yes, but ...\" names a risk. "
-     "Each alarm says what to do.\n"
+     "Each problem says what to do.\n"
      "\n"
-     "--check is for monitoring systems: it prints one line and the alarms. "
-     "Exit status: 0 protected, 1 protected, but there is an alarm, 2 not protected, 3 no node answered.\n",
+     "--check is for monitoring systems: it prints one line and the problems. "
+     "Exit status: 0 protected, 1 protected, but there is a problem, 2 not protected, 3 no node answered.\n",
      "holdfast status\nholdfast -h node1,node2 -u monitor -p --format json status\nholdfast -h node1,node2 -u monitor status --check\n",
      "--check", 0, 0, cmd_status},
-    {"source show", "", "show the source, and how far the cluster has followed it", "",
-     "holdfast source show\n", "", 0, 0, cmd_source_show},
-    {"source set", "KEY=VALUE...", "set which source to follow, and how",
+    {"source show", TASK_WATCH, "the source, and how far it is followed", "",
+     "show the source, and how far the cluster has followed it", "", "holdfast source show\n", "",
+     0, 0, cmd_source_show},
+    {"source check", TASK_WATCH, "check the source, or whether HOST can rejoin", "[HOST[:P]]",
+     "check the settings of the source, or whether HOST can rejoin as a replica",
+     "Asks the source now, even if it is not followed yet. "
+     "Each setting is ok, warn, critical (commits are not protected) or unknown. "
+     "Below the table are the statements that correct them.\n"
+     "\n"
+     "With HOST, for an old source that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), whether it can rejoin, and the statements for that. "
+     "Nothing is changed. Options and password are those of holdfast compensate.\n",
+     "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
+     "", 0, 1, cmd_source_check},
+    {"source protect", TASK_PROTECT, "make its commits wait for the cluster",
+     "HOST[:P] [--give-up-after SECONDS] [--dry-run] [--yes]",
+     "protect a source that is in use, without stopping it",
+     "Creates an account for the cluster on the source, follows the source, and waits until the cluster has caught up. "
+     "Then it switches semi-sync on with a timeout of one second, and checks that commits are acknowledged. "
+     "Only then it raises the timeout to the maximum and makes the settings permanent. "
+     "From then on no commit returns before a majority of the nodes has it on disk.\n"
+     "\n"
+     "Works with MySQL 5.7 and later and with MariaDB, while clients are writing. "
+     "Each statement is printed. After a failure or Ctrl-C the changes are undone.\n"
+     "\n"
+     "The account of --target-user must be allowed to create users and to set global variables; on MySQL also to install a plugin. "
+     "Its password is asked for, or taken from --target-password-file or HOLDFAST_TARGET_PASSWORD.\n"
+     "\n"
+     "HOST is the source as the nodes reach it. "
+     "The cluster's account can be used from the networks of the nodes, or from the host given with --via.\n",
+     "holdfast source protect db1 --target-user root\n"
+     "holdfast source protect db1:3306 --target-user root --dry-run\n"
+     "holdfast source protect db1 --target-user root --give-up-after 60s\n",
+     "", 1, 1, cmd_source_protect},
+    {"source release", TASK_PROTECT, "end that protection", "[HOST[:P]] [--target-user USER]",
+     "end the protection: commits no longer wait, and the cluster stops following",
+     "Switches semi-sync off on the source, and then stops following it.\n"
+     "\n"
+     "Without HOST and --target-user, the cluster's own account switches semi-sync off. "
+     "On MariaDB it has the privilege; on MySQL only if you granted it SYSTEM_VARIABLES_ADMIN. "
+     "With HOST or --target-user, this command logs in to the source itself, with the account of --target-user. "
+     "HOST is the source as this machine reaches it; the default is the address that the cluster uses.\n",
+     "holdfast source release\nholdfast source release --target-user root\nholdfast source release db1 --target-user root\n",
+     "", 0, 1, cmd_source_release},
+    {"source set", TASK_PROTECT, "only follow it, and change nothing there", "KEY=VALUE...",
+     "set which source to follow, and how",
      "Keys:\n"
      "  host=HOST        name or address of the source. Several are possible: HOST[:PORT],... The next one is tried when one\n"
      "                   is unreachable, or is not the server that is followed\n"
@@ -43,52 +86,14 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source set password=- < /root/new-password\n",
      "host= port= user= password=- ssl_mode= ssl_ca= ssl_cert= ssl_key= compression= get_public_key=yes start=oldest start=now follow=manual follow=auto",
      1, 16, cmd_source_set},
-    {"source check", "[HOST[:P]]",
-     "check the settings of the source, or whether HOST can rejoin as a replica",
-     "Asks the source now, even if it is not followed yet. "
-     "Each setting is ok, warn, critical (commits are not protected) or unknown. "
-     "Below the table are the statements that correct them.\n"
-     "\n"
-     "With HOST, for an old master that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), whether it can rejoin, and the statements for that. "
-     "Nothing is changed. Options and password are those of holdfast compensate.\n",
-     "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
-     "", 0, 1, cmd_source_check},
-    {"source start", "", "start following the source", "", "holdfast source start\n", "", 0, 0,
-     cmd_source_start},
-    {"source protect", "HOST[:P] [--give-up-after SECONDS] [--dry-run] [--yes]",
-     "protect a master that is in use, without stopping it",
-     "Creates an account for the cluster on the master, follows the master, and waits until the cluster has caught up. "
-     "Then it switches semi-sync on with a timeout of one second, and checks that commits are acknowledged. "
-     "Only then it raises the timeout to the maximum and makes the settings permanent. "
-     "From then on no commit returns before a majority of the nodes has it on disk.\n"
-     "\n"
-     "Works with MySQL 5.7 and later and with MariaDB, while clients are writing. "
-     "Each statement is printed. After a failure or Ctrl-C the changes are undone.\n"
-     "\n"
-     "The account of --target-user must be allowed to create users and to set global variables; on MySQL also to install a plugin. "
-     "Its password is asked for, or taken from --target-password-file or HOLDFAST_TARGET_PASSWORD.\n"
-     "\n"
-     "HOST is the master as the nodes reach it. "
-     "The cluster's account can be used from the networks of the nodes, or from the host given with --via.\n",
-     "holdfast source protect db1 --target-user root\n"
-     "holdfast source protect db1:3306 --target-user root --dry-run\n"
-     "holdfast source protect db1 --target-user root --give-up-after 60s\n",
-     "", 1, 1, cmd_source_protect},
-    {"source release", "[HOST[:P]] [--target-user USER]",
-     "end the protection: commits no longer wait, and the cluster stops following",
-     "Switches semi-sync off on the source, and then stops following it.\n"
-     "\n"
-     "Without HOST and --target-user, the cluster's own account switches semi-sync off. "
-     "On MariaDB it has the privilege; on MySQL only if you granted it SYSTEM_VARIABLES_ADMIN. "
-     "With HOST or --target-user, this command logs in to the source itself, with the account of --target-user. "
-     "HOST is the source as this machine reaches it; the default is the address that the cluster uses.\n",
-     "holdfast source release\nholdfast source release --target-user root\nholdfast source release db1 --target-user root\n",
-     "", 0, 1, cmd_source_release},
-    {"source stop", "[--yes]", "stop following the source; commits there may wait",
+    {"source start", TASK_PROTECT, NULL, "", "start following the source", "",
+     "holdfast source start\n", "", 0, 0, cmd_source_start},
+    {"source stop", TASK_PROTECT, NULL, "[--yes]",
+     "stop following the source; commits there may wait",
      "If semi-sync is on there, commits wait until the source is followed again, or until the semi-sync timeout. "
      "So the command asks first. To stop without making commits wait: holdfast source release.\n",
      "holdfast source stop\n", "", 0, 0, cmd_source_stop},
-    {"source reset", "--keep-old DIR [--force]",
+    {"source reset", TASK_PROTECT, NULL, "--keep-old DIR [--force]",
      "forget the history of the source, and move the binlog files away",
      "For a source whose history differs for good from the one held here: it was reset, or it lost transactions. "
      "Each node moves all its binlog files to binlog/old/DIR in its data directory, and the cluster forgets their GTIDs. "
@@ -100,70 +105,79 @@ const struct command COMMANDS_TABLE[] = {
      "While a replica still needs a file, the command is refused; --force overrides that.\n",
      "holdfast source stop\nholdfast source reset --keep-old 2026-11-before-reset\nholdfast source start\n",
      "", 0, 0, cmd_source_reset},
-    {"source switch", "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
-     "make a replica the master, and the master a replica",
+    {"source switch", TASK_CHANGE, "switchover: a replica and the source swap",
+     "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
+     "switchover: make a replica the source, and the source a replica",
      "For a planned change. The command first checks both servers, and changes nothing if something is in the way. "
-     "Then it makes the master read-only, waits until HOST has everything, protects HOST and makes it writable. "
+     "Then it makes the source read-only, waits until HOST has everything, protects HOST and makes it writable. "
      "Clients cannot write for a fraction of a second. Replicas below the nodes go on by themselves.\n"
      "\n"
      "Until HOST is about to take writes, a failure or Ctrl-C undoes the change.\n",
      "holdfast source switch db2 --target-user ops --dry-run\nholdfast source switch db2 --target-user ops\n",
-     "", 0, 16, cmd_source_handover},
-    {"source promote", "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
-     "make a replica the master, after the master was lost",
-     "A majority of the nodes first agrees where the old master's binlog ends. From then on no node acknowledges it. "
+     "", 0, 16, cmd_source_switch},
+    {"source promote", TASK_CHANGE, "failover: a replica replaces a lost source",
+     "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
+     "failover: make a replica the source, after the source was lost",
+     "A majority of the nodes first agrees where the old source's binlog ends. From then on no node acknowledges it. "
      "HOST gets what it lacks from a node, is protected, and becomes writable.\n"
      "\n"
      "--best compares the servers that are named, or else those of holdfast source prepare.\n"
      "\n"
-     "Do not start the old master before holdfast source rewind.\n",
+     "Do not start the old source before holdfast source rewind.\n",
      "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
-     "", 0, 16, cmd_source_handover},
-    {"source rewind", "--data-dir DIR [--server-config FILE] [--dry-run]",
-     "cut what was never acknowledged from the binlog of a crashed master",
-     "Run it on the machine of the old master, as root or as the server's user, after holdfast source promote and before the server is started again. "
+     "", 0, 16, cmd_source_promote},
+    {"source prepare", TASK_CHANGE, "name candidates; --auto for automatic failover",
+     "[HOST[:P]...] [--auto] [--dry-run]",
+     "check the replicas that may become the source, and remember them",
+     "Installs the semi-sync plugin where it is missing. The servers and the present source replace the setting candidates, from which --best chooses. Without HOST the command only checks the present candidates.\n"
+     "\n"
+     "--auto also sets failover=auto: the cluster promotes the best one when a majority of the nodes gets no answer from the source. "
+     "For that each node needs an account in its section [failover] (man holdfast.conf). "
+     "From then on all servers start read-only, and the leader makes the source writable after a restart.\n",
+     "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n",
+     "", 0, 15, cmd_source_prepare},
+    {"source drill", TASK_CHANGE, "rehearse an automatic failover", "[--dry-run] [--yes]",
+     "rehearse an automatic failover",
+     "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the source, and runs the hook of [failover]. "
+     "The old source is not killed: it hands over as in holdfast source switch.\n",
+     "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill},
+    {"source changes", TASK_CHANGE, "list source changes; finish an interrupted one", "",
+     "list the switchovers and failovers",
+     "For each change: how far it came, where the old source's binlog ends, and which transactions a rewind has cut.\n",
+     "holdfast source changes\n", "", 0, 0, cmd_source_changes},
+    {"source resume", TASK_CHANGE, NULL, "",
+     "finish or undo a source change whose command has died",
+     "A switchover is undone if the new source cannot have taken writes yet. Every other change is finished. "
+     "A leader that has a [failover] account does this by itself after six seconds.\n",
+     "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume},
+    {"source rewind", TASK_BRING_BACK, "cut a crashed source's unacknowledged tail",
+     "--data-dir DIR [--server-config FILE] [--dry-run]",
+     "cut what was never acknowledged from the binlog of a crashed source",
+     "Run it on the machine of the old source, as root or as the server's user, after holdfast source promote and before the server is started again. "
      "At its next start the server rolls the cut transactions back, so it does not have to be rebuilt. "
      "They are listed, and saved beside the binlog.\n"
      "\n"
      "The command refuses if one of them may have been committed, or would not be rolled back.\n",
      "holdfast -h node1,node2 -u admin -p source rewind --data-dir /var/lib/mysql\n", "", 0, 0,
      cmd_source_rewind},
-    {"source rejoin", "HOST[:P] [REPLICA[:P]...] [--dry-run]",
-     "make an old master, or one of its replicas, a replica of a node",
+    {"source rejoin", TASK_BRING_BACK, "make an old source a replica of a node",
+     "HOST[:P] [REPLICA[:P]...] [--dry-run]",
+     "make an old source, or one of its replicas, a replica of a node",
      "HOST is refused if it has transactions that the cluster lacks. Otherwise it becomes read-only, gets an account on the nodes, and catches up.\n"
      "\n"
-     "After a rewind, the tables that the cut transactions touched are read completely on HOST and on the master, and compared. "
+     "After a rewind, the tables that the cut transactions touched are read completely on HOST and on the source, and compared. "
      "Then HOST is opened to clients.\n"
      "\n"
      "Each REPLICA was connected to HOST directly; the default is the servers of holdfast source prepare. "
      "If one of them has read a transaction that was cut, its replication is stopped.\n",
      "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin},
-    {"source prepare", "[HOST[:P]...] [--auto] [--dry-run]",
-     "check the replicas that may become the master, and remember them",
-     "Installs the semi-sync plugin where it is missing. The servers and the present master replace the setting candidates, from which --best chooses. Without HOST the command only checks the present candidates.\n"
-     "\n"
-     "--auto also sets failover=auto: the cluster promotes the best one when a majority of the nodes gets no answer from the master. "
-     "For that each node needs an account in its section [failover] (man holdfast.conf). "
-     "From then on all servers start read-only, and the leader makes the master writable after a restart.\n",
-     "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n",
-     "", 0, 15, cmd_source_prepare},
-    {"source drill", "[--dry-run] [--yes]", "rehearse an automatic failover",
-     "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the master, and runs the [failover] command. "
-     "The old master is not killed: it hands over as in holdfast source switch.\n",
-     "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill},
-    {"source changes", "", "list the changes of the master",
-     "For each change: how far it came, where the old master's binlog ends, and which transactions a rewind has cut.\n",
-     "holdfast source changes\n", "", 0, 0, cmd_source_changes},
-    {"source resume", "", "finish or undo a change of the master whose command has died",
-     "A switch is undone if the new master cannot have taken writes yet. Every other change is finished. "
-     "A leader that has a [failover] account does this by itself after six seconds.\n",
-     "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume},
-    {"compensate", "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
+    {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
+     "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",
      "Shows which transactions the server lacks, and which ones the cluster does not hold. "
      "Then the server replicates from a member of the cluster, with the replication account that it already uses: only host and port change. "
      "When the server lacks nothing, its replication is stopped, and both sides are compared again. "
-     "The server does not become the source; the commands for that are printed.\n"
+     "The server does not become the source; the commands for that are printed. holdfast source promote does all of this in one step.\n"
      "\n"
      "If the server has transactions of its own, every replica runs them once it is the source. "
      "The command warns of them, and asks before it continues.\n"
@@ -180,13 +194,14 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast -h node1 -u admin -p compensate db2 --target-user ops --dry-run\n"
      "holdfast compensate db2:3306 --via node1:3307 --target-user ops --target-password-file /root/ops-password\n",
      "", 1, 16, cmd_compensate},
-    {"member list", "", "list the members of the cluster",
+    {"member list", TASK_MEMBERS, "list and change the members", "",
+     "list the members of the cluster",
      "Nodes that were added and have not joined yet are listed, too. "
      "GOAL is the role that a member will get. "
      "NOTE says what is wrong, or what the member waits for.\n",
-     "holdfast member list\n", "", 0, 0, cmd_list},
-    {"member add", "ID ADDR [--standby] [--wait SECONDS | --no-wait] [--dry-run]",
-     "add a member to the cluster",
+     "holdfast member list\n", "", 0, 0, cmd_member_list},
+    {"member add", TASK_MEMBERS, NULL,
+     "ID ADDR [--standby] [--wait SECONDS | --no-wait] [--dry-run]", "add a member to the cluster",
      "ID is a number that no member has or had. "
      "ADDR is the address at which the other members reach the node ([raft] listen there). "
      "Start holdfastd on the new node, before or after this command, with an empty data directory and join = (addresses of some members) in its configuration. "
@@ -195,32 +210,37 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "To give up a node that never joined: holdfast member remove ID.\n",
      "holdfast member add 4 10.0.0.4:4307\nholdfast member add 5 10.0.0.5:4307 --standby --no-wait\n",
-     "", 2, 2, cmd_member_change},
-    {"member replace", "ID [ADDR] [--wait SECONDS | --no-wait] [--dry-run]",
+     "", 2, 2, cmd_member_add},
+    {"member replace", TASK_MEMBERS, NULL, "ID [ADDR] [--wait SECONDS | --no-wait] [--dry-run]",
      "replace the data directory of a member, or its machine",
      "For a member whose data directory is lost, damaged or an old image. "
      "The cluster refuses the old data directory from then on; a node that still runs with it stops. "
      "Start holdfastd with an empty one, as for member add. The ID stays the same. "
      "ADDR is needed only if the address changes.\n",
      "holdfast member replace 2 10.0.0.2:4307\nholdfast member replace 2 --dry-run\n", "", 1, 2,
-     cmd_member_change},
-    {"member remove", "ID [--wait SECONDS | --no-wait] [--dry-run]", "remove a member for good",
+     cmd_member_replace},
+    {"member remove", TASK_MEMBERS, NULL, "ID [--wait SECONDS | --no-wait] [--dry-run]",
+     "remove a member for good",
      "The node stops, and logs the reason. Its ID can never be used again. "
      "If it leads, another voter takes over first. "
      "The last voter cannot be removed, nor a voter without which no majority is reachable.\n",
-     "holdfast member remove 5\n", "", 1, 1, cmd_member_change},
-    {"member promote", "ID [--wait SECONDS | --no-wait] [--dry-run]", "make a standby a voter",
+     "holdfast member remove 5\n", "", 1, 1, cmd_member_remove},
+    {"member promote", TASK_MEMBERS, "change which nodes vote, and which one leads",
+     "ID [--wait SECONDS | --no-wait] [--dry-run]", "make a standby a voter",
      "The standby becomes a voter as soon as it has caught up.\n", "holdfast member promote 4\n",
-     "", 1, 1, cmd_member_change},
-    {"member demote", "ID [--wait SECONDS | --no-wait] [--dry-run]", "make a voter a standby",
+     "", 1, 1, cmd_member_promote},
+    {"member demote", TASK_MEMBERS, NULL, "ID [--wait SECONDS | --no-wait] [--dry-run]",
+     "make a voter a standby",
      "A standby has all data and serves replicas, but does not count for the majority. "
      "If the member leads, another voter takes over first.\n",
-     "holdfast member demote 4\n", "", 1, 1, cmd_member_change},
-    {"member lead", "[ID]", "make another node the leader; the source stays the same",
-     "Moves the leadership of the cluster to the given voter, or to the best one, and waits until it leads. "
+     "holdfast member demote 4\n", "", 1, 1, cmd_member_demote},
+    {"member lead", TASK_MEMBERS, NULL, "[ID]",
+     "make another node the leader; the source stays the same",
+     "Transfers the leadership of the cluster to the given voter, or to the best one, and waits until it leads. "
      "Commits on the source wait for that moment.\n",
      "holdfast member lead\nholdfast member lead 2\n", "", 0, 1, cmd_member_lead},
-    {"recover", "--data-dir DIR --force-new-cluster [--yes]",
+    {"recover", TASK_MEMBERS, "start anew from one node, without a majority",
+     "--data-dir DIR --force-new-cluster [--yes]",
      "make one node a new cluster, after a majority was lost for good",
      "Only for the case that a majority of the voters will never come back: acknowledged transactions may be lost. "
      "Run it on the machine of a remaining node, as root or as the user of holdfastd, while holdfastd is stopped. "
@@ -231,22 +251,25 @@ const struct command COMMANDS_TABLE[] = {
      "Old members are refused if they come back. "
      "If several nodes remain, choose the one whose log ends last.\n",
      "holdfast recover --data-dir /var/lib/holdfast --force-new-cluster\n", "", 0, 0, cmd_recover},
-    {"debug", "FILE", "print a file of a data directory as text",
+    {"debug", TASK_OTHER, "print a file of a data directory as text", "FILE",
+     "print a file of a data directory as text",
      "FILE is a segment of the log (raft/wal-...), the replicated state (raft/snapshot), the checkpoint or the list of binlog files "
      "(binlog/checkpoint, binlog/files.N), or an index (index/ERA/NAME.idx). "
      "The file is only read, so the node may run. Passwords are not printed.\n"
      "\n"
      "Binlog files are read with mysqlbinlog or mariadb-binlog.\n",
      "holdfast debug /var/lib/holdfast/raft/snapshot\n", "", 1, 1, cmd_debug},
-    {"replica list", "", "list the replicas of all nodes, and how far behind they are",
+    {"replica list", TASK_WATCH, "the replicas of all nodes, and their lag", "",
+     "list the replicas of all nodes, and their lag",
      "Replicas that disconnected within the last hour are listed as gone, unless they read from another node now.\n",
      "holdfast replica list\nholdfast -h node1 -u monitor -p replica list --format json\n", "", 0,
      0, cmd_replica_list},
-    {"log list", "", "list the binlog files of all eras",
+    {"log list", TASK_BINLOG, "list, read, purge and verify binlog files", "",
+     "list the binlog files of all eras",
      "The oldest file comes first. "
      "For each file: its era (a number that grows with each source that was followed), its size, whether it is still being written, the source it came from, and the GTIDs in it.\n",
-     "holdfast log list\n", "", 0, 0, cmd_list},
-    {"log events", "[[ERA/]FILE] [--from POS] [--since TIME] [--limit N]",
+     "holdfast log list\n", "", 0, 0, cmd_log_list},
+    {"log events", TASK_BINLOG, NULL, "[[ERA/]FILE] [--from POS] [--since TIME] [--limit N]",
      "list the events of a binlog file",
      "FILE is the newest file of that name, or the one of ERA (see holdfast log list). "
      "Without FILE it is the oldest file of the newest era; with --since, the file that was written at that time, followed by the later ones.\n"
@@ -257,7 +280,7 @@ const struct command COMMANDS_TABLE[] = {
      "TIME is 2026-11-21, 2026-11-21T14:03 or 2026-11-21T14:03:07 (UTC), or an age: 90m, 36h, 7d.\n",
      "holdfast log events mysql-bin.000042\nholdfast log events mysql-bin.000042 --from 4711 --limit 20\nholdfast log events 1/mysql-bin.000007\nholdfast log events --since 2026-11-21T14:03\n",
      "", 0, 1, cmd_log_events},
-    {"log purge", "--to [ERA/]FILE | --before TIME [--force] [--dry-run]",
+    {"log purge", TASK_BINLOG, NULL, "--to [ERA/]FILE | --before TIME [--force] [--dry-run]",
      "remove the oldest binlog files, on all nodes",
      "Removes the files before FILE (the newest of that name, or the one of ERA), or those whose last event is older than TIME: 2026-11-21, 2026-11-21T03:12:07 (UTC), or an age: 90m, 36h, 7d. "
      "The newest file always stays.\n"
@@ -268,10 +291,11 @@ const struct command COMMANDS_TABLE[] = {
      "A warning names the file and the reason. "
      "--force purges anyway: a replica that needs such a file must be set up again.\n"
      "\n"
-     "To purge files automatically, set binlog_expire_logs_seconds or max_binlog_total_size (holdfast setting list).\n",
+     "For automatic retention, set binlog_expire_logs_seconds or max_binlog_total_size (holdfast setting list).\n",
      "holdfast log purge --before 7d --dry-run\nholdfast log purge --to mysql-bin.000042\nholdfast log purge --to 2/mysql-bin.000007\n",
      "", 0, 0, cmd_log_purge},
-    {"log verify", "[--rate MIB] [--rebuild]", "check the binlog files of this node for damage",
+    {"log verify", TASK_BINLOG, NULL, "[--rate MIB] [--rebuild]",
+     "check the binlog files of this node for damage",
      "Checks the files of all eras: the checksum of each event, the hashes that were stored when the file was written, and its index. "
      "On a terminal it shows the progress. "
      "The command allows a slow disk enough time for each file; --timeout adds to that.\n"
@@ -280,39 +304,42 @@ const struct command COMMANDS_TABLE[] = {
      "A damaged file is served only up to the damage: replace the member (holdfast member replace).\n",
      "holdfast log verify\nholdfast --timeout 600 log verify --rate 50 --rebuild\n", "", 0, 0,
      cmd_log_verify},
-    {"gtid show", "", "show the GTIDs that the cluster holds", "", "holdfast gtid show\n", "", 0, 0,
-     cmd_gtid_show},
-    {"gtid missing", "SET", "compare a GTID set with that of the cluster",
+    {"gtid show", TASK_BINLOG, "the GTIDs that the cluster holds", "",
+     "show the GTIDs that the cluster holds", "", "holdfast gtid show\n", "", 0, 0, cmd_gtid_show},
+    {"gtid missing", TASK_BINLOG, NULL, "SET", "compare a GTID set with that of the cluster",
      "Shows what the cluster lacks of SET, and what it holds beyond SET. "
      "SET is @@gtid_executed of a MySQL server, or @@gtid_binlog_state of a MariaDB server.\n"
      "\n"
      "A server that lacks transactions can get them from a node (holdfast compensate). "
-     "A server that has transactions which the cluster lacks can still become the master, but the nodes may refuse it as a replica; holdfast source check HOST says whether they do.\n",
+     "A server that has transactions which the cluster lacks can still become the source, but the nodes may refuse it as a replica; holdfast source check HOST says whether they do.\n",
      "holdfast gtid missing 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120\nholdfast gtid missing 0-1-4711\n",
      "", 1, 1, cmd_gtid_missing},
-    {"gtid wait", "SET [--timeout SECONDS]", "wait until the cluster holds a GTID set",
+    {"gtid wait", TASK_BINLOG, NULL, "SET [--timeout SECONDS]",
+     "wait until the cluster holds a GTID set",
      "Exit status: 0 if it does, 1 if the time is over (--timeout, 10 seconds by default).\n",
      "holdfast gtid wait 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120 --timeout 60\n", "", 1, 1,
      cmd_gtid_wait},
-    {"setting list", "", "list the settings of the cluster, with their valid values and meaning",
-     "", "holdfast setting list\n", "", 0, 0, cmd_list},
-    {"setting set", "NAME=VALUE", "change a setting of the cluster",
+    {"setting list", TASK_OTHER, "settings of the cluster", "",
+     "list the settings of the cluster, with their valid values and meaning", "",
+     "holdfast setting list\n", "", 0, 0, cmd_setting_list},
+    {"setting set", TASK_OTHER, NULL, "NAME=VALUE", "change a setting of the cluster",
      "The change takes effect on all nodes at once, and survives restarts. "
      "DEFAULT restores the default value. Sizes may end in K, M or G.\n",
      "holdfast setting set max_connections=500\nholdfast setting set replica_queue_all=64M\n"
      "holdfast setting set max_connections=DEFAULT\n",
      SETTINGS(OFFER_SETTING), 1, 1, cmd_setting_set},
-    {"alarm list", "", "list alarms",
+    {"alarm list", TASK_WATCH, "list and acknowledge alarms", "", "list alarms",
      "For example loss windows: commits on the source returned without the cluster's ACK. "
      "For each alarm: when it began and ended, whom it concerns, and which transactions. "
      "The cluster keeps the newest 64.\n",
-     "holdfast alarm list\n", "", 0, 0, cmd_list},
-    {"alarm ack", "ID", "acknowledge an alarm (hides it from status)",
+     "holdfast alarm list\n", "", 0, 0, cmd_alarm_list},
+    {"alarm ack", TASK_WATCH, NULL, "ID", "acknowledge an alarm (hides it from status)",
      "An alarm that has not ended is shown until it ends, and must then be acknowledged again.\n",
      "holdfast alarm ack 3\n", "", 1, 1, cmd_alarm_ack},
-    {"user list", "", "list the accounts and their roles", "", "holdfast user list\n", "", 0, 0,
-     cmd_list},
-    {"user add", "NAME[@HOST] [--role ROLE,...] [--auth PLUGIN]", "create an account",
+    {"user list", TASK_OTHER, "accounts on the nodes", "", "list the accounts and their roles", "",
+     "holdfast user list\n", "", 0, 0, cmd_user_list},
+    {"user add", TASK_OTHER, NULL, "NAME[@HOST] [--role ROLE,...] [--auth PLUGIN]",
+     "create an account",
      "The password is asked for twice on a terminal; otherwise it is read from standard input.\n"
      "\n"
      "HOST is where the clients connect from: an address, a pattern like 10.1.%, a network like 10.1.0.0/16, or localhost. "
@@ -328,20 +355,23 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast user add repl\nholdfast user add ops@localhost --role admin\nholdfast user add repl@10.1.% --auth mysql_native_password\n"
      "holdfast user add probe --role monitor < /root/probe-password\n",
      "", 1, 1, cmd_user_add},
-    {"user passwd", "NAME[@HOST]", "change the password of an account",
+    {"user passwd", TASK_OTHER, NULL, "NAME[@HOST]", "change the password of an account",
      "The password is asked for twice on a terminal; otherwise it is read from standard input.\n",
      "holdfast user passwd repl\n", "", 1, 1, cmd_user_passwd},
-    {"user drop", "NAME[@HOST]", "remove an account", "Its connections are closed.\n",
-     "holdfast user drop repl\nholdfast user drop ops@localhost\n", "", 1, 1, cmd_user_drop},
-    {"sql", "STATEMENT|-", "run an SQL statement",
+    {"user drop", TASK_OTHER, NULL, "NAME[@HOST]", "remove an account",
+     "Its connections are closed.\n", "holdfast user drop repl\nholdfast user drop ops@localhost\n",
+     "", 1, 1, cmd_user_drop},
+    {"sql", TASK_OTHER, "run an SQL statement on a node", "STATEMENT|-", "run an SQL statement",
      "Several words are joined by blanks. '-' reads the statement from standard input. "
      "A statement that ends with \\G prints each column on a line of its own. holdfast sql HELP lists the statements.\n",
      "holdfast sql 'SHOW REPLICA STATUS\\G'\nholdfast --format json sql 'SHOW BINARY LOGS'\n"
      "holdfast sql - < statement.sql\n",
      "", 1, CLI_WORDS_MAX, cmd_sql},
-    {"help", "[COMMAND]", "show help for all commands, or for one", "",
-     "holdfast help source set\n", "", 0, 2, cmd_help},
-    {"completion", "bash|zsh", "print a script with which the shell completes commands",
+    {"help", TASK_OTHER, "help for a command, or for \"options\"", "[COMMAND|options]",
+     "show help for all commands, for one, or for the options of all", "",
+     "holdfast help source set\nholdfast help options\n", "options", 0, 2, cmd_help},
+    {"completion", TASK_OTHER, "print a script for bash or zsh", "bash|zsh",
+     "print a script with which the shell completes commands",
      "make install puts both scripts where the shells look for them.\n",
      "source <(holdfast completion bash)\nholdfast completion zsh > ~/.zfunc/_holdfast\n",
      "bash zsh", 1, 1, cmd_completion},

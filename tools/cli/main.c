@@ -4,8 +4,9 @@
  * with 0.
  *
  * Failure modes: the command line is wrong, no node can be reached, or the node refuses. Each has
- * an exit status of its own (enum outcome). The reason goes to standard error. */
-#include "tools/cli/cli.h"
+ * an exit status of its own (enum outcome). The reason goes to standard error, and with
+ * --format=json also to standard output, as an object. */
+#include "tools/cli/commands.h"
 
 #include "build.h"
 
@@ -39,7 +40,7 @@ static int main_find_password(struct cli *cli)
  * gets another exit status there. */
 static int main_wrong_usage(const struct cli *cli, int rv)
 {
-    return rv == OUTCOME_USAGE && cli->check ? OUTCOME_UNREACHABLE : rv;
+    return rv == OUTCOME_USAGE && cli->options.status.check ? CHECK_IS_UNKNOWN : rv;
 }
 
 static int main_run_command(struct cli *cli)
@@ -67,6 +68,12 @@ int main(int argc, char **argv)
     buf_init(&cli.out, OUT_MAX);
     int rv = main_wrong_usage(&cli, args_parse(&cli, argc, argv));
     rv = rv ? rv : main_run_command(&cli);
+    if (rv && cli.json && !cli.keep_output && !cli.options.status.check) {
+        buf_reset(&cli.out);
+        struct json j = json_begin(&cli.out, '{');
+        cli_put_failure(&j, rv);
+        json_end(&j, '}');
+    }
     if (cli.out.len || cli.out.err) {
         if (out_write(STDOUT_FILENO, &cli.out, &em) && !rv) {
             rv = report_error("%s", em.text);

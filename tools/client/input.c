@@ -1,8 +1,6 @@
 /* input.c: reads files, numbers, and answers to questions. */
 #include "tools/client/input.h"
 
-#include "protocol/base/err.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
@@ -28,18 +26,32 @@ int input_read_all(int fd, struct buf *text)
     return 0;
 }
 
-int input_read_file(const char *option, const char *path, const char *purpose, struct buf *text)
+int input_read_path(const char *path, struct buf *text)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    int rv = fd < 0 ? E_IO : input_read_all(fd, text), failed = errno;
-    if (fd >= 0) {
-        close(fd);
+    if (fd < 0) {
+        return E_IO;
     }
+    int rv = input_read_all(fd, text), failed = errno;
+    close(fd);
+    errno = failed;
+    return rv;
+}
+
+int input_load(const char *option, const char *path, const char *purpose, struct buf *text,
+               struct errmsg *em)
+{
+    int rv = input_read_path(path, text);
     if (rv == E_TOOBIG) {
-        return report_usage("--%s: %s is too large%s", option, path, purpose);
+        return err_set(em, rv, "--%s: %s is too large%s", option, path, purpose);
     }
-    return rv ? report_usage("--%s: cannot read %s: %s", option, path, strerror(failed))
-              : OUTCOME_OK;
+    return rv ? err_set(em, rv, "--%s: cannot read %s: %s", option, path, strerror(errno)) : 0;
+}
+
+int input_read_file(const char *option, const char *path, const char *purpose, struct buf *text)
+{
+    struct errmsg em;
+    return input_load(option, path, purpose, text, &em) ? report_usage("%s", em.text) : OUTCOME_OK;
 }
 
 int input_read_number(const char *text, unsigned long max, unsigned long *number)

@@ -3,6 +3,7 @@
 #define HOLDFAST_TOOLS_CLIENT_INPUT_H
 
 #include "protocol/base/buf.h"
+#include "protocol/base/err.h"
 #include "tools/client/report.h"
 
 #include <stdbool.h>
@@ -13,8 +14,12 @@ enum { READ_AT_ONCE = 4096 };
 
 /* Appends everything that can be read. Returns 0, E_TOOBIG, or E_IO with errno. */
 int input_read_all(int fd, struct buf *text);
-/* Reads the file that an option names. Returns OUTCOME_OK, or reports OUTCOME_USAGE. `purpose` is
- * appended to the error "FILE is too large", for example " to be a key". */
+int input_read_path(const char *path, struct buf *text); /* the same for a file */
+/* Reads the file that an option names. `purpose` is appended to the error "FILE is too large", for
+ * example " to be a key". */
+int input_load(const char *option, const char *path, const char *purpose, struct buf *text,
+               struct errmsg *em);
+/* Like input_load. Returns OUTCOME_OK, or reports OUTCOME_USAGE. */
 int input_read_file(const char *option, const char *path, const char *purpose, struct buf *text);
 
 /* Reads a number from 1 to `max`. Returns 0 or E_INVALID. */

@@ -59,10 +59,12 @@ static int node_connect_first(struct node *node, const char *ca)
     return OUTCOME_UNREACHABLE;
 }
 
-static int node_open(struct node *node)
+int node_open(struct node *node)
 {
+    struct errmsg em;
     LOCAL_BUF(ca, CA_MAX);
     node->error_number = 0;
+    node->unanswered = false;
     node->error[0] = 0;
     if (node->conn) {
         return OUTCOME_OK;
@@ -70,8 +72,11 @@ static int node_open(struct node *node)
     if (!node->tls.ca) {
         return node_connect_first(node, NULL);
     }
-    int rv = input_read_file("ssl-ca", node->tls.ca, " to be a certificate", &ca);
-    return rv ? rv : node_connect_first(node, buf_cstr(&ca));
+    if (input_load("ssl-ca", node->tls.ca, " to be a certificate", &ca, &em)) {
+        snprintf(node->error, sizeof node->error, "%s", em.text);
+        return OUTCOME_USAGE;
+    }
+    return node_connect_first(node, buf_cstr(&ca));
 }
 
 int node_connect(struct node *node)
@@ -107,6 +112,7 @@ int node_try(struct node *node, const char *sql, struct result *result)
         return OUTCOME_FAILED;
     }
     node_close(node);
+    node->unanswered = true;
     env_addr_format(&node->conn_addr, name, sizeof name);
     snprintf(node->error, sizeof node->error,
              "%s: %s\nIt is unknown whether the node did what was asked.", name, em.text);
@@ -115,7 +121,7 @@ int node_try(struct node *node, const char *sql, struct result *result)
 
 int node_report(const struct node *node, int outcome)
 {
-    if (outcome && node->error[0]) { /* input_read_file reports by itself */
+    if (outcome) {
         report_numbered(outcome, node->error_number, "%s", node->error);
     }
     return outcome;

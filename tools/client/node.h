@@ -40,19 +40,21 @@ struct node {
     /* Why the last call failed. error_number: the node's answer to the statement; 0: the statement
      * got no answer, or the login failed. */
     unsigned error_number;
+    bool unanswered; /* the statement was sent, but the connection was lost: it may have run */
     char error[8192];
 };
 
 /* Runs a statement, and prints nothing. After a failure the result is empty.
  * - OUTCOME_FAILED: the node has refused the statement (error_number is set) or the login.
- * - OUTCOME_UNREACHABLE: it is unknown whether the statement has run. */
+ * - OUTCOME_UNREACHABLE: there is no connection, or it was lost (`unanswered` is set). */
 int node_try(struct node *node, const char *sql, struct result *result);
 /* Reports the failure of the last call, unless `outcome` is OUTCOME_OK. Returns `outcome`. */
 int node_report(const struct node *node, int outcome);
 /* node_try and node_report in one */
 int node_query(struct node *node, const char *sql, struct result *result);
 
-/* Connects now, unless there is a connection. Reports a failure. */
+/* Both connect now, unless there is a connection. Only node_connect reports a failure. */
+int node_open(struct node *node);
 int node_connect(struct node *node);
 void node_close(struct node *node);
 

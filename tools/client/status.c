@@ -32,17 +32,6 @@ const char *status_value(const struct result *status, enum status_variable varia
     return rows_find(status, "", STATUS_NAMES[variable]);
 }
 
-const char *status_get(const struct result *status, const char *name)
-{
-    return rows_find(status, "Holdfast_", name);
-}
-
-const char *status_get_text(const struct result *status, const char *name)
-{
-    const char *value = status_get(status, name);
-    return value ? value : "";
-}
-
 static bool status_is_protected(const struct result *status)
 {
     return value_is_yes(status_value(status, STATUS_protected));

@@ -21,9 +21,6 @@ int status_show_verdict(struct node *node, enum status_form form, struct buf *ou
  * it runs another version. A caller that decides something must treat that as an error. */
 const char *status_value(const struct result *status, enum status_variable variable);
 
-const char *status_get(const struct result *status, const char *name);
-const char *status_get_text(const struct result *status, const char *name);
-
 void status_verdict(struct buf *b, const struct result *status); /* the line "protected: ..." */
 
 /* ---- status_source.c ---- */

@@ -1,4 +1,4 @@
-/* examine.c: `holdfast source check HOST` examines a server, for example an old master that came
+/* examine.c: `holdfast source check HOST` examines a server, for example an old source that came
  * back. It shows which transactions only this server has, and their events. It says whether the
  * server may rejoin, and prints the statements for that. Nothing is changed.
  *
@@ -8,10 +8,14 @@
  * Failure modes: the server refuses the dump, because the account lacks the privilege or the files
  * are purged. Or MariaDB cannot be told where to begin. Then the events in its last files are
  * listed, and the reason is printed. */
-#include "tools/ops/server.h"
+#include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
+#include "tools/ops/advice.h"
+#include "tools/ops/difference.h"
+#include "tools/ops/replica.h"
+#include "tools/ops/semi_sync.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -32,11 +36,8 @@ enum {
 };
 
 struct listing {
-    struct work *w;
+    struct run *r;
     const struct difference *d;
-    struct json *json; /* NULL: print text */
-    /* output for people; with JSON, a buffer without room that drops everything */
-    struct buf *text;
     unsigned left; /* how many more events may be listed */
     bool errant;   /* the current transaction is errant */
     char file[EVENT_NAME_SIZE];
@@ -48,18 +49,19 @@ struct listing {
 static void examine_list_event(struct listing *l, const char *file, const char *pos,
                                const char *type, const char *info, size_t n)
 {
-    if (l->json) {
-        json_open(l->json, NULL, '{');
-        json_str(l->json, "file", file);
-        json_number(l->json, "pos", pos);
-        json_str(l->json, "type", type);
-        json_text(l->json, "info", info, n);
-        json_close(l->json, '}');
-    } else {
-        buf_printf(l->text, "  %s %10s  %-16s ", file, pos, type);
-        out_plain(l->text, info, n < INFO_MAX ? n : INFO_MAX);
-        buf_str(l->text, "\n");
-    }
+    struct json *j = &l->r->json;
+    LOCAL_BUF(line, RUN_TEXT_MAX);
+    json_open(j, NULL, '{');
+    json_str(j, "file", file);
+    json_number(j, "pos", pos);
+    json_str(j, "type", type);
+    json_text(j, "info", info, n);
+    json_close(j, '}');
+    out_text(&line, "  ", file, "");
+    buf_printf(&line, " %10s  %-16s ", pos, type);
+    out_plain(&line, info, n < INFO_MAX ? n : INFO_MAX);
+    buf_str(&line, "\n");
+    run_print(l->r, &line);
     l->left--;
 }
 
@@ -68,18 +70,18 @@ static void examine_list_event(struct listing *l, const char *file, const char *
  * its last sequence number. So exclude what the cluster holds.) */
 static bool examine_is_errant(const struct listing *l, const struct gtid *gtid)
 {
-    return gtid_set_contains(l->d->errant, gtid) && !gtid_set_contains(l->w->held, gtid);
+    return gtid_set_contains(l->d->errant, gtid) && !gtid_set_contains(l->r->held, gtid);
 }
 
 /* ---- events from a dump ---- */
 
-static int examine_set_variables(const struct target *t, struct conn *conn, const char *state,
+static int examine_set_variables(const struct server *s, struct conn *conn, const char *state,
                                  struct errmsg *em)
 {
     LOCAL_BUF(sql, SET_MAX);
     LOCAL_RESULT(r);
     buf_str(&sql, "SET @master_binlog_checksum = @@GLOBAL.binlog_checksum, ");
-    if (t->flavour == FLAVOUR_MARIADB) {
+    if (s->flavour == FLAVOUR_MARIADB) {
         buf_printf(
             &sql,
             "@mariadb_slave_capability = 4, @slave_gtid_strict_mode = 0, @slave_connect_state = '%s'",
@@ -95,7 +97,7 @@ static int examine_ask_checksum(struct listing *l, struct conn *conn, struct err
     LOCAL_RESULT(r);
     int rv = conn_query(conn, "SELECT @@GLOBAL.binlog_checksum", &r, em);
     const char *value = rv ? NULL : result_value(&r, 0, 0, NULL);
-    event_format_init(&l->format, l->d->t->flavour,
+    event_format_init(&l->format, l->d->server->flavour,
                       value && strcasecmp(value, "CRC32") == 0 ? CHECKSUM_CRC32 : CHECKSUM_NONE);
     return rv;
 }
@@ -107,13 +109,14 @@ static int examine_find_start(const struct listing *l, struct gtid_set *state, s
 {
     struct gtid pair, newest, last;
     size_t at = 0;
-    while (gtid_set_next(l->d->t->has, &at, &pair, NULL)) {
-        if (gtid_set_newest(l->d->t->has, pair.domain, &newest) && gtid_equal(&newest, &pair)) {
+    while (gtid_set_next(l->d->server->has, &at, &pair, NULL)) {
+        if (gtid_set_newest(l->d->server->has, pair.domain, &newest) &&
+            gtid_equal(&newest, &pair)) {
             gtid_set_add(state, &newest);
         }
     }
     for (at = 0; gtid_set_next(l->d->errant, &at, &pair, NULL);) {
-        if (!gtid_set_last(l->w->held, pair.domain, pair.server, &last) ||
+        if (!gtid_set_last(l->r->held, pair.domain, pair.server, &last) ||
             !gtid_set_newest(state, pair.domain, &newest)) {
             return err_set(em, E_UNSUPPORTED,
                            "the cluster has nothing of server %" PRIu32 " in domain %" PRIu32,
@@ -133,19 +136,19 @@ static int examine_find_start(const struct listing *l, struct gtid_set *state, s
 
 static int examine_ask_dump(struct listing *l, struct conn *conn, struct errmsg *em)
 {
-    bool mariadb = l->d->t->flavour == FLAVOUR_MARIADB;
-    LOCAL_GTIDS(without) = gtid_set_new(l->d->t->flavour);
+    bool mariadb = l->d->server->flavour == FLAVOUR_MARIADB;
+    LOCAL_GTIDS(without) = gtid_set_new(l->d->server->flavour);
     LOCAL_BUF(b, SET_MAX);
     int rv;
     if (mariadb) {
         rv = examine_find_start(l, without, em);
         gtid_set_print_position(without, &b);
     } else {
-        rv = gtid_set_union(without, l->d->t->has);
+        rv = gtid_set_union(without, l->d->server->has);
         (void)gtid_set_subtract(without, l->d->errant);
         gtid_set_encode(without, &b);
     }
-    rv = rv ? rv : examine_set_variables(l->d->t, conn, mariadb ? buf_cstr(&b) : "", em);
+    rv = rv ? rv : examine_set_variables(l->d->server, conn, mariadb ? buf_cstr(&b) : "", em);
     rv = rv ? rv
             : conn_dump(conn, !mariadb, SERVER_ID + ((uint32_t)getpid() & 0xffff),
                         mariadb ? NULL : b.data, mariadb ? 0 : b.len, em);
@@ -189,13 +192,19 @@ static int examine_take_event(struct listing *l, const uint8_t *event, size_t n,
     return rv;
 }
 
+/* A connection that has asked for a dump is of no use afterwards, so this is a second one. */
 static int examine_list_by_dump(struct listing *l, struct errmsg *em)
 {
-    struct conn *conn = NULL;
+    LOCAL_SERVER(second);
     const uint8_t *event;
     size_t n;
-    int rv = work_connect(l->w, &conn, em);
-    rv = rv ? rv : examine_ask_checksum(l, conn, em);
+    if (!server_connect(l->r, &second, l->d->server->name)) {
+        (void)err_set(em, E_IO, "%s", l->r->failure.text);
+        run_recover(l->r, NULL);
+        return E_IO;
+    }
+    struct conn *conn = second.conn;
+    int rv = examine_ask_checksum(l, conn, em);
     rv = rv ? rv : examine_ask_dump(l, conn, em);
     while (!rv && l->left) {
         int next = conn_dump_next(conn, &event, &n, em);
@@ -205,18 +214,17 @@ static int examine_list_by_dump(struct listing *l, struct errmsg *em)
         }
         rv = examine_take_event(l, event, n, em);
     }
-    conn_close(conn);
     return rv;
 }
 
 /* ---- events from the last files ---- */
 
 /* Reads the GTID from a row of SHOW BINLOG EVENTS. False: no transaction begins in this row. */
-static bool examine_read_gtid(const struct target *t, const struct result *r, size_t row,
+static bool examine_read_gtid(const struct server *s, const struct result *r, size_t row,
                               struct gtid *gtid)
 {
     const char *type = rows_cell(r, row, "Event_type");
-    const char *before = t->flavour == FLAVOUR_MARIADB ? "GTID " : "'";
+    const char *before = s->flavour == FLAVOUR_MARIADB ? "GTID " : "'";
     const char *at = strstr(rows_cell(r, row, "Info"), before);
     char text[GTID_TEXT_SIZE];
     if (!at || strncasecmp(type, "Gtid", 4) != 0 || strcasecmp(type, "Gtid_list") == 0) {
@@ -224,7 +232,7 @@ static bool examine_read_gtid(const struct target *t, const struct result *r, si
     }
     at += strlen(before);
     snprintf(text, sizeof text, "%.*s", (int)strcspn(at, "' "), at);
-    return gtid_parse(gtid, t->flavour, text, NULL) == 0;
+    return gtid_parse(gtid, s->flavour, text, NULL) == 0;
 }
 
 /* Lists the events in one file that belong to errant transactions. */
@@ -235,15 +243,15 @@ static void examine_list_file(struct listing *l, const char *file)
     LOCAL_BUF(sql, STATEMENTS_MAX);
     struct gtid gtid;
     sql_literal(&sql, "SHOW BINLOG EVENTS IN ", file);
-    if (conn_query(l->d->t->conn, buf_cstr(&sql), &r, &em)) {
-        buf_printf(l->text, "  %s cannot be listed: %s\n", file, em.text);
+    if (conn_query(l->d->server->conn, buf_cstr(&sql), &r, &em)) {
+        run_say(l->r, "  %s cannot be listed: %s", file, em.text);
     }
     l->errant = false;
     for (size_t i = 0; i < r.nrows && l->left; i++) {
         const char *type = rows_cell(&r, i, "Event_type"), *info = rows_cell(&r, i, "Info");
         bool of_file = !strcasecmp(type, "Rotate") || !strcasecmp(type, "Stop");
-        l->errant = examine_read_gtid(l->d->t, &r, i, &gtid) ? examine_is_errant(l, &gtid)
-                                                             : l->errant && !of_file;
+        l->errant = examine_read_gtid(l->d->server, &r, i, &gtid) ? examine_is_errant(l, &gtid)
+                                                                  : l->errant && !of_file;
         if (l->errant) {
             examine_list_event(l, file, rows_cell(&r, i, "Pos"), type, info, strlen(info));
         }
@@ -254,8 +262,8 @@ static void examine_list_last_files(struct listing *l)
 {
     LOCAL_RESULT(logs);
     struct errmsg em;
-    if (conn_query(l->d->t->conn, "SHOW BINARY LOGS", &logs, &em)) {
-        buf_printf(l->text, "  its files cannot be listed: %s\n", em.text);
+    if (conn_query(l->d->server->conn, "SHOW BINARY LOGS", &logs, &em)) {
+        run_say(l->r, "  its files cannot be listed: %s", em.text);
     }
     for (size_t i = logs.nrows > FILES_LISTED ? logs.nrows - FILES_LISTED : 0; i < logs.nrows;
          i++) {
@@ -267,20 +275,20 @@ static void examine_list_last_files(struct listing *l)
 static void examine_list_errant(struct listing *l)
 {
     struct errmsg em = {""};
-    buf_printf(l->text, "\nTheir events:\n");
+    run_say(l->r, "%s", "");
+    run_say(l->r, "Their events:");
     if (examine_list_by_dump(l, &em) && l->left == EVENTS_LISTED) {
-        buf_printf(
-            l->text,
-            "  (they cannot be read one by one: %s; these are the last events in its files:)\n",
-            em.text);
+        run_say(l->r,
+                "  (they cannot be read one by one: %s; these are the last events in its files:)",
+                em.text);
         examine_list_last_files(l);
     }
     if (!l->left) {
-        buf_printf(l->text, "  ... and more\n");
+        run_say(l->r, "  ... and more");
     } else if (l->left == EVENTS_LISTED) {
-        buf_printf(
-            l->text,
-            "  none are available: its files were purged, it does not log them, or the account may not read them (REPLICATION SLAVE)\n");
+        run_say(
+            l->r,
+            "  none are available: its files were purged, it does not log them, or the account may not read them (REPLICATION SLAVE)");
     }
 }
 
@@ -313,148 +321,154 @@ static void examine_put_empty_transactions(const struct gtid_set *errant, struct
     mem_free(all);
 }
 
-static void examine_put_statements(const struct work *w, struct target *t, struct buf *sql)
+/* Appends the statements that make the server a replica. If it has no replication account, the
+ * operator has to fill one in. */
+static void examine_put_rejoin(struct run *r, struct server *s, struct buf *sql)
 {
-    struct env_addr via = w->cli->node.conn_addr;
-    bool known = w->cli->via ? env_addr_parse(w->cli->via, NODE_PORT, &via, NULL) == 0
-                             : !via.is_path;
-    target_rejoin(t, known ? via.host : "a-node", known ? via.port : NODE_PORT, sql);
+    struct env_addr node = r->node->conn_addr;
+    if (r->options.via) {
+        (void)env_addr_parse(r->options.via, NODE_PORT, &node, NULL);
+    } else if (node.is_path) {
+        node = (struct env_addr){.host = "a-node", .port = NODE_PORT};
+    }
+    if (s->semi_sync_on || s->persists) { /* a restart might switch it on again */
+        semi_sync_put_off(s, sql);
+    }
+    replica_put_point(s, &node, s->channels == 1 ? NULL : &(struct replica_account){"...", "..."},
+                      sql);
 }
 
 /* Would the nodes refuse this server as a replica? node/admin/errant.c decides in the same way. A
  * MariaDB replica tells the nodes the position to which it has replicated. Transactions that it
  * logged itself before this position do not count. */
-static bool examine_is_refused(const struct work *w, const struct difference *d)
+static bool examine_is_refused(const struct run *r, const struct difference *d)
 {
-    const struct target *t = d->t;
+    const struct server *s = d->server;
     struct gtid pair, applied;
     size_t at = 0;
-    if (t->flavour == FLAVOUR_MYSQL) {
+    if (s->flavour == FLAVOUR_MYSQL) {
         LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
-        return gtid_set_keep_related(related, w->held) || !gtid_set_is_empty(related);
+        return gtid_set_keep_related(related, r->held) || !gtid_set_is_empty(related);
     }
     while (gtid_set_next(d->errant, &at, &pair, NULL)) {
-        if (!t->applied || !gtid_set_newest(t->applied, pair.domain, &applied) ||
-            !gtid_set_contains(w->held, &applied) || applied.gno < pair.gno) {
+        if (!s->applied || !gtid_set_newest(s->applied, pair.domain, &applied) ||
+            !gtid_set_contains(r->held, &applied) || applied.gno < pair.gno) {
             return true;
         }
     }
     return false;
 }
 
-static void examine_print_empty_transactions(struct buf *b, const struct difference *d,
-                                             struct buf *sql)
+static void examine_say_empty_transactions(struct run *r, const struct difference *d)
 {
-    buf_reset(sql);
-    examine_put_empty_transactions(d->errant, sql);
-    buf_str(
-        b,
-        "Another way: on this server, run SET sql_log_bin = 0 and undo these changes by hand. Then run the following on the source. It creates an empty transaction for each of these GTIDs on all servers:\n");
-    work_print_statements(b, "", sql);
-    buf_str(b, "Then run holdfast source check again.\n");
+    LOCAL_BUF(sql, STATEMENTS_MAX);
+    examine_put_empty_transactions(d->errant, &sql);
+    run_say(r,
+            "Another way: on this server, run SET sql_log_bin = 0 and undo these changes by hand.");
+    run_say(
+        r,
+        "Then run the following on the source. It creates an empty transaction for each of these GTIDs on all servers:");
+    advice_say(r, &sql);
+    run_say(r, "Then run holdfast source check again.");
 }
 
-static void examine_print_verdict(struct buf *b, const struct work *w, const struct difference *d,
-                                  struct buf *sql)
+static void examine_say_refused(const struct run *r)
 {
-    struct target *t = d->t;
-    bool mariadb = t->flavour == FLAVOUR_MARIADB;
-    if (d->n_errant && examine_is_refused(w, d)) {
-        buf_str(
-            b,
-            "\nIt cannot rejoin as it is: it has transactions that no other server has, so the nodes refuse it. Check these transactions. (A commit that returned to a client while the cluster followed this server is among them only if it returned without the cluster's ACK: holdfast alarm list.) Repeat those that you need on the source, and rebuild this server from a backup of another one.\n");
+    run_say(
+        r,
+        "It cannot rejoin as it is: it has transactions that no other server has, so the nodes refuse it.");
+    run_say(
+        r,
+        "Check these transactions. Repeat those that you need on the source, and rebuild this server from a backup of another one.");
+    run_say(
+        r,
+        "(A commit that returned to a client while the cluster followed this server is among them only if it returned without the cluster's ACK: holdfast alarm list.)");
+}
+
+static void examine_say_may_rejoin(const struct run *r, const struct difference *d, struct buf *sql)
+{
+    if (d->n_errant) {
+        run_say(r, "It can rejoin as a replica; the nodes serve it. On it:");
+    } else if (d->n_lacking) {
+        run_say(r, "It can rejoin as a replica: it has nothing that the others lack. On it:");
     } else {
-        buf_printf(b, "\nIt can rejoin as a replica%s. On it:\n",
-                   d->n_errant ? "; the nodes serve it"
-                   : d->n_lacking
-                       ? ": it has nothing that the others lack"
-                       : ", or be followed: it has exactly the transactions of the cluster");
-        examine_put_statements(w, t, sql);
-        work_print_statements(b, "", sql);
-        if (d->n_errant) {
-            buf_printf(
-                b,
-                "The errant transactions were made on this server itself%s. If it became the source, the others would %s.\n",
-                mariadb
-                    ? ". If it was built from a dump, they are the load of that dump, and harmless"
-                    : "",
-                mariadb ? "not get them" : "run them too");
-        }
+        run_say(
+            r,
+            "It can rejoin as a replica, or be followed: it has exactly the transactions of the cluster. On it:");
     }
-    if (!mariadb && d->n_errant && d->n_errant <= EMPTY_MAX) {
-        examine_print_empty_transactions(b, d, sql);
-    }
-    if (!t->read_only) {
-        buf_printf(b, "It is writable. Before clients connect to it: SET GLOBAL read_only = ON\n");
+    advice_say(r, sql);
+    if (d->n_errant && d->server->flavour == FLAVOUR_MARIADB) {
+        run_say(
+            r,
+            "The errant transactions were made on this server itself. If it was built from a dump, they are the load of that dump, and harmless. If it became the source, the others would not get them.");
+    } else if (d->n_errant) {
+        run_say(
+            r,
+            "The errant transactions were made on this server itself. If it became the source, the others would run them too.");
     }
 }
 
-static void examine_print_json(struct listing *l, struct buf *sql)
+static void examine_say_verdict(struct run *r, const struct difference *d)
 {
-    struct json j = json_begin(&l->w->cli->out, '{');
-    bool may_rejoin = !l->d->n_errant || !examine_is_refused(l->w, l->d);
-    work_json_difference(&j, l->w, l->d);
-    json_bool(&j, "may_rejoin", may_rejoin);
-    json_open(&j, "events", '[');
-    l->json = &j;
-    if (l->d->n_errant) {
-        examine_list_errant(l);
-    }
+    LOCAL_BUF(sql, STATEMENTS_MAX);
+    struct server *s = d->server;
+    bool may_rejoin = !d->n_errant || !examine_is_refused(r, d);
+    run_say(r, "%s", "");
     if (may_rejoin) {
-        examine_put_statements(l->w, l->d->t, sql);
+        examine_put_rejoin(r, s, &sql);
+        examine_say_may_rejoin(r, d, &sql);
+    } else {
+        examine_say_refused(r);
     }
-    json_close(&j, ']');
-    work_json_statements(&j, "statements", sql);
-    json_end(&j, '}');
+    if (s->flavour == FLAVOUR_MYSQL && d->n_errant && d->n_errant <= EMPTY_MAX) {
+        examine_say_empty_transactions(r, d);
+    }
+    if (!s->read_only) {
+        run_say(r, "It is writable. Before clients connect to it: SET GLOBAL read_only = ON");
+    }
+    json_bool(&r->json, "may_rejoin", may_rejoin);
+    advice_put_json(r, "rejoin_statements", &sql);
 }
 
 /* Refuses a server on which commits wait for an ACK that nobody sends. These transactions are in
  * its binlog only, and not yet among its GTIDs. If semi-sync were switched off now, their clients
  * would hear that the commits succeeded. */
-static int examine_refuse_waiting(const struct target *t)
+static void examine_refuse_waiting(struct run *r, struct server *s)
 {
-    LOCAL_RESULT(r);
-    unsigned long clients = 0, waiting = 0;
-    int rv = target_ask(t, "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_%'", &r);
-    for (size_t i = 0; !rv && i < r.nrows; i++) {
-        const char *name = result_value(&r, i, 0, NULL), *value = result_value(&r, i, 1, NULL);
-        unsigned long n = value ? strtoul(value, NULL, 10) : 0;
-        clients += name && strstr(name, "_clients") ? n : 0;
-        waiting += name && strstr(name, "_wait_sessions") ? n : 0;
+    struct semi_sync_counters counters = semi_sync_count(r, s);
+    bool one = counters.waiting == 1;
+    if (counters.waiting && !counters.clients) {
+        run_fail(
+            r,
+            "%" PRIu64
+            " commit%s on %s wait%s for an acknowledgement that nobody sends, and no other server has %s.\n"
+            "Do not switch semi-sync off there: the clients would hear that their commits succeeded.\n"
+            "Keep clients away from this server, and end it with SIGKILL.\n"
+            "If holdfast source promote has replaced it, run holdfast source rewind on its machine before it starts. Otherwise start it again, and run this command once more",
+            counters.waiting, one ? "" : "s", s->name, one ? "s" : "", one ? "it" : "them");
     }
-    if (rv || clients || !waiting) {
-        return rv;
-    }
-    return report_error(
-        "%lu commit%s on %s wait%s for an acknowledgement that nobody sends, and no other server has %s. Do not switch semi-sync off there: the clients would hear that their commits succeeded. Keep clients away from this server, and end it with SIGKILL. If holdfast source promote has replaced it, run holdfast source rewind on its machine before it starts. Otherwise start it again, and run this command once more",
-        waiting, waiting == 1 ? "" : "s", t->name, waiting == 1 ? "s" : "",
-        waiting == 1 ? "it" : "them");
 }
 
-int examine_server(struct work *w)
+void examine_server(struct run *r, char *address)
 {
-    struct errmsg em;
-    int rv = examine_refuse_waiting(&w->targets[0]);
-    if (rv) {
-        return rv;
+    LOCAL_SERVER(s);
+    server_prepare_login(r, (struct server_list){&address, 1});
+    server_connect(r, &s, address);
+    server_look(r, &s);
+    run_look_at_status(r);
+    server_check_flavour(r, &s);
+    server_find_plugin(r, &s);
+    examine_refuse_waiting(r, &s);
+    if (!difference_check_own_id(r, &s)) {
+        return;
     }
-    if (work_check_own_id(w, &w->targets[0], &em)) {
-        return report_error("%s", em.text);
+    LOCAL_DIFFERENCE(d) = difference_of(r, &s);
+    difference_say(r, &d);
+    difference_put_json(r, &d);
+    json_open(&r->json, "events", '[');
+    if (d.n_errant) {
+        examine_list_errant(&(struct listing){.r = r, .d = &d, .left = EVENTS_LISTED});
     }
-    struct difference d = work_compare(w, &w->targets[0]);
-    LOCAL_BUF(sql, STATEMENTS_MAX);
-    struct buf nowhere = {.max = 0};
-    struct listing l = {
-        .w = w, .d = &d, .text = w->cli->json ? &nowhere : &w->cli->out, .left = EVENTS_LISTED};
-    if (w->cli->json) {
-        examine_print_json(&l, &sql);
-    } else {
-        work_say_difference(&w->cli->out, w, &d);
-        if (d.n_errant) {
-            examine_list_errant(&l);
-        }
-        examine_print_verdict(&w->cli->out, w, &d, &sql);
-    }
-    difference_free(&d);
-    return OUTCOME_OK;
+    json_close(&r->json, ']');
+    examine_say_verdict(r, &d);
 }

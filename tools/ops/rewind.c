@@ -1,38 +1,36 @@
 /* rewind.c: `holdfast source rewind` cuts the transactions that were never acknowledged from the
- * binlog of a crashed master. InnoDB rolls them back at the next start.
+ * binlog of a crashed source. InnoDB rolls them back at the next start.
  *
  * Happy path:
  * - Lock the data directory, and find the binlog by the server's configuration.
  * - Ask a majority where this server's era ends. The file here must have the same bytes up to
- * there.
+ *   there.
  * - Check what comes after that end (protocol/binlog/tail.h).
  * - Tell the cluster which GTIDs are cut, save them beside the binlog, and cut.
  *
  * Failure modes: any doubt refuses the rewind before a file is changed. If the program dies in the
  * middle, the server can start from each state, and the program can be run again. */
-#include "tools/ops/run.h"
+#include "tools/ops/procedures.h"
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
+#include "tools/client/input.h"
+#include "tools/ops/server_config.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <glob.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 enum {
-    TEXT_MAX = 64 << 20,                  /* max bytes of a binlog index or a configuration file */
-    INCLUDE_DEPTH = 10,                   /* max nesting of !include in configuration files */
+    TEXT_MAX = 64 << 20,                  /* max bytes of a binlog index */
     LOCK_WAIT_S = 3,                      /* seconds to wait for the locks of a dying server */
     EVENTS_LISTED = 200,                  /* list at most this many events */
     INFO_MAX = 120,                       /* max bytes of an event's content in that list */
@@ -40,7 +38,7 @@ enum {
 };
 
 #define REBUILD \
-    "\nNothing was changed. The way that is left: start the server without clients, see what only it has with holdfast source check HOST, and rebuild it from a copy of another server."
+    "\nNothing was changed. Start the server without clients, see what only it has (holdfast source check HOST), and rebuild it from a copy of another server."
 
 struct binlog_file {
     char *path;
@@ -53,27 +51,15 @@ struct rewind {
     struct run *r;
     const char *dir;
     bool running; /* a database server is running on `dir` */
-    /* from the server's configuration; "": not set there */
-    char datadir[PATH_MAX], log_bin[PATH_MAX], log_bin_index[PATH_MAX], innodb_home[PATH_MAX];
-    char harmful[100]; /* name of a configured option that would prevent the rollback; "": none */
+    struct server_config config;
     char *index_path;
     struct buf index;
     struct binlog_file *files;
-    size_t n_files, first; /* `first`: index of the file in which the era ends */
-    size_t change;         /* row in r->changes of the handover that replaced this master */
+    size_t n_files, first;       /* `first`: index of the file in which the era ends */
+    const struct change *change; /* the one that replaced this source */
     struct tail tail;
     unsigned listed;
 };
-
-static const char *change_value(const struct rewind *w, const char *column)
-{
-    return rows_cell(&w->r->changes, w->change, column);
-}
-
-static uint64_t change_number(const struct rewind *w, const char *column)
-{
-    return strtoull(change_value(w, column), NULL, 10);
-}
 
 static bool rewind_io(struct rewind *w, bool ok, const char *verb, const char *path)
 {
@@ -93,13 +79,6 @@ static const char *name_of_path(const char *path)
     return strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
 }
 
-static bool read_text_file(const char *path, struct buf *text)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    bool ok = fd >= 0 && !input_read_all(fd, text);
-    return fd >= 0 && !close(fd) && ok;
-}
-
 static bool is_same_file(const char *a, const char *b)
 {
     struct stat x, y;
@@ -108,114 +87,30 @@ static bool is_same_file(const char *a, const char *b)
 
 /* ---- the server's configuration ---- */
 
-static char *trim_option(char *text)
+static void rewind_check_options(struct rewind *w, const char *given)
 {
-    static const char around[] = " \t\r\"'";
-    text += strspn(text, around);
-    for (size_t n = strlen(text); n && strchr(around, text[n - 1]); n--) {
-        text[n - 1] = 0;
-    }
-    return text;
-}
-
-static void rewind_take_option(struct rewind *w, char *line)
-{
-    char *name = trim_option(strsep(&line, "="));
-    const char *value = line ? trim_option(line) : "";
-    for (char *dash; (dash = strchr(name, '-'));) {
-        *dash = '_';
-    }
-    name += strncmp(name, "loose_", 6) ? 0 : 6;
-    char *to = !strcmp(name, "datadir")                ? w->datadir
-               : !strcmp(name, "log_bin")              ? w->log_bin
-               : !strcmp(name, "log_bin_index")        ? w->log_bin_index
-               : !strcmp(name, "innodb_data_home_dir") ? w->innodb_home
-                                                       : NULL;
-    bool off = !strcmp(value, "0") || !strcasecmp(value, "OFF");
-    if (to) {
-        snprintf(to, PATH_MAX, "%s", value);
-    } else if (!off &&
-               (!strcmp(name, "innodb_force_recovery") || !strcmp(name, "tc_heuristic_recover") ||
-                !strcmp(name, "skip_log_bin") || !strcmp(name, "disable_log_bin"))) {
-        snprintf(w->harmful, sizeof w->harmful, "%s", name);
-    }
-}
-
-/* True for [mysqld], and for the other sections that a server reads, such as [mariadb-10.11]. False
- * for those of other programs, such as [mysqldump] or [mariadb-backup]. */
-static bool is_server_section(const char *line)
-{
-    static const char *const sections[] = {"mysqld", "mariadb", "mariadbd", "server",
-                                           "client-server"};
-    for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
-        size_t n = strlen(sections[i]);
-        if (strncasecmp(line + 1, sections[i], n) != 0) {
-            continue;
-        }
-        const char *rest = line + 1 + n;
-        if (rest[0] == ']' || (rest[0] == '-' && rest[1] >= '0' && rest[1] <= '9')) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void rewind_read_options(struct rewind *w, const char *path, unsigned depth)
-{
-    LOCAL_SECRET(text, TEXT_MAX); /* the file may contain passwords */
-    bool for_server = false;
-    if (depth > INCLUDE_DEPTH || !rewind_io(w, read_text_file(path, &text), "read", path) ||
-        !buf_cstr(&text)[0]) {
-        return;
-    }
-    for (char *rest = (char *)text.data, *line; (line = strsep(&rest, "\n"));) {
-        line = trim_option(strsep(&line, "#"));
-        if (!strncmp(line, "!includedir", 11)) {
-            LOCAL_STR(pattern) = mem_printf("%s/*.cnf", trim_option(line + 11));
-            glob_t found = {0};
-            (void)glob(pattern, 0, NULL, &found);
-            for (size_t i = 0; i < found.gl_pathc; i++) {
-                rewind_read_options(w, found.gl_pathv[i], depth + 1);
-            }
-            globfree(&found);
-        } else if (!strncmp(line, "!include", 8)) {
-            rewind_read_options(w, trim_option(line + 8), depth + 1);
-        } else if (line[0] == '[') {
-            for_server = is_server_section(line);
-        } else if (for_server) {
-            rewind_take_option(w, line);
-        }
-    }
-}
-
-static void rewind_check_options(struct rewind *w)
-{
-    static const char *const usual[] = {"/etc/my.cnf", "/etc/mysql/my.cnf"};
-    const char *given = w->r->cli->server_config;
     LOCAL_STR(kept_path) = rewind_path(w, "mysqld-auto.cnf", "");
     LOCAL_BUF(kept, TEXT_MAX);
-    if (given) {
-        rewind_read_options(w, given, 0);
+    server_config_read(w->r, given, &w->config);
+    const char *harmful = w->config.prevents_rollback, *datadir = w->config.datadir;
+    if (!datadir[0]) {
+        datadir = given ? w->dir : "/var/lib/mysql";
     }
-    for (size_t i = 0; !given && i < sizeof usual / sizeof *usual; i++) {
-        if (!access(usual[i], F_OK)) {
-            rewind_read_options(w, usual[i], 0);
-        }
-    }
-    if (!is_same_file(w->datadir[0] ? w->datadir : given ? w->dir : "/var/lib/mysql", w->dir)) {
+    if (!is_same_file(datadir, w->dir)) {
         run_fail(
             w->r,
             "%s is not the datadir of %s. Name this server's configuration file with --server-config FILE",
             w->dir, given ? given : "/etc/my.cnf or /etc/mysql/my.cnf");
     }
-    if (read_text_file(kept_path, &kept) && strstr(buf_cstr(&kept), "\"innodb_force_recovery\"")) {
-        snprintf(w->harmful, sizeof w->harmful, "innodb_force_recovery (in mysqld-auto.cnf)");
+    if (!input_read_path(kept_path, &kept) &&
+        strstr(buf_cstr(&kept), "\"innodb_force_recovery\"")) {
+        harmful = "innodb_force_recovery (in mysqld-auto.cnf)";
     }
-    if (w->harmful[0]) {
+    if (harmful[0]) {
         run_fail(
             w->r,
             "the server's configuration has %s, so it would not roll back what is cut. Remove that option, and run this command again",
-            w->harmful);
+            harmful);
     }
 }
 
@@ -223,11 +118,12 @@ static void rewind_check_options(struct rewind *w)
  * it ends, so that the server cannot start in the middle. */
 static void rewind_lock(struct rewind *w)
 {
-    LOCAL_STR(innodb) = rewind_path(w, w->innodb_home[0] ? w->innodb_home : ".", "/ibdata1");
+    LOCAL_STR(innodb) = rewind_path(w, w->config.innodb_home[0] ? w->config.innodb_home : ".",
+                                    "/ibdata1");
     LOCAL_STR(aria) = rewind_path(w, "aria_log_control", "");
     const char *paths[] = {innodb, aria};
     double deadline = clock_seconds() + LOCK_WAIT_S;
-    for (size_t i = 0; i < (gtid_set_flavour(w->r->work.held) == FLAVOUR_MARIADB ? 2u : 1u); i++) {
+    for (size_t i = 0; i < (gtid_set_flavour(w->r->held) == FLAVOUR_MARIADB ? 2u : 1u); i++) {
         struct flock lock = {.l_type = F_WRLCK};
         int fd = open(paths[i], O_RDWR | O_CLOEXEC);
         while (rewind_io(w, fd >= 0, "open", paths[i]) && !w->running &&
@@ -243,20 +139,21 @@ static void rewind_lock(struct rewind *w)
 
 static void rewind_find_index(struct rewind *w)
 {
-    char *name = w->log_bin_index[0] ? w->log_bin_index : w->log_bin;
+    char *name = w->config.log_bin_index[0] ? w->config.log_bin_index : w->config.log_bin;
     char *dot = strrchr(name, '.');
     bool has_ending = dot && dot > name_of_path(name);
     if (name[0]) {
-        if (has_ending && name == w->log_bin) {
+        if (has_ending && name == w->config.log_bin) {
             *dot = 0; /* the server also ignores an extension in log_bin */
         }
-        w->index_path = rewind_path(w, name, has_ending && name != w->log_bin ? "" : ".index");
+        w->index_path = rewind_path(w, name,
+                                    has_ending && name != w->config.log_bin ? "" : ".index");
         return;
     }
     /* The configuration gives no name, so the server has chosen one. Take it from the file names in
-     * the cluster's record of handovers. */
-    for (size_t i = 0; i < w->r->changes.nrows; i++) {
-        LOCAL_STR(base) = mem_str(rows_cell(&w->r->changes, i, "File"));
+     * the cluster's record of source changes. */
+    for (size_t i = 0; i < w->r->changes.n; i++) {
+        LOCAL_STR(base) = mem_str(w->r->changes.list[i].file);
         if ((dot = strrchr(base, '.'))) {
             *dot = 0;
             mem_free(w->index_path);
@@ -271,10 +168,10 @@ static void rewind_find_index(struct rewind *w)
 static bool rewind_read_index(struct rewind *w)
 {
     rewind_find_index(w);
-    if (!w->index_path || !read_text_file(w->index_path, &w->index)) {
+    if (!w->index_path || input_read_path(w->index_path, &w->index)) {
         return run_fail(
             w->r,
-            "cannot read the binlog's index %s. If log_bin was changed in the server's configuration, change it back: the server has to find this binlog at its next start",
+            "cannot read the binlog's index %s.\nIf log_bin was changed in the server's configuration, change it back: the server has to find this binlog at its next start",
             w->index_path ? w->index_path : "");
     }
     LOCAL_STR(lines) = mem_str(buf_cstr(&w->index));
@@ -304,7 +201,7 @@ static bool rewind_map(struct rewind *w, struct binlog_file *f)
     return fd >= 0 && !close(fd) && f->bytes;
 }
 
-/* Finds the handover in which this server ceased to be the master. */
+/* Finds the source change in which this server ceased to be the source. */
 static bool rewind_find_change(struct rewind *w)
 {
     struct binlog_file *last = &w->files[w->n_files - 1];
@@ -316,12 +213,13 @@ static bool rewind_find_change(struct rewind *w)
     if (tail_read_head(last->bytes, last->n, &h, &em)) {
         return run_fail(w->r, "cannot rewind %s: %s." REBUILD, last->path, em.text);
     }
-    if (h.server_id == strtoul(run_status(w->r, "source_server_id"), NULL, 10)) {
+    if (h.server_id == strtoul(run_status(w->r, STATUS_source_server_id), NULL, 10)) {
         return run_fail(
             w->r,
-            "this server is still the master: no other one was promoted. If it is down, just start it; the cluster then takes its last transactions and acknowledges them");
+            "this server is still the source: no other one was promoted. If it is down, just start it; the cluster then takes its last transactions and acknowledges them");
     }
-    if (!run_find_change(w->r, h.server_id, &w->change)) {
+    w->change = changes_that_replaced(&w->r->changes, h.server_id);
+    if (!w->change) {
         return run_fail(
             w->r,
             "this cluster has not promoted another server in place of this one (server_id %" PRIu32
@@ -331,21 +229,21 @@ static bool rewind_find_change(struct rewind *w)
     if (w->running) {
         return run_fail(
             w->r,
-            "a server is running on %s. If it is an old master whose commits hang, end it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone. If it has been restarted, try: holdfast source rejoin HOST",
+            "a server is running on %s.\nIf it is an old source whose commits hang, end it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone.\nIf it has been restarted, try: holdfast source rejoin HOST",
             w->dir);
     }
-    return !change_value(w, "Doubt")[0] ||
+    return !w->change->doubt[0] ||
            run_fail(
                w->r,
                "cannot rewind, because the server may have committed what the cluster lacks: %s." REBUILD,
-               change_value(w, "Doubt"));
+               w->change->doubt);
 }
 
 /* Does the server's file have the same bytes as the cluster's, up to the end of the era? */
 static bool rewind_compare_end(struct rewind *w)
 {
-    const char *name = change_value(w, "File");
-    uint64_t end = change_number(w, "Position");
+    const char *name = w->change->file;
+    uint64_t end = w->change->position;
     while (w->first < w->n_files && strcmp(name_of_path(w->files[w->first].path), name) != 0) {
         w->first++;
     }
@@ -363,7 +261,7 @@ static bool rewind_compare_end(struct rewind *w)
         crc = crc32c_of(crc32c_of(crc, &flags, 1), f->bytes + FLAGS_OFFSET + 1,
                         end - FLAGS_OFFSET - 1);
     }
-    return crc == change_number(w, "Checksum") ||
+    return crc == w->change->checksum ||
            run_fail(
                w->r,
                "cannot rewind: %s differs from the cluster's copy. It is damaged, or this server belongs to another cluster." REBUILD,
@@ -400,14 +298,14 @@ static bool rewind_read_tail(struct rewind *w)
     w->tail.list_arg = w;
     for (size_t i = w->first; !rv && i < w->n_files && rewind_map(w, &w->files[i]); i++) {
         rv = tail_read_file(&w->tail, w->files[i].bytes, w->files[i].n,
-                            i == w->first ? change_number(w, "Position") : EVENT_MAGIC_SIZE, &em);
+                            i == w->first ? w->change->position : EVENT_MAGIC_SIZE, &em);
     }
     if (rv || tail_end(&w->tail, &em)) {
         return run_fail(w->r, "cannot rewind: %s." REBUILD, em.text);
     }
     /* The server may have kept running after the cluster last saw it. If its semi-sync timeout can
      * have passed since then, the waiting commits may have returned to their clients. */
-    if (w->tail.found && (uint64_t)time(NULL) >= change_number(w, "Fenced_until")) {
+    if (w->tail.found && (uint64_t)time(NULL) >= w->change->fenced_until) {
         run_fail(
             w->r,
             "cannot rewind: the cluster has not seen the server for longer than its semi-sync timeout, so these commits may have returned without an ACK." REBUILD);
@@ -458,12 +356,12 @@ static void rewind_end_file(struct rewind *w, const struct binlog_file *f, uint6
     }
 }
 
-/* Returns a path in the directory of `path`: "cut-", the id of the handover, "-", the file's name,
- * and `ending`. The server does not mistake such a file for one of its own. */
+/* Returns a path in the directory of `path`: "cut-", the number of the source change, "-", the
+ * file's name, and `ending`. The server does not mistake such a file for one of its own. */
 static char *rewind_kept_path(const struct rewind *w, const char *path, const char *ending)
 {
     return mem_printf("%.*scut-%" PRIu64 "-%s%s", (int)(name_of_path(path) - path), path,
-                      change_number(w, "Number"), name_of_path(path), ending);
+                      w->change->number, name_of_path(path), ending);
 }
 
 /* Saves the end of the file as a binlog of its own, and a note that says what it is. */
@@ -517,7 +415,7 @@ static void rewind_cut(struct rewind *w)
     tail_print_gtids(&w->tail, &gtids);
     sql_literal(&sql, "CUT ", buf_cstr(&gtids));
     sql_literal(&sql, " TABLES ", buf_cstr(&w->tail.tables));
-    run_sql(w->r, "ALTER SOURCE CHANGE %" PRIu64 " %s", change_number(w, "Number"), buf_cstr(&sql));
+    run_sql(w->r, "ALTER SOURCE CHANGE %" PRIu64 " %s", w->change->number, buf_cstr(&sql));
     rewind_save(w, &w->files[at], buf_cstr(&gtids));
     /* With its old UUID, MySQL would give the GTIDs of the cut transactions to new ones. */
     if (!access(identity, F_OK)) {
@@ -539,10 +437,34 @@ static void rewind_cut(struct rewind *w)
             w->tail.transactions == 1 ? "" : "s", w->files[at].path, buf_cstr(&gtids));
 }
 
+static void rewind_put_json(struct rewind *w, const char *start_options)
+{
+    struct json *j = &w->r->json;
+    const char *file = w->tail.found ? w->files[w->first + w->tail.file].path : NULL;
+    LOCAL_STR(saved) = file && !w->r->options.dry_run ? rewind_kept_path(w, file, "") : NULL;
+    LOCAL_BUF(gtids, TEXT_MAX);
+    if (file) {
+        tail_print_gtids(&w->tail, &gtids);
+    }
+    json_str(j, "server", w->change->from);
+    json_u64(j, "transactions", w->tail.transactions);
+    json_str(j, "gtids", buf_cstr(&gtids));
+    json_str(j, "file", file);
+    json_str(j, "saved_in", saved);
+    json_str(j, "start_options", start_options);
+}
+
 static void rewind_finish(struct rewind *w)
 {
     struct run *r = w->r;
-    if (w->tail.found && r->cli->dry_run) {
+    /* With init_rpl_role=SLAVE (older versions: with rpl_semi_sync_slave_enabled) MariaDB cuts its
+     * binlog by itself, and cuts acknowledged transactions too. So both are switched off. */
+    const char *start_options =
+        gtid_set_flavour(r->held) == FLAVOUR_MYSQL
+            ? "--offline-mode=ON --super-read-only=ON --event-scheduler=OFF"
+            : "--max-user-connections=-1 --read-only=ON --init-rpl-role=MASTER --rpl-semi-sync-slave-enabled=OFF --event-scheduler=OFF";
+    rewind_put_json(w, start_options);
+    if (w->tail.found && r->options.dry_run) {
         run_done(r, "Transactions that would be cut: %" PRIu64 ". Nothing was changed.",
                  w->tail.transactions);
         return;
@@ -552,29 +474,27 @@ static void rewind_finish(struct rewind *w)
     } else {
         run_say(r, "The binlog has nothing that the cluster lacks, so there is nothing to cut.");
     }
-    /* With init_rpl_role=SLAVE (older versions: with rpl_semi_sync_slave_enabled) MariaDB cuts its
-     * binlog by itself, and cuts acknowledged transactions too. So both are switched off. */
     run_done(
         r,
-        "\nStart the server once with these options, which keep clients and replicas out:\n  %s --event-scheduler=OFF\nThen run: holdfast source rejoin %s --target-user USER\nIf replicas were connected to it directly, add them to that command: they may have read what was cut.",
-        gtid_set_flavour(r->work.held) == FLAVOUR_MYSQL
-            ? "--offline-mode=ON --super-read-only=ON"
-            : "--max-user-connections=-1 --read-only=ON --init-rpl-role=MASTER --rpl-semi-sync-slave-enabled=OFF",
-        change_value(w, "Old"));
+        "\nStart the server once with these options, which keep clients and replicas out:\n  %s\nThen run: holdfast source rejoin %s --target-user USER\nIf replicas were connected to it directly, add them to that command: they may have read what was cut.",
+        start_options, w->change->from);
 }
 
-static void rewind_server(struct run *r)
+void rewind_server(struct run *r, const struct rewind_options *options)
 {
-    struct rewind *w = MEM_NEW(struct rewind, .r = r, .dir = r->cli->data_dir,
+    if (!run_connect(r) || !run_look(r)) {
+        return;
+    }
+    struct rewind *w = MEM_NEW(struct rewind, .r = r, .dir = options->data_dir,
                                .index.max = TEXT_MAX);
-    tail_init(&w->tail, r->work.held);
-    if (!r->changes.nrows) {
+    tail_init(&w->tail, r->held);
+    if (!r->changes.n) {
         run_fail(
             r,
-            "this cluster has not promoted another server. If this one is its master, just start it; the cluster then takes its last transactions and acknowledges them");
+            "this cluster has not promoted another server. If this one is its source, just start it; the cluster then takes its last transactions and acknowledges them");
     }
     rewind_io(w, !access(w->dir, W_OK), "write to", w->dir);
-    rewind_check_options(w);
+    rewind_check_options(w, options->server_config);
     rewind_lock(w);
     if (run_ok(r) && rewind_read_index(w) && rewind_find_change(w) && rewind_compare_end(w) &&
         rewind_read_tail(w)) {
@@ -588,13 +508,4 @@ static void rewind_server(struct run *r)
     mem_free(w->files);
     mem_free(w->index_path);
     mem_free(w);
-}
-
-int cmd_source_rewind(struct cli *cli)
-{
-    if (!cli->data_dir) {
-        return report_usage(
-            "source rewind: name the database server's data directory with --data-dir DIR");
-    }
-    return run_command(cli, false, rewind_server);
 }

@@ -1,44 +1,137 @@
-/* run.c: how the commands that change the master talk to the cluster, wait, and report
- * errors. See handover.h.
+/* run.c: the errors, the output and the waits of a procedure, and its statements on the cluster.
  *
- * Failure modes: the leader may die at any moment. So a statement is sent again until a new leader
- * answers, and through another node of -h if the connection is lost. */
+ * Failure modes:
+ * - The leader may die at any moment. So a statement is sent again until a new leader answers, and
+ *   through another node of -h if the connection is lost.
+ * - The node runs another version: an upgrade replaces this program, but does not restart the node.
+ *   A name that it does not report is an error, because "" could be read as "safe". */
 #include "tools/ops/run.h"
 
+#include "protocol/admin/errors.h"
+#include "tools/client/input.h"
+#include "tools/ops/undo.h"
+
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
-#include <unistd.h>
 
 enum {
-    LEADER_S = 15,    /* seconds to wait for a leader */
-    CONNECT_TRIES = 3 /* give up when the connection to the nodes has failed this often */
+    FIRST_LEADER_S = 3, /* seconds to wait for a leader, until a majority has answered once */
+    LEADER_S = 15,      /* seconds to wait for a leader after that */
+    CONNECT_TRIES = 3,  /* give up when the connection to the nodes has failed this often */
+    CA_MAX = 1 << 20,   /* bytes of a file with certificates */
+    DOCUMENT_MAX = 256 << 20
 };
 
-/* ---- errors and output ---- */
+static const int SIGNALS[] = {SIGINT, SIGTERM, SIGHUP};
 
-bool run_fail(struct run *r, const char *fmt, ...)
+void run_begin(struct run *r, struct node *node, const struct run_options *options)
+{
+    *r = (struct run){.node = node,
+                      .options = *options,
+                      .rows = rows_new(),
+                      .status = rows_new(),
+                      .settings = rows_new(),
+                      .changes.rows = rows_new(),
+                      .leader_timeout = FIRST_LEADER_S,
+                      .document.max = DOCUMENT_MAX,
+                      .statements.max = DOCUMENT_MAX,
+                      .ca.max = CA_MAX};
+    r->json = json_begin(&r->document, '{');
+    json_bool(&r->json, "ok", true);
+    json_bool(&r->json, "dry_run", options->dry_run);
+}
+
+static void run_end_document(struct run *r)
+{
+    const char *all = (const char *)r->statements.data;
+    json_open(&r->json, "statements", '[');
+    for (size_t at = 0; !r->statements.err && at < r->statements.len;) {
+        const char *where = all + at, *sql = where + strlen(where) + 1;
+        json_open(&r->json, NULL, '{');
+        json_str(&r->json, "server", where[0] ? where : NULL);
+        json_str(&r->json, "sql", sql);
+        json_close(&r->json, '}');
+        at += strlen(where) + strlen(sql) + 2;
+    }
+    json_close(&r->json, ']');
+    json_end(&r->json, '}');
+}
+
+int run_end(struct run *r, struct buf *out)
+{
+    if (!run_ok(r)) {
+        report_numbered(r->failure.outcome, r->failure.number, "%s", r->failure.text);
+    } else if (r->options.json) {
+        run_end_document(r);
+        buf_move(out, &r->document);
+    }
+    undo_forget(r);
+    result_free(&r->rows);
+    result_free(&r->status);
+    result_free(&r->settings);
+    changes_free(&r->changes);
+    gtid_set_free(r->held);
+    buf_free(&r->document);
+    buf_free(&r->statements);
+    buf_free(&r->ca);
+    explicit_bzero(r->password, sizeof r->password);
+    return r->failure.outcome;
+}
+
+/* ---- errors ---- */
+
+bool run_fail_as(struct run *r, int outcome, unsigned number, const char *fmt, ...)
 {
     va_list ap;
     if (run_ok(r)) {
         va_start(ap, fmt);
-        vsnprintf(r->error, sizeof r->error, fmt, ap);
+        vsnprintf(r->failure.text, sizeof r->failure.text, fmt, ap);
         va_end(ap);
-        r->exit = OUTCOME_FAILED;
+        r->failure.outcome = outcome;
+        r->failure.number = number;
     }
     return false;
+}
+
+void run_explain(struct run *r, const char *fmt, ...)
+{
+    LOCAL_BUF(line, RUN_TEXT_MAX);
+    BUF_FORMAT(&line, fmt);
+    if (!run_ok(r)) {
+        size_t n = strlen(r->failure.text);
+        snprintf(r->failure.text + n, sizeof r->failure.text - n, "\n%s", buf_cstr(&line));
+    }
 }
 
 bool run_recover(struct run *r, const char *what)
 {
     bool failed = !run_ok(r);
     if (failed && what) {
-        report_warn("%s: %s", what, r->error);
+        report_warn("%s: %s", what, r->failure.text);
     }
-    r->error[0] = 0;
+    r->failure.outcome = OUTCOME_OK;
     return failed;
+}
+
+static bool run_fail_version(struct run *r, const char *what)
+{
+    return run_fail(
+        r,
+        "cannot understand the node: %s is missing, or has an unknown value.\nDo holdfast and holdfastd have the same version? After an upgrade, restart the nodes",
+        what);
+}
+
+/* ---- output, and questions ---- */
+
+void run_print(const struct run *r, struct buf *text)
+{
+    if (run_ok(r) && !r->options.json) {
+        (void)out_write(STDOUT_FILENO, text, NULL); /* a closed pipe must not stop a procedure */
+    }
+    buf_reset(text);
 }
 
 void run_say(const struct run *r, const char *fmt, ...)
@@ -46,204 +139,313 @@ void run_say(const struct run *r, const char *fmt, ...)
     LOCAL_BUF(text, RUN_TEXT_MAX);
     LOCAL_BUF(line, RUN_TEXT_MAX);
     BUF_FORMAT(&text, fmt);
-    if (run_ok(r) && !r->cli->json) {
-        out_text(&line, "", buf_cstr(&text), "\n");
-        (void)out_write(STDOUT_FILENO, &line, NULL); /* a closed pipe must not stop a handover */
+    out_text(&line, "", buf_cstr(&text), "\n");
+    run_print(r, &line);
+}
+
+void run_show(struct run *r, const char *where, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    BUF_FORMAT(&sql, fmt);
+    if (run_ok(r)) {
+        run_say(r, "  %s> %s;", where ? where : "holdfast", buf_cstr(&sql));
+        buf_str_nul(&r->statements, where ? where : "");
+        buf_str_nul(&r->statements, buf_cstr(&sql));
     }
 }
 
-void run_done(const struct run *r, const char *fmt, ...)
+void run_done(struct run *r, const char *fmt, ...)
 {
     LOCAL_BUF(text, RUN_TEXT_MAX);
     BUF_FORMAT(&text, fmt);
     if (run_ok(r)) {
-        cli_done(r->cli, buf_cstr(&text));
+        snprintf(r->summary, sizeof r->summary, "%s", buf_cstr(&text));
+        buf_str(&text, "\n");
+        run_print(r, &text);
     }
 }
 
-/* ---- waiting ---- */
-
-struct patience run_patience(const struct run *r, double seconds)
+bool run_confirm(const struct run *r, const char *fmt, ...)
 {
-    return (struct patience){.began = clock_seconds(),
-                             .limit = r->cli->wait ? r->cli->wait : seconds};
-}
-
-bool run_wait(struct run *r, struct patience *p, const char *what, ...)
-{
-    enum { SOON_US = 4000, LATER_US = 100000 }; /* clients may be waiting, so look often at first */
-    double waited = clock_seconds() - p->began;
-    LOCAL_BUF(text, RUN_TEXT_MAX);
-    BUF_FORMAT(&text, what);
-    if (waited >= p->limit) {
-        return run_fail(r, "after %.0f s: %s", p->limit, buf_cstr(&text));
-    }
-    if (waited >= p->shown_at + 1) {
-        p->shown_at = waited;
-        run_say(r, "  %s", buf_cstr(&text));
-    }
-    usleep(waited < 1 ? SOON_US : LATER_US);
-    return run_show_life(r);
+    LOCAL_BUF(question, RUN_TEXT_MAX);
+    BUF_FORMAT(&question, fmt);
+    return run_ok(r) && (r->options.yes || input_confirm("%s", buf_cstr(&question)));
 }
 
 /* ---- statements ---- */
 
 static bool run_query(struct run *r, const char *sql, struct result *result)
 {
-    double end = clock_seconds() + (r->runner ? LEADER_S : 3);
-    for (unsigned lost = 0; run_ok(r); clock_nap()) {
-        struct errmsg em = {"no node can be reached"};
-        int rv = cli_try(r->cli, sql, result, &em);
-        /* 1105: no leader, or no majority; 1053: the node is stopping */
-        bool passing = strstr(em.text, "(1105)") ||
-                       (strstr(em.text, "(5000") && !strstr(em.text, "(50005)")) ||
-                       strstr(em.text, "(1053)");
+    const struct node *node = r->node;
+    double end = clock_seconds() + r->leader_timeout;
+    bool unanswered = false; /* an attempt may have taken effect */
+    unsigned lost = 0;
+    while (run_ok(r)) {
+
+        int rv = node_try(r->node, sql, result);
         if (!rv) {
             return true;
         }
-        if (rv == OUTCOME_UNREACHABLE ? ++lost == CONNECT_TRIES
-                                      : !passing || clock_seconds() >= end) {
-            run_fail(r, "%s", em.text);
-            r->exit = rv;
+        bool unreachable = rv == OUTCOME_UNREACHABLE;
+        bool again = unreachable ? ++lost < CONNECT_TRIES
+                                 : admin_error_passes(node->error_number) && clock_seconds() < end;
+        if (again) {
+            clock_nap();
+        } else {
+            run_fail_as(r, rv, node->error_number, "%s", node->error);
+            if (unanswered && !node->unanswered) {
+                run_explain(r, "It is unknown whether the node did what was asked.");
+            }
         }
+        unanswered = unanswered || node->unanswered || node->error_number == ADMIN_OUTCOME_UNKNOWN;
+        r->may_have_run = r->may_have_run || unanswered;
     }
     return false;
+}
+
+bool run_connect(struct run *r)
+{
+    int rv = run_ok(r) ? node_open(r->node) : OUTCOME_OK;
+    return rv ? run_fail_as(r, rv, 0, "%s", r->node->error) : run_ok(r);
 }
 
 bool run_sql(struct run *r, const char *fmt, ...)
 {
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     BUF_FORMAT(&sql, fmt);
+    result_reset(&r->rows);
     return run_query(r, buf_cstr(&sql), &r->rows);
+}
+
+bool run_try(struct run *r, const char *sql)
+{
+    result_reset(&r->rows);
+    return run_ok(r) && node_try(r->node, sql, &r->rows) == OUTCOME_OK;
+}
+
+bool run_change_secret(struct run *r, const char *sql, const char *shown)
+{
+    run_show_life(r);
+    run_show(r, NULL, "%s", shown);
+    r->may_have_run = false;
+    if (!r->options.dry_run && run_sql(r, "%s", sql)) {
+        r->may_have_run = true;
+    }
+    return run_ok(r);
+}
+
+bool run_change(struct run *r, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    BUF_FORMAT(&sql, fmt);
+    return run_change_secret(r, buf_cstr(&sql), buf_cstr(&sql));
 }
 
 bool run_set(struct run *r, const char *setting, const char *value)
 {
     LOCAL_BUF(literal, RUN_TEXT_MAX);
     sql_literal(&literal, "", value);
-    return r->cli->dry_run ? run_ok(r)
-                           : run_sql(r, "SET GLOBAL holdfast_%s = %s", setting, buf_cstr(&literal));
+    return run_change(r, "SET GLOBAL holdfast_%s = %s", setting, buf_cstr(&literal));
 }
 
-const char *run_status(const struct run *r, const char *name)
-{
-    return status_get_text(&r->status, name);
-}
+/* ---- the steps of a source change ---- */
 
-const char *run_setting(const struct run *r, const char *name)
-{
-    const char *value = rows_find(&r->settings, "", name);
-    return value ? value : "";
-}
-
-bool run_look_at_status(struct run *r)
-{
-    if (!run_query(r, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &r->status)) {
-        return false;
-    }
-    const char *text = run_status(r, "gtid_executed");
-    gtid_set_free(r->work.held);
-    r->work.held = gtid_set_new(strchr(text, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB);
-    return (text[0] && !gtid_set_parse(r->work.held, text, strlen(text), NULL)) ||
-           run_fail(
-               r,
-               "the cluster holds no transaction with a GTID. Protect a master first: holdfast source protect HOST");
-}
-
-bool run_look(struct run *r)
-{
-    /* Ask this first: it waits until the node is up to date, so the next answers are current
-     * too. */
-    run_query(r, "SHOW SOURCE CHANGES", &r->changes);
-    run_query(r, "SHOW SETTINGS", &r->settings);
-    return run_look_at_status(r);
-}
-
-/* ---- the record ---- */
-
-bool run_find_change(const struct run *r, uint32_t server_id, size_t *row)
-{
-    for (*row = 0; *row < r->changes.nrows; ++*row) {
-        const char *step = rows_cell(&r->changes, *row, "Step");
-        if (strtoul(rows_cell(&r->changes, *row, "Server_id"), NULL, 10) == server_id &&
-            (!strcmp(step, "final") || !strcmp(step, "writable") || !strcmp(step, "done"))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool run_is_changing(const struct run *r)
-{
-    const char *step = rows_cell(&r->changes, 0, "Step");
-    return step[0] && strcmp(step, "done") != 0 && strcmp(step, "undone") != 0;
-}
-
-struct gtid_set *run_find_cut(const struct run *r, const struct gtid_set *has)
-{
-    for (size_t i = 0; has && i < r->changes.nrows; i++) {
-        LOCAL_GTIDS(cut) = gtid_find_cut(rows_cell(&r->changes, i, "Cut"), has);
-        /* On MySQL, ignore cut GTIDs that the cluster holds: a person may have committed empty
-         * transactions with these GTIDs on all servers. */
-        if (cut &&
-            (gtid_set_flavour(cut) == FLAVOUR_MARIADB || !gtid_set_subset(cut, r->work.held))) {
-            return gtid_set_copy(cut);
-        }
-    }
-    return NULL;
-}
-
-static bool run_send_step(struct run *r, const char *step)
+static bool run_send_step(struct run *r, enum handover_step step)
 {
     LOCAL_RESULT(answer); /* r->rows may be in use for a server's unfinished answer */
     char sql[128];
     snprintf(sql, sizeof sql, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " STEP %s",
-             r->number, r->runner, step);
-    r->recorded_at = clock_seconds();
-    return r->cli->dry_run ? run_ok(r) : run_query(r, sql, &answer);
+             r->change.number, r->change.runner, HANDOVER_STEP_NAMES[step]);
+    r->change.recorded_at = clock_seconds();
+    return r->options.dry_run ? run_ok(r) : run_query(r, sql, &answer);
 }
 
-bool run_record(struct run *r, const char *step)
+bool run_record(struct run *r, enum handover_step step)
 {
     /* For tests: stop after this step, so that they can kill something at exactly that moment. */
     const char *pause = getenv("HOLDFAST_PAUSE_AFTER");
     if (run_show_life(r) && run_send_step(r, step)) {
-        snprintf(r->step, sizeof r->step, "%s", step);
-        if (pause && !strcmp(pause, step)) {
+        r->change.has_step = true;
+        r->change.step = step;
+        if (pause && !strcmp(pause, HANDOVER_STEP_NAMES[step])) {
             raise(SIGSTOP);
         }
     }
     return run_ok(r);
 }
 
-bool run_show_life(struct run *r)
+/* ---- signals and waiting ---- */
+
+void run_hold_signals(void)
 {
-    if (!r->must_finish && steps_interrupted()) {
-        return run_fail(r, "interrupted");
+    sigset_t held;
+    sigemptyset(&held);
+    for (size_t i = 0; i < sizeof SIGNALS / sizeof *SIGNALS; i++) {
+        sigaddset(&held, SIGNALS[i]);
     }
-    return r->step[0] && clock_seconds() >= r->recorded_at + 1 ? run_send_step(r, r->step)
-                                                               : run_ok(r);
+    sigprocmask(SIG_BLOCK, &held, NULL);
 }
 
-int run_command(struct cli *cli, bool logs_in, void (*body)(struct run *r))
+static bool run_is_interrupted(void)
 {
-    struct run r = {.cli = cli,
-                    .work = {.cli = cli},
-                    .rows = rows_new(),
-                    .status = rows_new(),
-                    .settings = rows_new(),
-                    .changes = rows_new()};
-    int rv = logs_in ? work_begin(&r.work) : node_connect(&cli->node);
-    if (!rv && run_look(&r)) {
-        if (getrandom(&r.runner, sizeof r.runner, 0) != sizeof r.runner) {
-            run_fail(&r, "no random numbers are available");
+    sigset_t pending;
+    sigemptyset(&pending);
+    sigpending(&pending);
+    for (size_t i = 0; i < sizeof SIGNALS / sizeof *SIGNALS; i++) {
+        if (sigismember(&pending, SIGNALS[i]) == 1) {
+            return true;
         }
-        body(&r);
     }
-    work_end(&r.work);
-    result_free(&r.rows);
-    result_free(&r.status);
-    result_free(&r.settings);
-    result_free(&r.changes);
-    return run_ok(&r) ? rv : report_fail(r.exit, "%s", r.error);
+    return false;
+}
+
+bool run_show_life(struct run *r)
+{
+    if (!r->must_finish && run_is_interrupted()) {
+        return run_fail(r, "interrupted");
+    }
+    if (r->change.has_step && clock_seconds() >= r->change.recorded_at + 1) {
+        return run_send_step(r, r->change.step);
+    }
+    return run_ok(r);
+}
+
+struct waiting run_begin_wait(const struct run *r, double seconds)
+{
+    return (struct waiting){.began = clock_seconds(),
+                            .timeout = r->options.wait ? r->options.wait : seconds};
+}
+
+bool run_wait(struct run *r, struct waiting *w, const char *what, ...)
+{
+    enum { SOON_US = 4000, LATER_US = 100000 }; /* clients may be waiting, so look often at first */
+    double waited = clock_seconds() - w->began;
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    BUF_FORMAT(&text, what);
+    if (waited >= w->timeout) {
+        return run_fail(r, "after %.0f s: %s", w->timeout, buf_cstr(&text));
+    }
+    if (waited >= w->shown_at + 1) {
+        w->shown_at = waited;
+        run_say(r, "  %s", buf_cstr(&text));
+    }
+    usleep(waited < 1 ? SOON_US : LATER_US);
+    return run_show_life(r);
+}
+
+/* ---- what the cluster knows ---- */
+
+/* Replaces `kept` by a new answer. After a failure the old answer stays, so that the procedure can
+ * still name the source in its message. */
+static bool run_read(struct run *r, const char *sql, struct result *kept)
+{
+    LOCAL_RESULT(answer);
+    if (run_query(r, sql, &answer)) {
+        struct result old = *kept;
+        *kept = answer;
+        answer = old;
+    }
+    return run_ok(r);
+}
+
+bool run_read_status(struct run *r)
+{
+    return run_read(r, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &r->status);
+}
+
+bool run_read_own_status(struct run *r)
+{
+    return run_read(r, "SHOW STATUS LIKE 'Holdfast_%'", &r->status);
+}
+
+bool run_read_settings(struct run *r)
+{
+    return run_read(r, "SHOW SETTINGS", &r->settings);
+}
+
+bool run_read_changes(struct run *r)
+{
+    __attribute__((cleanup(changes_free))) struct changes changes = {.rows = rows_new()};
+    struct errmsg em;
+    if (!run_query(r, "SHOW SOURCE CHANGES", &changes.rows)) {
+        return false;
+    }
+    if (changes_parse(&changes, &em)) {
+        return run_fail_version(r, em.text);
+    }
+    struct changes old = r->changes;
+    r->changes = changes;
+    changes = old;
+    r->leader_timeout = LEADER_S;
+    return true;
+}
+
+bool run_look_at_status(struct run *r)
+{
+    if (!run_read_status(r)) {
+        return false;
+    }
+    const char *text = run_status(r, STATUS_gtid_executed);
+    gtid_set_free(r->held);
+    r->held = gtid_set_new(strchr(text, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB);
+    if (!text[0] || gtid_set_parse(r->held, text, strlen(text), NULL)) {
+        run_fail(
+            r,
+            "the cluster holds no transaction with a GTID. Protect a source first: holdfast source protect HOST");
+    }
+    return run_ok(r);
+}
+
+bool run_look(struct run *r)
+{
+    /* Ask this first: it waits until the node is up to date, so the next answers are current
+     * too. */
+    run_read_changes(r);
+    run_read_settings(r);
+    return run_look_at_status(r);
+}
+
+const char *run_status(struct run *r, enum status_variable variable)
+{
+    const char *value = rows_find(&r->status, "", STATUS_NAMES[variable]);
+    if (!value) {
+        run_fail_version(r, STATUS_NAMES[variable]);
+    }
+    return value ? value : "";
+}
+
+bool run_status_is_yes(struct run *r, enum status_variable variable)
+{
+    return value_is_yes(run_status(r, variable));
+}
+
+int run_status_state(struct run *r, enum status_variable variable, const char *const *names,
+                     size_t n)
+{
+    int state = state_name_find(names, n, run_status(r, variable));
+    if (state < 0) {
+        run_fail_version(r, STATUS_NAMES[variable]);
+        return 0;
+    }
+    return state;
+}
+
+enum source_phase run_source_phase(struct run *r)
+{
+    return (enum source_phase)run_status_state(r, STATUS_source_phase, SOURCE_PHASE_NAMES,
+                                               SOURCE_PHASES);
+}
+
+const char *run_setting(struct run *r, const char *name)
+{
+    const char *value = rows_find(&r->settings, "", name);
+    if (!value) {
+        run_fail_version(r, name);
+    }
+    return value ? value : "";
+}
+
+bool run_setting_is_on(struct run *r, const char *name)
+{
+    return value_is_yes(run_setting(r, name));
 }

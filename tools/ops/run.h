@@ -1,140 +1,176 @@
-/* run.h: what the commands share that change the master: source switch, promote, resume,
- * prepare, drill, rewind and rejoin. raft/state/handover.h describes the cluster's side.
+/* run.h: the framework of the procedures (procedures.h). A struct run is one run of a procedure:
+ * its first error, its output, and what it knows of the cluster.
  *
- * Errors are sticky. After the first one, the functions below do nothing and return false or "". So
- * a procedure reads as the list of its statements. run_recover ends that state.
+ * Errors are sticky. After the first one, the functions of tools/ops do nothing and return false or
+ * "". So a procedure reads as the list of its steps. run_recover ends that state.
  *
- * One thread. run_command owns the struct run. */
+ * The steps are in server.h, semi_sync.h, read_only.h, replica.h and cluster_account.h. Each prints
+ * the statements with which it changes something; with --dry-run it does nothing else. A procedure
+ * takes its changes back in one of two ways:
+ * - undo.h keeps a stack of statements in this process.
+ * - A source change records its steps in the cluster (run_record), so that another process can
+ *   finish or undo it.
+ *
+ * One thread; everything blocks. The caller owns the struct from run_begin to run_end. */
 #ifndef HOLDFAST_TOOLS_OPS_RUN_H
 #define HOLDFAST_TOOLS_OPS_RUN_H
 
-#include "tools/ops/server.h"
+#include "protocol/admin/status_variables.h"
+#include "tools/client/clock.h"
+#include "tools/client/node.h"
+#include "tools/client/out.h"
+#include "tools/client/quote.h"
+#include "tools/ops/changes.h"
 
-enum { RUN_TEXT_MAX = 1 << 20 /* bytes of a statement or a list */ };
+enum { RUN_TEXT_MAX = 1 << 20 }; /* bytes of a statement or a list */
 
-struct run {
-    struct cli *cli;
-    struct work work; /* the account on the servers, and what the cluster holds */
-    char error[1600]; /* "": nothing has failed */
-    int exit;         /* exit status for `error`: an enum outcome */
-    /* The last answer of a server or of the cluster. The next statement overwrites it. */
-    struct result rows;
-    struct result status, settings, changes; /* the cluster's answers, as run_look last read them */
-
-    /* number: the id of the handover that this program runs; the cluster counts its handovers.
-     * runner: a random id of this process, by which the cluster tells it from other runners. */
-    uint64_t number, runner;
-    /* the last step that was recorded in the cluster; "": no handover is being run */
-    char step[16];
-    double recorded_at; /* when the cluster last heard from this program (clock_seconds) */
-    bool must_finish;   /* signals are ignored: the handover is being finished or undone */
+/* The options that mean the same to every procedure. */
+struct run_options {
+    bool json;       /* print nothing but one JSON document, at the end */
+    bool dry_run;    /* print the statements, and change nothing */
+    bool yes;        /* the answer to every question */
+    bool unattended; /* a node has started this program, not a person */
+    unsigned wait;   /* seconds that replace the timeout of each wait; 0: not given */
+    const char *via; /* the address at which database servers reach a node; NULL: not given */
+    /* the account on the database servers */
+    const char *user, *password_file;
+    struct tls_choice tls;
 };
 
-/* ---- handover_cluster.c: errors, waiting, and the cluster ---- */
+struct failure {
+    int outcome;     /* OUTCOME_OK: nothing has failed */
+    unsigned number; /* the error number that a node or server has answered; 0: none */
+    char text[8192];
+};
 
-/* Connects to a node, calls run_look and then `body`, and prints the error. Returns an enum
- * outcome. logs_in: `body` logs in to database servers, so their password is needed. */
-int run_command(struct cli *cli, bool logs_in, void (*body)(struct run *r));
+struct run {
+    struct node *node;
+    struct run_options options;
+    struct failure failure;
+
+    /* The last answer of a server or of the cluster. The next statement overwrites it. */
+    struct result rows;
+    /* The cluster's answers. Each is replaced, and pointers into it end, when it is read again. */
+    struct result status, settings;
+    struct changes changes;
+    struct gtid_set *held;   /* the transactions that the cluster holds; see run_look_at_status */
+    unsigned leader_timeout; /* seconds for which a statement is sent again while no node leads */
+
+    /* Fields of the JSON document. A procedure adds its own, also if no JSON is printed. */
+    struct json json;
+    struct buf document;
+    struct buf statements; /* place and text of each statement so far, each with a NUL */
+    char summary[1024];    /* the message of run_done */
+
+    /* server.c: the password and the CA for database servers */
+    char password[PASSWORD_SIZE];
+    struct buf ca;
+    bool connect_quickly; /* give up soon on a server that does not answer */
+
+    /* undo.c */
+    struct undo *undo; /* the newest entry of the stack */
+    bool may_have_run; /* the last change was sent, and was not refused */
+
+    /* the source change that this process runs */
+    struct {
+        uint64_t number; /* the cluster counts its source changes */
+        uint64_t runner; /* a random id, by which the cluster tells this process from others */
+        bool has_step;
+        enum handover_step step; /* the last one that was recorded */
+        double recorded_at;      /* when the cluster last heard from this process (clock_seconds) */
+    } change;
+    bool must_finish; /* signals are ignored: something is being finished or undone */
+};
+
+void run_begin(struct run *r, struct node *node, const struct run_options *options);
+/* Reports the failure, or appends the JSON document to `out` if one is wanted. Frees everything but
+ * r->summary. Returns an enum outcome. */
+int run_end(struct run *r, struct buf *out);
+
+/* ---- errors ---- */
 
 static inline bool run_ok(const struct run *r)
 {
-    return !r->error[0];
+    return r->failure.outcome == OUTCOME_OK;
 }
-bool run_fail(struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* returns false */
-/* Clears the error, so that the following calls work again. If `what` is not NULL, prints "what:
- * error" as a warning. Returns true if there was an error. */
+
+/* All three return false. Only the first failure is kept. */
+bool run_fail_as(struct run *r, int outcome, unsigned number, const char *fmt, ...) PRINTF_LIKE(4);
+#define run_fail(r, ...) run_fail_as(r, OUTCOME_FAILED, 0, __VA_ARGS__)
+#define run_fail_usage(r, ...) run_fail_as(r, OUTCOME_USAGE, 0, __VA_ARGS__)
+/* Adds a line to the message of the failure, if there is one. */
+void run_explain(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
+/* Clears the failure, so that the following calls work again. If `what` is not NULL, prints "what:
+ * error" as a warning. Returns true if there was a failure. */
 bool run_recover(struct run *r, const char *what);
+
+/* ---- output, and questions; nothing is printed after a failure ---- */
+
 void run_say(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* one line of progress */
-/* the final message of a command that succeeded */
-void run_done(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
+void run_print(const struct run *r, struct buf *text); /* whole lines, which are escaped already */
+/* Prints a statement that changes something, without secrets. `where`: a server's address. NULL:
+ * the cluster. */
+void run_show(struct run *r, const char *where, const char *fmt, ...) PRINTF_LIKE(3);
+/* the final message of a procedure that has succeeded */
+void run_done(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
+/* Asks a yes-or-no question. The answer is yes with --yes, and no without a terminal. */
+bool run_confirm(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 
-struct patience {
-    /* In seconds. began: start of the wait (clock_seconds). limit: how long it may take. shown_at:
-     * how long it had taken when progress was last printed. */
-    double began, limit, shown_at;
-};
-/* Begins a wait for run_wait. Its time limit is --wait if that was given, otherwise `seconds`. */
-struct patience run_patience(const struct run *r, double seconds);
-/* Sleeps for a moment inside a polling loop. `what` describes what is still missing: it is printed
- * every second, and becomes the error when the time limit is over. */
-bool run_wait(struct run *r, struct patience *p, const char *what, ...) PRINTF_LIKE(3);
+/* ---- signals and waiting ---- */
 
-/* Runs a statement on the cluster, and tries again while there is no leader. */
-bool run_sql(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
-/* sets a cluster setting; does nothing with --dry-run */
-bool run_set(struct run *r, const char *setting, const char *value);
-bool run_look(struct run *r); /* reads r->changes, r->settings and r->status from the cluster */
-bool run_look_at_status(struct run *r); /* reads only the status, and work.held */
-const char *run_status(const struct run *r, const char *name);
-const char *run_setting(const struct run *r, const char *name);
-/* Finds the newest handover in r->changes that replaced this server as the master and can no longer
- * be undone. False: there is none. */
-bool run_find_change(const struct run *r, uint32_t server_id, size_t *row);
-bool run_is_changing(const struct run *r); /* is the newest handover unfinished? */
-/* Returns GTIDs of `has` that a rewind has cut from an old master; the caller frees them. NULL:
- * there are none, or `has` is NULL. */
-struct gtid_set *run_find_cut(const struct run *r, const struct gtid_set *has);
-bool run_record(struct run *r, const char *step);
-/* Tells the cluster, at most once a second, that this runner is alive. Fails if a signal has
- * arrived (unless must_finish is set), or if another runner has taken over. */
+/* From now on SIGINT, SIGTERM and SIGHUP do not end the program. They make the next step fail, so
+ * that the procedure can undo what it did. */
+void run_hold_signals(void);
+/* Fails if a signal has arrived, unless must_finish is set. During a source change it also tells
+ * the cluster, at most once a second, that this runner is alive, and fails if another runner has
+ * taken over. Every step calls it. */
 bool run_show_life(struct run *r);
 
-/* ---- handover_server.c: a database server ---- */
+struct waiting {
+    /* In seconds. began: start of the wait (clock_seconds). shown_at: how long it had taken when
+     * progress was last printed. */
+    double began, timeout, shown_at;
+};
+/* Begins a wait for run_wait. Its timeout is --wait if that was given, otherwise `seconds`. */
+struct waiting run_begin_wait(const struct run *r, double seconds);
+/* Sleeps for a moment inside a polling loop. `what` describes what is still missing: it is printed
+ * every second, and becomes the error at the timeout. */
+bool run_wait(struct run *r, struct waiting *w, const char *what, ...) PRINTF_LIKE(3);
 
-#define LOCAL_TARGET(name) \
-    __attribute__((cleanup(target_close))) struct target name = {.conn = NULL}
+/* ---- statements on the cluster ---- */
 
-bool server_open(struct run *r, struct target *t, const char *address);
-bool server_look(struct run *r, struct target *t); /* like target_look, with a sticky error */
-/* server_ask is for statements that change nothing. server_value returns the first value of the
- * answer. server_change prints its statement; with --dry-run it does nothing else. */
-bool server_ask(struct run *r, struct target *t, const char *fmt, ...) PRINTF_LIKE(3);
-const char *server_value(struct run *r, struct target *t, const char *fmt, ...) PRINTF_LIKE(3);
-bool server_change(struct run *r, struct target *t, const char *fmt, ...) PRINTF_LIKE(3);
-/* Runs a statement that makes the server's clients wait until it gets its lock. It is cancelled
- * after 200 ms, and tried a few times. */
-bool server_lock_quickly(struct run *r, struct target *t, const char *sql);
+bool run_connect(struct run *r);
+/* Runs a statement, and sends it again while there is no leader. The answer is in r->rows. */
+bool run_sql(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
+/* Sends a statement once. Its failure is not that of the run: r->node has the error. */
+bool run_try(struct run *r, const char *sql);
+/* Prints a statement that changes something, and does run_sql unless this is a dry run. `shown` is
+ * the statement without its secret. */
+bool run_change(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
+bool run_change_secret(struct run *r, const char *sql, const char *shown);
+bool run_set(struct run *r, const char *setting, const char *value); /* with run_change */
+/* Records a step of r->change in the cluster. */
+bool run_record(struct run *r, enum handover_step step);
 
-/* Takes a named lock on the server, so that no other holdfast process changes the server's role.
- * by_force: if another process holds the lock, kills its connection. */
-bool server_claim(struct run *r, struct target *t, bool by_force);
-bool server_is_source(const struct run *r, const struct target *t);
-bool server_has_no_waiting_commits(struct run *r, struct target *t);
-bool server_install_plugin(struct run *r, struct target *t);
-bool server_set_read_only(struct run *r, struct target *t);
-bool server_stop_writes(struct run *r, struct target *t);
-/* Switches semi-sync on, so that the server's commits wait for ACKs. lasting: uses SET PERSIST if
- * the server has it, so that the settings survive a restart. */
-bool server_wait_for_acks(struct run *r, struct target *t, bool lasting);
-bool server_end_semi_sync(struct run *r, struct target *t);
-/* Waits until the cluster acknowledges this server's commits. */
-bool server_await_followed(struct run *r, struct target *t);
-/* Has the server been restarted since it was last made writable? If no start time is stored for
- * this server, calls server_start_read_only and returns false. */
-bool server_was_restarted(struct run *r, struct target *t);
-/* Makes the server read-only at its future starts, if it has SET PERSIST. If it is the master, also
- * stores its start time in the cluster, for server_was_restarted. */
-bool server_start_read_only(struct run *r, struct target *t);
-bool server_allow_writes(struct run *r, struct target *t);
-/* Sets r->work.via to the address at which the server can reach a node. */
-bool server_find_node(struct run *r, const struct target *t);
-/* Makes the server a read-only replica of a node. Creates an account for it in the cluster. */
-bool server_follow_node(struct run *r, struct target *t);
-/* Waits until the server has all transactions in r->work.held. may_point: if the server gets
- * nothing from its present source, it is made a replica of a node. */
-bool server_catch_up(struct run *r, struct target *t, struct patience *p, bool may_point);
+/* ---- what the cluster knows ---- */
 
-/* ---- candidate.c: may a server become the master? ---- */
+bool run_read_status(struct run *r);     /* the leader's */
+bool run_read_own_status(struct run *r); /* that of the node, which needs no leader for it */
+bool run_read_settings(struct run *r);
+bool run_read_changes(struct run *r); /* needs a majority */
+/* run_read_status, and r->held. Fails if the cluster holds no GTID. */
+bool run_look_at_status(struct run *r);
+/* Reads the changes, the settings, the status and r->held. */
+bool run_look(struct run *r);
 
-/* Opens the server that the command names, or with --best the best candidate. If it cannot become
- * the master, the error lists all reasons. planned: this is a switch, so the old master is alive.
- * Changes nothing. */
-bool candidate_choose(struct run *r, struct target *t, bool planned);
-/* Fails if the master cannot hand over now. Changes nothing. */
-bool candidate_check_master(struct run *r, struct target *master);
-/* Calls visit() for each of the command's arguments from `first` on, or else for each server in the
- * setting `candidates`. */
-void candidate_each(struct run *r, size_t first,
-                    void (*visit)(struct run *r, const char *address, void *arg), void *arg);
+/* These return what was read last. A name that the node does not report fails the run. */
+const char *run_status(struct run *r, enum status_variable variable);
+bool run_status_is_yes(struct run *r, enum status_variable variable);
+/* returns the index of the value in one of the lists of protocol/admin/states.h */
+int run_status_state(struct run *r, enum status_variable variable, const char *const *names,
+                     size_t n);
+enum source_phase run_source_phase(struct run *r);
+const char *run_setting(struct run *r, const char *name);
+bool run_setting_is_on(struct run *r, const char *name);
 
 #endif

@@ -1,135 +1,236 @@
-/* server.c: see server.h.
+/* server.c: connects to a database server, runs statements there, and asks what it is.
  *
  * Happy path: the server's greeting tells its flavour. A SELECT returns its GTIDs, and SHOW REPLICA
  * STATUS the rest (on older servers SHOW SLAVE STATUS).
  *
- * Failure modes: the server cannot be reached, the account lacks a privilege, or GTIDs are off. The
- * errors contain the server's own message. */
+ * Failure modes: the server refuses a statement; the error has its message and number. If it does
+ * not answer, the connection is closed, and every later statement for this server fails. Otherwise
+ * the late answer would be taken for that of the next statement. */
 #include "tools/ops/server.h"
 
-#include "protocol/base/mem.h"
-
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
-/* ---- questions ---- */
+enum {
+    LOCK_MS = 200,          /* timeout of one attempt to get a lock; clients wait meanwhile */
+    LOCK_TRIES = 3,         /* attempts to get such a lock */
+    LOCK_PAUSE_US = 500000, /* pause between two attempts */
+    QUICK_CONNECT_MS = 2000,
+    STOP_S = 600 /* timeout of STOP REPLICA, which waits for the transactions being applied */
+};
 
-static int target_query(struct target *t, const char *sql, struct result *r, struct errmsg *em)
+const char *server_replica_word(const struct server *s)
 {
-    int rv = conn_query(t->conn, sql, r, em);
-    return rv ? err_wrap(em, rv, "%s: %s", t->name, sql) : 0;
+    return s->replica_words ? "REPLICA" : "SLAVE";
 }
 
-int target_try(const struct target *t, const char *sql, struct result *r, struct errmsg *em)
+const char *server_lasting_scope(const struct server *s)
 {
-    int rv = conn_query(t->conn, sql, r, em);
-    return !rv ? OUTCOME_OK : rv == E_PEER || rv == E_DENIED ? OUTCOME_FAILED : OUTCOME_UNREACHABLE;
+    return s->persists ? "PERSIST" : "GLOBAL";
 }
 
-int target_ask(const struct target *t, const char *sql, struct result *r)
+/* ---- statements ---- */
+
+static bool server_failed(struct run *r, struct server *s, int rv, const struct result *answer,
+                          const struct errmsg *em)
 {
+    bool refused = rv == E_PEER || rv == E_DENIED;
+    if (!refused) {
+        conn_close(s->conn);
+        s->conn = NULL;
+    }
+    return run_fail_as(r, OUTCOME_FAILED, refused ? answer->code : 0, "%s: %s", s->name, em->text);
+}
+
+static bool server_is_usable(struct run *r, const struct server *s)
+{
+    return run_show_life(r) && (s->conn || run_fail(r, "%s: the connection is lost", s->name));
+}
+
+/* Sends a statement to a usable server, and waits for the answer. */
+static bool server_send(struct run *r, struct server *s, const char *sql, struct result *answer)
+{
+    unsigned timeout = strncmp(sql, "STOP ", 5) ? r->node->timeout + s->extra_time : STOP_S;
     struct errmsg em;
-    int rv = target_try(t, sql, r, &em);
-    return rv ? report_fail(rv, "%s: %s: %s", t->name, sql, em.text) : OUTCOME_OK;
+    conn_set_timeout(s->conn, 1000);
+    int rv = conn_query(s->conn, sql, answer, &em);
+    for (unsigned waited = 1; rv == E_TIMEOUT && waited < timeout; waited++) {
+        /* Outside a source change a signal waits for the answer. Otherwise the statement could take
+         * effect after the one that undoes it. */
+        if (r->change.has_step && !run_show_life(r)) {
+            break;
+        }
+        rv = conn_await(s->conn, answer, &em);
+    }
+    if (rv == E_TIMEOUT) {
+        (void)err_set(&em, rv, "no answer within %u s", timeout);
+    }
+    conn_set_timeout(s->conn, r->node->timeout * 1000);
+    return !rv || server_failed(r, s, rv, answer, &em);
 }
 
-static int target_read_gtids(struct target *t, const char *text, struct gtid_set **set,
+static bool server_query(struct run *r, struct server *s, const char *sql, struct result *answer)
+{
+    result_reset(answer);
+    return server_is_usable(r, s) && server_send(r, s, sql, answer);
+}
+
+bool server_ask(struct run *r, struct server *s, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    BUF_FORMAT(&sql, fmt);
+    return server_query(r, s, buf_cstr(&sql), &r->rows);
+}
+
+const char *server_value(struct run *r, struct server *s, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    BUF_FORMAT(&sql, fmt);
+    bool answered = server_query(r, s, buf_cstr(&sql), &r->rows);
+    const char *value = answered ? result_value(&r->rows, 0, 0, NULL) : NULL;
+    return value ? value : "";
+}
+
+bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown)
+{
+    bool sends = !r->options.dry_run && server_is_usable(r, s);
+    run_show(r, s->name, "%s", shown);
+    r->may_have_run = sends && (server_send(r, s, sql, &r->rows) || !s->conn);
+    return run_ok(r);
+}
+
+bool server_change(struct run *r, struct server *s, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    BUF_FORMAT(&sql, fmt);
+    return server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&sql));
+}
+
+/* ---- what the server is ---- */
+
+static int server_read_gtids(const struct server *s, const char *text, struct gtid_set **set,
                              struct errmsg *em)
 {
     gtid_set_free(*set);
-    *set = gtid_set_new(t->flavour);
-    int rv = gtid_set_parse(*set, text ? text : "", text ? strlen(text) : 0, em);
-    return rv ? err_wrap(em, rv, "%s: its GTIDs cannot be read", t->name) : 0;
+    *set = gtid_set_new(s->flavour);
+    return gtid_set_parse(*set, text ? text : "", text ? strlen(text) : 0, em);
 }
 
-static int target_ask_gtids(struct target *t, struct errmsg *em)
+static bool server_look_at_gtids(struct run *r, struct server *s)
 {
-    bool mariadb = t->flavour == FLAVOUR_MARIADB;
-    LOCAL_RESULT(r);
-    int rv = target_query(
-        t,
-        mariadb ? "SELECT @@GLOBAL.gtid_binlog_state, @@GLOBAL.read_only, @@GLOBAL.gtid_slave_pos"
+    bool mariadb = s->flavour == FLAVOUR_MARIADB;
+    struct errmsg em;
+    LOCAL_RESULT(answer);
+    if (!server_query(
+            r, s,
+            mariadb
+                ? "SELECT @@GLOBAL.gtid_binlog_state, @@GLOBAL.read_only, @@GLOBAL.gtid_slave_pos"
                 : "SELECT @@GLOBAL.gtid_executed, @@GLOBAL.read_only, @@GLOBAL.gtid_mode",
-        &r, em);
-    if (!rv) {
-        const char *has = result_value(&r, 0, 0, NULL), *read_only = result_value(&r, 0, 1, NULL),
-                   *third = result_value(&r, 0, 2, NULL);
-        t->read_only = read_only && strcmp(read_only, "0") != 0 &&
-                       strcasecmp(read_only, "OFF") != 0;
-        rv = target_read_gtids(t, has, &t->has, em);
-        if (!rv && mariadb) {
-            rv = target_read_gtids(t, third, &t->applied, em);
-        } else if (!rv && (!third || strcasecmp(third, "ON") != 0)) {
-            rv = err_set(
-                em, E_UNSUPPORTED,
-                "%s: its gtid_mode is %s, but must be ON: transactions are compared by GTID",
-                t->name, third ? third : "unknown");
-        }
+            &answer)) {
+        return false;
     }
-    return rv;
+    const char *has = result_value(&answer, 0, 0, NULL),
+               *read_only = result_value(&answer, 0, 1, NULL),
+               *third = result_value(&answer, 0, 2, NULL);
+    s->read_only = read_only && strcmp(read_only, "0") != 0 && strcasecmp(read_only, "OFF") != 0;
+    if (server_read_gtids(s, has, &s->has, &em) ||
+        (mariadb && server_read_gtids(s, third, &s->applied, &em))) {
+        return run_fail(r, "%s: its GTIDs cannot be read: %s", s->name, em.text);
+    }
+    if (!mariadb && (!third || strcasecmp(third, "ON") != 0)) {
+        return run_fail(
+            r, "%s: its gtid_mode is %s, but must be ON: transactions are compared by GTID",
+            s->name, third ? third : "unknown");
+    }
+    return true;
 }
 
-static void target_read_replica(struct target *t, const struct result *r)
+static void server_read_replica(struct server *s, const struct result *r)
 {
     const char *gtid = rows_either(r, "Auto_Position", "Using_Gtid"),
                *host = rows_either(r, "Source_Host", "Master_Host");
-    t->channels = host[0] ? r->nrows : 0;
-    if (!t->channels) {
+    s->channels = host[0] ? r->nrows : 0;
+    if (!s->channels) {
         return;
     }
-    snprintf(t->source, sizeof t->source, "%.255s:%.10s", host,
+    snprintf(s->source, sizeof s->source, "%.255s:%.10s", host,
              rows_either(r, "Source_Port", "Master_Port"));
-    snprintf(t->io_error, sizeof t->io_error, "%.499s", rows_cell(r, 0, "Last_IO_Error"));
+    snprintf(s->io_error, sizeof s->io_error, "%.499s", rows_cell(r, 0, "Last_IO_Error"));
     const char *io = rows_either(r, "Replica_IO_Running", "Slave_IO_Running"),
                *sql = rows_either(r, "Replica_SQL_Running", "Slave_SQL_Running"),
                *sql_error = rows_cell(r, 0, "Last_SQL_Error");
     bool io_runs = !strcasecmp(io, "Yes") || !strcasecmp(io, "Connecting") ||
                    !strcasecmp(io, "Preparing");
-    snprintf(t->stop_error, sizeof t->stop_error, "%.499s",
-             strcasecmp(sql, "Yes") != 0 && sql_error[0] ? sql_error
-             : io_runs                                   ? ""
-                                                         : t->io_error);
-    t->by_gtid = strcmp(gtid, "1") == 0 || strcasecmp(gtid, "Slave_Pos") == 0;
-    t->delay = strtoul(rows_cell(r, 0, "SQL_Delay"), NULL, 10);
-    (void)target_read_gtids(t, rows_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &t->received,
+    s->apply_failed = !value_is_yes(sql) && sql_error[0];
+    const char *io_stop = io_runs ? "" : s->io_error;
+    snprintf(s->stop_error, sizeof s->stop_error, "%.499s", s->apply_failed ? sql_error : io_stop);
+    s->by_gtid = strcmp(gtid, "1") == 0 || strcasecmp(gtid, "Slave_Pos") == 0;
+    s->delay = strtoul(rows_cell(r, 0, "SQL_Delay"), NULL, 10);
+    (void)server_read_gtids(s, rows_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &s->received,
                             NULL);
-    t->running = value_is_yes(io) && value_is_yes(sql);
-    t->apply_failed = !value_is_yes(sql) && sql_error[0];
-    t->busy = value_is_yes(sql) &&
+    s->running = value_is_yes(io) && value_is_yes(sql);
+    s->busy = value_is_yes(sql) &&
               !strstr(rows_either(r, "Replica_SQL_Running_State", "Slave_SQL_Running_State"),
                       "has read all relay log");
-    t->has_ca = rows_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
+    s->has_ca = rows_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
                 rows_either(r, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
-    t->filters = false;
+    s->filters = false;
     for (size_t i = 0; i < r->ncols; i++) {
         const char *name = result_column_name(r, i);
-        t->filters = t->filters || (!strncmp(name, "Replicate_", 10) && rows_cell(r, 0, name)[0]);
+        s->filters = s->filters || (!strncmp(name, "Replicate_", 10) && rows_cell(r, 0, name)[0]);
     }
 }
 
-int target_look_at_replication(struct target *t, struct errmsg *em)
+bool server_look_at_replication(struct run *r, struct server *s)
 {
-    LOCAL_RESULT(r);
-    int rv = target_query(t, t->replica_words ? "SHOW REPLICA STATUS" : "SHOW SLAVE STATUS", &r,
-                          em);
-    if (!rv) {
-        target_read_replica(t, &r);
+    LOCAL_RESULT(answer);
+    if (server_query(r, s, s->replica_words ? "SHOW REPLICA STATUS" : "SHOW SLAVE STATUS",
+                     &answer)) {
+        server_read_replica(s, &answer);
     }
-    return rv;
+    return run_ok(r);
 }
 
-int target_look(struct target *t, struct errmsg *em)
+bool server_look(struct run *r, struct server *s)
 {
-    int rv = target_ask_gtids(t, em);
-    return rv ? rv : target_look_at_replication(t, em);
+    return server_look_at_gtids(r, s) && server_look_at_replication(r, s);
 }
+
+/* Asks which variables exist, because a newer MySQL may still have the old plugin. */
+bool server_find_plugin(struct run *r, struct server *s)
+{
+    static const char *const plugins[] = {"rpl_semi_sync_source", "rpl_semi_sync_master"};
+    if (!server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%\\_enabled'")) {
+        return false;
+    }
+    s->plugin = NULL;
+    for (size_t i = 0; !s->plugin && i < sizeof plugins / sizeof *plugins; i++) {
+        const char *enabled = rows_find(&r->rows, plugins[i], "_enabled");
+        s->plugin = enabled ? plugins[i] : NULL;
+        s->semi_sync_on = value_is_yes(enabled);
+    }
+    return true;
+}
+
+bool server_is_source(struct run *r, const struct server *s)
+{
+    return s->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
+}
+
+bool server_check_flavour(struct run *r, const struct server *s)
+{
+    if (run_ok(r) && s->flavour != gtid_set_flavour(r->held)) {
+        run_fail(r, "%s is a %s server, but the source is not", s->name, flavour_name(s->flavour));
+    }
+    return run_ok(r);
+}
+
+/* ---- the connection ---- */
 
 /* MariaDB puts "5.5.5-" in front of its version, for old replicas. */
-static unsigned target_read_version(const char *text)
+static unsigned server_read_version(const char *text)
 {
     unsigned major = 0, minor = 0, patch = 0;
     text += strncmp(text, "5.5.5-", 6) == 0 ? 6 : 0;
@@ -137,250 +238,148 @@ static unsigned target_read_version(const char *text)
     return major * 10000 + minor * 100 + patch;
 }
 
-int target_open(struct target *t, const struct conn_opts *opts, bool *refused, struct errmsg *em)
+static bool server_log_in(struct run *r, struct server *s)
 {
-    *t = (struct target){.flavour = FLAVOUR_MYSQL};
-    env_addr_format(&opts->addr, t->name, sizeof t->name);
-    int rv = conn_open(opts, &t->conn, refused, em);
-    if (rv) {
-        return err_wrap(em, rv, *refused ? "%s refuses the login" : "cannot connect to %s",
-                        t->name);
+    struct errmsg em;
+    bool refused;
+    bool quickly = r->connect_quickly || r->change.has_step;
+    struct conn_opts opts = {
+        .addr = s->addr,
+        .user = r->options.user ? r->options.user : "root",
+        .password = r->password,
+        .tls_mode = tls_choice_mode(&r->options.tls),
+        .ssl_ca = r->options.tls.ca ? buf_cstr(&r->ca) : NULL,
+        .public_key = r->node->public_key,
+        .connect_ms = quickly ? QUICK_CONNECT_MS : r->node->timeout * 1000,
+        .answer_ms = r->node->timeout * 1000,
+    };
+    if (run_show_life(r) && conn_open(&opts, &s->conn, &refused, &em)) {
+        run_fail(r, refused ? "%s refuses the login: %s" : "cannot connect to %s: %s", s->name,
+                 em.text);
     }
-    bool mysql = !strcasestr(conn_version(t->conn), "mariadb");
-    t->flavour = mysql ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
-    t->version = target_read_version(conn_version(t->conn));
+    return run_ok(r);
+}
+
+bool server_connect(struct run *r, struct server *s, const char *address)
+{
+    struct env_addr addr;
+    struct errmsg em;
+    int rv = env_addr_parse(address, SERVER_PORT, &addr, &em);
+    server_close(s);
+    *s = (struct server){.flavour = FLAVOUR_MYSQL};
+    if (rv) {
+        return run_fail(r, "%s", em.text);
+    }
+    s->addr = addr;
+    env_addr_format(&addr, s->name, sizeof s->name);
+    if (!server_log_in(r, s)) {
+        return false;
+    }
+    bool mysql = !strcasestr(conn_version(s->conn), "mariadb");
+    s->flavour = mysql ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
+    s->version = server_read_version(conn_version(s->conn));
     /* MySQL knows both SHOW REPLICA STATUS and CHANGE REPLICATION SOURCE TO since 8.0.23 */
-    t->replica_words = mysql && t->version >= 80023;
-    t->persists = mysql && t->version >= 80000;
-    return 0;
+    s->replica_words = mysql && s->version >= 80023;
+    s->persists = mysql && s->version >= 80000;
+    return true;
 }
 
-void target_close(struct target *t)
+bool server_limit_lock_waits(struct run *r, struct server *s, unsigned seconds)
 {
-    conn_close(t->conn);
-    gtid_set_free(t->has);
-    gtid_set_free(t->applied);
-    gtid_set_free(t->received);
-    t->conn = NULL;
-    t->has = t->received = t->applied = NULL;
+    s->lock_wait_s = seconds;
+    return server_ask(r, s, "SET SESSION lock_wait_timeout = %u", seconds);
 }
 
-/* ---- statements ---- */
-
-const char *target_reset_words(const struct target *t)
+bool server_reconnect(struct run *r, struct server *s)
 {
-    return t->flavour == FLAVOUR_MYSQL && t->version >= 80200 ? "RESET BINARY LOGS AND GTIDS"
-                                                              : "RESET MASTER";
+    s->locked = false;
+    return server_log_in(r, s) &&
+           (!s->lock_wait_s || server_limit_lock_waits(r, s, s->lock_wait_s));
 }
 
-const char *target_replica_word(const struct target *t)
+bool server_open(struct run *r, struct server *s, const char *address)
 {
-    return t->replica_words ? "REPLICA" : "SLAVE";
-}
-
-void target_stop(const struct target *t, struct buf *sql)
-{
-    buf_printf(sql, "STOP %s\n", target_replica_word(t));
-}
-
-/* Appends the statement that switches semi-sync off for a source, if it is on. even_off: also if it
- * is off now, because a restart might switch it on again. */
-static void target_put_semi_sync_off(struct target *t, bool even_off, struct buf *sql)
-{
-    LOCAL_RESULT(r);
-    (void)target_query(t, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%\\_enabled'", &r, NULL);
-    for (size_t i = 0; i < r.nrows; i++) {
-        const char *name = result_value(&r, i, 0, NULL), *value = result_value(&r, i, 1, NULL);
-        bool of_source = name && (strstr(name, "_source_") || strstr(name, "_master_"));
-        if (of_source && ((even_off && t->persists) || value_is_yes(value))) {
-            buf_printf(sql, "SET %s %s = OFF\n", t->persists ? "PERSIST" : "GLOBAL", name);
-        }
+    if (server_connect(r, s, address) && strstr(conn_version(s->conn), "-holdfast")) {
+        return run_fail(r, "%s is a Holdfast node, not a database server", s->name);
     }
-}
-
-void target_put_address(const struct target *t, const char *host, uint16_t port, struct buf *sql)
-{
-    buf_str(sql, t->replica_words ? "CHANGE REPLICATION SOURCE TO " : "CHANGE MASTER TO ");
-    sql_literal(sql, t->replica_words ? "SOURCE_HOST=" : "MASTER_HOST=", host);
-    buf_printf(sql, ", %s_PORT=%u", t->replica_words ? "SOURCE" : "MASTER", (unsigned)port);
-}
-
-static void target_put_change(const struct target *t, const char *host, uint16_t port,
-                              struct buf *sql)
-{
-    target_stop(t, sql);
-    target_put_address(t, host, port, sql);
-    if (t->flavour == FLAVOUR_MARIADB) {
-        /* MariaDB resets this when the host changes, so it is given each time */
-        buf_str(sql, ", MASTER_USE_GTID=slave_pos");
-    } else if (!t->by_gtid) {
-        buf_str(sql, t->replica_words ? ", SOURCE_AUTO_POSITION=1" : ", MASTER_AUTO_POSITION=1");
+    server_check_flavour(r, s);
+    server_limit_lock_waits(r, s, 1);
+    server_ask(r, s, "SET SESSION autocommit = 1, sql_mode = '', time_zone = '+00:00'");
+    s->server_id = (uint32_t)strtoul(server_value(r, s, "SELECT @@GLOBAL.server_id"), NULL, 10);
+    if (s->flavour == FLAVOUR_MARIADB && server_ask(r, s, "SHOW ALL SLAVES STATUS") &&
+        (r->rows.nrows > 1 || rows_cell(&r->rows, 0, "Connection_name")[0])) {
+        return run_fail(r, "%s replicates over a named connection; change its role by hand",
+                        s->name);
     }
-    buf_printf(sql, "\nSTART %s\n", target_replica_word(t));
+    server_find_plugin(r, s);
+    return server_look(r, s);
 }
 
-void target_point(struct target *t, const char *host, uint16_t port, struct buf *sql)
+void server_close(struct server *s)
 {
-    target_put_semi_sync_off(t, false, sql);
-    target_put_change(t, host, port, sql);
+    conn_close(s->conn);
+    gtid_set_free(s->has);
+    gtid_set_free(s->applied);
+    gtid_set_free(s->received);
+    s->conn = NULL;
+    s->has = s->received = s->applied = NULL;
 }
 
-void target_rejoin(struct target *t, const char *host, uint16_t port, struct buf *sql)
-{
-    const char *prefix = t->replica_words ? "SOURCE" : "MASTER";
-    bool mariadb = t->flavour == FLAVOUR_MARIADB;
-    target_put_semi_sync_off(t, true, sql);
-    if (t->channels == 1) {
-        target_put_change(t, host, port, sql);
-        return;
-    }
-    buf_str(sql, mariadb ? "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos\n" : "");
-    target_put_address(t, host, port, sql);
-    buf_printf(sql, ", %s_USER='...', %s_PASSWORD='...', %s_CONNECT_RETRY=1, %s\nSTART %s\n",
-               prefix, prefix, prefix,
-               mariadb ? "MASTER_USE_GTID=slave_pos"
-               : t->replica_words
-                   ? "SOURCE_RETRY_COUNT=1000000, SOURCE_SSL=1, SOURCE_AUTO_POSITION=1"
-                   : "MASTER_RETRY_COUNT=1000000, MASTER_AUTO_POSITION=1",
-               target_replica_word(t));
-}
+/* ---- locks ---- */
 
-void target_promote(const struct target *t, struct buf *sql)
+bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
 {
-    target_stop(t, sql);
-    buf_printf(sql, "RESET %s ALL\n", target_replica_word(t));
-    if (t->read_only && t->persists) {
-        /* with super_read_only, the server would refuse the statements of `source protect`, too */
-        buf_str(sql, "SET GLOBAL super_read_only = OFF\n");
-    }
-}
-
-int target_run(struct target *t, struct buf *sql)
-{
+    LOCAL_SERVER(second);
+    LOCAL_RESULT(answer);
     struct errmsg em;
-    char *all = mem_str(buf_cstr(sql)), *next = all, *one;
-    LOCAL_RESULT(r);
-    int rv = 0;
-    while (!rv && (one = strsep(&next, "\n"))) {
-        rv = one[0] ? target_query(t, one, &r, &em) : 0;
+    run_show(r, s->name, "%s", sql);
+    unsigned long id = strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), NULL, 10);
+    if (r->options.dry_run || !server_connect(r, &second, s->name)) {
+        return run_ok(r);
     }
-    mem_free(all);
-    return rv ? report_error("%s", em.text) : OUTCOME_OK;
-}
-
-/* ---- steps ---- */
-
-/* Failure modes: if a statement fails, the command ends and undoes the steps before it. If the
- * server cannot be reached any more, what was done there stays, and the statements that would undo
- * it are printed. */
-
-static const int SIGNALS[] = {SIGINT, SIGTERM, SIGHUP};
-
-void steps_begin(struct steps *s, struct cli *cli, struct target *server)
-{
-    sigset_t held;
-    *s = (struct steps){.cli = cli, .server = server};
-    sigemptyset(&held);
-    for (size_t i = 0; i < sizeof SIGNALS / sizeof *SIGNALS; i++) {
-        sigaddset(&held, SIGNALS[i]);
-    }
-    sigprocmask(SIG_BLOCK, &held, &s->signals);
-}
-
-void steps_end(struct steps *s)
-{
-    while (s->n_undo) {
-        mem_free(s->undo[--s->n_undo].sql);
-    }
-    sigprocmask(SIG_SETMASK, &s->signals, NULL);
-}
-
-bool steps_interrupted(void)
-{
-    sigset_t pending;
-    sigemptyset(&pending);
-    sigpending(&pending);
-    for (size_t i = 0; i < sizeof SIGNALS / sizeof *SIGNALS; i++) {
-        if (sigismember(&pending, SIGNALS[i]) == 1) {
-            return true;
+    for (unsigned i = 0; i < LOCK_TRIES && server_is_usable(r, s); i++) {
+        conn_set_timeout(s->conn, LOCK_MS);
+        int rv = conn_query(s->conn, sql, &answer, &em);
+        bool late = rv == E_TIMEOUT;
+        conn_set_timeout(s->conn, r->node->timeout * 1000);
+        if (late) {
+            server_ask(r, &second, "KILL QUERY %lu", id);
+            rv = conn_await(s->conn, &answer, &em);
+            /* A KILL QUERY that came too late may hit the next statement, so send a harmless
+             * one. */
+            if (!rv) {
+                (void)conn_query(s->conn, "DO 1", &answer, NULL);
+            }
         }
-    }
-    return false;
-}
-
-int steps_check_signal(void)
-{
-    return steps_interrupted() ? report_error("interrupted") : OUTCOME_OK;
-}
-
-void steps_say(const struct steps *s, const char *fmt, ...)
-{
-    va_list ap;
-    if (!s->cli->json) {
-        va_start(ap, fmt);
-        vprintf(fmt, ap);
-        va_end(ap);
-        fflush(stdout);
-    }
-}
-
-int steps_run(struct steps *s, enum step_side side, const char *sql, const char *shown,
-              const char *undo)
-{
-    LOCAL_RESULT(r);
-    struct errmsg em;
-    steps_say(s, "  %s> %s;\n", side == STEP_CLUSTER ? "holdfast" : s->server->name,
-              shown ? shown : sql);
-    if (s->cli->dry_run) {
-        return OUTCOME_OK;
-    }
-    int rv = steps_check_signal();
-    if (rv) {
-        return rv;
-    }
-    rv = side == STEP_CLUSTER ? node_query(&s->cli->node, sql, &r)
-                              : target_try(s->server, sql, &r, &em);
-    if (rv && side == STEP_SERVER) {
-        report_fail(rv, "%s: %s", s->server->name, em.text);
-    }
-    /* A statement without an answer may have worked, so it must be undone too. */
-    if (undo && rv != OUTCOME_FAILED && s->n_undo < STEPS_UNDO_MAX) {
-        s->undo[s->n_undo].side = side;
-        s->undo[s->n_undo++].sql = mem_str(undo);
-    }
-    return rv;
-}
-
-/* Undoes one step on the server. The server refuses to uninstall a plugin until it has noticed that
- * its replica is gone. So a refused statement is tried again for a while. */
-static int steps_undo_on_server(const struct steps *s, const char *sql)
-{
-    enum { TRIES = 20, RETRY_US = 500000 };
-    int rv = OUTCOME_FAILED;
-    for (unsigned i = 0; rv == OUTCOME_FAILED && i < TRIES; i++) {
-        LOCAL_RESULT(r);
-        if (i) {
-            usleep(RETRY_US);
+        if (!late || rv != E_PEER) {
+            return rv ? server_failed(r, s, rv, &answer, &em) : run_ok(r);
         }
-        rv = target_try(s->server, sql, &r, NULL);
+        usleep(LOCK_PAUSE_US);
     }
-    return rv;
+    return run_fail(
+        r,
+        "%s: %s did not get its lock within %d ms, in %d tries. SHOW PROCESSLIST there shows what holds it up",
+        s->name, sql, LOCK_MS, LOCK_TRIES);
 }
 
-void steps_undo(struct steps *s)
+/* A runner that was only suspended must not continue after another one has taken over. Each runner
+ * holds a named lock on the server, so its successor can find and kill its connection. */
+bool server_claim(struct run *r, struct server *s, bool by_force)
 {
-    if (s->n_undo) {
-        steps_say(s, "\nUndoing the changes:\n");
+    if (r->options.dry_run) {
+        return run_ok(r);
     }
-    while (s->n_undo) {
-        enum step_side side = s->undo[--s->n_undo].side;
-        char *sql = s->undo[s->n_undo].sql;
-        const char *where = side == STEP_CLUSTER ? "holdfast" : s->server->name;
-        steps_say(s, "  %s> %s;\n", where, sql);
-        LOCAL_RESULT(r);
-        if (side == STEP_CLUSTER ? cli_try(s->cli, sql, &r, NULL) : steps_undo_on_server(s, sql)) {
-            report_error("cannot undo this; on %s run: %s", where, sql);
-        }
-        mem_free(sql);
+    unsigned long other =
+        strtoul(server_value(r, s, "SELECT NULLIF(IS_USED_LOCK('holdfast_role'), CONNECTION_ID())"),
+                NULL, 10);
+    /* makes run_show_life ask the cluster at once whether the source change is still ours */
+    r->change.recorded_at = 0;
+    if (other && by_force && run_show_life(r) && !server_change(r, s, "KILL %lu", other)) {
+        run_recover(r, NULL); /* that connection may have ended by itself */
     }
+    if (!value_is_yes(server_value(r, s, "SELECT GET_LOCK('holdfast_role', 3)"))) {
+        run_fail(r, "another holdfast command is working on %s", s->name);
+    }
+    r->change.recorded_at = 0;
+    return run_show_life(r);
 }

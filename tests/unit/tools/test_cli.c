@@ -64,8 +64,9 @@ static void wrong_use_is_2(void)
 static void help_comes_from_the_table(void)
 {
     struct ran r = cli_run("", "--help", NULL);
-    UNIT_TRUE(cli_has(&r.out, "--ssl-mode"));
-    EXPECT(r, 0, "user add NAME", "");
+    EXPECT(r, 0, "user list|add|passwd|drop", "");
+    r = cli_run("", "help", "options", NULL);
+    EXPECT(r, 0, "--ssl-mode", "");
     r = cli_run("", "source", "set", "--help", NULL);
     UNIT_TRUE(cli_has(&r.out, "Examples:"));
     EXPECT(r, 0, "password=-", "");
@@ -206,9 +207,8 @@ static void source_starts_and_stops(void)
     r = cli_run("", "-S", node.socket, "source", "stop", NULL);
     EXPECT(r, 1, "", "not stopped: commits on db1:3306 would wait");
     r = cli_run("", "-S", node.socket, "source", "stop", "--yes", NULL);
-    EXPECT(r, 1, "", "node 1 is not the leader");
-    cli_expect_log(&node,
-                   "START REPLICA\nSHOW CLUSTER STATUS LIKE 'Holdfast_source%'\nSTOP REPLICA\n");
+    EXPECT(r, 1, "holdfast> STOP REPLICA;", "node 1 is not the leader");
+    cli_expect_log(&node, "START REPLICA\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSTOP REPLICA\n");
     fake_node_stop(&node);
 }
 
@@ -376,7 +376,7 @@ static void options_come_from_a_file(void)
     EXPECT(r, 0, "repl", "");
     /* the socket in the file does not conflict with -h */
     r = cli_run("", "user", "list", "-h", "127.0.0.1:1", "-u", "x", NULL);
-    EXPECT(r, 3, "", "127.0.0.1:1");
+    EXPECT(r, 3, "\"name\": \"unreachable\"", "127.0.0.1:1");
     write_file(path, "[client]\nhost = 127.0.0.1:1\nuser = x\npassword = geheim\n", 0644);
     r = cli_run("", "user", "list", NULL);
     UNIT_TRUE(!strstr(buf_cstr(&r.err), "geheim"));

@@ -24,7 +24,8 @@ static void lost_connections_are_3(void)
     UNIT_TRUE(cli_has(&r.err, "closed the connection"));
     EXPECT(r, 3, "", "It is unknown whether");
     r = cli_run("", "-S", node.socket, "--timeout=1", "source", "stop", "--yes", NULL);
-    EXPECT(r, 3, "", "no answer within 1 s");
+    UNIT_TRUE(cli_has(&r.err, "It is unknown whether"));
+    EXPECT(r, 3, "holdfast> STOP REPLICA;", "no answer within 1 s");
     fake_node_stop(&node);
 }
 
@@ -245,6 +246,8 @@ static void release_names_the_replicas_that_get_nothing(void)
 
 #define U1 "11111111-1111-1111-1111-111111111111"
 #define U2 "22222222-2222-2222-2222-222222222222"
+#define HOLDS_117 \
+    "Variable_name\tValue\nHoldfast_source_phase\toff\nHoldfast_gtid_executed\t" U1 ":1-117"
 #define PURGED "SELECT @@GLOBAL.gtid_purged"
 #define HAS "@@GLOBAL.gtid_executed\t@@GLOBAL.read_only\t@@GLOBAL.gtid_mode\n"
 #define REPLICA \
@@ -258,11 +261,14 @@ static const char *gtid_purged = "@@GLOBAL.gtid_purged\n";
 static void compensate(const char *has_answer, const char *replica, const char *option, int status,
                        const char *out, const char *err, const char *log)
 {
-    static const struct fake_answer cluster_answers[] = {
-        {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_gtid_executed\t" U1 ":1-117"}};
-    const struct fake_answer answers[] = {
-        {PURGED, gtid_purged}, {"SELECT", has_answer}, {"SHOW REPLICA STATUS", replica},
-        {"STOP", "OK"},        {"CHANGE", "OK"},       {"START", "OK"}};
+    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117}};
+    const struct fake_answer answers[] = {{PURGED, gtid_purged},
+                                          {"SELECT", has_answer},
+                                          {"SHOW REPLICA STATUS", replica},
+                                          {"STOP", "OK"},
+                                          {"CHANGE", "OK"},
+                                          {"START", "OK"},
+                                          {"SHOW GLOBAL VARIABLES", "Variable_name\tValue"}};
     struct fake_node cluster, server;
     char target[64];
     fake_node_start(&cluster, cluster_answers, 1, false, NULL);
@@ -328,7 +334,7 @@ static void what_a_server_lacks_is_brought(void)
     compensate(off, below, "--wait=1", 1, "", "its gtid_mode is OFF",
                "SELECT @@GLOBAL.gtid_executed, @@GLOBAL.read_only, @@GLOBAL.gtid_mode\n");
     compensate(
-        lacks, failed, "--wait=5", 1, "Running there:", "its replication stopped: Duplicate entry",
+        lacks, failed, "--wait=5", 1, "Running there:", "has stopped: Duplicate entry",
         LOOK PLUGIN
         "STOP REPLICA\nCHANGE REPLICATION SOURCE TO SOURCE_HOST='node1', SOURCE_PORT=3307\nSTART REPLICA\n" LOOK);
     struct ran r = cli_run("", "compensate", "/tmp/x", NULL);
@@ -344,8 +350,7 @@ static void what_a_server_lacks_is_brought(void)
  * server that is ahead of the others is named. */
 static void several_servers_are_ranked(void)
 {
-    static const struct fake_answer cluster_answers[] = {
-        {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_gtid_executed\t" U1 ":1-117"}};
+    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117}};
     static const char *const has[3] = {HAS U1 ":1-121\t1\tON", HAS U1 ":1-100\t1\tON",
                                        HAS U1 ":1-117\t1\tON"};
     struct fake_node cluster, server[3];
@@ -374,12 +379,11 @@ static void several_servers_are_ranked(void)
     }
 }
 
-/* An old master still has semi-sync on. As a replica it would wait forever for ACKs, and apply
+/* An old source still has semi-sync on. As a replica it would wait forever for ACKs, and apply
  * nothing. So semi-sync must be switched off there. */
-static void an_old_master_rejoins_with_semi_sync_off(void)
+static void an_old_source_rejoins_with_semi_sync_off(void)
 {
-    static const struct fake_answer cluster_answers[] = {
-        {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_gtid_executed\t" U1 ":1-117"}};
+    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117}};
     static const struct fake_answer answers[] = {
         {"SELECT", HAS U1 ":1-100\t1\tON"},
         {"SHOW REPLICA STATUS", "Source_Host\tSource_Port"},
@@ -406,8 +410,7 @@ static void an_old_master_rejoins_with_semi_sync_off(void)
  * the program asks for it. With --target-ssl-ca the connection is encrypted. */
 static void the_account_on_the_server_has_a_password(void)
 {
-    static const struct fake_answer cluster_answers[] = {
-        {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_gtid_executed\t" U1 ":1-117"}};
+    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117}};
     static const struct fake_answer answers[] = {
         {"SELECT", HAS U1 ":1-117\t1\tON"},
         {"SHOW REPLICA STATUS", REPLICA "db1\t3306\trepl\t0\tNo\tYes\t"}};
@@ -498,7 +501,7 @@ static void member_remove_names_its_replicas(void)
 
 static void member_lead_asks_again_if_a_third_node_wins(void)
 {
-    START(node, {"ALTER CLUSTER", "ERR 1105 node 2 did not become the leader: node 1 leads now"});
+    START(node, {"ALTER CLUSTER", "ERR 50006 node 1 leads now"});
     struct ran r = cli_run("", "-S", node.socket, "member", "lead", "2", NULL);
     EXPECT(r, 1, "", "node 1 leads now");
     cli_expect_log(&node, "SHOW STATUS LIKE 'Holdfast_leader_id'\n"
@@ -554,7 +557,7 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(a_followed_source_is_stopped_by_a_command),
           UNIT_TEST(release_names_the_replicas_that_get_nothing),
           UNIT_TEST(what_a_server_lacks_is_brought), UNIT_TEST(several_servers_are_ranked),
-          UNIT_TEST(an_old_master_rejoins_with_semi_sync_off),
+          UNIT_TEST(an_old_source_rejoins_with_semi_sync_off),
           UNIT_TEST(the_account_on_the_server_has_a_password),
           UNIT_TEST(a_history_is_put_away_under_a_name),
           UNIT_TEST(a_purge_names_a_file_and_its_era), UNIT_TEST(member_remove_names_its_replicas),

@@ -1,0 +1,120 @@
+/* cmd_gtid.c: `holdfast gtid …`: the GTIDs that the cluster holds.
+ *
+ * This program parses GTID sets of both flavours itself, so an invalid set is an error in the
+ * command line. It also computes the difference of two sets, because MariaDB has no function for
+ * that. */
+#include "tools/cli/cli.h"
+
+#include "protocol/binlog/gtid.h"
+
+#include <string.h>
+
+enum {
+    SET_TEXT_MAX = 64 << 20, /* bytes of a GTID set as text */
+    WAIT_EXTRA_S = 5         /* the answer to gtid wait may take so much longer than --timeout */
+};
+
+/* Only MySQL's sets contain a colon. */
+static enum flavour gtids_flavour(const char *text)
+{
+    return strchr(text, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
+}
+
+/* Parses the command's argument. NULL: it is invalid, which was reported. */
+static struct gtid_set *gtids_read_argument(const char *text, const char *command)
+{
+    struct errmsg em;
+    struct gtid_set *set = gtid_set_new(gtids_flavour(text));
+    if (gtid_set_parse(set, text, strlen(text), &em)) {
+        report_usage("%s: %s", command, em.text);
+        gtid_set_free(set);
+        return NULL;
+    }
+    return set;
+}
+
+int cmd_gtid_show(struct cli *cli)
+{
+    LOCAL_RESULT(r);
+    const char *set;
+    int rv = cli_read_status(cli, STATUS_gtid_executed, &r, &set);
+    if (rv) {
+        return rv;
+    }
+    if (cli->json) {
+        struct json j = json_begin(&cli->out, '{');
+        json_str(&j, "executed", set);
+        json_end(&j, '}');
+    } else {
+        out_text(&cli->out, "", set, "\n");
+    }
+    return OUTCOME_OK;
+}
+
+/* Appends the transactions that are in `of` and not in `without`. */
+static void gtids_put_difference(struct buf *b, const struct gtid_set *of,
+                                 const struct gtid_set *without)
+{
+    LOCAL_GTIDS(rest) = gtid_set_copy(of);
+    (void)gtid_set_subtract(rest, without); /* cannot fail: both have the same flavour */
+    gtid_set_print(rest, b);
+}
+
+int cmd_gtid_missing(struct cli *cli)
+{
+    LOCAL_RESULT(r);
+    LOCAL_BUF(here, SET_TEXT_MAX);
+    LOCAL_BUF(there, SET_TEXT_MAX);
+    LOCAL_GTIDS(given) = gtids_read_argument(cli->words[0], "gtid missing");
+    struct errmsg em;
+    const char *text;
+    if (!given) {
+        return OUTCOME_USAGE;
+    }
+    int rv = cli_read_status(cli, STATUS_gtid_executed, &r, &text);
+    if (rv) {
+        return rv;
+    }
+    if (text[0] && gtids_flavour(text) != gtid_set_flavour(given)) {
+        return report_usage("the cluster holds GTIDs of the other flavour: %.80s", text);
+    }
+    LOCAL_GTIDS(held) = gtid_set_new(gtid_set_flavour(given));
+    if (gtid_set_parse(held, text, strlen(text), &em)) {
+        return report_error("the node's GTIDs: %s", em.text);
+    }
+    gtids_put_difference(&here, given, held);
+    gtids_put_difference(&there, held, given);
+    if (cli->json) {
+        struct json j = json_begin(&cli->out, '{');
+        json_str(&j, "missing_here", buf_cstr(&here));
+        json_str(&j, "missing_there", buf_cstr(&there));
+        json_end(&j, '}');
+    } else {
+        buf_printf(&cli->out, "missing here:  %s\n", here.len ? buf_cstr(&here) : "nothing");
+        buf_printf(&cli->out, "missing there: %s\n", there.len ? buf_cstr(&there) : "nothing");
+    }
+    return OUTCOME_OK;
+}
+
+int cmd_gtid_wait(struct cli *cli)
+{
+    LOCAL_GTIDS(set) = gtids_read_argument(cli->words[0], "gtid wait");
+    if (!set) {
+        return OUTCOME_USAGE;
+    }
+    LOCAL_SECRET(sql, SET_TEXT_MAX);
+    LOCAL_RESULT(r);
+    sql_literal(&sql,
+                gtid_set_flavour(set) == FLAVOUR_MYSQL ? "SELECT WAIT_FOR_EXECUTED_GTID_SET("
+                                                       : "SELECT MASTER_GTID_WAIT(",
+                cli->words[0]);
+    buf_printf(&sql, ", %u) AS answer", cli->node.timeout);
+    cli->node.extra_time = WAIT_EXTRA_S;
+    int rv = node_query(&cli->node, buf_cstr(&sql), &r);
+    if (!rv && strcmp(rows_cell(&r, 0, "answer"), "0") != 0) {
+        rv = report_error(
+            "gtid wait: the cluster does not hold the whole set after %u seconds; to see what is missing: holdfast gtid missing SET",
+            cli->node.timeout);
+    }
+    return cli_done(cli, rv, "The cluster holds it.");
+}

@@ -1,0 +1,146 @@
+/* cmd_procedures.c: the commands that run a procedure of tools/ops. Each checks its arguments, and
+ * gives the procedure its options.
+ *
+ * A node that starts such a command (node/jobs.c) learns from the exit status whether it has
+ * succeeded. With --result-fd it also gets one line to show in its status: the error, or the final
+ * message. So it never has to search the output for that. */
+#include "tools/cli/commands.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static struct run *procedure_begin(struct cli *cli)
+{
+    static struct run run; /* a process runs one procedure */
+    cli->options.run.json = cli->json;
+    run_begin(&run, &cli->node, &cli->options.run);
+    return &run;
+}
+
+static int procedure_end(struct cli *cli, struct run *r)
+{
+    const char *result = run_ok(r) ? r->summary : r->failure.text;
+    if (cli->options.result_fd) {
+        (void)dprintf((int)cli->options.result_fd, "%.*s\n", (int)strcspn(result, "\n"), result);
+    }
+    return run_end(r, &cli->out);
+}
+
+static struct server_list procedure_servers(const struct cli *cli)
+{
+    return (struct server_list){cli->words, cli->nwords};
+}
+
+static bool procedure_take_candidates(const struct cli *cli, struct run *r,
+                                      struct candidate_options *options)
+{
+    options->named = procedure_servers(cli);
+    if (!options->best && cli->nwords != 1) {
+        run_fail_usage(r, "%s: name one server, or give --best", cli->command->name);
+    }
+    return run_ok(r);
+}
+
+int cmd_source_protect(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    cli->options.protect.address = cli->words[0];
+    protect_source(r, &cli->options.protect);
+    return procedure_end(cli, r);
+}
+
+int cmd_source_release(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    release_source(r, cli->nwords ? cli->words[0] : NULL);
+    return procedure_end(cli, r);
+}
+
+int cmd_source_stop(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    stop_following(r);
+    return procedure_end(cli, r);
+}
+
+int cmd_source_switch(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    if (procedure_take_candidates(cli, r, &cli->options.switchover)) {
+        switch_source(r, &cli->options.switchover);
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_source_promote(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    if (procedure_take_candidates(cli, r, &cli->options.promote.candidate)) {
+        promote_replica(r, &cli->options.promote);
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_source_resume(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    resume_change(r);
+    return procedure_end(cli, r);
+}
+
+int cmd_source_prepare(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    struct prepare_options *options = &cli->options.prepare;
+    options->named = procedure_servers(cli);
+    if (cli->nwords) {
+        prepare_candidates(r, options);
+    } else if (options->automatic) {
+        run_fail_usage(r, "source prepare --auto: name the replicas that may take over");
+    } else {
+        check_candidates(r, options->accept_own);
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_source_drill(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    drill_failover(r);
+    return procedure_end(cli, r);
+}
+
+int cmd_source_rewind(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    if (cli->options.rewind.data_dir) {
+        rewind_server(r, &cli->options.rewind);
+    } else {
+        run_fail_usage(
+            r, "source rewind: name the database server's data directory with --data-dir DIR");
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_source_rejoin(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    cli->options.rejoin.named = procedure_servers(cli);
+    rejoin_server(r, &cli->options.rejoin);
+    return procedure_end(cli, r);
+}
+
+/* `source check` with a HOST */
+int cmd_source_examine(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    examine_server(r, cli->words[0]);
+    return procedure_end(cli, r);
+}
+
+int cmd_compensate(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    compensate_servers(r, procedure_servers(cli));
+    return procedure_end(cli, r);
+}

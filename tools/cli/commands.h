@@ -1,0 +1,53 @@
+/* commands.h: the table of commands. The names are looked up in it, and the help and the shell's
+ * completion are printed from it. */
+#ifndef HOLDFAST_TOOLS_CLI_COMMANDS_H
+#define HOLDFAST_TOOLS_CLI_COMMANDS_H
+
+#include "tools/cli/cli.h"
+
+/* The groups of `holdfast --help`, in their order there. */
+enum task {
+    TASK_WATCH,
+    TASK_PROTECT,
+    TASK_CHANGE,
+    TASK_BRING_BACK,
+    TASK_MEMBERS,
+    TASK_BINLOG,
+    TASK_OTHER,
+    TASKS
+};
+
+struct command {
+    const char *name; /* one word or two, such as "user add" */
+    enum task task;
+    /* Its few words in `holdfast --help`. NULL: it shares the line of the row before it, as in
+     * "user list|add". */
+    const char *brief;
+    const char *args;     /* the arguments as the help shows them; "": none */
+    const char *summary;  /* one line */
+    const char *details;  /* further paragraphs for the command's own help; "": none */
+    const char *examples; /* one per line, not indented */
+    const char *complete; /* words that the shell offers as arguments; "": none */
+    size_t min_words, max_words;
+    int (*run)(struct cli *cli);
+};
+
+/* Commands with the same first word follow each other. */
+extern const struct command COMMANDS_TABLE[];
+extern const size_t COMMANDS_COUNT;
+
+/* Finds the command that the first words name. *used: the number of words in its name. NULL: there
+ * is none. */
+const struct command *command_find(char *const *words, size_t nwords, size_t *used);
+bool command_is_group(const char *word); /* Do commands like "user add" begin with this word? */
+/* Returns the name of the command that is most similar, in case of a typing error. NULL: none is
+ * similar. */
+const char *command_guess(const char *typed);
+
+/* ---- help.c ---- */
+
+void help_program(struct buf *b);
+void help_command(struct buf *b, const struct command *command);
+void help_group(struct buf *b, const char *word);
+
+#endif

@@ -1,0 +1,299 @@
+/* options.c: the table of options, and the functions that check and store their values. */
+#include "tools/cli/options.h"
+
+#include <limits.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+/* TIMEOUT_MAX: seconds. EVENTS_MAX: most events that `log events` lists. RATE_MAX: MiB per
+ * second. */
+enum { TIMEOUT_MAX = 86400, EVENTS_MAX = 100000, RATE_MAX = 1000000 };
+
+/* Returns the member of struct cli that the option sets. */
+static void *option_member(struct cli *cli, const struct option_row *row)
+{
+    return (char *)cli + row->member;
+}
+
+static int option_set_text(struct cli *cli, const struct option_row *row, const char *value)
+{
+    *(const char **)option_member(cli, row) = value;
+    return OUTCOME_OK;
+}
+
+static int option_set_flag(struct cli *cli, const struct option_row *row, const char *value)
+{
+    (void)value;
+    *(bool *)option_member(cli, row) = true;
+    return OUTCOME_OK;
+}
+
+/* Reads the value of an option that is a number from 1 to `max`. */
+static int option_set_number(const struct option_row *row, const char *what, const char *value,
+                             unsigned long max, unsigned long *number)
+{
+    return input_read_number(value, max, number)
+               ? report_usage("--%s: invalid %s '%s' (1-%lu)", row->name, what, value, max)
+               : OUTCOME_OK;
+}
+
+static int option_set_seconds(struct cli *cli, const struct option_row *row, const char *value)
+{
+    unsigned long number = 0;
+    int rv = option_set_number(row, "number of seconds", value, TIMEOUT_MAX, &number);
+    *(unsigned *)option_member(cli, row) = (unsigned)number;
+    return rv;
+}
+
+static int option_set_tls_mode(struct cli *cli, const struct option_row *row, const char *value)
+{
+    struct tls_choice *choice = option_member(cli, row);
+    choice->has_mode = true;
+    return tls_mode_parse(value, &choice->mode)
+               ? report_usage(
+                     "--%s: unknown mode '%s'; valid modes: disabled, preferred, required, verify_ca, verify_identity",
+                     row->name, value)
+               : OUTCOME_OK;
+}
+
+static int option_set_port(struct cli *cli, const struct option_row *row, const char *value)
+{
+    unsigned long number;
+    if (input_read_number(value, UINT16_MAX, &number)) {
+        return report_usage("--%s: invalid port %s (1-65535)", row->name, value);
+    }
+    cli->port = (uint16_t)number;
+    cli->has_port = true;
+    return OUTCOME_OK;
+}
+
+static int option_set_password(struct cli *cli, const struct option_row *row, const char *value)
+{
+    cli->ask_password = !value;
+    cli->has_password = value != NULL;
+    if (value) {
+        size_t n = strlen(value);
+        if (n >= sizeof cli->node.password) {
+            return report_usage("--%s: longer than %zu bytes", row->name,
+                                sizeof cli->node.password - 1);
+        }
+        memcpy(cli->node.password, value, n + 1);
+    }
+    return OUTCOME_OK;
+}
+
+static int option_set_format(struct cli *cli, const struct option_row *row, const char *value)
+{
+    cli->json = strcmp(value, "json") == 0;
+    return cli->json || strcmp(value, "table") == 0
+               ? OUTCOME_OK
+               : report_usage("--%s: '%s' is neither table nor json", row->name, value);
+}
+
+static int option_set_from(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return input_read_number(value, LONG_MAX, &cli->options.events.from)
+               ? report_usage("--%s: invalid position '%s'", row->name, value)
+               : OUTCOME_OK;
+}
+
+static int option_set_limit(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return option_set_number(row, "number of events", value, EVENTS_MAX,
+                             &cli->options.events.limit);
+}
+
+static int option_set_rate(struct cli *cli, const struct option_row *row, const char *value)
+{
+    cli->options.verify.has_rate = true;
+    return strcmp(value, "0") != 0 && input_read_number(value, RATE_MAX, &cli->options.verify.rate)
+               ? report_usage("--%s: invalid number of MiB per second '%s' (0-%d; 0: no limit)",
+                              row->name, value, RATE_MAX)
+               : OUTCOME_OK;
+}
+
+/* Accepts "60" and "60s". */
+static int option_set_give_up_after(struct cli *cli, const struct option_row *row,
+                                    const char *value)
+{
+    enum { GIVE_UP_MAX = 4294967 }; /* seconds; in milliseconds they must fit in 32 bits */
+    char text[16];
+    size_t n = strlen(value);
+    snprintf(text, sizeof text, "%.*s", (int)(n && value[n - 1] == 's' ? n - 1 : n), value);
+    return n >= sizeof text ||
+                   input_read_number(text, GIVE_UP_MAX, &cli->options.protect.give_up_after)
+               ? report_usage("--%s: invalid number of seconds '%s' (1-%d)", row->name, value,
+                              GIVE_UP_MAX)
+               : OUTCOME_OK;
+}
+
+static int option_set_result_fd(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return option_set_number(row, "file descriptor", value, INT_MAX, &cli->options.result_fd);
+}
+
+/* Each macro fills two members of a row in OPTIONS: the function that stores the value, and the
+ * offset in struct cli where it does so. */
+#define TEXT(member) option_set_text, offsetof(struct cli, member)
+#define FLAG(member) option_set_flag, offsetof(struct cli, member)
+#define SECONDS(member) option_set_seconds, offsetof(struct cli, member)
+#define TLS_MODE(member) option_set_tls_mode, offsetof(struct cli, member)
+
+#define SWITCH "source switch"
+#define PROMOTE "source promote"
+#define PREPARE "source prepare"
+#define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin"
+#define LOGS_IN_TO_SERVER \
+    "compensate, source check, source protect, source release, source resume, " CHANGES_ROLES
+#define RUN_BY_NODES "source resume, " PREPARE ", " SWITCH ", " PROMOTE
+#define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
+
+const struct option_row OPTIONS[] = {
+    {'h', "host", "HOST[:P],...", "nodes to try in this order; the first that answers is used",
+     NULL, "", TEXT(hosts)},
+    {'P', "port", "PORT", "port for hosts without one (3307)", NULL, "", option_set_port, 0},
+    {'u', "user", "USER", "account (root on the local socket)", NULL, "", TEXT(node.user)},
+    {'p', "password", "PASSWORD",
+     "its password; without value: ask for it, or read it from standard input", NULL, "",
+     option_set_password, 0},
+    {'S', "socket", "PATH", "local socket of a node", NULL, "", TEXT(socket)},
+    {0, "format", "table|json", "format of the output (table)", NULL, "table json",
+     option_set_format, 0},
+    {0, "timeout", "SECONDS", "timeout of each connect and each answer (10)", NULL, "",
+     SECONDS(node.timeout)},
+    {0, "ssl-mode", "MODE", "disabled, preferred (default), required, verify_ca, verify_identity",
+     NULL, "disabled preferred required verify_ca verify_identity", TLS_MODE(node.tls)},
+    {0, "ssl-ca", "FILE", "certificates to trust (PEM); implies verify_ca", NULL, "",
+     TEXT(node.tls.ca)},
+    {0, "get-server-public-key", NULL,
+     "without TLS: send the password encrypted with a key that the server itself sends", NULL, "",
+     FLAG(node.public_key)},
+    {0, "defaults-file", "FILE", "read options from FILE instead of ~/.holdfast.cnf", NULL, "",
+     TEXT(defaults_file)},
+    {0, "check", NULL, "print one line, with an exit status for monitoring", "status", "",
+     FLAG(options.status.check)},
+    {0, "role", "ROLE,...", "replica (default), monitor, admin", "user add",
+     "replica monitor admin", TEXT(options.user_add.role)},
+    {0, "auth", "PLUGIN", "default, caching_sha2_password, mysql_native_password", "user add",
+     "default caching_sha2_password mysql_native_password", TEXT(options.user_add.auth)},
+    {0, "to", "[ERA/]FILE", "the oldest file to keep", "log purge", "", TEXT(options.purge.to)},
+    {0, "before", "TIME", "purge files older than TIME (UTC), or than an age: 36h, 7d", "log purge",
+     "", TEXT(options.purge.before)},
+    {0, "force", NULL, "also files that a replica needs", "log purge", "",
+     FLAG(options.purge.force)},
+    {0, "keep-old", "DIR", "directory for the old files, in binlog/old of each node",
+     "source reset", "", TEXT(options.reset.keep_old)},
+    {0, "force", NULL, "also files that a replica needs", "source reset", "",
+     FLAG(options.reset.force)},
+    {0, "from", "POS", "position in the file to start at (4)", "log events", "", option_set_from,
+     0},
+    {0, "since", "TIME", "start at the first transaction of TIME (UTC), or of an age: 90m, 2h",
+     "log events", "", TEXT(options.events.since)},
+    {0, "limit", "N", "maximum number of events (1000)", "log events", "", option_set_limit, 0},
+    {0, "rate", "MIB", "MiB to read per second (256); 0: no limit", "log verify", "",
+     option_set_rate, 0},
+    {0, "rebuild", NULL, "rebuild damaged or missing indexes", "log verify", "",
+     FLAG(options.verify.rebuild)},
+    {0, "dry-run", NULL, "print the statements, change nothing",
+     "compensate, source protect, source release, " CHANGES_ROLES, "", FLAG(options.run.dry_run)},
+    {0, "dry-run", NULL, "only check, change nothing", "source rewind, source drill", "",
+     FLAG(options.run.dry_run)},
+    {0, "dry-run", NULL, "only show what would be purged", "log purge", "",
+     FLAG(options.purge.dry_run)},
+    {0, "dry-run", NULL, "only show what would be done", MEMBER_CHANGES, "",
+     FLAG(options.member.dry_run)},
+    {0, "wait", "SECONDS", "timeout for catching up (600)",
+     "compensate, " PROMOTE ", source resume", "", SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout for catching up (none)", "source protect", "",
+     SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout for catching up, before anything is changed (5)", SWITCH, "",
+     SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout for catching up (3600)", "source rejoin", "",
+     SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout of the change (none; a minute for a node that does not join)",
+     MEMBER_CHANGES, "", SECONDS(options.member.wait)},
+    {0, "no-wait", NULL, "do not wait until it is done", MEMBER_CHANGES, "",
+     FLAG(options.member.no_wait)},
+    {0, "standby", NULL, "keep it a standby: it has all data, and does not count for the majority",
+     "member add", "", FLAG(options.member.standby)},
+    {0, "give-up-after", "SECONDS",
+     "semi-sync timeout: let commits return without an ACK after that time (never)",
+     "source protect", "", option_set_give_up_after, 0},
+    {0, "data-dir", "DIR", "data directory of the remaining node", "recover", "",
+     TEXT(options.recover.data_dir)},
+    {0, "data-dir", "DIR", "data directory of the database server", "source rewind", "",
+     TEXT(options.rewind.data_dir)},
+    {0, "server-config", "FILE", "its configuration file (/etc/my.cnf, /etc/mysql/my.cnf)",
+     "source rewind", "", TEXT(options.rewind.server_config)},
+    {0, "best", NULL, "choose the server that lacks the least", SWITCH, "",
+     FLAG(options.switchover.best)},
+    {0, "best", NULL, "choose the server that lacks the least", PROMOTE, "",
+     FLAG(options.promote.candidate.best)},
+    {0, "accept-own", NULL, "accept transactions that only HOST has", SWITCH, "",
+     FLAG(options.switchover.accept_own)},
+    {0, "accept-own", NULL, "accept transactions that only HOST has", PROMOTE, "",
+     FLAG(options.promote.candidate.accept_own)},
+    {0, "accept-own", NULL, "accept transactions that only HOST has", PREPARE, "",
+     FLAG(options.prepare.accept_own)},
+    {0, "force", NULL, "promote although the source answers", PROMOTE, "",
+     FLAG(options.promote.force)},
+    {0, "auto", NULL, "let the cluster fail over to one of them by itself", PREPARE, "",
+     FLAG(options.prepare.automatic)},
+    {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "source rejoin", "",
+     FLAG(options.rejoin.no_checksum)},
+    {0, "force-new-cluster", NULL, "make the node a cluster of its own", "recover", "",
+     FLAG(options.recover.force_new_cluster)},
+    {0, "yes", NULL, "do not ask; answer all questions with yes",
+     "compensate, source check, source protect, source release, source stop, source drill, " CHANGES_ROLES,
+     "", FLAG(options.run.yes)},
+    {0, "yes", NULL, "do not ask for confirmation", "recover", "", FLAG(options.recover.yes)},
+    {0, "via", "HOST[:P]", "address of a member as the server reaches it (that of -h)",
+     "compensate, source check, source protect, source release", "", TEXT(options.run.via)},
+    {0, "via", "HOST[:P]", "address of a member as the servers reach it (the leader's)",
+     "source resume, " CHANGES_ROLES, "", TEXT(options.run.via)},
+    {0, "target-user", "USER", "account on the server (root)", LOGS_IN_TO_SERVER, "",
+     TEXT(options.run.user)},
+    {0, "target-password-file", "FILE", "its password is the first line of FILE", LOGS_IN_TO_SERVER,
+     "", TEXT(options.run.password_file)},
+    {0, "target-ssl-mode", "MODE", "like --ssl-mode, for the server", LOGS_IN_TO_SERVER,
+     "disabled preferred required verify_ca verify_identity", TLS_MODE(options.run.tls)},
+    {0, "target-ssl-ca", "FILE", "like --ssl-ca, for the server", LOGS_IN_TO_SERVER, "",
+     TEXT(options.run.tls.ca)},
+    {0, "unattended", NULL, "only for a node that runs this command by itself", RUN_BY_NODES, "",
+     FLAG(options.run.unattended)},
+    {0, "result-fd", "N",
+     "for such a node: write the error or the final message to this descriptor", RUN_BY_NODES, "",
+     option_set_result_fd, 0},
+    {0, "help", NULL, "show this help, or that of a command", NULL, "", FLAG(help)},
+    {'V', "version", NULL, "show the version of this program", NULL, "", FLAG(version)},
+};
+const size_t OPTIONS_COUNT = sizeof OPTIONS / sizeof OPTIONS[0];
+
+bool option_needs_value(const struct option_row *row)
+{
+    return row->value && row->letter != 'p'; /* --password without a value asks for the password */
+}
+
+bool option_belongs(const struct option_row *row, const char *command)
+{
+    size_t n = strlen(command);
+    for (const char *at = row->only; at; at = strstr(at, ", ")) {
+        at += at == row->only ? 0 : 2;
+        if (strncmp(at, command, n) == 0 && (!at[n] || at[n] == ',')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int option_set(struct cli *cli, const char *name, const char *value)
+{
+    int rv = OUTCOME_OK;
+    for (size_t i = 0; !rv && i < OPTIONS_COUNT; i++) {
+        if (strcmp(OPTIONS[i].name, name) == 0) {
+            rv = OPTIONS[i].set(cli, &OPTIONS[i], value);
+        }
+    }
+    return rv;
+}

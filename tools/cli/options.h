@@ -1,0 +1,31 @@
+/* options.h: the table of options. */
+#ifndef HOLDFAST_TOOLS_CLI_OPTIONS_H
+#define HOLDFAST_TOOLS_CLI_OPTIONS_H
+
+#include "tools/cli/cli.h"
+
+struct option_row {
+    char letter;       /* the short option, such as 'h' for -h; 0: none */
+    const char *name;  /* without the dashes */
+    const char *value; /* what the help calls its value; NULL: the option takes none */
+    const char *help;
+    /* The commands that have this option, separated by ", ". NULL: all commands. Other commands may
+     * have an option of the same name, in another row with the same letter and kind of value. */
+    const char *only;
+    const char *complete; /* values that the shell offers; "": none */
+    /* Stores the value in struct cli. If several options share this function, `member` is the
+     * offset in struct cli at which it stores the value. */
+    int (*set)(struct cli *cli, const struct option_row *row, const char *value);
+    size_t member;
+};
+
+extern const struct option_row OPTIONS[];
+extern const size_t OPTIONS_COUNT;
+
+bool option_needs_value(const struct option_row *row);
+/* Does row->only name this command? */
+bool option_belongs(const struct option_row *row, const char *command);
+/* Stores the value for every row of this name, because the command may not be known yet. */
+int option_set(struct cli *cli, const char *name, const char *value);
+
+#endif

@@ -1,0 +1,253 @@
+/* cluster_account.c: creates the cluster's account on a source.
+ *
+ * CREATE USER is a commit. On MySQL it waits for its acknowledgement, and meanwhile it holds a lock
+ * that every login needs. If no replica acknowledges, nobody can log in any more, not even the
+ * cluster. So accounts are created only while semi-sync is off, or when it works. */
+#include "tools/ops/cluster_account.h"
+
+#include "protocol/base/mem.h"
+#include "tools/ops/semi_sync.h"
+#include "tools/ops/undo.h"
+
+#include <arpa/inet.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    HOSTS_MAX = 16, /* create the account for at most this many hosts */
+    HOST_SIZE = 256 /* max bytes of a host name */
+};
+
+struct hosts {
+    char patterns[HOSTS_MAX][HOST_SIZE];
+    size_t n;
+};
+
+static bool account_exists(struct run *r, struct server *s, const char *user)
+{
+    LOCAL_BUF(name, RUN_TEXT_MAX);
+    sql_literal(&name, "", user);
+    return server_value(r, s, "SELECT 1 FROM mysql.user WHERE User = %s", buf_cstr(&name))[0];
+}
+
+bool cluster_account_choose(struct run *r, struct server *s, const char *used,
+                            struct cluster_account *a)
+{
+    snprintf(a->user, sizeof a->user, "%.96s", used);
+    a->is_new = !a->user[0] || !account_exists(r, s, a->user);
+    if (!a->is_new) {
+        return true;
+    }
+    snprintf(a->user, sizeof a->user, "holdfast");
+    if (account_exists(r, s, a->user)) {
+        run_fail(
+            r,
+            "%s already has an account '%s', and the cluster does not know its password. Set it, and run this command again:\nholdfast source set host=%s port=%u user=%s password=-",
+            s->name, a->user, s->addr.host, (unsigned)s->addr.port, a->user);
+    }
+    return run_ok(r);
+}
+
+/* ---- the hosts of the nodes ---- */
+
+/* Adds the host of a node, as a pattern for the account. For an IPv4 address this is the network
+ * (10.1.2.%), so that a node that is added later can use the account too. */
+static void account_add_host(struct hosts *hosts, const char *host)
+{
+    unsigned char ip[4];
+    char pattern[HOST_SIZE];
+    if (inet_pton(AF_INET, host, ip) == 1 && ip[0] != 127) {
+        snprintf(pattern, sizeof pattern, "%u.%u.%u.%%", ip[0], ip[1], ip[2]);
+    } else {
+        snprintf(pattern, sizeof pattern, "%s", host);
+    }
+    for (size_t i = 0; i < hosts->n; i++) {
+        if (!strcmp(hosts->patterns[i], pattern)) {
+            return;
+        }
+    }
+    if (hosts->n < HOSTS_MAX) {
+        snprintf(hosts->patterns[hosts->n++], HOST_SIZE, "%s", pattern);
+    }
+}
+
+static void account_resolve(const char *name, char ip[HOST_SIZE])
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
+    if (getaddrinfo(name, NULL, &hints, &found) ||
+        getnameinfo(found->ai_addr, found->ai_addrlen, ip, HOST_SIZE, NULL, 0, NI_NUMERICHOST)) {
+        snprintf(ip, HOST_SIZE, "%%"); /* the name is unknown here, so allow all hosts */
+    }
+    if (found) {
+        freeaddrinfo(found);
+    }
+}
+
+static void account_find_hosts(struct run *r, struct server *s, struct hosts *hosts)
+{
+    struct env_addr addr;
+    char server[HOST_SIZE], ip[HOST_SIZE];
+    bool has_local_node = false;
+    if (r->options.via && !env_addr_parse(r->options.via, NODE_PORT, &addr, NULL)) {
+        account_add_host(hosts, addr.host);
+        return;
+    }
+    account_resolve(s->addr.host, server);
+    run_sql(r, "SHOW CLUSTER MEMBERS");
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        if (env_addr_parse(rows_cell(&r->rows, i, "Address"), NODE_PORT, &addr, NULL)) {
+            continue;
+        }
+        account_resolve(addr.host, ip);
+        if (env_host_is_loopback(ip) && !env_host_is_loopback(server)) {
+            has_local_node = true;
+        } else {
+            account_add_host(hosts, ip);
+        }
+    }
+    /* A node that is known only by a loopback address is on this machine. So it connects from the
+     * same host as this program. */
+    if (has_local_node) {
+        const char *at = strrchr(server_value(r, s, "SELECT USER()"), '@');
+        account_add_host(hosts, at ? at + 1 : "%");
+    }
+}
+
+/* ---- creating it ---- */
+
+static bool account_check_commits_return(struct run *r, struct server *s)
+{
+    struct semi_sync_counters counters = semi_sync_count(r, s);
+    if (counters.on && !counters.clients) {
+        run_fail(
+            r,
+            "semi-sync is on at %s, and no replica acknowledges: commits wait, and CREATE USER would block every login.\nFirst run there: SET GLOBAL %s_enabled = OFF",
+            s->name, s->plugin);
+    }
+    return run_ok(r);
+}
+
+/* Appends the part of SHOW CREATE USER after the name: the hash of the password, and the account's
+ * options. */
+static void account_put_options(struct run *r, struct server *s, const char *user, const char *host,
+                                struct buf *sql)
+{
+    LOCAL_BUF(name, RUN_TEXT_MAX);
+    sql_literal(&name, "", user);
+    sql_literal(&name, "@", host);
+    if (s->flavour == FLAVOUR_MYSQL) {
+        server_ask(r, s, "SET print_identified_with_as_hex = ON");
+    }
+    const char *text = strstr(server_value(r, s, "SHOW CREATE USER %s", buf_cstr(&name)),
+                              " IDENTIFIED ");
+    buf_str(sql, text ? text : "");
+}
+
+/* from: a host for which the account exists; its password is copied. NULL: the account is new. */
+static void account_create_for(struct run *r, struct server *s, const struct cluster_account *a,
+                               const char *host, const char *from)
+{
+    LOCAL_SECRET(sql, RUN_TEXT_MAX);
+    LOCAL_BUF(shown, RUN_TEXT_MAX);
+    LOCAL_BUF(quoted, RUN_TEXT_MAX);
+    sql_literal(&quoted, "", a->user);
+    sql_literal(&quoted, "@", host);
+    const char *name = buf_cstr(&quoted), *more = "";
+    if (s->flavour == FLAVOUR_MARIADB) { /* the cluster switches semi-sync on after each restart */
+        more = s->version >= 100500 ? ", REPLICATION MASTER ADMIN" : ", SUPER";
+    }
+    if (from) {
+        buf_printf(&sql, "CREATE USER %s", name);
+        buf_printf(&shown, "%s IDENTIFIED ... (the password of '%s'@'%s')", buf_cstr(&sql), a->user,
+                   from);
+        account_put_options(r, s, a->user, from, &sql);
+    } else {
+        buf_printf(&sql, "CREATE USER IF NOT EXISTS %s IDENTIFIED BY ", name);
+        buf_printf(&shown, "%s'...'", buf_cstr(&sql));
+        sql_literal(&sql, "", a->password);
+    }
+    server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown));
+    undo_add(r, s, "DROP USER IF EXISTS %s", name);
+    server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s", more, name);
+}
+
+/* Creates an existing account for the hosts of nodes that joined later. */
+static void account_extend(struct run *r, struct server *s, const struct cluster_account *a,
+                           const struct hosts *hosts)
+{
+    bool begun = false;
+    for (size_t i = 0; i < hosts->n; i++) {
+        LOCAL_BUF(sql, RUN_TEXT_MAX);
+        sql_literal(&sql, "SELECT Host, ", hosts->patterns[i]);
+        sql_literal(&sql, " LIKE Host AS fits FROM mysql.user WHERE User = ", a->user);
+        LOCAL_STR(from) =
+            mem_str(server_value(r, s, "%s ORDER BY fits DESC LIMIT 1", buf_cstr(&sql)));
+        if (!strcmp(rows_cell(&r->rows, 0, "fits"), "0") && account_check_commits_return(r, s)) {
+            if (!begun) {
+                run_say(r, "Extend the cluster's account to nodes at other addresses:");
+            }
+            begun = true;
+            account_create_for(r, s, a, hosts->patterns[i], from);
+        }
+    }
+}
+
+bool cluster_account_create(struct run *r, struct server *s, struct cluster_account *a)
+{
+    struct hosts hosts = {.n = 0};
+    account_find_hosts(r, s, &hosts);
+    if (!a->is_new) {
+        account_extend(r, s, a, &hosts);
+        return run_ok(r);
+    }
+    account_check_commits_return(r, s);
+    if (password_make(a->password)) {
+        run_fail(r, "cannot make a password: no random numbers are available");
+    }
+    run_say(r, "Create an account for the cluster:");
+    for (size_t i = 0; i < hosts.n; i++) {
+        account_create_for(r, s, a, hosts.patterns[i], NULL);
+    }
+    return run_ok(r);
+}
+
+/* The server tells the address only in the text of its error: "Access denied for user
+ * 'holdfast'@'172.17.0.1'". */
+bool cluster_account_admit_denied(struct run *r, struct server *s, const struct cluster_account *a,
+                                  const char *error)
+{
+    LOCAL_STR(before) = mem_printf("Access denied for user '%s'@'", a->user);
+    const char *at = a->is_new ? strstr(error, before) : NULL;
+    size_t n = at ? strcspn(at + strlen(before), "'") : 0;
+    if (!n || n >= HOST_SIZE) {
+        return false;
+    }
+    LOCAL_STR(host) = mem_printf("%.*s", (int)n, at + strlen(before));
+    account_create_for(r, s, a, host, NULL);
+    return true;
+}
+
+/* CHECK REPLICATION SOURCE returns the GRANT to run. It is not written to the binlog: on a replica
+ * without this account it would fail and stop replication. */
+bool cluster_account_complete_grants(struct run *r, struct server *s,
+                                     const struct cluster_account *a)
+{
+    LOCAL_BUF(grant, RUN_TEXT_MAX);
+    if (a->is_new || r->options.dry_run) {
+        return run_ok(r);
+    }
+    run_sql(r, "CHECK REPLICATION SOURCE");
+    for (size_t i = 0; !grant.len && i < r->rows.nrows; i++) {
+        if (!strcmp(rows_cell(&r->rows, i, "Name"), "grants")) {
+            buf_str(&grant, rows_cell(&r->rows, i, "Statement"));
+        }
+    }
+    if (grant.len) {
+        server_change(r, s, "SET sql_log_bin = 0");
+        undo_add(r, s, "SET sql_log_bin = 1");
+        server_change(r, s, "%s", buf_cstr(&grant));
+        server_change(r, s, "SET sql_log_bin = 1");
+    }
+    return run_ok(r);
+}

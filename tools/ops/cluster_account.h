@@ -1,0 +1,29 @@
+/* cluster_account.h: the account with which the cluster logs in to a source. The statements that
+ * create it are written to the binlog, so a replica that is promoted later has the account too.
+ * Each adds its undo. */
+#ifndef HOLDFAST_TOOLS_OPS_CLUSTER_ACCOUNT_H
+#define HOLDFAST_TOOLS_OPS_CLUSTER_ACCOUNT_H
+
+#include "tools/ops/server.h"
+
+struct cluster_account {
+    char user[100];
+    bool is_new;       /* the server does not have it yet */
+    char password[64]; /* of a new account; the owner wipes it */
+};
+
+/* Chooses the account: `used`, the one that the cluster has, if the server has it too; else a new
+ * one. Changes nothing. */
+bool cluster_account_choose(struct run *r, struct server *s, const char *used,
+                            struct cluster_account *a);
+/* Creates the account for each host of a node that it does not admit yet. */
+bool cluster_account_create(struct run *r, struct server *s, struct cluster_account *a);
+/* A node behind NAT connects from an address that no member has. If `error` is the server's refusal
+ * of such a login to a new account, creates the account for that address and returns true. */
+bool cluster_account_admit_denied(struct run *r, struct server *s, const struct cluster_account *a,
+                                  const char *error);
+/* Grants the privileges that an existing account lacks. The cluster must follow the server. */
+bool cluster_account_complete_grants(struct run *r, struct server *s,
+                                     const struct cluster_account *a);
+
+#endif

@@ -1,0 +1,34 @@
+/* difference.h: compares the transactions of a server (server_look) with those that the cluster
+ * holds (run_look_at_status). */
+#ifndef HOLDFAST_TOOLS_OPS_DIFFERENCE_H
+#define HOLDFAST_TOOLS_OPS_DIFFERENCE_H
+
+#include "tools/ops/server.h"
+
+struct difference {
+    struct server *server;
+    /* lacking: transactions that the cluster has and the server lacks. errant: transactions that
+     * the server has and the cluster lacks. */
+    struct gtid_set *lacking, *errant;
+    struct gtid_set *common; /* transactions that both have */
+    uint64_t n_lacking, n_errant;
+    /* Replicas of this server would get some of its errant transactions. On MariaDB this can be
+     * false although there are errant ones: replicas skip those that are older than the last
+     * replicated transaction, such as the import of an SQL dump. */
+    bool diverges;
+};
+
+/* Only while the run has not failed: both sets of GTIDs must be known. */
+struct difference difference_of(const struct run *r, struct server *s);
+void difference_free(struct difference *d);
+#define LOCAL_DIFFERENCE(name) __attribute__((cleanup(difference_free))) struct difference name
+
+void difference_say(const struct run *r, const struct difference *d);
+/* adds fields to the open object of r->json */
+void difference_put_json(struct run *r, const struct difference *d);
+
+/* Refuses a MariaDB server that lacks transactions with its own server_id. As a replica it would
+ * skip them without an error, and its GTIDs would then look complete. */
+bool difference_check_own_id(struct run *r, struct server *s);
+
+#endif

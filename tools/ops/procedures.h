@@ -1,0 +1,66 @@
+/* procedures.h: everything that `holdfast` does with database servers. Each procedure has a file of
+ * its name. The caller does run_begin before and run_end after it (run.h).
+ *
+ * A person runs them, or a node does, as a child process (node/jobs.c). */
+#ifndef HOLDFAST_TOOLS_OPS_PROCEDURES_H
+#define HOLDFAST_TOOLS_OPS_PROCEDURES_H
+
+#include "tools/ops/server.h"
+
+/* ---- protection ---- */
+
+struct protect_options {
+    char *address;
+    unsigned long give_up_after; /* seconds after which commits return without an ACK; 0: never */
+};
+
+void protect_source(struct run *r, const struct protect_options *options);
+/* `address`: the source as this machine reaches it; NULL: not given. */
+void release_source(struct run *r, char *address);
+void stop_following(struct run *r);
+
+/* ---- source changes ---- */
+
+/* Which server is to become the source. */
+struct candidate_options {
+    struct server_list named; /* without `best`, exactly one */
+    bool best;                /* the best of the named ones, or else of the setting `candidates` */
+    bool accept_own;          /* accept transactions that only that server has */
+};
+
+struct promote_options {
+    struct candidate_options candidate;
+    bool force; /* promote although the source answers */
+};
+
+struct prepare_options {
+    struct server_list named;
+    bool accept_own;
+    bool automatic; /* also set failover=auto */
+};
+
+void switch_source(struct run *r, const struct candidate_options *options);
+void promote_replica(struct run *r, const struct promote_options *options);
+void resume_change(struct run *r);
+void prepare_candidates(struct run *r, const struct prepare_options *options);
+void check_candidates(struct run *r, bool accept_own);
+void drill_failover(struct run *r);
+
+/* ---- other servers ---- */
+
+struct rewind_options {
+    const char *data_dir;
+    const char *server_config; /* NULL: the usual files */
+};
+
+struct rejoin_options {
+    struct server_list named; /* the server, and then the replicas that were connected to it */
+    bool no_checksum;
+};
+
+void rewind_server(struct run *r, const struct rewind_options *options);
+void rejoin_server(struct run *r, const struct rejoin_options *options);
+void examine_server(struct run *r, char *address);
+void compensate_servers(struct run *r, struct server_list named);
+
+#endif

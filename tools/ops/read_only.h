@@ -1,0 +1,22 @@
+/* read_only.h: the steps that stop and allow writes on a server, now and at its next start. They
+ * need server_open, and each can be run again. */
+#ifndef HOLDFAST_TOOLS_OPS_READ_ONLY_H
+#define HOLDFAST_TOOLS_OPS_READ_ONLY_H
+
+#include "tools/ops/server.h"
+
+bool read_only_set(struct run *r, struct server *s);
+/* read_only_set, and what that does not stop: scheduled events and, on MariaDB, administrators. The
+ * latter wait for a lock, which lasts until read_only_unlock or the end of the connection. */
+bool read_only_stop_all_writes(struct run *r, struct server *s);
+bool read_only_unlock(struct run *r, struct server *s);
+bool read_only_allow_writes(struct run *r, struct server *s);
+
+/* Makes the server read-only at its future starts, if it has SET PERSIST. If it is the source, also
+ * stores its start time in the cluster, for read_only_was_restarted. */
+bool read_only_at_start(struct run *r, struct server *s);
+/* Has the server been restarted since it was last made writable? If no start time is stored for
+ * this server, does read_only_at_start and returns false. */
+bool read_only_was_restarted(struct run *r, struct server *s);
+
+#endif

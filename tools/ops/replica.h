@@ -1,0 +1,41 @@
+/* replica.h: the steps that make a server a replica of a node, let it catch up, and end its
+ * replication. They need server_look, and each can be run again. */
+#ifndef HOLDFAST_TOOLS_OPS_REPLICA_H
+#define HOLDFAST_TOOLS_OPS_REPLICA_H
+
+#include "tools/ops/server.h"
+
+bool replica_start(struct run *r, struct server *s);
+bool replica_stop(struct run *r, struct server *s);
+
+/* Finds the address at which the server reaches a node: that of --via, else `usual`. NULL: else the
+ * address that the leader advertises. */
+bool replica_find_node(struct run *r, const struct server *s, const struct env_addr *usual,
+                       struct env_addr *node);
+
+struct replica_account {
+    const char *user, *password;
+};
+
+/* Points the server at a node, and starts its replication. `account` NULL: the server keeps the
+ * account and the other options that it has. Switch semi-sync off before: nobody acknowledges what
+ * a replica applies, so it would wait and apply nothing more. */
+bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
+                   const struct replica_account *account);
+/* Appends the statements of that step, each with a newline. */
+void replica_put_point(const struct server *s, const struct env_addr *node,
+                       const struct replica_account *account, struct buf *sql);
+/* Appends the statements after which a replica can be protected as a source, each with a newline.
+ * It stays read-only. */
+void replica_put_detach(const struct server *s, struct buf *sql);
+
+/* Makes any server, also an old source, a read-only replica of a node. Creates an account for it in
+ * the cluster. Needs server_open. */
+bool replica_follow_node(struct run *r, struct server *s);
+/* Waits until the server has all transactions in r->held. may_point: if the server gets nothing
+ * from its present source, does replica_follow_node. */
+bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool may_point);
+/* Waits until the server is connected to its source, and applies what it gets. */
+bool replica_await_running(struct run *r, struct server *s, double seconds);
+
+#endif

@@ -1,0 +1,131 @@
+/* switch.c: `holdfast source switch`, a switchover: a replica becomes the source while the source
+ * is alive, and the source becomes a replica.
+ *
+ * This file has the checks before the change; source_change.c has the change. Clients cannot write
+ * during it, so whatever could fail or take long there is refused here. */
+#include "tools/ops/procedures.h"
+
+#include "tools/ops/candidate.h"
+#include "tools/ops/replica.h"
+#include "tools/ops/source_change.h"
+
+#include <stdio.h>
+
+enum {
+    CATCH_UP_S = 5,      /* for the new source to nearly catch up, before anything is changed */
+    LONG_STATEMENT_S = 2 /* a statement that has run this long would delay read_only */
+};
+
+static void switch_check_cluster(struct run *r, const char *from)
+{
+    if (changes_unfinished(&r->changes)) {
+        run_fail(r, "another source change is not finished; see holdfast source changes");
+    } else if (run_source_phase(r) != SOURCE_STREAMING) {
+        run_fail(
+            r,
+            "the cluster does not get the binlog of %s. If that server is lost: holdfast source promote",
+            from);
+    } else if (!run_setting_is_on(r, "protect") && !run_status_is_yes(r, STATUS_source_status)) {
+        run_fail(r, "%s is not protected. Run first: holdfast source protect %s", from, from);
+    }
+}
+
+static void switch_confirm_no_account(struct run *r)
+{
+    if (!r->options.dry_run && !run_status_is_yes(r, STATUS_failover_account) &&
+        !run_confirm(
+            r,
+            "The nodes have no [failover] account. If this command is killed, clients cannot write until somebody runs holdfast source resume. Continue?")) {
+        run_fail(
+            r,
+            "the nodes have no [failover] account (man holdfast.conf).\nSo if this command is killed, clients cannot write until somebody runs holdfast source resume. --yes accepts that");
+    }
+}
+
+static void switch_check_old(struct run *r, struct server *s)
+{
+    LOCAL_BUF(against, RUN_TEXT_MAX);
+    candidate_check_privileges(r, s, &(struct candidate_rules){.purpose = FOR_SWITCH}, &against);
+    if (!server_is_source(r, s)) {
+        candidate_object(
+            &against, "from this machine, its address leads to another server than from the nodes");
+    }
+    if (s->read_only || s->channels) {
+        candidate_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
+    }
+    server_ask(r, s,
+               "SELECT ID, TIME, LEFT(INFO, 60) AS Info FROM information_schema.PROCESSLIST "
+               "WHERE INFO IS NOT NULL AND TIME >= %d ORDER BY TIME DESC LIMIT 3",
+               LONG_STATEMENT_S);
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        candidate_object(&against, "a statement has been running for %s s (id %s: %s)",
+                         rows_cell(&r->rows, i, "TIME"), rows_cell(&r->rows, i, "ID"),
+                         rows_cell(&r->rows, i, "Info"));
+    }
+    if (against.len) {
+        run_fail(r, "%s is not ready for a switchover: %s", s->name, buf_cstr(&against));
+    }
+}
+
+/* On MariaDB, read_only does not stop an account with READ_ONLY ADMIN. */
+static void switch_confirm_administrators(struct run *r, struct server *s)
+{
+    const char *users = server_value(
+        r, s,
+        "SELECT GROUP_CONCAT(DISTINCT p.USER) FROM information_schema.PROCESSLIST p "
+        "JOIN information_schema.USER_PRIVILEGES g ON g.GRANTEE LIKE CONCAT('''', p.USER, '''@%%') "
+        "WHERE g.PRIVILEGE_TYPE = 'READ_ONLY ADMIN' AND p.COMMAND IN ('Sleep', 'Query', 'Execute') "
+        "AND p.USER <> SUBSTRING_INDEX(USER(), '@', 1)");
+    if (users[0] &&
+        !run_confirm(
+            r,
+            "Clients of %s use accounts that read_only does not stop (%s). If they connect to it again, they can write there. Continue?",
+            s->name, users)) {
+        run_fail(
+            r,
+            "clients of %s use accounts that read_only does not stop (%s), so they could write there after the switchover.\nRevoke READ_ONLY ADMIN from them, or give --yes",
+            s->name, users);
+    }
+}
+
+/* Waits until the new source has nearly caught up. During the switchover, clients cannot write
+ * while it applies the rest. */
+static void switch_await_caught_up(struct run *r, struct server *s)
+{
+    const double CLOSE_S = 0.2;
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    double began;
+    if (!run_ok(r)) {
+        return;
+    }
+    do {
+        began = clock_seconds();
+    } while (run_look_at_status(r) && replica_catch_up(r, s, &w, false) &&
+             clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s does not keep up", s->name));
+    if (run_recover(r, "it does not catch up")) {
+        run_fail(r, "%s is behind; --wait SECONDS waits longer for it", s->name);
+    }
+}
+
+void switch_source(struct run *r, const struct candidate_options *options)
+{
+    LOCAL_SOURCE_CHANGE(c) = {.r = r, .planned = true};
+    struct env_addr node;
+    if (!server_prepare_login(r, options->named) || !run_look(r)) {
+        return;
+    }
+    snprintf(c.from, sizeof c.from, "%s", run_status(r, STATUS_source));
+    source_change_choose_number(r);
+    switch_check_cluster(r, c.from);
+    candidate_choose(r, &c.new, FOR_SWITCH, options);
+    switch_confirm_no_account(r);
+    server_open(r, &c.old, c.from);
+    switch_check_old(r, &c.old);
+    if (c.old.flavour == FLAVOUR_MARIADB) {
+        switch_confirm_administrators(r, &c.old);
+    }
+    replica_find_node(r, &c.old, NULL, &node);
+    c.scheduler = value_is_yes(server_value(r, &c.old, "SELECT @@GLOBAL.event_scheduler"));
+    switch_await_caught_up(r, &c.new);
+    source_change_run(&c, HANDOVER_SWITCH, false);
+}

@@ -1,0 +1,84 @@
+/* undo.c: takes back the changes of a procedure that has failed.
+ *
+ * Failure modes:
+ * - The connection to a server was lost, or an answer is overdue: a new connection is used.
+ * - A server cannot be reached. Then nothing more is undone, because the order matters: if
+ *   semi-sync is still on there and the cluster stops following, commits wait.
+ * - A statement is refused. The others are run all the same. */
+#include "tools/ops/undo.h"
+
+#include "protocol/base/mem.h"
+
+struct undo {
+    struct undo *older;
+    struct server *server; /* NULL: the cluster */
+    char *sql;
+};
+
+void undo_add(struct run *r, struct server *s, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    BUF_FORMAT(&sql, fmt);
+    if (r->may_have_run) {
+        r->undo = MEM_NEW(struct undo, .older = r->undo, .server = s,
+                          .sql = mem_str(buf_cstr(&sql)));
+    }
+}
+
+void undo_forget(struct run *r)
+{
+    while (r->undo) {
+        struct undo *u = r->undo;
+        r->undo = u->older;
+        mem_free(u->sql);
+        mem_free(u);
+    }
+}
+
+/* A server refuses to uninstall a plugin until it has noticed that its replica is gone. So a
+ * refused statement is tried again for a while. */
+static void undo_on_server(struct run *r, struct server *s, const char *sql)
+{
+    enum { TRIES = 20, RETRY_US = 500000 };
+    if (!s->conn) {
+        server_reconnect(r, s);
+    }
+    server_change(r, s, "%s", sql);
+    for (unsigned i = 1; !run_ok(r) && s->conn && i < TRIES; i++) {
+        run_recover(r, NULL);
+        usleep(RETRY_US);
+        server_ask(r, s, "%s", sql);
+    }
+}
+
+void undo_if_failed(struct run *r)
+{
+    LOCAL_BUF(left, RUN_TEXT_MAX);
+    struct failure failure = r->failure;
+    bool unreachable = false;
+    if (!r->undo || !run_recover(r, NULL)) {
+        return;
+    }
+    r->must_finish = true;
+    run_say(r, "%s", "");
+    run_say(r, "Undoing the changes:");
+    for (const struct undo *u = r->undo; u; u = u->older) {
+        if (!unreachable && u->server) {
+            undo_on_server(r, u->server, u->sql);
+            unreachable = !u->server->conn;
+        } else if (!unreachable) {
+            run_change(r, "%s", u->sql);
+        }
+        if (run_recover(r, "cannot undo a change") || unreachable) {
+            buf_printf(&left, "\n  %s> %s;", u->server ? u->server->name : "holdfast", u->sql);
+        }
+    }
+    undo_forget(r);
+    r->failure = failure;
+    if (left.len) {
+        run_explain(r, "Not everything was undone. Run these statements, in this order:%s",
+                    buf_cstr(&left));
+    } else {
+        run_explain(r, "The changes were undone.");
+    }
+}
