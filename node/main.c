@@ -6,6 +6,7 @@
 #include "build.h"
 #include "node/admin/config.h"
 #include "node/data_dir.h"
+#include "node/jobs.h"
 #include "node/notify.h"
 #include "node/offline.h"
 #include "node/source/pem.h"

@@ -17,9 +17,4 @@ void watcher_stopping(void);
 /* Writes the path of a program; `name` is relative to the directory of holdfastd. */
 bool watcher_find_program(const char *name, char *path, size_t size);
 
-/* ---- jobs.c: the programs that change the master, if the configuration has [failover] ---- */
-
-void jobs_begin(struct env *loop, const struct config *config, struct daemon *daemon);
-void jobs_stop(void); /* call it before daemon_stop */
-
 #endif

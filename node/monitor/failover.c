@@ -448,17 +448,17 @@ enum failover_job failover_take_job(struct failover *f)
     return f->running;
 }
 
-void failover_job_ended(struct failover *f, bool ok, const char *last_line)
+void failover_job_ended(struct failover *f, bool ok, const char *result)
 {
     if (f->running == f->drill) {
         f->drill_state = ok ? DRILL_PASSED : DRILL_FAILED;
-        snprintf(f->drill_result, sizeof f->drill_result, "%s", last_line);
+        snprintf(f->drill_result, sizeof f->drill_result, "%s", result);
         f->drill = JOB_NONE;
     } else if (f->running == JOB_INSPECT) {
-        snprintf(f->finding, sizeof f->finding, "%s", ok ? "" : last_line);
+        snprintf(f->finding, sizeof f->finding, "%s", ok ? "" : result);
         f->inspect_at = env_now(f->loop) + INSPECT_S * ENV_S;
     } else if (!ok) {
-        snprintf(f->refusal, sizeof f->refusal, "%s", f->running == JOB_PROMOTE ? last_line : "");
+        snprintf(f->refusal, sizeof f->refusal, "%s", f->running == JOB_PROMOTE ? result : "");
         f->retry_at = env_now(f->loop) + JOB_RETRY_S * ENV_S;
         f->link_seen = 0;
     }

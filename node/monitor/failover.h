@@ -71,7 +71,8 @@ void failover_judge_end(const struct failover *f, struct era_end *end);
 
 /* Returns the job to start now. No other job is returned until failover_job_ended. */
 enum failover_job failover_take_job(struct failover *f);
-void failover_job_ended(struct failover *f, bool ok, const char *last_line);
+/* `result`: the error or the final message of the job, which is only shown. */
+void failover_job_ended(struct failover *f, bool ok, const char *result);
 /* requests a drill; false: one is pending or running */
 bool failover_ask_drill(struct failover *f, bool dry);
 
