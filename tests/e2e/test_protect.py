@@ -234,6 +234,61 @@ def test_the_password_changes_while_the_source_is_followed(world):
     site.node.stop()
 
 
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+def test_protect_never_lowers_the_timeout_of_a_protected_or_read_only_source(world):
+    """The cluster may make such a source writable at any moment, and a failover relies on its timeout."""
+    site = Site(world)
+    source, cable = site.source, world.cable(site.source)
+    site.protect()
+    endless = site.timeout()
+
+    def protect_until(statement):
+        """Starts the command, and lets it run until it sends this statement."""
+        held = cable.hold(matching=statement, user="ops")
+        command = world.background(site.node.holdfast, *site.protect_words(), check=False)
+        wait_until(lambda: held.statement)
+        return held, command
+
+    # The source is read-only, as after a restart. The command fails, and its undo leaves the source protected.
+    source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF, read_only = ON")
+    held, command = protect_until("holdfast_commits_something")
+    assert site.timeout() == endless
+    cable.fail(matching=r"^SET GLOBAL \w+_timeout", user="ops")
+    held.release()
+    assert command.result(60).status == 1
+    assert [source.semi_sync()["status"], site.timeout()] == ["ON", endless]
+
+    # The command has seen a writable source without semi-sync. That changes before its statement arrives.
+    source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF, read_only = OFF")
+    held, command = protect_until("enabled = ON")
+    source.sql("SET GLOBAL rpl_semi_sync_source_enabled = ON")
+    trial_ends = cable.hold(matching="holdfast_commits_something", user="ops")
+    held.release()
+    wait_until(lambda: trial_ends.statement)
+    assert site.timeout() == endless
+    trial_ends.release()
+    assert command.result(60).status == 0
+
+
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+def test_protect_is_undone_over_a_new_connection_or_else_the_cluster_goes_on_acknowledging(world):
+    site = Site(world)
+    source, cable = site.source, world.cable(site.source)
+    raises_timeout = dict(matching=r"^SET GLOBAL \w+_timeout", user="ops")
+
+    cable.lose_answer(**raises_timeout)
+    site.node.refused("were undone", *site.protect_words())
+    assert source.sql("SELECT 1 FROM mysql.user WHERE User = 'holdfast'") == []
+    assert source.semi_sync().get("status") != "ON" and site.cluster.variable("source_phase") == "off"
+
+    # Now the undo loses its connection, too. Commits wait without a timeout, so the cluster must not stop.
+    cable.lose_answer(**raises_timeout)
+    cable.lose_statement(2, **raises_timeout)
+    site.node.refused(r"(?s)Not everything was undone.*_enabled = OFF.*STOP REPLICA", *site.protect_words())
+    assert source.semi_sync()["status"] == "ON"
+    site.commit()
+
+
 # ---- after a restart of MariaDB, the cluster switches semi-sync on
 
 

@@ -242,6 +242,53 @@ static void release_names_the_replicas_that_get_nothing(void)
     fake_node_stop(&node);
 }
 
+/* A node of another version lacks a variable or a column, or sends an unknown step. An empty value
+ * would mean "no commit waits" or "the change is over", so the command must change nothing. */
+static void what_the_node_does_not_report_is_an_error(void)
+{
+#define CHANGES \
+    "Number\tKind\tStep\tOld\tNew\tFile\tPosition\tCut\tServer_id\tChecksum\tFenced_until\tScheduler\tStops_old\tTables"
+#define ROW(step) "\n1\tswitch\t" step "\ta\tb\tf\t4\t\t1\t0\t0\tno\tno\t"
+    static const struct {
+        const char *command, *changes, *error;
+    } cases[] = {{"stop", "OK", "Holdfast_source_status is missing"},
+                 {"release", CHANGES ROW("done"), "the column Doubt"},
+                 {"release", CHANGES "\tDoubt" ROW("half done") "\t", "the column Step"},
+                 {"release", CHANGES "\tDoubt" ROW("final") "\t", "is not finished"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const struct fake_answer answers[] = {
+            {"SHOW SOURCE CHANGES", cases[i].changes},
+            {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_source\tdb1:3306"},
+            {"", "OK"}};
+        struct fake_node node;
+        fake_node_start(&node, answers, 3, false, NULL);
+        struct ran r = cli_run("", "-S", node.socket, "source", cases[i].command, NULL);
+        EXPECT(r, 1, "", cases[i].error);
+        LOCAL_STR(log) = fake_node_log(&node);
+        UNIT_TRUE(!strstr(log, "STOP") && !strstr(log, "RELEASE"));
+        fake_node_stop(&node);
+    }
+}
+
+/* Only the number of an error says whether the statement is sent again, and only the number of a
+ * warning says that nothing was purged. */
+static void numbers_decide_and_not_words(void)
+{
+    START(node, {"SHOW CLUSTER STATUS", "ERR 50001 whatever"},
+          {"STOP", "ERR 1105 no leader (50001)"}, {"PURGE", "OK 1"},
+          {"SHOW WARNINGS", "Level\tCode#\tMessage\nWarning\t50007\twhatever"});
+    struct ran r = cli_run("", "-S", node.socket, "source", "stop", "--yes", NULL);
+    EXPECT(r, 1, "STOP REPLICA", "no leader");
+    cli_expect_log(&node, "STOP REPLICA\n");
+    r = cli_run("", "-S", node.socket, "source", "stop", "--format=json", NULL);
+    EXPECT(r, 1, "\"name\": \"no_leader\"", "whatever");
+    LOCAL_STR(log) = fake_node_log(&node);
+    UNIT_TRUE(strstr(log, "'Holdfast_%'\nSHOW CLUSTER STATUS") != NULL);
+    r = cli_run("", "-S", node.socket, "log", "purge", "--to=x", NULL);
+    EXPECT(r, 0, "Nothing was purged.", "whatever");
+    fake_node_stop(&node);
+}
+
 /* ---- compensate ---- */
 
 #define U1 "11111111-1111-1111-1111-111111111111"
@@ -556,7 +603,9 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(source_set_follow_is_a_setting),
           UNIT_TEST(a_followed_source_is_stopped_by_a_command),
           UNIT_TEST(release_names_the_replicas_that_get_nothing),
-          UNIT_TEST(what_a_server_lacks_is_brought), UNIT_TEST(several_servers_are_ranked),
+          UNIT_TEST(what_the_node_does_not_report_is_an_error),
+          UNIT_TEST(numbers_decide_and_not_words), UNIT_TEST(what_a_server_lacks_is_brought),
+          UNIT_TEST(several_servers_are_ranked),
           UNIT_TEST(an_old_source_rejoins_with_semi_sync_off),
           UNIT_TEST(the_account_on_the_server_has_a_password),
           UNIT_TEST(a_history_is_put_away_under_a_name),
