@@ -1,0 +1,207 @@
+"""docs/json.md is a contract: each command prints the fields that the page lists, with their types, and no others."""
+import json
+import re
+import shlex
+
+import pytest
+
+from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, wait_for, wait_until
+
+TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
+ONLY_TEXT = {"help", "completion", "recover", "debug"}
+
+
+def read_page():
+    """Returns the rows under each title: (field, type, is it optional?)."""
+    page = {}
+    for titles, body in re.findall(r"^### (.*)\n((?:(?!#).*\n)*)", (SOURCES / "docs/json.md").read_text(), re.M):
+        rows = [(field, kind, meaning.strip().startswith("optional"))
+                for fields, kind, meaning in re.findall(r"^\| (`.*?) \| (.*?) \|(.*)\|$", body, re.M)
+                for field in re.findall("`(.*?)`", fields)]
+        page.update(dict.fromkeys(re.findall("`(.*?)`", titles), rows))
+    return page
+
+
+PAGE = read_page()
+
+
+def promised(title, path=()):
+    """Yields the path, type and `optional` of each value that is neither an object nor a list."""
+    for field, kind, optional in PAGE[title]:
+        below = (*path, *re.findall(r"\[\]|[\w*]+", field))
+        yield from [(below, kind, optional)] if kind in TYPES else promised(kind, below)
+
+
+def differences(value, fields, where="$"):
+    """Compares a value with what `promised` has yielded for it."""
+    names = {path[0] for path, _, _ in fields if path}
+
+    def compare(name, item):
+        name = "*" if "*" in names else name
+        return differences(item, [(path[1:], *rest) for path, *rest in fields if path[:1] == (name,)],
+                           f"{where}.{name}")
+
+    if not fields:
+        yield f"{where} is not documented"
+    elif isinstance(value, list) and names == {"[]"}:
+        for item in value:
+            yield from compare("[]", item)
+    elif isinstance(value, dict) and names - {"[]"}:
+        needed = {path[0] for path, _, optional in fields if not optional} - {"*"}
+        yield from (f"{where}.{name} is missing" for name in needed - set(value))
+        for name, item in value.items():
+            yield from compare(name, item)
+    elif value is not None and (names or type(value) not in TYPES[fields[0][1]]):
+        yield f"{where} has the wrong type: {value!r}"
+
+
+class Contract:
+    def __init__(self, cluster):
+        self.cluster, self.seen = cluster, set()
+
+    def check(self, title, *words, status=0, **options):
+        """Runs the command of this title. HOST in a title is left out: `words` has the servers."""
+        __tracebackhide__ = True
+        command = [word for word in title.split() if word != "HOST"] if status == 0 else []
+        return self.check_as(title, *command, *words, status=status, **options)
+
+    def check_as(self, title, *words, status=0, **options):
+        __tracebackhide__ = True
+        words = [getattr(word, "address", word) for word in words]
+        result = self.cluster.holdfast("--format", "json", *words, check=False, quiet=True, **options)
+        assert result.status == status, result.text
+        document = json.loads(result.out)
+        assert sorted(set(differences(document, list(promised(title))))) == [], title
+        self.seen.add(title)
+        return document
+
+    def ops(self, title, *words):
+        __tracebackhide__ = True
+        return self.check(title, *words, "--target-user", "ops")
+
+
+def commands(node):
+    """The commands that --help lists. "user list|add" stands for two."""
+    lines = re.findall(r"^  (?:(\w+) )?([\w|]+)  ", node.holdfast("--help", quiet=True).out, re.M)
+    return {f"{group} {word}".strip() for group, words in lines for word in words.split("|")}
+
+
+@pytest.mark.quick
+def test_the_comparison_notices_each_kind_of_difference():
+    fields = list(promised("source stop"))
+    assert sorted(differences({"ok": 1, "statements": [{"sql": "", "server": None, "more": 0}]}, fields)) == [
+        "$.dry_run is missing", "$.ok has the wrong type: 1", "$.statements.[].more is not documented"]
+
+
+@pytest.mark.quick
+def test_a_failure_is_an_object(world):
+    cluster = world.cluster()
+    contract = Contract(cluster)
+
+    def error(*words, status):
+        failure = contract.check("failure", *words, status=status)
+        assert failure["ok"] is False and failure["error"]["message"]
+        return failure["error"]["name"], failure["error"]["number"]
+
+    assert error("--no-such-option", "status", status=2) == ("usage", None)
+    assert error("source", "switch", status=2) == ("usage", None)
+    assert error("sql", "NONSENSE", status=1) == ("failed", 1064)
+    assert error("source", "protect", f"127.0.0.1:{world.port()}", status=1) == ("failed", None)
+    assert error("-S", world.dir / "nobody", "user", "list", status=3) == ("unreachable", None)
+    cluster[2].kill()
+    cluster[3].kill()
+    assert error("source", "drill", "--dry-run", status=1) == ("no_majority", 50003)
+
+
+def check_lists(contract):
+    gtids = contract.check("gtid show")["executed"]
+    contract.check("gtid missing", gtids)
+    contract.check("gtid wait", gtids)
+    for title in ("source show", "source check", "member list", "log list", "log events", "setting list", "user list"):
+        assert contract.check(title)
+    assert contract.check("replica list")["replicas"]
+    assert contract.check("log verify")["files"]
+    assert contract.check("sql", "SHOW BINARY LOGS")["rows"]
+    assert contract.check("sql", "SET GLOBAL holdfast_max_connections = 0")["ok"]
+    contract.check("user add", "somebody", input=PASSWORD)
+    contract.check("user passwd", "somebody", input=PASSWORD)
+    contract.check("user drop", "somebody")
+    contract.check("setting set", "failover_pause=0")
+
+
+def check_source_changes(contract, topology):
+    source, heir, third = topology.servers
+    assert contract.ops("source prepare HOST", "--auto", heir, third, "--yes")["candidates"] == [
+        server.address for server in topology.servers]
+    assert contract.ops("source prepare")["best"] in (heir.address, third.address)
+    topology.wait_failover_ready()
+    assert contract.check("source drill", "--dry-run")["source"] == source.address
+    topology.set("failover=off")
+    assert contract.ops("source resume")["change"] is None
+    assert contract.ops("source switch", heir, "--dry-run")["change"]["step"] is None
+    switched = contract.ops("source switch", heir, "--wait", "30")
+    assert switched["change"]["step"] == "done" and switched["change"]["old_is_replica"]
+    assert {statement["server"] for statement in switched["statements"]} == {None, source.address, heir.address}
+
+    # The new source dies with a commit that nobody has acknowledged.
+    topology.wait_rewindable()
+    contract.check("source stop", "--yes")
+    topology.world.background(heir.sql, "INSERT INTO hf_load.commits VALUES (7, 0, 'never acknowledged')")
+    wait_for(lambda: heir.semi_sync()["wait_sessions"], 1)
+    heir.kill()
+    assert len(contract.ops("compensate HOST HOST", source, third)["servers"]) == 2
+    assert contract.ops("compensate", third, "--via", topology.cluster[1].address)["holds_everything"]
+    assert contract.ops("source promote", third)["change"]["new"] == third.address
+    rewound = contract.check("source rewind", *topology.rewind_words(heir)[2:])
+    assert rewound["transactions"] == 1
+    heir.start(*shlex.split(rewound["start_options"]))
+    assert contract.ops("source check HOST", heir)["rejoin_statements"]
+    assert contract.ops("source rejoin", heir)["equal_tables"] == [{"database": "hf_load", "table": "commits"}]
+    assert len(contract.check("source changes")) == 2
+
+    # A replica gets an errant transaction.
+    source.catch_up(third)
+    source.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (8, 0, 'errant')")
+    assert contract.ops("source check HOST", source)["events"]
+    return third
+
+
+def check_alarms_and_the_end(contract, topology, source):
+    topology.cluster.wait_variable("source_status", "^ON$")  # a loss window needs a protection that has ended
+    source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; INSERT INTO hf_load.commits VALUES (9, 0, '')")
+    alarm = wait_until(lambda: contract.check("alarm list"))[0]
+    assert contract.check("status")["problems"]
+    contract.check("alarm ack", str(alarm["id"]))
+    assert contract.ops("source protect", source)["source"] == source.address
+    newest = contract.check("log list")[-1]["log_name"]
+    assert contract.check("log purge --dry-run", "--to", newest, "--force")
+    contract.check("log purge", "--to", newest)
+    assert not contract.ops("source release")["still_followed"]
+    contract.check("source set", "compression=none")
+    contract.check("source reset", "--keep-old", "before", "--force")
+    contract.check("source start")
+
+
+def check_members(contract, world, cluster):
+    assert contract.check("member lead")["leader_id"] == cluster.leader().id
+    assert contract.check_as("member --dry-run", "member", "demote", "3", "--dry-run")
+    assert contract.check("member demote", "3")["complete"]
+    assert contract.check("member promote", "3")["complete"]
+    assert not contract.check("member add", "4", f"127.0.0.1:{world.port()}", "--no-wait")["complete"]
+    contract.check("member remove", "4")
+    cluster[3].kill()
+    cluster.leader()
+    contract.check("member replace", "3", "--no-wait")
+
+
+@flavours(default=MARIADB, soak=MYSQL)
+def test_every_command_prints_what_the_page_promises(world, topology):
+    contract = Contract(topology.cluster)
+    check_lists(contract)
+    source = check_source_changes(contract, topology)
+    check_alarms_and_the_end(contract, topology, source)
+    check_members(contract, world, topology.cluster)
+
+    parts = {kind for rows in PAGE.values() for _, kind, _ in rows}
+    assert set(PAGE) - parts - contract.seen == {"failure"}
+    assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT
