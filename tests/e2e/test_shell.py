@@ -21,7 +21,7 @@ GENEROUS = {"PAUSE_MS": "4000"}
 
 
 def row(command, alone=False, **tiers):
-    """A test that runs `alone` gets the strict limits of its script."""
+    """A test that runs `alone` gets the strict limits of its script. A command without a server has the flavour ""."""
     return [pytest.param(command.format(flavour), {} if alone else GENEROUS,
                          id=command.format(flavour).replace(" ", "-"), marks=[tier] + [pytest.mark.alone] * alone)
             for flavour, tier in tier_marks(tiers).items()]
@@ -30,19 +30,19 @@ def row(command, alone=False, **tiers):
 ROWS = [
     # ---- one source, one node, one replica
     *row("selftest {}", full=BOTH, soak=ALL),
-    *row("pair {}", quick=MARIADB, default=MYSQL, soak=ALL),
+    *row("pair {}", default=MARIADB, full=MYSQL, soak=ALL),
     *row("pair kill9 {} 2", default=MYSQL, full=MARIADB),
     *row("pair kill9 {}", soak=ALL),
     *row("pair source-dies {}", default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL),
-    *row("kill-loop {} 8", default=MARIADB, full=MYSQL),
-    *row("walkthrough {}", default=BOTH, full=[MYSQL_5_7, MYSQL_8_0, MYSQL_8_4], soak=ALL),
-    *row("remote-binlog {}", default=MYSQL, full=MARIADB, soak=NEWEST),
+    *row("kill-loop {} 8", full=BOTH),
+    *row("walkthrough {}", default=MYSQL, full=[MARIADB, MYSQL_5_7, MYSQL_8_4], soak=ALL),
+    *row("remote-binlog {}", full=BOTH, soak=NEWEST),
     *row("archive {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
-    *row("mariadb-ways {}", default=MARIADB, soak=MARIADB_11),
+    *row("mariadb-ways {}", full=MARIADB, soak=MARIADB_11),
 
     # ---- all kinds of events between different servers; {} is the replica
     *row("pair mysql-9.7 {} gtid", default=MYSQL),
-    *row("pair mysql-9.7 {} file", default=MARIADB, soak=[MYSQL, MARIADB_11]),
+    *row("pair mysql-9.7 {} file", full=MARIADB, soak=[MYSQL, MARIADB_11]),
     *row("pair mysql-8.4 {} gtid", soak=MYSQL),
     *row("pair mysql-8.0 {} gtid", full=MYSQL_8_4),
     *row("pair mysql-8.0 {} file", full=MARIADB_11, soak=MYSQL_8_4),
@@ -54,39 +54,39 @@ ROWS = [
     *row("pair mariadb-11.8 {} file", soak=[MARIADB, MARIADB_11]),
 
     # ---- faults and changes of a source
-    *row("follow restart {}", default=BOTH, soak=ALL),
-    *row("follow torn {}", default=BOTH, full=MARIADB_11, soak=ALL),
+    *row("follow restart {}", default=MYSQL, full=MARIADB, soak=ALL),
+    *row("follow torn {}", default=MARIADB, full=MYSQL, soak=ALL),
     *row("follow flush-purge {}", default=MYSQL, full=MARIADB, soak=ALL),
     *row("follow purged-needed {}", default=MARIADB, full=MYSQL, soak=ALL),
-    *row("follow reset {}", default=BOTH, full=MYSQL_5_7, soak=ALL),
-    *row("follow impostor {}", default=BOTH, full=MYSQL_8_0, soak=ALL),
-    *row("follow gtid-off {}", default=MYSQL, full=MYSQL_5_7, soak=[MYSQL_8_0, MYSQL_8_4]),
-    *row("follow checksum {}", default=MARIADB, full=MYSQL_8_0, soak=ALL),
-    *row("follow semisync {}", default=BOTH, soak=ALL),
+    *row("follow reset {}", default=MYSQL, full=[MARIADB, MYSQL_5_7], soak=ALL),
+    *row("follow impostor {}", default=MARIADB, full=MYSQL_8_0, soak=ALL),
+    *row("follow gtid-off {}", full=MYSQL_5_7, soak=[MYSQL, MYSQL_8_0, MYSQL_8_4]),
+    *row("follow checksum {}", full=[MARIADB, MYSQL_8_0], soak=ALL),
+    *row("follow semisync {}", default=MYSQL, full=MARIADB, soak=ALL),
     *row("follow password {}", full=[MYSQL, MARIADB_11], soak=ALL),
     *row("follow stopped {}", full=MARIADB, soak=ALL),
     *row("follow far-behind {}", full=MYSQL, soak=ALL),
-    *row("follow waiting {}", default=MYSQL, full=MARIADB, soak=ALL),
+    *row("follow waiting {}", full=BOTH, soak=ALL),
     *row("follow starts {}", default=MARIADB, full=MYSQL, soak=ALL),
-    *row("follow purged {}", default=MYSQL, full=[MARIADB, MYSQL_8_4], soak=ALL),
+    *row("follow purged {}", full=[MARIADB, MYSQL_8_4], soak=ALL),
     *row("follow huge {}", full=MARIADB, soak=ALL),
     *row("follow candidates {}", default=MARIADB, full=MYSQL, soak=ALL),
     *row("follow encrypted {}", full=BOTH, soak=MARIADB_11),
     *row("follow hidden {}", full=MARIADB_11, soak=MARIADB),
     *row("follow verify {}", full=MYSQL, soak=ALL),
-    *row("follow rotations {}", default=MYSQL, full=MARIADB, soak=ALL),
+    *row("follow rotations {}", full=BOTH, soak=ALL),
     *row("follow promoted {}", full=MYSQL),
     *row("follow beyond-4gib {}", full=MYSQL),
-    *row("source-check {}", default=BOTH, full=MYSQL_5_7, soak=ALL),
+    *row("source-check {}", default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL),
     *row("source-auth {}", default=MYSQL, full=MARIADB_11, soak=NEWEST),
 
     # ---- clients of a node
     *row("clients {}", default=MYSQL, full=MARIADB_11, soak=NEWEST),
-    *row("client-auth{}", default=""),
+    *row("client-auth", default=""),
     *row("accounts {}", full=BOTH, soak=NEWEST),
-    *row("variables {}", default=MARIADB, full=MYSQL, soak=ALL),
+    *row("variables {}", full=BOTH, soak=ALL),
     *row("columns {}", full=BOTH, soak=NEWEST),
-    *row("table-columns {}", default=MYSQL, full=MARIADB_11, soak=NEWEST),
+    *row("table-columns {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
     *row("cdc {}", full=MYSQL, soak=NEWEST),
     *row("pages {}", full=MARIADB, soak=NEWEST),
     *row("abuse {} 3", default=MYSQL),
@@ -94,8 +94,8 @@ ROWS = [
 
     # ---- three nodes
     *row("members {}", default=MYSQL, soak=NEWEST),
-    *row("member-tls{}", full=""),
-    *row("container{}", default=""),
+    *row("member-tls", full=""),
+    *row("container", default=""),
     *row("purge {}", default=MARIADB, soak=NEWEST),
     *row("catch-up {}", full=MYSQL, soak=NEWEST),
     *row("upgrade {} 30", default=MYSQL),
