@@ -20,6 +20,19 @@ struct entry {
     const char *name, *meaning;
 };
 
+/* Begins a new line. mandoc wants lines of at most 80 bytes. */
+static void put_wrapped(struct buf *list, const char *text)
+{
+    enum { WIDTH = 78 };
+    for (size_t column = WIDTH, n; *text; text += n + (text[n] == ' ')) {
+        n = strcspn(text, " ");
+        bool fits = column + 1 + n <= WIDTH;
+        buf_printf(list, "%s%.*s", fits ? " " : "\n", (int)n, text);
+        column = fits ? column + 1 + n : n;
+    }
+    buf_str(list, "\n");
+}
+
 /* Entries without a meaning share that of the one before them. */
 static void put_list(struct buf *list, const struct entry *entries, size_t n)
 {
@@ -30,7 +43,7 @@ static void put_list(struct buf *list, const struct entry *entries, size_t n)
         for (; i + 1 < n && !entries[i + 1].meaning[0]; i++) {
             buf_printf(list, " , Cm %s", entries[i + 1].name);
         }
-        buf_printf(list, "\n%s\n", meaning);
+        put_wrapped(list, meaning);
     }
 }
 
