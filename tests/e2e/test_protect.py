@@ -30,6 +30,12 @@ class Site:
     def protect(self, *words):
         return self.node.holdfast(*self.protect_words(*words))
 
+    def protect_and_configure(self):
+        """As an operator would: the lines that the command prints go into the server's configuration."""
+        lines = re.search(r"^ *\[mysqld\]\n((?:.+ = .+\n){4,})", self.protect().out, re.M)
+        with self.source.config.open("a") as config:
+            config.write(lines[1])
+
     def release(self, *words):
         return self.node.holdfast("source", "release", *words)
 
@@ -124,6 +130,8 @@ def test_a_source_under_load_is_protected_without_a_pause(world, slack):
     site.commit()
 
     if not source.is_mariadb:
+        if source.flavour == MYSQL_5_7:  # it has no SET PERSIST
+            site.protect_and_configure()
         source.restart()
         site.commit(30)
         site.check_acknowledged()
@@ -292,18 +300,11 @@ def test_protect_is_undone_over_a_new_connection_or_else_the_cluster_goes_on_ack
 # ---- after a restart of MariaDB, the cluster switches semi-sync on
 
 
-def protect_and_configure(site):
-    """As an operator would: the lines that the command prints go into the server's configuration."""
-    lines = re.search(r"^ *\[mysqld\]\n((?:.+ = .+\n){4,})", site.protect().out, re.M)
-    with site.source.config.open("a") as config:
-        config.write(lines[1])
-
-
 @flavours(default=MARIADB, soak=MARIADB_11)
 def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(world):
     site = Site(world)
     source, node = site.source, site.node
-    protect_and_configure(site)
+    site.protect_and_configure()
     node.pause()
     world.background(source.sql, "CREATE OR REPLACE TABLE hf_load.ddl AS SELECT 1 AS a")
     wait_for(lambda: source.semi_sync()["wait_sessions"], 1)
@@ -336,7 +337,7 @@ def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source
     """A failover relies on the endless timeout: with a short one, the old source would commit alone."""
     site = Site(world)
     cable = world.cable(site.source)
-    protect_and_configure(site)
+    site.protect_and_configure()
     site.node.holdfast("setting", "set", "give_up_after=60")  # not even to this value
     site.source.kill()
     runs = site.node.log_text().count("switched semi-sync on")
