@@ -35,7 +35,7 @@ enum { PACKET_MAX = 64 << 20, READ_SIZE = 65536 };
 struct conn {
     int fd;
     struct wire *wire;
-    /* time limit of the current step: the connect with its login, or one answer */
+    /* timeout of the current step: the connect with its login, or one answer */
     unsigned step_ms;
     unsigned answer_ms;
     int64_t deadline; /* end of the current step, monotonic milliseconds */

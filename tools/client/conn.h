@@ -46,7 +46,7 @@ int conn_query(struct conn *conn, const char *sql, struct result *result, struct
 /* After E_TIMEOUT of conn_query or of this function: waits for the same answer once more. */
 int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
 
-/* changes the time limit for all later answers */
+/* changes the timeout for all later answers */
 void conn_set_timeout(struct conn *conn, unsigned answer_ms);
 /* conn_dump asks for all binlog events that exist now. by_gtid (MySQL): without the transactions in
  * the encoded set `gtids`. Otherwise the dump begins where the connection's variables say

@@ -27,7 +27,7 @@
 
 enum {
     /* switchover: seconds for the new source to apply the last transactions, while clients cannot
-       write */
+     * write */
     LAST_BIT_S = 3,
     CATCH_UP_S = 600, /* failover: seconds for the new source to apply all that it lacks */
     REPLICATES_S = 5  /* switchover: seconds for the old source to connect to a node */
