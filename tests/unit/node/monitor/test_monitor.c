@@ -462,7 +462,7 @@ static void what_came_while_semi_sync_was_off_is_a_window(void)
     UNIT_INT(loss_take(&l, &s), LOSS_NONE);
     s.streaming = true;
     UNIT_INT(loss_take(&l, &s), LOSS_BEGIN);
-    s.open = s.level = true;
+    s.open = s.caught_up = true;
     UNIT_INT(loss_take(&l, &s), LOSS_END);
 }
 
