@@ -286,7 +286,7 @@ static void much_that_is_held_back_is_an_alarm(void)
     set(SETTING_ID_replica_holds_most, "1000");
     UNIT_TRUE(alarm_changes(&plan, &e) && e.verb == ALARM_BEGIN);
     UNIT_TRUE(strstr(e.alarm.source, " account repl server_id 7 here") &&
-              strstr(e.alarm.text, "holdfast log purge --to mysql-bin.000003 --force"));
+              strcmp(e.alarm.from, "mysql-bin.000003") == 0);
     UNIT_TRUE(!alarm_changes(&plan, &e));
     struct purge_plan restarted = {.wanted = 2};
     UNIT_TRUE(!alarm_changes(&restarted, &e));
