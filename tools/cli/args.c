@@ -76,21 +76,22 @@ static const struct option_row *args_find_short_option(char letter)
 /* Options on the command line that only some commands have. They are checked after all arguments
  * were read, because the command may come after its options. */
 struct scoped_options {
-    const struct option_row *rows[CLI_WORDS_MAX * 2];
+    struct {
+        const char *name, *value;
+    } given[CLI_WORDS_MAX * 2];
     size_t n;
 };
 
-/* Does the command have an option of this name? Several rows may have the same name, each for other
- * commands. */
-static bool args_option_fits(const struct option_row *given, const struct command *c)
+/* Returns the command's option of this name; NULL: it has none. Several rows may have the same
+ * name, each for other commands. */
+static const struct option_row *args_option_of(const char *name, const struct command *c)
 {
     for (size_t i = 0; i < OPTIONS_COUNT; i++) {
-        if (OPTIONS[i].only && strcmp(OPTIONS[i].name, given->name) == 0 &&
-            option_belongs(&OPTIONS[i], c->name)) {
-            return true;
+        if (strcmp(OPTIONS[i].name, name) == 0 && option_belongs(&OPTIONS[i], c->name)) {
+            return &OPTIONS[i];
         }
     }
-    return false;
+    return NULL;
 }
 
 static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
@@ -120,10 +121,13 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
         }
         value = cli->args[++*at];
     }
-    if (row->only) {
-        scoped->rows[scoped->n++] = row;
+    if (!row->only) {
+        return row->set(cli, row, value);
     }
-    return option_set(cli, row->name, value);
+    /* the command may not be known yet, and it decides which row reads the value */
+    scoped->given[scoped->n].name = row->name;
+    scoped->given[scoped->n++].value = value;
+    return OUTCOME_OK;
 }
 
 static int args_copy(struct cli *cli, int argc, char **argv)
@@ -319,8 +323,11 @@ static int args_find_command(struct cli *cli, const struct scoped_options *scope
     cli->nwords -= used;
     memmove(cli->words, cli->words + used, cli->nwords * sizeof cli->words[0]);
     for (size_t i = 0; i < scoped->n; i++) {
-        if (!args_option_fits(scoped->rows[i], c)) {
-            return args_fail_other_command(scoped->rows[i]->name, c);
+        const struct option_row *row = args_option_of(scoped->given[i].name, c);
+        int rv = row ? row->set(cli, row, scoped->given[i].value)
+                     : args_fail_other_command(scoped->given[i].name, c);
+        if (rv) {
+            return rv;
         }
     }
     if (!cli->help && (cli->nwords < c->min_words || cli->nwords > c->max_words)) {

@@ -286,14 +286,3 @@ bool option_belongs(const struct option_row *row, const char *command)
     }
     return false;
 }
-
-int option_set(struct cli *cli, const char *name, const char *value)
-{
-    int rv = OUTCOME_OK;
-    for (size_t i = 0; !rv && i < OPTIONS_COUNT; i++) {
-        if (strcmp(OPTIONS[i].name, name) == 0) {
-            rv = OPTIONS[i].set(cli, &OPTIONS[i], value);
-        }
-    }
-    return rv;
-}

@@ -10,7 +10,8 @@ struct option_row {
     const char *value; /* what the help calls its value; NULL: the option takes none */
     const char *help;
     /* The commands that have this option, separated by ", ". NULL: all commands. Other commands may
-     * have an option of the same name, in another row with the same letter and kind of value. */
+     * have an option of the same name, in another row; it must have the same letter, and take a
+     * value if this one does. */
     const char *only;
     const char *complete; /* values that the shell offers; "": none */
     /* Stores the value in struct cli. If several options share this function, `member` is the
@@ -25,7 +26,5 @@ extern const size_t OPTIONS_COUNT;
 bool option_needs_value(const struct option_row *row);
 /* Does row->only name this command? */
 bool option_belongs(const struct option_row *row, const char *command);
-/* Stores the value for every row of this name, because the command may not be known yet. */
-int option_set(struct cli *cli, const char *name, const char *value);
 
 #endif
