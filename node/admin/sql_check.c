@@ -106,11 +106,11 @@ static void free_verify_run(struct verify_run *run)
 
 static void file_verified(void *owner, const struct verify_result *result)
 {
-    static const char *const verdicts[] = {[VERIFY_SOUND] = "sound",
-                                           [VERIFY_DAMAGED] = "damaged",
-                                           [VERIFY_INDEX_DAMAGED] = "index damaged",
-                                           [VERIFY_INDEX_MADE] = "index rebuilt",
-                                           [VERIFY_UNREADABLE] = "unreadable"};
+    static const enum file_status statuses[] = {[VERIFY_SOUND] = FILE_IS_SOUND,
+                                                [VERIFY_DAMAGED] = FILE_IS_DAMAGED,
+                                                [VERIFY_INDEX_DAMAGED] = FILE_INDEX_IS_DAMAGED,
+                                                [VERIFY_INDEX_MADE] = FILE_INDEX_IS_REBUILT,
+                                                [VERIFY_UNREADABLE] = FILE_IS_UNREADABLE};
     struct verify_run *run = owner;
     const struct filelist *files = cluster_state(run->control->cluster)->files;
     size_t at;
@@ -126,7 +126,7 @@ static void file_verified(void *owner, const struct verify_result *result)
         store_drop_damage(store, result->file->era, result->file->name);
     }
     TABLE_ROW(run->table, result->file->name, result->file->era, result->file->size, result->events,
-              purged ? "sound" : verdicts[result->verdict],
+              FILE_STATUS_NAMES[purged ? FILE_IS_SOUND : statuses[result->verdict]],
               purged ? "the file was purged meanwhile" : result->text);
 }
 

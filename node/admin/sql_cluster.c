@@ -10,11 +10,11 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
                                         [CLUSTER_INVITED] = "none yet"};
     static const char *const goals[] = {
         "", [MEMBER_VOTER] = "voter", [MEMBER_STANDBY] = "standby", [MEMBER_GONE] = "removed"};
-    TABLE_ROW(table, m->id, m->address, roles[m->role],
-              m->role == CLUSTER_INVITED ? "awaited"
-              : m->leader                ? "leader"
-              : m->up                    ? "follower"
-                                         : "unreachable");
+    enum member_status status = m->role == CLUSTER_INVITED ? MEMBER_IS_AWAITED
+                                : m->leader                ? MEMBER_IS_LEADER
+                                : m->up                    ? MEMBER_IS_FOLLOWER
+                                                           : MEMBER_IS_UNREACHABLE;
+    TABLE_ROW(table, m->id, m->address, roles[m->role], MEMBER_STATUS_NAMES[status]);
     table_text(table, m->reported ? m->version : NULL);
     table_number_if(table, m->reported, m->applied);
     table_text(table, m->self ? "yes" : "no");

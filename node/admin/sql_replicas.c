@@ -29,9 +29,6 @@ enum {
 
 /* ---- the replicas of this node ---- */
 
-/* The values of the column State for replicas that are not connected. */
-static const char STATE_GONE[] = "gone", STATE_REFUSED[] = "refused";
-
 struct local_list {
     const struct control *control;
     struct table *table;
@@ -54,9 +51,9 @@ static void put_replica(void *arg, const struct serve_replica *r, uint64_t depar
     char since[SQL_TIME_SIZE];
     sql_time_text(departed ? env_wall(l->control->loop) - departed / 1000 : r->since_wall, since);
     TABLE_ROW(l->table, cluster_id(l->control->cluster), r->server_id, r->peer, r->user,
-              departed   ? STATE_GONE
-              : r->waits ? "waits for a later position"
-                         : "connected",
+              REPLICA_STATUS_NAMES[departed   ? REPLICA_IS_GONE
+                                   : r->waits ? REPLICA_IS_AHEAD
+                                              : REPLICA_IS_CONNECTED],
               r->file, r->position);
     put_behind(l, r);
     table_text(l->table, since);
@@ -72,8 +69,8 @@ static void put_refused(const struct local_list *l)
     for (size_t at = 0; (c = refused_next(serve_refused(l->control->serve), &at, now));) {
         char since[SQL_TIME_SIZE];
         sql_time_text(c->since, since);
-        TABLE_ROW(l->table, cluster_id(l->control->cluster), NULL, c->host, c->user, STATE_REFUSED,
-                  NULL, NULL, NULL, NULL, since, "", "");
+        TABLE_ROW(l->table, cluster_id(l->control->cluster), NULL, c->host, c->user,
+                  REPLICA_STATUS_NAMES[REPLICA_IS_REFUSED], NULL, NULL, NULL, NULL, since, "", "");
     }
 }
 
@@ -87,14 +84,14 @@ static struct table *list_local_replicas(const struct control *control)
 
 /* ---- the replicas of all nodes ---- */
 
-static bool has_state(const struct table *t, size_t row, const char *state)
+static bool has_state(const struct table *t, size_t row, enum replica_status status)
 {
-    return !strcmp(table_cell_text(t, row, COLUMN_STATE), state);
+    return !strcmp(table_cell_text(t, row, COLUMN_STATE), REPLICA_STATUS_NAMES[status]);
 }
 
 static bool is_connected(const struct table *t, size_t row)
 {
-    return !has_state(t, row, STATE_GONE) && !has_state(t, row, STATE_REFUSED);
+    return replica_status_is_connected(table_cell_text(t, row, COLUMN_STATE));
 }
 
 /* Has the refused client of this row logged in at another node since? The address in that node's
@@ -132,9 +129,9 @@ static bool is_connected_elsewhere(const struct table *t, size_t row)
 
 static bool is_superseded(const struct table *t, size_t row)
 {
-    return has_state(t, row, STATE_REFUSED)
+    return has_state(t, row, REPLICA_IS_REFUSED)
                ? has_logged_in_elsewhere(t, row)
-               : has_state(t, row, STATE_GONE) && is_connected_elsewhere(t, row);
+               : has_state(t, row, REPLICA_IS_GONE) && is_connected_elsewhere(t, row);
 }
 
 static const char ASK_LOCAL[] = "SHOW CLUSTER REPLICAS LOCAL";
@@ -177,7 +174,7 @@ static void replicas_gathered_to_forget(void *arg, const struct gathered *all)
     for (size_t row = 0; !control->closing && row < table_rows(t); row++) {
         bool own = strtoull(table_cell_text(t, row, COLUMN_NODE), NULL, 10) ==
                    cluster_id(control->cluster);
-        if (own && has_state(t, row, "refused") && has_logged_in_elsewhere(t, row)) {
+        if (own && has_state(t, row, REPLICA_IS_REFUSED) && has_logged_in_elsewhere(t, row)) {
             serve_forget_refused(control->serve, table_cell_text(t, row, COLUMN_ACCOUNT),
                                  table_cell_text(t, row, COLUMN_ADDRESS));
         }

@@ -22,6 +22,15 @@ const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES] = {"off",   "unknown", "
 
 const char *const DRILL_STATE_NAMES[DRILL_STATES] = {"none", "running", "passed", "failed"};
 
+const char *const MEMBER_STATUS_NAMES[MEMBER_STATUSES] = {"leader", "follower", "unreachable",
+                                                          "awaited"};
+
+const char *const REPLICA_STATUS_NAMES[REPLICA_STATUSES] = {
+    "connected", "waits for a later position", "gone", "refused"};
+
+const char *const FILE_STATUS_NAMES[FILE_STATUSES] = {"sound", "damaged", "index damaged",
+                                                      "index rebuilt", "unreadable"};
+
 int state_name_find(const char *const *names, size_t n, const char *name)
 {
     for (size_t i = 0; name && i < n; i++) {
@@ -30,4 +39,10 @@ int state_name_find(const char *const *names, size_t n, const char *name)
         }
     }
     return -1;
+}
+
+bool replica_status_is_connected(const char *name)
+{
+    int status = state_name_find(REPLICA_STATUS_NAMES, REPLICA_STATUSES, name);
+    return status != REPLICA_IS_GONE && status != REPLICA_IS_REFUSED;
 }

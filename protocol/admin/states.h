@@ -1,9 +1,11 @@
 /* states.h: the states that a node reports by name, in status variables and in the columns of its
  * statements: the kinds and steps of a source change, the phases of the link, and the states of the
- * failover and of a drill. The node prints NAMES[value]; a client reads it with state_name_find. */
+ * failover, of a drill, of members, replicas and binlog files. The node prints NAMES[value]; a
+ * client reads it with state_name_find. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_STATES_H
 #define HOLDFAST_PROTOCOL_ADMIN_STATES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* A handover is a source change: raft/state/handover.h describes its record. */
@@ -56,14 +58,50 @@ enum failover_state {
 /* The last drill that a node ran: Holdfast_drill. */
 enum drill_state { DRILL_NONE, DRILL_RUNNING, DRILL_PASSED, DRILL_FAILED, DRILL_STATES };
 
+/* The column State of SHOW CLUSTER MEMBERS. AWAITED: the member was added, and has not joined. */
+enum member_status {
+    MEMBER_IS_LEADER,
+    MEMBER_IS_FOLLOWER,
+    MEMBER_IS_UNREACHABLE,
+    MEMBER_IS_AWAITED,
+    MEMBER_STATUSES
+};
+
+/* The column State of SHOW CLUSTER REPLICAS. AHEAD: connected, and waits for a position that the
+ * node does not have yet. */
+enum replica_status {
+    REPLICA_IS_CONNECTED,
+    REPLICA_IS_AHEAD,
+    REPLICA_IS_GONE,
+    REPLICA_IS_REFUSED,
+    REPLICA_STATUSES
+};
+
+/* The column State of CHECK BINARY LOGS. */
+enum file_status {
+    FILE_IS_SOUND,
+    FILE_IS_DAMAGED,
+    FILE_INDEX_IS_DAMAGED,
+    FILE_INDEX_IS_REBUILT,
+    FILE_IS_UNREADABLE,
+    FILE_STATUSES
+};
+
 extern const char *const HANDOVER_KIND_NAMES[HANDOVER_KINDS];
 extern const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS];
 extern const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES];
 extern const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES];
 extern const char *const DRILL_STATE_NAMES[DRILL_STATES];
+extern const char *const MEMBER_STATUS_NAMES[MEMBER_STATUSES];
+extern const char *const REPLICA_STATUS_NAMES[REPLICA_STATUSES];
+extern const char *const FILE_STATUS_NAMES[FILE_STATUSES];
 
 /* Returns the index of `name` in one of the lists above. -1: it is unknown or NULL, which the
  * caller must treat as an error: the node runs another version. */
 int state_name_find(const char *const *names, size_t n, const char *name);
+
+/* Does a replica with this state read from its node? An unknown name counts as yes, so that a
+ * warning about such replicas names too many rather than too few. */
+bool replica_status_is_connected(const char *name);
 
 #endif

@@ -2,6 +2,7 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/admin/errors.h"
+#include "protocol/admin/states.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -152,8 +153,8 @@ static int log_verify_file(struct cli *cli, const char *era, const char *name, s
     if (!rv && (r.nrows != 1 || r.ncols < 6)) {
         rv = report_error("log verify: the node's answer for %s is invalid", name);
     } else if (!rv) {
-        const char *state = rows_cell(&r, 0, "State");
-        *sound = !strcmp(state, "sound") || !strcmp(state, "index rebuilt");
+        int status = state_name_find(FILE_STATUS_NAMES, FILE_STATUSES, rows_cell(&r, 0, "State"));
+        *sound = status == FILE_IS_SOUND || status == FILE_INDEX_IS_REBUILT;
         if (j) {
             json_row(j, &r, 0);
         } else {

@@ -10,6 +10,7 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/admin/problem_kinds.h"
+#include "protocol/admin/states.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -61,7 +62,7 @@ static enum progress member_progress(const struct result *r, size_t row, const c
     if (role && !rows_cell(r, row, "Goal")[0] && !strcmp(rows_cell(r, row, "Role"), role)) {
         return PROGRESS_DONE;
     }
-    if (!strcmp(rows_cell(r, row, "State"), "awaited")) {
+    if (!strcmp(rows_cell(r, row, "State"), MEMBER_STATUS_NAMES[MEMBER_IS_AWAITED])) {
         return PROGRESS_AWAITED;
     }
     return !role && value_is_yes(rows_cell(r, row, "Self")) ? PROGRESS_OWN_NODE : PROGRESS_GOES_ON;
@@ -161,8 +162,7 @@ static void member_warn_replicas(struct cli *cli, const char *id)
     (void)node_try(&cli->node, "SHOW CLUSTER REPLICAS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
         const char *state = rows_cell(&r, i, "State");
-        if (!strcmp(rows_cell(&r, i, "Node"), id) && strcmp(state, "gone") != 0 &&
-            strcmp(state, "refused") != 0) {
+        if (!strcmp(rows_cell(&r, i, "Node"), id) && replica_status_is_connected(state)) {
             report_warn("server %s at %s (account %s) reads from node %s; point it at another node",
                         rows_cell(&r, i, "Server_id"), rows_cell(&r, i, "Address"),
                         rows_cell(&r, i, "Account"), id);

@@ -255,7 +255,7 @@ static void source_print_advice(struct buf *b, const struct result *r)
             out_text(b, "  ", run, sql[0] ? ":\n" : "\n");
         }
         if (sql[0]) {
-            global = global || (!strncmp(sql, "SET GLOBAL ", 11) && !strstr(sql, "_enabled = ON"));
+            global = global || (!strncmp(sql, "SET GLOBAL ", 11) && strcmp(name, "semi_sync") != 0);
             out_text(b, "  ", sql, ";\n");
         }
     }

@@ -8,6 +8,7 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/admin/states.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -165,8 +166,8 @@ static void user_warn_replicas(struct cli *cli, const struct account_name *accou
     (void)node_try(&cli->node, "SHOW CLUSTER REPLICAS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
         const char *state = rows_cell(&r, i, "State");
-        n += !strcmp(rows_cell(&r, i, "Account"), account->name) && strcmp(state, "gone") != 0 &&
-             strcmp(state, "refused") != 0;
+        n += !strcmp(rows_cell(&r, i, "Account"), account->name) &&
+             replica_status_is_connected(state);
     }
     if (n) {
         report_note(

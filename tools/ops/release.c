@@ -28,7 +28,7 @@ static void release_name_replicas(struct run *r)
         const char *address = rows_cell(&r->rows, i, "Address");
         /* the port from which the replica connects; left out, because nobody can log in there */
         const char *port = strrchr(address, ':');
-        if (port && !strcmp(rows_cell(&r->rows, i, "State"), "connected")) {
+        if (port && replica_status_is_connected(rows_cell(&r->rows, i, "State"))) {
             buf_printf(&names, "%s%.*s (server_id %s)", n++ ? ", " : "", (int)(port - address),
                        address, rows_cell(&r->rows, i, "Server_id"));
         }

@@ -163,6 +163,8 @@ static void an_unknown_state_is_not_found(void)
     UNIT_INT(state_name_find(HANDOVER_STEP_NAMES, HANDOVER_STEPS, "don"), -1);
     UNIT_INT(state_name_find(HANDOVER_STEP_NAMES, HANDOVER_STEPS, ""), -1);
     UNIT_INT(state_name_find(HANDOVER_STEP_NAMES, HANDOVER_STEPS, NULL), -1);
+    UNIT_TRUE(replica_status_is_connected(REPLICA_STATUS_NAMES[REPLICA_IS_AHEAD]));
+    UNIT_TRUE(replica_status_is_connected("unheard of") && !replica_status_is_connected("gone"));
 }
 
 UNIT_MAIN("admin", UNIT_TEST(the_manual_has_the_variables), UNIT_TEST(the_manual_has_the_metrics),
