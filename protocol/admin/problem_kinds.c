@@ -7,6 +7,13 @@
 const struct problem_kind_row PROBLEM_KIND_ROWS[PROBLEM_KINDS_COUNT] = {PROBLEM_KINDS(ROW)};
 #undef ROW
 
+/* The leader gives the verdict, and it does not know the problems of the other nodes. */
+#define FITS(name, effect, scope, delay, meaning) \
+    _Static_assert(EFFECT_##effect != EFFECT_WEAKENED || SCOPE_##scope == SCOPE_CLUSTER, \
+                   #name ": only a problem of the CLUSTER can be WEAKENED");
+PROBLEM_KINDS(FITS)
+#undef FITS
+
 const struct problem_kind_row *problem_kind_find(const char *name)
 {
     for (size_t i = 0; i < PROBLEM_KINDS_COUNT; i++) {

@@ -10,11 +10,13 @@
 
 /* What a problem means for commits. Its severity follows from that. */
 enum problem_effect {
-    /* critical: the verdict is "protected: no", and the problem's text is among the reasons */
+    /* critical: the verdict is "protected: no", and the problem's text is among the reasons. Only
+       node/monitor/verdict.c may find such a problem. */
     EFFECT_UNPROTECTED,
-    EFFECT_URGENT,   /* critical, although the verdict may be "protected: yes" */
-    EFFECT_WEAKENED, /* warning: the verdict is "protected: yes, but" and the problem's text */
-    EFFECT_OTHER     /* warning */
+    EFFECT_URGENT, /* critical, although the verdict may be "protected: yes" */
+    /* warning: the verdict is "protected: yes, but" and the problem's text; needs SCOPE_CLUSTER */
+    EFFECT_WEAKENED,
+    EFFECT_OTHER /* warning */
 };
 
 /* Which node finds a problem. That node has it in its metrics, and runs the alarm hook for it. */

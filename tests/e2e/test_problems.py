@@ -13,6 +13,8 @@ from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SmallDisk
 
 raises = pytest.mark.raises_problems
 
+EFFECTS = dict(re.findall(r"^ +K\((\w+), (\w+),", (SOURCES / "protocol/admin/problem_kinds.h").read_text(), re.M))
+
 
 class Outputs:
     """Makes a cluster whose nodes have a page and an alarm hook, and looks for problems there."""
@@ -42,6 +44,12 @@ class Outputs:
             assert p, node.status()["problems"]
             assert p["text"] and p["action"] and p["since"] and (p["command"] or "").startswith(command or "")
             advice = p["command"] or p["action"]
+
+            verdict, words = node.status(), re.match(r"\D*", p["text"])[0]  # its numbers may change meanwhile
+            if EFFECTS[kind] == "UNPROTECTED":
+                assert not verdict["protected"] and words in verdict["protected_reason"], verdict
+            elif EFFECTS[kind] == "WEAKENED" and verdict["protected"]:
+                assert words in (verdict["protected_but"] or "none"), verdict
 
             calls = [call for call in self.hook.calls() if call[1:3] == [kind, p["subject"]]]
             assert calls and calls[-1][0] == "begins" and calls[-1][4] == p["severity"], self.hook.calls()
@@ -387,7 +395,6 @@ def test_a_silent_leader_is_never_an_empty_list(world):
 
 @pytest.mark.quick
 def test_every_kind_has_a_test():
-    kinds = re.findall(r"^ +K\((\w+),", (SOURCES / "protocol/admin/problem_kinds.h").read_text(), re.M)
     raised = {kind for test in globals().values() if callable(test) and hasattr(test, "__code__")
               for mark in getattr(test, "pytestmark", []) if mark.name == "raises_problems" for kind in mark.args}
-    assert kinds and raised == set(kinds), "give each kind a test with @raises in this file"
+    assert EFFECTS and raised == set(EFFECTS), "give each kind a test with @raises in this file"
