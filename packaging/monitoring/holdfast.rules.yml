@@ -36,10 +36,11 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within four hours, or has less than 5 % left.
           action: Set a limit with holdfast setting set max_binlog_total_size=SIZE, or enlarge the disk.
+      # A node knows what it has sent, not what the replica has applied. Watch the SQL thread on the replica itself.
       - alert: HoldfastReplicaLag
         expr: holdfast_replica_lag_seconds > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The replica with server_id {{ $labels.replica }} lags by {{ $value }} s.
-          action: Look at its own status. Its SQL thread is the usual reason.
+          action: It reads the binlog too slowly. Look at its I/O thread, its disk and its network.

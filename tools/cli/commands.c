@@ -13,8 +13,8 @@ const struct command COMMANDS_TABLE[] = {
      "The first line is the verdict: \"protected: yes\", or \"protected: no\" with the reason. \"protected: yes, but ...\" names a risk. "
      "Each problem says what to do.\n"
      "\n"
-     "--check is for monitoring systems: it prints one line and the problems. "
-     "Exit status: 0 protected, 1 protected, but there is a problem, 2 not protected, 3 no node answered.\n",
+     "--check is for monitoring systems: it prints the verdict and the problems. "
+     "Exit status: 0 no problem, 1 a warning, 2 a critical problem (such as commits that are not protected), 3 unknown.\n",
      "holdfast status\nholdfast -h node1,node2 -u monitor -p --format json status\nholdfast -h node1,node2 -u monitor status --check\n",
      "--check", 0, 0, cmd_status},
     {"source show", TASK_WATCH, "the source, and how far it is followed", "",
@@ -175,7 +175,7 @@ const struct command COMMANDS_TABLE[] = {
      "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",
      "Shows which transactions the server lacks, and which ones the cluster does not hold. "
-     "Then the server replicates from a member of the cluster, with the replication account that it already uses: only host and port change. "
+     "Then the server replicates from a member of the cluster, with the replication account that it already uses: host and port change, and it replicates by GTID from then on. "
      "When the server lacks nothing, its replication is stopped, and both sides are compared again. "
      "The server does not become the source; the commands for that are printed. holdfast source promote does all of this in one step.\n"
      "\n"

@@ -171,7 +171,7 @@ const struct option_row OPTIONS[] = {
      FLAG(node.public_key)},
     {0, "defaults-file", "FILE", "read options from FILE instead of ~/.holdfast.cnf", NULL, "",
      TEXT(defaults_file)},
-    {0, "check", NULL, "print one line, with an exit status for monitoring", "status", "",
+    {0, "check", NULL, "only the verdict and the problems, with an exit status", "status", "",
      FLAG(options.status.check)},
     {0, "role", "ROLE,...", "replica (default), monitor, admin", "user add",
      "replica monitor admin", TEXT(options.user_add.role)},

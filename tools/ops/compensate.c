@@ -3,7 +3,7 @@
  *
  * Happy path, one server:
  * - Ask the server which transactions it has, and show the difference.
- * - Point it at a member. Only host and port change; the server keeps its replication account.
+ * - Point it at a member. The server keeps its replication account, and uses GTIDs from then on.
  * - Wait until it lacks nothing, and stop its replication.
  * - Ask both sides again and compare them.
  * - Print what an operator runs next to make the server the source. This program does not do that.

@@ -17,9 +17,9 @@ struct replica_account {
     const char *user, *password;
 };
 
-/* Points the server at a node, and starts its replication. `account` NULL: the server keeps the
- * account and the other options that it has. Switch semi-sync off before: nobody acknowledges what
- * a replica applies, so it would wait and apply nothing more. */
+/* Points the server at a node, and starts its replication, always by GTID. `account` NULL: the
+ * server keeps the account and the other options that it has. Switch semi-sync off before: nobody
+ * acknowledges what a replica applies, so it would wait and apply nothing more. */
 bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
                    const struct replica_account *account);
 /* Appends the statements of that step, each with a newline. */
