@@ -168,11 +168,11 @@ static void show_loss(const struct recover *r)
     printf("\nWhat may be lost\n\n");
     if (v.others < majority) {
         printf(
-            "  Nothing that was acknowledged to the source: each acknowledgement needed %zu of %zu voters, including this node.\n",
+            "  Nothing that was acknowledged to the source: each ACK needed %zu of %zu voters, including this node.\n",
             majority, v.n);
     } else {
         printf(
-            "  Everything that node%s %s had and this node lacks. An acknowledgement needs %zu of %zu voters, and this node may not have been one of them%s:\n"
+            "  Everything that node%s %s had and this node lacks. An ACK needs %zu of %zu voters, and this node may not have been one of them%s:\n"
             "  everything after entry %" PRIu64
             " is lost, even if clients of the source were told that it was committed. If the\n"
             "  source still runs, it sends these transactions again.\n",

@@ -32,8 +32,8 @@ static void find_catching_up(struct problem_list *list, const struct source_stat
     if (report && report->catch_up_s) {
         snprintf(estimate, sizeof estimate, ", about %" PRIu64 " s", report->catch_up_s);
     }
-    problem_add(list, PROBLEM_catching_up, link->address, "catching up: %" PRIu64 " bytes behind%s",
-                link->behind, estimate)
+    problem_add(list, PROBLEM_catching_up, link->address,
+                "catching up: the lag is %" PRIu64 " bytes%s", link->behind, estimate)
         ->action = "Wait until the cluster has caught up";
 }
 
@@ -55,17 +55,15 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
         return;
     } else if (!counters_on) {
         advise_protect(
-            problem_add(list, PROBLEM_semi_sync_off, link->address,
-                        "the source %s does not wait for acknowledgements (semi-sync is off)%s%s",
-                        link->address,
-                        error[0] ? "; after its restart semi-sync could not be switched on: " : "",
-                        error),
+            problem_add(
+                list, PROBLEM_semi_sync_off, link->address,
+                "the source %s does not wait for ACKs (semi-sync is off)%s%s", link->address,
+                error[0] ? "; after its restart semi-sync could not be switched on: " : "", error),
             "Its newest commits are lost if it dies. Switch the protection on", link->address);
     } else if (!link->registered) {
-        problem_add(
-            list, PROBLEM_source_disconnected, link->address,
-            "the source %s waits for acknowledgements, and the cluster has not registered for them yet",
-            link->address)
+        problem_add(list, PROBLEM_source_disconnected, link->address,
+                    "the source %s waits for ACKs, and the cluster has not registered for them yet",
+                    link->address)
             ->action = "Wait: the leader reconnects by itself";
     }
 }

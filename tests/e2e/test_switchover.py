@@ -82,7 +82,7 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
             "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%' AND TIME >= 3"))
         topology.refused("a statement has been running", "switch", heir)
         source.kill_sessions("INFO LIKE 'DO SLEEP%'")
-        topology.refused("is behind", "switch", heir, "--wait", "1", "--yes")
+        topology.refused(" lags; ", "switch", heir, "--wait", "1", "--yes")
 
     assert topology.change() == before
     topology.check_all_equal()

@@ -106,7 +106,8 @@ void status_source_text(struct buf *b, unsigned indent, const struct result *sta
     source_line(l, "phase", VALUE(source_phase));
     source_line(l, "last error", VALUE(source_error));
     source_line(l, "semi-sync", VALUE(source_semi_sync));
-    source_line(l, "waits for ACK", VALUE(source_status));
+    const char *waits = VALUE(source_status);
+    source_line(l, "waits for ACK", !waits[0] ? NULL : value_is_yes(waits) ? "yes" : "no");
     source_put_settings(l);
     source_put_changes(l);
     source_line(l, "received", VALUE(received_position));

@@ -441,7 +441,7 @@ static void examine_refuse_waiting(struct run *r, struct server *s)
         run_fail(
             r,
             "%" PRIu64
-            " commit%s on %s wait%s for an acknowledgement that nobody sends, and no other server has %s.\n"
+            " commit%s on %s wait%s for an ACK that nobody sends, and no other server has %s.\n"
             "Do not switch semi-sync off there: the clients would hear that their commits succeeded.\n"
             "Keep clients away from this server, and end it with SIGKILL.\n"
             "If holdfast source promote has replaced it, run holdfast source rewind on its machine before it starts. Otherwise start it again, and run this command once more",

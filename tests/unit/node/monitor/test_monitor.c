@@ -657,12 +657,12 @@ static void the_verdict_says_why(void)
     link.behind = 123;
     report.catch_up_s = 4;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
-    UNIT_STR(reason, "catching up: 123 bytes behind, about 4 s");
+    UNIT_STR(reason, "catching up: the lag is 123 bytes, about 4 s");
     report.hanging_s = 12;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(
         reason,
-        "catching up: 123 bytes behind, about 4 s; commits on db1:3306 have been waiting for 12 s, and no semi-sync replica is registered there");
+        "catching up: the lag is 123 bytes, about 4 s; commits on db1:3306 have been waiting for 12 s, and no semi-sync replica is registered there");
     UNIT_STR(advice_for(&facts, PROBLEM_commits_waiting),
              "SET GLOBAL rpl_semi_sync_source_enabled = OFF");
     report.hanging_s = 0;
@@ -671,14 +671,13 @@ static void the_verdict_says_why(void)
     /* semi-sync was switched on after the link had connected: commits wait, but we have not
      * registered for ACKs */
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
-    UNIT_STR(
-        reason,
-        "the source db1:3306 waits for acknowledgements, and the cluster has not registered for them yet");
+    UNIT_STR(reason,
+             "the source db1:3306 waits for ACKs, and the cluster has not registered for them yet");
     link.registered = true;
     UNIT_TRUE(verdict(&facts, reason, sizeof reason));
     report.counters.on = false;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
-    UNIT_STR(reason, "the source db1:3306 does not wait for acknowledgements (semi-sync is off)");
+    UNIT_STR(reason, "the source db1:3306 does not wait for ACKs (semi-sync is off)");
     UNIT_STR(advice_for(&facts, PROBLEM_semi_sync_off),
              "holdfast source protect db1:3306 --target-user USER");
     /* the kind comes from the error's number, whatever its text says */
@@ -694,7 +693,7 @@ static void the_verdict_says_why(void)
     link.catching_up = true;
     char small[20];
     UNIT_TRUE(!verdict(&facts, small, sizeof small)); /* the text is cut to fit the buffer */
-    UNIT_STR(small, "catching up: 123 by");
+    UNIT_STR(small, "catching up: the la");
     state_free(state);
 }
 
