@@ -71,6 +71,16 @@ def test_missing_nodes_are_in_the_verdict_and_in_the_exit_status(world):
     wait_check(last, 3, "")
 
 
+@flavours(full=MARIADB)
+def test_a_source_that_falls_silent_is_not_reported_as_protected(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster, cable=True)
+    source.cable.cut()
+    wait_check(cluster[1], 2, "protected: no")
+    source.cable.mend()
+    wait_check(cluster[1], 0, "HOLDFAST OK", 60)
+
+
 def test_a_node_has_the_status_variables_of_the_manual(world):
     node = world.cluster(1)[1]
     manual = re.findall(r"Cm (Holdfast_\w+)", (SOURCES / "docs/man/holdfastd.8").read_text())

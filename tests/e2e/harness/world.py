@@ -52,9 +52,14 @@ class World:
             cluster.start()
         return cluster
 
-    def protected_source(self, cluster, name="source", **options):
-        """Starts a server that waits for the cluster's ACKs, and is ready for load() and replica()."""
+    def protected_source(self, cluster, name="source", cable=False, **options):
+        """Starts a server that waits for the cluster's ACKs, and is ready for load() and replica().
+
+        With `cable`, the nodes reach it through source.cable.
+        """
         source = self.server(name, **options)
+        if cable:
+            source.cable = self.cable(source)
         source.add_user("follower")
         self.ledger.prepare(source)
         source.enable_semi_sync()
