@@ -104,8 +104,8 @@ static void find_risky_settings(const struct control *control, const char *addre
         if (c->state == CHECK_WARN) {
             snprintf(subject, sizeof subject, "%s %s", address, c->name);
             problem_advise(
-                problem_add(list, PROBLEM_risky_setting, subject, "the source's %s is %s, not %s",
-                            c->name, c->value, c->wanted),
+                problem_add(list, PROBLEM_risky_setting, subject,
+                            "%s of the source: %s (wanted: %s)", c->name, c->value, c->wanted),
                 "See why it matters, and the statement that corrects it", "holdfast source check");
         }
     }
