@@ -19,7 +19,7 @@ static void advise_protect(struct problem *p, const char *action, const char *ad
 
 static void advise_password(struct problem *p)
 {
-    problem_advise(p, "If the account's password was changed on the source, tell the cluster",
+    problem_advise(p, "Give the cluster the password that its account has on the source now",
                    "holdfast source set password=-");
 }
 

@@ -294,11 +294,13 @@ static const struct env_stream_handler stream_handler = {.name = "a server that 
 static void client_connect(struct client *c, const struct tls_files *files)
 {
     struct errmsg em;
-    if (prepare_login(c, files, &em)) {
-        client_fail(c, 0, "%s", em.text);
+    int rv = prepare_login(c, files, &em);
+    if (rv) {
+        /* A password that cannot be decrypted has the same remedy as a wrong one. */
+        client_fail(c, rv == E_DENIED ? ER_ACCESS_DENIED : 0, "%s", em.text);
         return;
     }
-    int rv = env_connect(c->loop, &c->addr, &stream_handler, c, &c->link.stream);
+    rv = env_connect(c->loop, &c->addr, &stream_handler, c, &c->link.stream);
     c->tried = !rv;
     if (rv) {
         c->link.stream = NULL;

@@ -367,6 +367,7 @@ def test_a_node_with_bad_files(world, outputs):
     outputs.expect("certificate_expiring", "node 3 clients")
     outputs.expect("password_unreadable", "node 2 source", "holdfast source set password=-")
     outputs.expect("password_unreadable", "node 2 accounts", "holdfast user passwd repl@")
+    assert outputs.listed("source_login_refused")["command"] == "holdfast source set password=-"
 
 
 @pytest.mark.full
