@@ -143,18 +143,27 @@ static void find_link_problems(struct problem_list *list, const struct source_st
     }
 }
 
-static void find_waiting_commits(struct problem_list *list, const struct source_status *link,
-                                 const struct monitor_report *report)
+static void find_waiting_commits(struct problem_list *list, const struct verdict_facts *facts)
 {
-    if (report && report->hanging_s) {
-        problem_advise(problem_add(list, PROBLEM_commits_waiting, link->address,
-                                   "commits on %s have been waiting for %" PRIu64
-                                   " s, and no semi-sync replica is registered there",
-                                   link->address, report->hanging_s),
-                       "To let them continue unprotected, run on the source (in a session that "
-                       "is already open, if logins hang)",
-                       "SET GLOBAL rpl_semi_sync_%s_enabled = OFF",
-                       report->counters.master ? "master" : "source");
+    const char *address = facts->source->address;
+    if (!facts->report || !facts->report->hanging_s) {
+        return;
+    }
+    struct problem *p = problem_add(list, PROBLEM_commits_waiting, address,
+                                    "commits on %s have been waiting for %" PRIu64
+                                    " s, and no semi-sync replica is registered there",
+                                    address, facts->report->hanging_s);
+    if (handover_unfinished(facts->state)) {
+        problem_advise(
+            p,
+            "Let them wait: the source is being replaced, so commits that returned there "
+            "now would be lost. To see how far the change is",
+            "holdfast source changes");
+    } else {
+        /* Not the plain SET GLOBAL: somebody may run it later, when a failover has begun. The
+         * command asks the cluster first. */
+        problem_advise(p, "Only if they cannot wait, let them continue without protection",
+                       "holdfast source release --target-user USER");
     }
 }
 
@@ -210,7 +219,7 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
     } else if (facts->leader == facts->self) {
         find_link_problems(list, facts->source, facts->report);
     }
-    find_waiting_commits(list, facts->source, facts->report);
+    find_waiting_commits(list, facts);
 }
 
 bool verdict(const struct verdict_facts *facts, char *reason, size_t size)

@@ -233,12 +233,14 @@ def test_a_source_that_is_not_followed(world, outputs):
 def test_a_source_that_has_lost_its_binlog(world, outputs):
     cluster = outputs.new_cluster()
     source = world.protected_source(cluster)
+    source.add_admin("ops")
     source.sql("RESET BINARY LOGS AND GTIDS")
     source.kill_sessions("COMMAND LIKE 'Binlog Dump%'")
     outputs.expect("source_rejected", source.address)
 
     commit = world.background(source.sql, "CREATE DATABASE waits")
-    source.sql(outputs.expect("commits_waiting", source.address, "SET GLOBAL")["command"])
+    advice = outputs.expect("commits_waiting", source.address, "holdfast source release")["command"]
+    cluster.holdfast(*advice.replace("USER", "ops").split()[1:])
     commit.result(30)
 
 
@@ -308,6 +310,23 @@ def test_a_failover_that_would_not_work(world, outputs):
     candidate.sql("SET GLOBAL read_only = OFF")
     outputs.expect("failover_not_possible", command="holdfast source protect")
     assert candidate.address in outputs.expect("candidate_problem")["text"]
+
+
+@flavours(full=MARIADB)
+def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(world, topology):
+    cluster, old = topology.cluster, topology.source
+    old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
+    topology.heir.catch_up(old)
+    lock = world.cleanup.enter_context(topology.heir.connect())
+    lock.sql("LOCK TABLES d.t READ")  # the candidate lags, so the failover waits for it
+    old.sql("INSERT INTO d.t VALUES (1)")
+    world.start(*cluster[1].command(*topology.ops_words("promote", topology.heir, "--force", "--yes")),
+                log="promote.log")
+    wait_for(lambda: topology.change()["step"], "closed")
+    world.background(old.sql, "CREATE DATABASE waits")
+    commands = wait_until(lambda: [row["Command"] for row in cluster.leader().rows("SHOW PROBLEMS LOCAL")
+                                   if row["Kind"] == "commits_waiting"])
+    assert commands == ["holdfast source changes"]
 
 
 # ---- replicas

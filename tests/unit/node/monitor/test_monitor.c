@@ -664,7 +664,7 @@ static void the_verdict_says_why(void)
         reason,
         "catching up: the lag is 123 bytes, about 4 s; commits on db1:3306 have been waiting for 12 s, and no semi-sync replica is registered there");
     UNIT_STR(advice_for(&facts, PROBLEM_commits_waiting),
-             "SET GLOBAL rpl_semi_sync_source_enabled = OFF");
+             "holdfast source release --target-user USER");
     report.hanging_s = 0;
     UNIT_TRUE(!advice_for(&facts, PROBLEM_commits_waiting));
     link.catching_up = false;
