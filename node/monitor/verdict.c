@@ -49,7 +49,7 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
             problem_add(list, PROBLEM_semi_sync_off, link->address,
                         "the source %s commits without waiting (its semi-sync status is OFF)",
                         link->address),
-            "The source waits again when the cluster has caught up. Check its semi-sync timeout",
+            "After a timeout it waits again by itself. See whether semi-sync was switched off, and whether its timeout is too short",
             "holdfast source check");
     } else if (link->semi_sync || link->catching_up) {
         return;
@@ -180,12 +180,14 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
         return;
     }
     if (facts->state->has_source && facts->state->source.running) {
-        p = problem_add(list, PROBLEM_no_leader, "cluster", "%s. No ACKs; commits on %s wait", why,
+        p = problem_add(list, PROBLEM_no_leader, "cluster",
+                        "%s. Unless other nodes have a leader, commits on %s wait", why,
                         facts->source->address);
-        problem_advise(p,
-                       "Start the nodes that are down. Only if commits cannot wait, let them "
-                       "continue without protection",
-                       "holdfast source release --target-user USER");
+        problem_advise(
+            p,
+            "Start the nodes that are down, or ask one that this node does not reach. Only if "
+            "commits hang and cannot wait, let them continue without protection",
+            "holdfast source release --target-user USER");
     } else {
         p = problem_add(list, PROBLEM_no_leader, "cluster", "%s", why);
         p->action = facts->formed ? "Start the nodes that are down"

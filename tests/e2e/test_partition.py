@@ -110,3 +110,17 @@ def test_nodes_that_cannot_log_in_are_named_and_protect_makes_their_accounts(bus
         "source", "protect", source.address, "--target-user", "ops", "--yes").out
     wait_until(lambda: leader.holdfast("status", "--check", quiet=True), 20)
     busy.check_nothing_lost()
+
+
+@flavours(full=MARIADB)
+def test_a_node_that_is_cut_off_alone_does_not_release_a_protected_source(world):
+    network = world.network()
+    cluster = world.cluster(places=[network.place() for _ in range(3)])
+    source = world.protected_source(cluster, place=network.place())
+    source.add_admin("ops")
+    leader, (lonely, third) = cluster.leader(), cluster.followers()
+    with world.load(source):
+        network.cut(lonely, leader, third)
+        wait_until(lambda: dict(lonely.sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
+        lonely.refused("are being acknowledged", "source", "release", "--target-user", "ops", "--yes")
+    assert source.semi_sync()["status"] == "ON"

@@ -187,7 +187,7 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
 
     leader.kill()
     scene(browser, "no-majority", other, r"\|This node sees no leader\|.*Commits are waiting",
-          r"What to do\|No leader\|Start the nodes.*Only if commits cannot wait.*holdfast source release",
+          r"What to do\|No leader\|Start the nodes.*Only if commits hang.*holdfast source release",
           rf"\|{leader.id} unreachable", rf"\|{third.id} unreachable", absent="member replace")
 
     cluster.start()

@@ -98,11 +98,28 @@ static void release_check_is_source(struct run *r, struct server *s, bool has_le
     run_sql(r, "SHOW REPLICA STATUS");
     const char *followed = rows_either(&r->rows, "Source_Server_Id", "Master_Server_Id"),
                *host = rows_either(&r->rows, "Source_Host", "Master_Host");
-    if (followed[0] && strcmp(followed, "0") != 0 && strcmp(followed, id) != 0) {
+    if (r->rows.nrows && !followed[0]) {
+        run_fail(r, "nothing was changed: the cluster does not tell the server_id of its source");
+    } else if (followed[0] && strcmp(followed, "0") != 0 && strcmp(followed, id) != 0) {
         run_fail(
             r,
             "nothing was changed: %s is not the server that the cluster follows. That is %s; to release it, run holdfast source release without a host",
             s->name, host[0] ? host : "another one");
+    }
+}
+
+/* A node without a leader may be the only one that is cut off. If the source gets ACKs, the other
+ * nodes are protecting it, and no commit has to be freed. */
+static void release_check_no_acks(struct run *r, struct server *s)
+{
+    uint64_t before = semi_sync_count(r, s).acknowledged;
+    sleep(1);
+    if (semi_sync_count(r, s).acknowledged > before) {
+        run_fail(
+            r,
+            "nothing was changed: commits on %s are being acknowledged, so only this node lacks a leader.\n"
+            "To end the protection all the same, run this command on another node",
+            s->name);
     }
 }
 
@@ -117,6 +134,9 @@ static void release_on_server(struct run *r, char *address)
     run_hold_signals();
     release_check_is_source(r, &s, has_leader);
     server_find_plugin(r, &s);
+    if (!has_leader) {
+        release_check_no_acks(r, &s);
+    }
     semi_sync_switch_off(r, &s);
     if (has_leader) {
         release_stop_following(r);

@@ -220,10 +220,14 @@ static void verdicts(void)
     UNIT_TRUE(!verdict(&f, text, sizeof text));
     f.leader = 0;
     UNIT_TRUE(!verdict(&f, text, sizeof text));
-    UNIT_STR(text, "no leader is known. No ACKs; commits on [fd00::1]:3306 wait");
+    UNIT_STR(
+        text,
+        "no leader is known. Unless other nodes have a leader, commits on [fd00::1]:3306 wait");
     f.quorum = "quorum lost: 1 of 3 voters answers";
     UNIT_TRUE(!verdict(&f, text, sizeof text));
-    UNIT_STR(text, "quorum lost: 1 of 3 voters answers. No ACKs; commits on [fd00::1]:3306 wait");
+    UNIT_STR(
+        text,
+        "quorum lost: 1 of 3 voters answers. Unless other nodes have a leader, commits on [fd00::1]:3306 wait");
     char small[10];
     f.voters = f.leader = 1;
     UNIT_TRUE(!verdict(&f, small, sizeof small));
