@@ -6,6 +6,7 @@
 #include "node/monitor/failover.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/quorum.h"
+#include "node/monitor/verdict.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -75,12 +76,12 @@ static void find_member_problems(const struct control *control, struct problem_l
                            "Wait. To see how far it is", "holdfast member list");
         }
         if (quorum_is_shut_out(infos, n, i)) {
-            problem_advise(
+            verdict_advise_protect(
                 problem_add(list, PROBLEM_member_cannot_reach_source, node.text,
                             "%s cannot log in to the source: commits stop if it has to lead",
                             node.text),
                 "Check the firewall. If the source has no account for this node's address, create it",
-                "holdfast source protect HOST --target-user USER");
+                "HOST", cluster_state(control->cluster));
         }
     }
     if (voters == 2 && !missing) {

@@ -3,6 +3,7 @@
 #include "node/monitor/verdict.h"
 
 #include "node/monitor/monitor.h"
+#include "raft/state/settings.h"
 
 #include "protocol/wire/packet.h"
 
@@ -12,9 +13,16 @@
 
 enum { CANNOT_CONNECT = 2003 /* the error number that MySQL's clients use for a failed connect */ };
 
-static void advise_protect(struct problem *p, const char *action, const char *address)
+/* Without its option the command would remove a semi-sync timeout that the operator has chosen. */
+void verdict_advise_protect(struct problem *p, const char *action, const char *address,
+                            const struct state *state)
 {
-    problem_advise(p, action, "holdfast source protect %s --target-user USER", address);
+    char option[48] = "";
+    uint64_t seconds = setting_number(state, SETTING_ID_give_up_after);
+    if (seconds) {
+        snprintf(option, sizeof option, " --give-up-after %" PRIu64 "s", seconds);
+    }
+    problem_advise(p, action, "holdfast source protect %s --target-user USER%s", address, option);
 }
 
 static void advise_password(struct problem *p)
@@ -37,7 +45,8 @@ static void find_catching_up(struct problem_list *list, const struct source_stat
         ->action = "Wait until the cluster has caught up";
 }
 
-static void find_semi_sync_off(struct problem_list *list, const struct source_status *link,
+static void find_semi_sync_off(struct problem_list *list, const struct state *state,
+                               const struct source_status *link,
                                const struct monitor_report *report)
 {
     /* The link learns that the source waits only when the source asks for an ACK. The source's own
@@ -54,12 +63,13 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
     } else if (link->semi_sync || link->catching_up) {
         return;
     } else if (!counters_on) {
-        advise_protect(
+        verdict_advise_protect(
             problem_add(
                 list, PROBLEM_semi_sync_off, link->address,
                 "the source %s does not wait for ACKs (semi-sync is off)%s%s", link->address,
                 error[0] ? "; after its restart semi-sync could not be switched on: " : "", error),
-            "Its newest commits are lost if it dies. Switch the protection on", link->address);
+            "Its newest commits are lost if it dies. Switch the protection on", link->address,
+            state);
     } else if (!link->registered) {
         problem_add(list, PROBLEM_source_disconnected, link->address,
                     "the source %s waits for ACKs, and the cluster has not registered for them yet",
@@ -127,7 +137,8 @@ static void find_broken_link(struct problem_list *list, const struct source_stat
     }
 }
 
-static void find_link_problems(struct problem_list *list, const struct source_status *link,
+static void find_link_problems(struct problem_list *list, const struct state *state,
+                               const struct source_status *link,
                                const struct monitor_report *report)
 {
     if (link->phase != SOURCE_STREAMING) {
@@ -137,7 +148,7 @@ static void find_link_problems(struct problem_list *list, const struct source_st
     if (link->catching_up) {
         find_catching_up(list, link, report);
     }
-    find_semi_sync_off(list, link, report);
+    find_semi_sync_off(list, state, link, report);
     if (report) {
         find_unsafe_settings(list, link, report);
     }
@@ -208,18 +219,18 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
     if (!facts->leader) {
         find_no_leader(list, facts);
     } else if (!state->has_source || !state->source.host[0]) {
-        advise_protect(problem_add(list, PROBLEM_no_source, "cluster", "no source is set"),
-                       "Name the server to protect", "HOST");
+        verdict_advise_protect(problem_add(list, PROBLEM_no_source, "cluster", "no source is set"),
+                               "Name the server to protect", "HOST", state);
     } else if (!state->source.running && handover_owns_source(state)) {
         problem_advise(
             problem_add(list, PROBLEM_source_changing, "cluster", "the source is being changed"),
             "Wait. To see how far the change is", "holdfast source changes");
     } else if (!state->source.running) {
-        advise_protect(
+        verdict_advise_protect(
             problem_add(list, PROBLEM_source_stopped, address, "following %s is stopped", address),
-            "Follow it again with holdfast source start, or follow and protect it", address);
+            "Follow it again with holdfast source start, or follow and protect it", address, state);
     } else if (facts->leader == facts->self) {
-        find_link_problems(list, facts->source, facts->report);
+        find_link_problems(list, state, facts->source, facts->report);
     }
     find_waiting_commits(list, facts);
 }

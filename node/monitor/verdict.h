@@ -29,6 +29,10 @@ struct verdict_facts {
  * so an empty list does not mean that commits are protected: use verdict(). */
 void verdict_find_problems(const struct verdict_facts *facts, struct problem_list *list);
 
+/* Gives the problem this action, and `holdfast source protect` as its command. */
+void verdict_advise_protect(struct problem *p, const char *action, const char *address,
+                            const struct state *state);
+
 /* True: protected. False: `reason` has everything that is missing, separated by "; ". */
 bool verdict(const struct verdict_facts *facts, char *reason, size_t size);
 

@@ -194,7 +194,7 @@ def test_a_source_with_wrong_settings(world, outputs):
 
 
 @flavours(full=MARIADB)
-@raises("short_timeout", "other_client")
+@raises("short_timeout", "other_client", "unsafe_setting")
 def test_a_protection_that_is_weakened(world, outputs):
     cluster = outputs.new_cluster()
     source = protect(world, cluster, "--give-up-after", "5s")
@@ -203,6 +203,14 @@ def test_a_protection_that_is_weakened(world, outputs):
     source.add_user("repl")
     world.replica(source, options=["--rpl-semi-sync-slave-enabled"])
     outputs.expect("other_client", source.address, "holdfast source check")
+    cluster.holdfast("source", "check", check=False)
+    outputs.expect("unsafe_setting", "other_clients")
+
+    cluster.holdfast("source", "stop", "--yes")
+    assert wait_until(lambda: outputs.listed("source_stopped"))["command"].endswith("--give-up-after 5s")
+    # The source's settings are unknown now, so its problems are not over.
+    wait_until(lambda: not outputs.listed("unsafe_setting"))
+    holds_for(lambda: "ends" not in [call[0] for call in outputs.hook.calls() if call[1] == "unsafe_setting"], 10)
 
 
 @flavours(full=MYSQL, soak=BOTH)

@@ -338,7 +338,12 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
         protect_undo_variable(p, name);
     }
     run_say(r, "Tell the cluster that the source is protected:");
+    run_read_settings(r);
+    unsigned long before = strtoul(run_setting(r, "give_up_after"), NULL, 10);
     run_change(r, "SET GLOBAL holdfast_give_up_after = %lu", p->give_up_after);
+    if (before != p->give_up_after) {
+        undo_add(r, NULL, "SET GLOBAL holdfast_give_up_after = %lu", before);
+    }
     run_set(r, "protect", "on");
     if (!p->was_on && !p->cluster_protects) {
         undo_add(r, NULL, "SET GLOBAL holdfast_protect = 'off'");
