@@ -8,6 +8,7 @@
 #include "node/watcher.h"
 
 #include "node/certificate.h"
+#include "protocol/base/mem.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -43,7 +44,7 @@ static void start_program(void)
     char program[1024] = "holdfast-watch", address[300], self[16];
     const struct config *config = watcher.config;
     struct certificate_paths paths;
-    const char *argv[16] = {program, "--child", self, "--socket", config->socket};
+    const char *argv[18] = {program, "--child", self, "--socket", config->socket};
     size_t n = 5;
     snprintf(self, sizeof self, "%ld", (long)getpid());
     if (config->has_http_listen) {
@@ -58,7 +59,10 @@ static void start_program(void)
         argv[n++] = "--key";
         argv[n++] = paths.key;
     }
+    LOCAL_STR(state_file) = mem_printf("%s/alarm-hook", config->data_dir);
     if (config->alarm_command[0]) {
+        argv[n++] = "--alarm-state";
+        argv[n++] = state_file;
         argv[n++] = "--alarm-command";
         argv[n++] = config->alarm_command;
     }

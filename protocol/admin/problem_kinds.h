@@ -14,7 +14,7 @@ enum problem_effect {
        node/monitor/verdict.c may find such a problem. */
     EFFECT_UNPROTECTED,
     EFFECT_URGENT, /* critical, although the verdict may be "protected: yes" */
-    /* warning: the verdict is "protected: yes, but" and the problem's text; needs SCOPE_CLUSTER */
+    /* warning: the verdict is "protected: yes, but" and the problem's text; not for SCOPE_NODE */
     EFFECT_WEAKENED,
     EFFECT_OTHER /* warning */
 };
@@ -22,7 +22,11 @@ enum problem_effect {
 /* Which node finds a problem. That node has it in its metrics, and runs the alarm hook for it. */
 enum problem_scope {
     SCOPE_CLUSTER, /* the leader; while there is none, every node */
-    SCOPE_NODE     /* the node that has the problem */
+    SCOPE_LINK,    /* the leader; while such a problem lasts, it cannot observe the source */
+    /* the leader, but only while it observes the source. Otherwise it is unknown whether such a
+     * problem still exists. */
+    SCOPE_SOURCE,
+    SCOPE_NODE /* the node that has the problem */
 };
 
 /* clang-format off */
@@ -35,27 +39,27 @@ enum problem_scope {
     K(single_voter, UNPROTECTED, CLUSTER, 15, "the cluster has one voter, so each commit is on one node's disk only") \
     K(no_leader, UNPROTECTED, CLUSTER, 10, "this node reaches no leader; without a leader no ACKs are sent, and commits wait") \
     K(no_source, UNPROTECTED, CLUSTER, 15, "no source is set") \
-    K(source_changing, UNPROTECTED, CLUSTER, 15, "a switchover or a failover is in progress") \
-    K(source_stopped, UNPROTECTED, CLUSTER, 15, "an operator has told the cluster to stop following the source") \
-    K(source_unreachable, UNPROTECTED, CLUSTER, 10, "the leader cannot connect to the source") \
-    K(source_login_refused, UNPROTECTED, CLUSTER, 10, "the source refuses the cluster's account") \
-    K(source_rejected, UNPROTECTED, CLUSTER, 0, "the cluster refuses to follow the source, for example because it lacks transactions") \
-    K(source_disconnected, UNPROTECTED, CLUSTER, 15, "the leader is connecting to the source, or its connection has failed for another reason") \
-    K(catching_up, UNPROTECTED, CLUSTER, 15, "the cluster copies old binlog files; commits do not wait for it until it has caught up") \
-    K(semi_sync_off, UNPROTECTED, CLUSTER, 10, "the source commits without waiting for an ACK") \
-    K(settings_unchecked, UNPROTECTED, CLUSTER, 15, "the source's settings have not been checked yet") \
-    K(unsafe_setting, UNPROTECTED, CLUSTER, 10, "a setting of the source lets a commit return before the cluster has it") \
-    K(commits_waiting, UNPROTECTED, CLUSTER, 0, "commits wait for an ACK, and no semi-sync replica is registered at the source") \
+    K(source_changing, UNPROTECTED, LINK, 15, "a switchover or a failover is in progress") \
+    K(source_stopped, UNPROTECTED, LINK, 15, "an operator has told the cluster to stop following the source") \
+    K(source_unreachable, UNPROTECTED, LINK, 10, "the leader cannot connect to the source") \
+    K(source_login_refused, UNPROTECTED, LINK, 10, "the source refuses the cluster's account") \
+    K(source_rejected, UNPROTECTED, LINK, 0, "the cluster refuses to follow the source, for example because it lacks transactions") \
+    K(source_disconnected, UNPROTECTED, LINK, 15, "the leader is connecting to the source, or its connection has failed for another reason") \
+    K(catching_up, UNPROTECTED, SOURCE, 15, "the cluster copies old binlog files; commits do not wait for it until it has caught up") \
+    K(semi_sync_off, UNPROTECTED, SOURCE, 10, "the source commits without waiting for an ACK") \
+    K(settings_unchecked, UNPROTECTED, LINK, 15, "the source's settings have not been checked yet") \
+    K(unsafe_setting, UNPROTECTED, SOURCE, 10, "a setting of the source lets a commit return before the cluster has it") \
+    K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits wait for an ACK, and no semi-sync replica is registered at the source") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
     K(damaged_file, URGENT, NODE, 0, "a node's disk returned wrong data for a binlog file; replicas get none of that data") \
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
     K(two_voters, WEAKENED, CLUSTER, 15, "the cluster has two voters, so the failure of either one stops commits") \
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \
-    K(short_timeout, WEAKENED, CLUSTER, 0, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
+    K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
-    K(candidate_problem, OTHER, CLUSTER, 0, "a failover candidate could not take over, or is writable beside the source") \
-    K(risky_setting, OTHER, CLUSTER, 0, "a setting of the source is risky, although commits are protected") \
+    K(candidate_problem, OTHER, SOURCE, 0, "a failover candidate could not take over, or is writable beside the source") \
+    K(risky_setting, OTHER, SOURCE, 15, "a setting of the source is risky, although commits are protected") \
     K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; stays until it is acknowledged") \
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; stays until it is acknowledged") \
     K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; stays until it is acknowledged") \

@@ -396,6 +396,11 @@ def test_a_node_with_bad_files(world, outputs):
     outputs.expect("password_unreadable", "node 2 accounts", "holdfast user passwd repl@")
     assert outputs.listed("source_login_refused")["command"] == "holdfast source set password=-"
 
+    cluster[3].stop()  # the remedy is a restart, and the hook hears of the end all the same
+    del cluster[3].config["mysql"]["ssl_cert"], cluster[3].config["mysql"]["ssl_key"]
+    cluster[3].start()
+    outputs.expect_end("certificate_expiring")
+
 
 @pytest.mark.full
 @raises("disk_almost_full")

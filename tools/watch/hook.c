@@ -12,18 +12,24 @@
  *
  * Failure modes: a hook that takes longer than LIMIT_S is killed, with all that it has started. If
  * it cannot be started, the next look tries again. No problem ends while it is unknown: while the
- * node does not answer, or, for a problem of the cluster, while there is no leader. */
+ * node does not answer, while there is no leader, or while the leader cannot observe the source
+ * (enum problem_scope). The problems that the hook was told of are kept in a file, so that it hears
+ * of their end after a restart, too. */
 #include "tools/watch/watch.h"
 
 #include "protocol/admin/problem_kinds.h"
+#include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
+#include "tools/client/input.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 enum {
     LIMIT_S = 30, /* seconds that the hook may take */
@@ -41,7 +47,7 @@ static const char *const COLUMNS[FIELDS] = {"Kind",  "Subject", "Text",    "Seve
 struct seen_problem {
     struct seen_problem *next;
     char *field[FIELDS];
-    bool of_cluster;
+    enum problem_scope scope;
     double first_at, last_at; /* when it was first and last in the list (clock_seconds) */
     enum { NOT_TOLD, TOLD_HERE, TOLD_BY_LEADER } told;
 };
@@ -123,23 +129,46 @@ static struct seen_problem *hook_remember(struct hook *hook, const struct result
     return p;
 }
 
+/* One outage of the source changes its kind: first the connection is lost, then the source is
+ * unreachable. The delay counts from the beginning of the outage. */
+static double hook_outage_began(const struct hook *hook, double first_at)
+{
+    for (const struct seen_problem *p = hook->seen; p; p = p->next) {
+        if (p->scope == SCOPE_LINK && p->told == NOT_TOLD && p->first_at < first_at) {
+            first_at = p->first_at;
+        }
+    }
+    return first_at;
+}
+
+static enum problem_scope hook_scope(const char *kind)
+{
+    const struct problem_kind_row *row = problem_kind_find(kind);
+    return row ? row->scope : SCOPE_NODE;
+}
+
 static void hook_take_row(struct hook *hook, const struct result *rows, size_t row,
                           const char *node_id, double now)
 {
     const struct problem_kind_row *kind = problem_kind_find(rows_cell(rows, row, "Kind"));
+    enum problem_scope scope = hook_scope(rows_cell(rows, row, "Kind"));
     bool own = !strcmp(rows_cell(rows, row, "Node"), node_id);
-    bool of_cluster = kind && kind->scope == SCOPE_CLUSTER;
-    if (!own && !of_cluster) {
+    if (!own && scope == SCOPE_NODE) {
         return;
     }
     struct seen_problem *p = hook_remember(hook, rows, row, now);
+    p->scope = scope;
+    if (scope == SCOPE_LINK) {
+        hook->linkless_at = now;
+        p->first_at = hook_outage_began(hook, p->first_at);
+    }
     double overdue = now - p->first_at - (kind ? kind->delay_s : 0);
-    p->of_cluster = of_cluster;
     if (p->told != NOT_TOLD) {
         return;
     }
     if (own && overdue >= 0 && hook_start(hook, p, "begins")) {
         p->told = TOLD_HERE;
+        hook->changed = true;
     } else if (!own && overdue >= TOLD_BY_LEADER_S) {
         p->told = TOLD_BY_LEADER;
     }
@@ -149,6 +178,7 @@ static void hook_take_row(struct hook *hook, const struct result *rows, size_t r
 
 static void hook_forget(struct hook *hook, struct seen_problem *p)
 {
+    hook->changed = hook->changed || p->told == TOLD_HERE;
     MEM_UNLINK(hook->seen, p);
     for (size_t i = 0; i < FIELDS; i++) {
         mem_free(p->field[i]);
@@ -168,12 +198,18 @@ static bool hook_has_twin(const struct hook *hook, const struct seen_problem *p)
     return false;
 }
 
+static bool hook_is_unknown(const struct hook *hook, const struct seen_problem *p, double now)
+{
+    bool of_source = p->scope == SCOPE_LINK || p->scope == SCOPE_SOURCE;
+    return (p->scope != SCOPE_NODE && now - hook->leaderless_at < GONE_S) ||
+           (of_source && now - hook->linkless_at < GONE_S);
+}
+
 static void hook_end_absent(struct hook *hook, bool leads, double now)
 {
     for (struct seen_problem *p = hook->seen, *next; p; p = next) {
         next = p->next;
-        if (now - p->last_at < GONE_S ||
-            (p->of_cluster && p->told != NOT_TOLD && now - hook->leaderless_at < GONE_S)) {
+        if (now - p->last_at < GONE_S || (p->told != NOT_TOLD && hook_is_unknown(hook, p, now))) {
             continue;
         }
         bool tell = (p->told == TOLD_HERE || (p->told == TOLD_BY_LEADER && leads)) &&
@@ -183,6 +219,55 @@ static void hook_end_absent(struct hook *hook, bool leads, double now)
         }
     }
 }
+
+/* ---- the state file: the fields of each problem that was told here, as strings with a length ----
+ */
+
+enum { STATE_MAX = 1 << 20 /* bytes */ };
+
+/* A failure, such as a full disk, costs only the end of a problem after a restart. */
+static void hook_save(struct hook *hook)
+{
+    LOCAL_BUF(state, STATE_MAX);
+    for (const struct seen_problem *p = hook->seen; p; p = p->next) {
+        for (size_t i = 0; p->told == TOLD_HERE && i < FIELDS; i++) {
+            buf_lenenc_str(&state, p->field[i]);
+        }
+    }
+    struct errmsg em;
+    int fd = open(hook->state_file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0 || out_write(fd, &state, &em)) {
+        report_note("cannot write %s: %s", hook->state_file, fd < 0 ? strerror(errno) : em.text);
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+    hook->changed = false;
+}
+
+void hook_load(struct hook *hook)
+{
+    LOCAL_BUF(state, STATE_MAX);
+    if (!hook->state_file || input_read_path(hook->state_file, &state)) {
+        return;
+    }
+    struct cur c = cur_of(state.data, state.len);
+    while (cur_ok(&c) && cur_left(&c)) {
+        struct seen_problem *p = hook->seen = MEM_NEW(
+            struct seen_problem, .next = hook->seen, .told = TOLD_HERE, .last_at = clock_seconds());
+        for (size_t i = 0; i < FIELDS; i++) {
+            size_t n = 0;
+            const char *text = (const char *)cur_lenenc_bytes(&c, &n);
+            p->field[i] = mem_printf("%.*s", (int)n, text ? text : "");
+        }
+        p->scope = hook_scope(p->field[KIND]);
+        if (!cur_ok(&c)) { /* a crash has cut the file */
+            hook_forget(hook, p);
+        }
+    }
+}
+
+/* ---- a look at the node ---- */
 
 void hook_look(struct hook *hook, struct node *node)
 {
@@ -205,6 +290,9 @@ void hook_look(struct hook *hook, struct node *node)
         }
     }
     hook_end_absent(hook, value_is_yes(status_value(&status, STATUS_leads)), now);
+    if (hook->changed && hook->state_file) {
+        hook_save(hook);
+    }
 }
 
 void hook_free(struct hook *hook)

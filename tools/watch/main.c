@@ -281,7 +281,7 @@ static int usage(FILE *to, int status)
     fprintf(
         to,
         "usage: holdfast-watch [--socket PATH] [--listen HOST:PORT [--cert FILE --key FILE]]\n"
-        "                      [--alarm-command PROGRAM]\n"
+        "                      [--alarm-command PROGRAM [--alarm-state FILE]]\n"
         "\n"
         "Reports the state of a Holdfast node: over HTTP (status page, metrics, health checks), and by\n"
         "running an alarm hook. The node starts it if its configuration has [http] or [alarm].\n"
@@ -292,6 +292,7 @@ static int usage(FILE *to, int status)
         "  --alarm-command PROGRAM\n"
         "                       the hook: run for each problem, as PROGRAM begins|ends KIND SUBJECT\n"
         "                       TEXT SEVERITY SINCE ACTION COMMAND\n"
+        "  --alarm-state FILE   remember there what the hook was told, across restarts\n"
         "  --version, --help\n",
         HOLDFAST_SOCKET);
     return status;
@@ -313,6 +314,7 @@ int main(int argc, char **argv)
                                             {"cert", required_argument, NULL, 'c'},
                                             {"key", required_argument, NULL, 'k'},
                                             {"alarm-command", required_argument, NULL, 'a'},
+                                            {"alarm-state", required_argument, NULL, 't'},
                                             {"child", required_argument, NULL, 'p'},
                                             {"version", no_argument, NULL, 'v'},
                                             {"help", no_argument, NULL, 'h'},
@@ -328,6 +330,7 @@ int main(int argc, char **argv)
         case 'c': cert = optarg; break;
         case 'k': key = optarg; break;
         case 'a': server.watch.hook.program = optarg; break;
+        case 't': server.watch.hook.state_file = optarg; break;
         case 'p': end_with_parent(strtol(optarg, NULL, 10)); break;
         case 'v': printf("holdfast-watch %s\n", HOLDFAST_VERSION); return OUTCOME_OK;
         case 'h': return usage(stdout, OUTCOME_OK);
@@ -360,6 +363,7 @@ int main(int argc, char **argv)
     struct MHD_Daemon *daemon = listen ? listen_at(listen, cert ? buf_cstr(&cert_text) : NULL,
                                                    key ? buf_cstr(&key_text) : NULL)
                                        : NULL;
+    hook_load(&server.watch.hook);
     double sampled = clock_seconds(), looked = sampled;
     while (!(listen && !daemon) && !ending) {
         if (clock_seconds() - sampled >= HISTORY_STEP_S) {

@@ -39,7 +39,11 @@ enum { HOOK_LOOK_S = 2 /* seconds between two looks at the problems */, HOOK_RUN
 struct hook {
     const char *program; /* its path; NULL: there is no hook */
     struct seen_problem *seen;
-    double leaderless_at; /* when the node last had no leader (clock_seconds) */
+    /* when the list last had the problem no_leader, and one with SCOPE_LINK (clock_seconds) */
+    double leaderless_at, linkless_at;
+    /* keeps the problems that the hook was told of across restarts; NULL: there is no such file */
+    const char *state_file;
+    bool changed; /* these problems differ from those in the file */
     struct hook_run {
         pid_t pid;    /* 0: this slot of the array is free */
         double since; /* when it was started (clock_seconds) */
@@ -88,6 +92,7 @@ int history_answer(struct watch *watch, struct buf *text);
 
 /* Asks the node for its problems, and runs the hook for those that began or ended. */
 void hook_look(struct hook *hook, struct node *node);
+void hook_load(struct hook *hook); /* reads state_file; call it before the first look */
 void hook_reap(struct hook *hook); /* notices hooks that have ended; call it every second or so */
 void hook_free(struct hook *hook);
 
