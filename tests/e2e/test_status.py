@@ -60,6 +60,7 @@ def test_missing_nodes_are_in_the_verdict_and_in_the_exit_status(world):
     wait_check(leader, 0, "HOLDFAST OK - protected: yes")
 
     lost.kill()
+    assert leader.holdfast("status", "--check", check=False).status == 1  # its problems are unknown at once
     wait_check(leader, 1, f"HOLDFAST WARNING - protected: yes, but node {lost.id} has been unreachable for ")
 
     before = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())

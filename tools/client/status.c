@@ -173,9 +173,11 @@ static enum status_check status_judge(const struct report *r)
             return CHECK_IS_CRITICAL;
         }
     }
-    return r->problems.em.text[0] ? CHECK_IS_UNKNOWN
-           : problems->nrows      ? CHECK_IS_WARNING
-                                  : CHECK_IS_OK;
+    if (r->problems.em.text[0]) {
+        return CHECK_IS_UNKNOWN;
+    }
+    /* The statement has a warning for each member whose problems are missing. */
+    return problems->nrows || problems->warnings ? CHECK_IS_WARNING : CHECK_IS_OK;
 }
 
 static enum status_check status_print_check(struct buf *out, const struct report *r)
@@ -186,6 +188,9 @@ static enum status_check status_print_check(struct buf *out, const struct report
     status_verdict(out, r->status);
     if (r->problems.em.text[0]) {
         out_text(out, "  the problems are unknown: ", r->problems.em.text, "\n");
+    }
+    if (r->problems.rows.warnings) {
+        buf_str(out, "  a member does not answer, so its problems are unknown\n");
     }
     status_put_problems(out, &r->problems.rows);
     return state;

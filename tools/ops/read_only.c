@@ -45,7 +45,10 @@ static long long read_only_start_time(struct run *r, struct server *s)
 
 bool read_only_was_restarted(struct run *r, struct server *s)
 {
-    run_sql(r, "SHOW SOURCE WRITABLE");
+    if (run_sql(r, "SHOW SOURCE WRITABLE") && r->rows.nrows &&
+        (!result_get(&r->rows, 0, "Started") || !result_get(&r->rows, 0, "Server_id"))) {
+        return run_fail(r, "the node does not tell when the source was made writable");
+    }
     long long started = strtoll(rows_cell(&r->rows, 0, "Started"), NULL, 10);
     if (!started || strtoul(rows_cell(&r->rows, 0, "Server_id"), NULL, 10) != s->server_id) {
         /* No start time is stored for this server, so it became the source without a source change.
