@@ -323,6 +323,7 @@ def test_a_failover_that_would_not_work(world, outputs):
 @flavours(full=MARIADB)
 def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(world, topology):
     cluster, old = topology.cluster, topology.source
+    topology.wait_rewindable()  # the monitor has seen the source protected, and goes on watching it
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
     topology.heir.catch_up(old)
     lock = world.cleanup.enter_context(topology.heir.connect())
@@ -331,7 +332,7 @@ def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(w
     world.start(*cluster[1].command(*topology.ops_words("promote", topology.heir, "--force", "--yes")),
                 log="promote.log")
     wait_for(lambda: topology.change()["step"], "closed")
-    world.background(old.sql, "CREATE DATABASE waits")
+    world.background(old.sql, "INSERT INTO d.t VALUES (2)")
     commands = wait_until(lambda: [row["Command"] for row in cluster.leader().rows("SHOW PROBLEMS LOCAL")
                                    if row["Kind"] == "commits_waiting"])
     assert commands == ["holdfast source changes"]
