@@ -20,7 +20,7 @@ enum {
 
 /* ---- the members ---- */
 
-/* What it means for commits that `missing` voters do not answer. */
+/* Says how many more failures the cluster survives while `missing` voters do not answer. */
 static void describe_margin(size_t voters, size_t missing, char *text, size_t size)
 {
     size_t majority = voters / 2 + 1, up = voters - missing;

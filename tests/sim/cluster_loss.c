@@ -787,7 +787,9 @@ static int loss_compare_files(struct loss *l, size_t node, struct errmsg *em)
             }
             begun = begun || there;
         }
-        rv = rv || begun ? rv : err_set(em, E_NOTFOUND, "there is no file of era %zu", era + 1);
+        if (!rv && !begun) {
+            rv = err_set(em, E_NOTFOUND, "there is no file of era %zu", era + 1);
+        }
     }
     return rv;
 }

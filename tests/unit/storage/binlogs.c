@@ -54,7 +54,9 @@ static int take_apart(struct binlog *b, struct errmsg *em)
             return rv ? rv : err_set(em, E_MALFORMED, "torn");
         }
         rv = h.type == EVENT_FORMAT_DESCRIPTION ? event_format_read(event, h.size, &format, em) : 0;
-        rv = rv || b->state_before ? rv : read_state(b, &format, &h, event);
+        if (!rv && !b->state_before) {
+            rv = read_state(b, &format, &h, event);
+        }
         int where = rv ? rv : txn_feed(&txn, &format, event, h.size, em);
         if (where < 0) {
             return err_wrap(em, where, "at %llu", (unsigned long long)at);
