@@ -78,7 +78,7 @@ ROWS = [
     *row("follow promoted {}", full=MYSQL),
     *row("follow beyond-4gib {}", full=MYSQL),
     *row("source-check {}", default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL),
-    *row("source-auth {}", default=MYSQL, full=MARIADB_11, soak=NEWEST),
+    *row("source-auth {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
 
     # ---- clients of a node
     *row("clients {}", default=MYSQL, full=MARIADB_11, soak=NEWEST),
@@ -98,7 +98,7 @@ ROWS = [
     *row("container", default=""),
     *row("purge {}", default=MARIADB, soak=NEWEST),
     *row("catch-up {}", full=MYSQL, soak=NEWEST),
-    *row("upgrade {} 30", default=MYSQL),
+    *row("upgrade {} 30", full=MYSQL),
     *row("upgrade {}", soak=NEWEST),
     *row("current-reads {} 15", default=MARIADB),
     *row("current-reads {}", soak=NEWEST),
