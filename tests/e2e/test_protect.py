@@ -87,12 +87,12 @@ class Site:
         wait_until(alarm_names_them, 15)
 
     def take_the_way_out(self, waiting_commit):
-        """Runs the statement that status advises while commits hang. That must let the commit return."""
+        """Runs the command that status advises while commits hang. That must let the commit return."""
         problem = wait_until(lambda: self.problem("commits_waiting"), 30)
         assert not self.node.status()["protected"]
         assert problem["command"] in self.node.holdfast("status").out
         assert not waiting_commit.done()
-        self.source.sql(problem["command"])
+        self.node.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
         waiting_commit.result(10)
 
 
