@@ -298,6 +298,8 @@ def test_a_switchover_that_is_not_completed(world, outputs):
     if cluster.variable("source") != candidate.address:
         ops(cluster, "switch", candidate.address)
     outputs.expect("failover_hook_failed", seconds=120)
+    # The other nodes take a problem as announced when they have listed it for four seconds.
+    holds_for(lambda: outputs.listed("failover_hook_failed"), 10)
     cluster.holdfast("member", "lead")
     holds_for(lambda: ["ends", "failover_hook_failed"] not in [call[:2] for call in outputs.hook.calls()], 12)
     world.file("mended", "")
