@@ -20,7 +20,7 @@
 enum {
     STEP_MS = 100, /* voters ask for votes in the order of their ids, this long after each other */
     BUSY_MS = 2,   /* if an election cannot begin now, try again after this time */
-    TRIES = 100,   /* after so many tries, only libraft's election timeout starts elections */
+    TRIES = 100,   /* maximum number of tries; after that, libraft's own timeout applies */
     DOUBLINGS = 2, /* how often the pause between two tries doubles */
     /* a node that finds the leader silent waits this long, so that the others notice it too */
     SILENCE_SPREAD_MS = 50,

@@ -105,7 +105,7 @@ struct order {
 /* Both are called on the loop. Call worker_open once, after the constant fields and the view have
  * been set. */
 void worker_open(struct worker *worker);
-/* Copies the order. What the order refers to belongs to the worker from now on. */
+/* Queues a copy of `order` for the worker, which takes ownership of what `order` points to. */
 void worker_order(struct worker *worker, const struct order *order);
 
 /* ---- notes: worker -> loop (session_note) ---- */

@@ -20,7 +20,7 @@ enum task {
 struct command {
     const char *name; /* one word or two, such as "user add" */
     enum task task;
-    /* Its few words in `holdfast --help`. NULL: it shares the line of the row before it, as in
+    /* The short description in `holdfast --help`. NULL: listed with the previous command, as in
      * "user list|add". */
     const char *brief;
     const char *args;     /* the arguments as the help shows them; "": none */

@@ -38,7 +38,7 @@ enum {
     IDLE_S = 3
 };
 
-/* With these at 1, a server loses no transaction in a crash. */
+/* The settings that must both be 1 for a server to lose no committed transaction in a crash. */
 static const char *const DURABILITY[] = {"sync_binlog", "innodb_flush_log_at_trx_commit"};
 enum { N_DURABILITY = sizeof DURABILITY / sizeof *DURABILITY };
 
