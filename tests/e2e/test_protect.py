@@ -278,6 +278,15 @@ def test_protect_never_lowers_the_timeout_of_a_protected_or_read_only_source(wor
     assert command.result(60).status == 0
 
 
+@flavours(full=MYSQL, soak=[MYSQL_5_7, MYSQL_8_0])
+def test_protect_keeps_a_timeout_that_is_longer_than_its_own(world):
+    site = Site(world)
+    site.protect()
+    site.source.sql("SET GLOBAL rpl_semi_sync_source_timeout = 1000000000000")
+    site.protect()
+    assert int(site.timeout()) == 1000000000000
+
+
 @flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_protect_is_undone_over_a_new_connection_or_else_the_cluster_goes_on_acknowledging(world):
     site = Site(world)

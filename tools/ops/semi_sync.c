@@ -74,7 +74,9 @@ struct semi_sync_settings semi_sync_protecting(const struct server *s, uint64_t 
     bool newer = !strcmp(plugin, "rpl_semi_sync_source");
     const char *const endings[SEMI_SYNC_VARIABLES] = {
         "wait_point", newer ? "wait_no_replica" : "wait_no_slave", "timeout", "enabled"};
+    /* MySQL documents 49 days as the maximum, but accepts more. Keep what the operator has set. */
     uint64_t longest = s->flavour == FLAVOUR_MARIADB ? UINT64_MAX : UINT32_MAX;
+    longest = s->semi_sync_timeout_ms > longest ? s->semi_sync_timeout_ms : longest;
     struct semi_sync_settings to = {
         {{.value = "AFTER_SYNC"}, {.value = "ON"}, {.value = ""}, {.value = "ON"}}};
     for (size_t i = 0; i < SEMI_SYNC_VARIABLES; i++) {

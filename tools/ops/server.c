@@ -202,14 +202,16 @@ bool server_look(struct run *r, struct server *s)
 bool server_find_plugin(struct run *r, struct server *s)
 {
     static const char *const plugins[] = {"rpl_semi_sync_source", "rpl_semi_sync_master"};
-    if (!server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%\\_enabled'")) {
+    if (!server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%'")) {
         return false;
     }
     s->plugin = NULL;
     for (size_t i = 0; !s->plugin && i < sizeof plugins / sizeof *plugins; i++) {
         const char *enabled = rows_find(&r->rows, plugins[i], "_enabled");
         s->plugin = enabled ? plugins[i] : NULL;
+        const char *timeout = rows_find(&r->rows, plugins[i], "_timeout");
         s->semi_sync_on = value_is_yes(enabled);
+        s->semi_sync_timeout_ms = timeout ? strtoull(timeout, NULL, 10) : 0;
     }
     return true;
 }

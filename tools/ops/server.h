@@ -31,6 +31,7 @@ struct server {
     /* set by server_find_plugin */
     const char *plugin; /* rpl_semi_sync_source or rpl_semi_sync_master; NULL: not installed */
     bool semi_sync_on;
+    uint64_t semi_sync_timeout_ms;
 
     /* set by server_look */
     bool read_only;
