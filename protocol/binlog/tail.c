@@ -10,6 +10,7 @@
 #include "protocol/binlog/table_map.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 /* max bytes of the list of tables or sessions, and of a decompressed transaction */
@@ -117,6 +118,15 @@ static int tail_take_session(struct tail *t, uint32_t session, struct errmsg *em
     return 0;
 }
 
+/* Before 8.0.30, MySQL carries out XA PREPARE and XA COMMIT in InnoDB without regard to the binlog.
+ * So cutting them does not take them back. */
+static bool tail_rolls_back_xa(const struct event_format *f)
+{
+    unsigned major = 0, minor = 0, patch = 0;
+    (void)sscanf(f->version, "%4u.%2u.%2u", &major, &minor, &patch);
+    return f->flavour == FLAVOUR_MYSQL && major * 10000 + minor * 100 + patch >= 80030;
+}
+
 static int tail_take_query(struct tail *t, const struct event_format *f, const uint8_t *event,
                            size_t n, struct errmsg *em)
 {
@@ -124,7 +134,7 @@ static int tail_take_query(struct tail *t, const struct event_format *f, const u
     int rv = event_query_read(f, event, n, &q, em);
     rv = rv ? rv : tail_take_session(t, q.thread, em);
     if (rv || !t->found || event_query_is(&q, "BEGIN") || event_query_begins(&q, "SAVEPOINT ") ||
-        event_query_begins(&q, "XA ") || event_ddl_xid(f, event, n)) {
+        (event_query_begins(&q, "XA ") && tail_rolls_back_xa(f)) || event_ddl_xid(f, event, n)) {
         return rv;
     }
     if (event_query_is(&q, "COMMIT") || event_query_begins(&q, "ROLLBACK")) {
