@@ -31,6 +31,10 @@
  * - it has the server_uuid of the replica itself
  * Other transactions may come from a second source of the replica, which is allowed.
  *
+ * The replica is refused if the source itself would refuse it. MariaDB does so for any errant
+ * position in a domain that it knows; MySQL only for GTIDs with its own server_uuid. A replica with
+ * transactions that a rewind has cut is refused, too.
+ *
  * An errant replica raises an alarm on all nodes. The alarm is shown until an operator acknowledges
  * it, or until the replica has no errant transaction any more. The verdict waits until the alarm's
  * log entry is applied: that proves that this node still leads.
@@ -83,33 +87,38 @@ static void judge_end(struct judge_run *c, const char *unknown)
 
 /* ---- which of the remaining transactions are errant? ---- */
 
-/* Adds the transactions of `all` with the replica's own server_uuid. No other server can have made
- * them. */
-static void add_own_transactions(const char *uuid, const struct gtid_set *all,
-                                 struct gtid_set *errant)
+/* Adds the transactions of `all` with this server_uuid, which may be "". True: there are some. */
+static bool add_transactions_of(const char *uuid, const struct gtid_set *all,
+                                struct gtid_set *errant)
 {
     char one[UUID_TEXT_SIZE + 2];
     LOCAL_GTIDS(mine) = gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_GTIDS(own) = gtid_set_copy(all);
     snprintf(one, sizeof one, "%s:1", uuid);
-    if (gtid_set_parse(mine, one, strlen(one), NULL) == 0 &&
-        gtid_set_keep_related(own, mine) == 0) {
-        (void)gtid_set_union(errant, own);
+    if (gtid_set_parse(mine, one, strlen(one), NULL) || gtid_set_keep_related(own, mine)) {
+        return false;
     }
+    (void)gtid_set_union(errant, own);
+    return !gtid_set_is_empty(own);
 }
 
-struct gtid_set *judge_errant(const struct judge_case *what, const struct gtid_set *has,
-                              const struct gtid_set *applied, const struct gtid_set *held,
+struct gtid_set *judge_errant(const struct judge_case *what, const struct judge_facts *facts,
                               bool *refused)
 {
-    LOCAL_GTIDS(left) = gtid_lacking(what->set, has, applied);
-    (void)gtid_set_subtract(left, held);
+    LOCAL_GTIDS(left) = gtid_lacking(what->set, facts->has, facts->applied);
+    (void)gtid_set_subtract(left, facts->held);
     struct gtid_set *errant = gtid_set_copy(left);
-    (void)gtid_set_keep_related(errant, held);
-    *refused = !gtid_set_is_empty(errant);
-    if (gtid_set_flavour(errant) == FLAVOUR_MYSQL && what->uuid[0]) {
-        add_own_transactions(what->uuid, left, errant);
+    (void)gtid_set_keep_related(errant, facts->held);
+    if (gtid_set_flavour(errant) == FLAVOUR_MARIADB) {
+        *refused = !gtid_set_is_empty(errant);
+        return errant;
     }
+    LOCAL_GTIDS(cut) = gtid_find_cut(facts->cuts, left);
+    if (cut) {
+        (void)gtid_set_union(errant, cut);
+    }
+    add_transactions_of(what->uuid, left, errant);
+    *refused = add_transactions_of(facts->source_uuid, left, errant) || cut;
     return errant;
 }
 
@@ -246,8 +255,16 @@ static void source_answered(void *arg, const struct monitor_answer *answer)
         judge_end(c, has ? "the source is of the other flavour (MySQL, MariaDB)" : answer->error);
         return;
     }
-    struct gtid_set *errant = judge_errant(&c->what, has, answer->applied, held_by_cluster(c),
-                                           &c->refused);
+    const struct state *state = cluster_state(c->control->cluster);
+    LOCAL_BUF(cuts, ENTRY_MAX);
+    handovers_put_cuts(state, &cuts);
+    const struct judge_facts facts = {
+        .has = has,
+        .applied = answer->applied,
+        .held = state->executed,
+        .source_uuid = state_era(state) ? state_era(state)->origin.uuid : "",
+        .cuts = buf_cstr(&cuts)};
+    struct gtid_set *errant = judge_errant(&c->what, &facts, &c->refused);
     gtid_set_free(c->what.set);
     c->what.set = errant;
     if (gtid_set_is_empty(c->what.set)) {

@@ -5,7 +5,7 @@
  *   another node that has more. The replica waits.
  * - The replica has errant transactions, which neither the cluster nor the source has. Example: an
  *   old source with commits that nobody acknowledged. The log and an alarm name the replica and its
- *   GTIDs. It is refused if a server of its flavour would refuse it, too.
+ *   GTIDs. It is refused if the source would refuse it, too, or if a rewind has cut these GTIDs.
  *
  * Only the leader's committed state and the source together can prove this. So no replica is called
  * errant while the leader or the source does not answer.
@@ -45,11 +45,17 @@ struct judge_case {
     struct gtid_set *set;
 };
 
-/* Returns the errant transactions of what->set. Neither the source (`has`, `applied`: see
- * monitor.h) nor the cluster (`held`) has them, and they do not come from a second source of the
- * replica. *refused: a server of the replica's flavour would refuse the replica because of them. */
-struct gtid_set *judge_errant(const struct judge_case *what, const struct gtid_set *has,
-                              const struct gtid_set *applied, const struct gtid_set *held,
+struct judge_facts {
+    const struct gtid_set *has, *applied; /* of the source; see monitor.h */
+    const struct gtid_set *held;          /* by the cluster */
+    const char *source_uuid;              /* "" for MariaDB */
+    const char *cuts;                     /* see handovers_put_cuts */
+};
+
+/* Returns the errant transactions of what->set. Neither the source nor the cluster has them, and
+ * they do not come from a second source of the replica. *refused: the source would refuse the
+ * replica because of them, or a rewind has cut one of them. */
+struct gtid_set *judge_errant(const struct judge_case *what, const struct judge_facts *facts,
                               bool *refused);
 
 /* Answers another node's question. `question` is what judge_replica has sent. */

@@ -1,6 +1,6 @@
 """The source is lost for good, and an operator fails over by hand, as docs/failover-by-hand.md describes it.
 
-No commit that returned is lost. The old source comes back with errant transactions, and is refused.
+No commit that returned is lost. The old source comes back with errant transactions, and they are found.
 """
 import random
 import re
@@ -136,7 +136,7 @@ def check_all_hold_all(site):
 
 
 def old_source_is_refused(site, old):
-    """It comes back, and commits without any cluster. It can be neither a replica nor the source."""
+    """It comes back, and commits without any cluster. An alarm names it as a replica, and it cannot be the source."""
     cluster = site.cluster
     old.start()
     old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE hf_errant;"
@@ -150,10 +150,13 @@ def old_source_is_refused(site, old):
     if old.is_mariadb:
         old.sql("SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos")
     old.replicate_from(cluster[1])
-    wait_until(lambda: re.search("fatal error 1236 .*(has more GTIDs than|not in the master.s binlog)",
-                                 old.replica_status()["Last_IO_Error"]), 30)
-    assert old.replica_status()["Replica_IO_Running"] == "No"
-    assert re.search(rf"errant: replica has errant .*server_id={old.port} .*refused=1", cluster[1].log_text())
+    if old.is_mariadb:
+        wait_until(lambda: re.search("fatal error 1236 .*not in the master.s binlog",
+                                     old.replica_status()["Last_IO_Error"]), 30)
+        assert old.replica_status()["Replica_IO_Running"] == "No"
+    # A MySQL source serves it, because these GTIDs do not have its own server_uuid.
+    wait_until(lambda: re.search(rf"errant: replica has errant .*server_id={old.port} .*refused={old.is_mariadb:d}",
+                                 cluster[1].log_text()), 30)
     for node in cluster:
         wait_until(lambda: errant in site.errant_line(node, old), 10)
     listed = [row for row in cluster[2].json("replica", "list")["errant"] if row["replica"] == old.address]

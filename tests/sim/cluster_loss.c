@@ -9,8 +9,8 @@
  * - If it lacks something, the cluster must not follow it, ask it for a dump, or send it an
  *   acknowledgement. Then a node gives it what it lacks.
  * - The cluster follows it. Clients commit there, nodes crash and connections end.
- * - The old source comes back. As a source it is refused. As a replica it is refused if it has
- *   transactions that nobody else has.
+ * - The old source comes back. As a source it is refused. As a replica, MariaDB is refused if
+ *   it has transactions that nobody else has. MySQL is served, as the new source would serve it.
  * - Perhaps the next source dies in the same way.
  *
  * With --handover the operator takes the steps of raft/state/handover.h, with faults between them.
@@ -52,6 +52,9 @@ enum {
 struct expectation {
     struct history *history;
     size_t most; /* 0: no limit */
+    /* After the first `most`, it expects those of this history from `common` on. NULL: none. */
+    const struct history *then;
+    size_t common;
 };
 
 struct loss {
@@ -90,10 +93,15 @@ static struct source_sim *loss_source(const struct loss *l)
 static bool loss_expects(void *arg, size_t n, struct gtid *gtid)
 {
     const struct expectation *e = arg;
-    if (n >= e->history->n_txns || (e->most && n >= e->most)) {
+    const struct history *h = e->history;
+    if (e->most && n >= e->most) {
+        h = e->then;
+        n = n - e->most + e->common;
+    }
+    if (!h || n >= h->n_txns) {
         return false;
     }
-    *gtid = e->history->txns[n].gtid;
+    *gtid = h->txns[n].gtid;
     return true;
 }
 
@@ -650,35 +658,38 @@ static bool loss_old_was_refused(struct loss *l)
 
 static bool loss_old_caught_up(struct loss *l)
 {
+    const struct expectation *e = &l->old[l->now - 1];
     return replica_sim_received(l->returned[l->now - 1]) >=
-           source_sim_history(loss_source(l))->n_txns;
+           source_sim_history(loss_source(l))->n_txns + (e->then ? e->most - e->common : 0);
 }
 
-/* The old source comes back as a replica. It must be refused if it has transactions that nobody
- * else has. Otherwise it is served like any other replica. */
+/* The old source comes back as a replica. MariaDB must be refused if it has transactions that
+ * nobody else has. Otherwise it is served like any other replica: a MySQL source minds only GTIDs
+ * with its own server_uuid. */
 static void loss_return_as_replica(struct loss *l, size_t i)
 {
     const struct history *h = source_sim_history(l->sources[i]);
-    bool errant = h->n_txns > l->common[l->now];
+    bool errant = h->n_txns > l->common[l->now], refused = errant && h->flavour == FLAVOUR_MARIADB;
     char name[16];
     snprintf(name, sizeof name, "old%zu", i + 1);
     l->returned_hosts[i] = sim_host_new(l->w.sim, name);
     l->old[i] = (struct expectation){.history = errant ? source_sim_history(l->sources[i])
                                                        : l->expect.history,
-                                     .most = errant ? h->n_txns : 0};
+                                     .most = errant ? h->n_txns : 0,
+                                     .then = errant && !refused ? l->expect.history : NULL,
+                                     .common = l->common[l->now]};
     l->returned[i] = loss_replica_new(l, l->returned_hosts[i], 900 + (uint32_t)i, &l->old[i],
-                                      errant);
+                                      refused);
     replica_sim_has(l->returned[i], h->n_txns);
     replica_sim_start(l->returned[i]);
-    if (errant && !loss_run_until(l, loss_old_was_refused, SETTLE_S * ENV_S)) {
+    if (refused && !loss_run_until(l, loss_old_was_refused, SETTLE_S * ENV_S)) {
         sim_fail(
             l->w.sim,
             "an old source with %zu transactions that nobody else has is not refused as a replica",
             h->n_txns - l->common[l->now]);
     }
-    if (!errant && !loss_run_until(l, loss_old_caught_up, SETTLE_S * ENV_S)) {
-        sim_fail(l->w.sim,
-                 "an old source without transactions of its own got %zu of %zu transactions",
+    if (!refused && !loss_run_until(l, loss_old_caught_up, SETTLE_S * ENV_S)) {
+        sim_fail(l->w.sim, "an old source that has to be served got %zu of %zu transactions",
                  replica_sim_received(l->returned[i]), source_sim_history(loss_source(l))->n_txns);
     }
     l->errants += errant;

@@ -1023,9 +1023,11 @@ static void a_query_is_sent_to_each_address_once(void)
 
 #define UUID_A "aaaaaaaa-0000-0000-0000-000000000000"
 #define UUID_B "bbbbbbbb-0000-0000-0000-000000000000"
+#define UUID_C "cccccccc-0000-0000-0000-000000000000"
+#define UUID_D "dddddddd-0000-0000-0000-000000000000"
 
 /* The replica has read from the source itself, and is ahead of the cluster. What the source has is
- * not errant. */
+ * not errant. A is the source. C and D were sources before it, and rewinds have cut C:4 and D:1. */
 static void only_what_nobody_else_has_is_errant(void)
 {
     static const struct {
@@ -1036,17 +1038,23 @@ static void only_what_nobody_else_has_is_errant(void)
         {UUID_A ":5-8", "", UUID_A ":7-8", true},
         {UUID_A ":5-6," UUID_B ":1-2", "", "", false}, /* of a server that we know nothing of */
         {UUID_A ":5-6," UUID_B ":1-2", UUID_B, UUID_B ":1-2", false},
+        {UUID_C ":9", UUID_C, UUID_C ":9", false}, /* a FLUSH on a former source */
+        {UUID_C ":4", "", UUID_C ":4", true},
+        {UUID_D ":1", "", UUID_D ":1", true},
     };
+    static const char all_held[] = UUID_A ":1-4," UUID_C ":1-3";
     LOCAL_GTIDS(has) = gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_GTIDS(held) = gtid_set_new(FLAVOUR_MYSQL);
     UNIT_INT(gtid_set_parse(has, UUID_A ":1-6", strlen(UUID_A ":1-6"), NULL), 0);
-    UNIT_INT(gtid_set_parse(held, UUID_A ":1-4", strlen(UUID_A ":1-4"), NULL), 0);
+    UNIT_INT(gtid_set_parse(held, all_held, strlen(all_held), NULL), 0);
+    const struct judge_facts facts = {
+        .has = has, .held = held, .source_uuid = UUID_A, .cuts = UUID_C ":4," UUID_D ":1"};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct judge_case what = {.set = gtid_set_new(FLAVOUR_MYSQL)};
         bool refused;
         snprintf(what.uuid, sizeof what.uuid, "%s", cases[i].uuid);
         UNIT_INT(gtid_set_parse(what.set, cases[i].set, strlen(cases[i].set), NULL), 0);
-        LOCAL_GTIDS(errant) = judge_errant(&what, has, NULL, held, &refused);
+        LOCAL_GTIDS(errant) = judge_errant(&what, &facts, &refused);
         LOCAL_BUF(text, 1 << 16);
         gtid_set_print(errant, &text);
         UNIT_STR(buf_cstr(&text), cases[i].errant);
