@@ -163,6 +163,7 @@ def check_source_changes(contract, topology):
     source.catch_up(third)
     source.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (8, 0, 'errant')")
     assert contract.ops("source check HOST", source)["events"]
+    assert contract.ops("source fill", third)["filled"] == ""
     return third
 
 

@@ -130,6 +130,13 @@ int cmd_source_rejoin(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+int cmd_source_fill(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    fill_source(r, procedure_servers(cli));
+    return procedure_end(cli, r);
+}
+
 /* `source check` with a HOST */
 int cmd_source_examine(struct cli *cli)
 {

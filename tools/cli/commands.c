@@ -163,14 +163,23 @@ const struct command COMMANDS_TABLE[] = {
     {"source rejoin", TASK_BRING_BACK, "make an old source a replica of a node",
      "HOST[:P] [REPLICA[:P]...] [--dry-run]",
      "make an old source, or one of its replicas, a replica of a node",
-     "HOST is refused if it has transactions that the cluster lacks. Otherwise it becomes read-only, gets an account on the nodes, and catches up.\n"
+     "HOST is refused if it has transactions that the cluster lacks and that change data. Otherwise it becomes read-only, gets an account on the nodes, and catches up.\n"
      "\n"
-     "After a rewind, the tables that the cut transactions touched are read completely on HOST and on the source, and compared. "
+     "Its tables that are not InnoDB are checked, and compared with the source's. "
+     "After a failover, so are the tables that the cut transactions touched, and the prepared XA transactions; on MariaDB and MySQL 5.7 also all definitions and accounts, and the first rows of each table. "
      "Then HOST is opened to clients.\n"
      "\n"
      "Each REPLICA was connected to HOST directly; the default is the servers of holdfast source prepare. "
      "If one of them has read a transaction that was cut, its replication is stopped.\n",
      "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin},
+    {"source fill", TASK_BRING_BACK, "end errant transactions that change no data",
+     "HOST[:P]... [--dry-run]", "end errant transactions of replicas that change no data",
+     "Reads the transactions that each HOST has and the source lacks. "
+     "If all are FLUSH, ANALYZE TABLE or empty, it commits an empty transaction with each of their GTIDs on the source. "
+     "If one changes data, or its binlog is purged, nothing is changed.\n"
+     "\n"
+     "Only MySQL needs this.\n",
+     "holdfast source fill db2 db3 --target-user ops\n", "", 1, 16, cmd_source_fill},
     {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
      "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",

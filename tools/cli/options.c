@@ -145,7 +145,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define PREPARE "source prepare"
 #define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin"
 #define LOGS_IN_TO_SERVER \
-    "compensate, source check, source protect, source release, source resume, " CHANGES_ROLES
+    "compensate, source check, source fill, source protect, source release, source resume, " CHANGES_ROLES
 #define RUN_BY_NODES "source resume, " PREPARE ", " SWITCH ", " PROMOTE
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 
@@ -196,7 +196,8 @@ const struct option_row OPTIONS[] = {
     {0, "rebuild", NULL, "rebuild damaged or missing indexes", "log verify", "",
      FLAG(options.verify.rebuild)},
     {0, "dry-run", NULL, "print the statements, change nothing",
-     "compensate, source protect, source release, " CHANGES_ROLES, "", FLAG(options.run.dry_run)},
+     "compensate, source fill, source protect, source release, " CHANGES_ROLES, "",
+     FLAG(options.run.dry_run)},
     {0, "dry-run", NULL, "only check, change nothing", "source rewind, source drill", "",
      FLAG(options.run.dry_run)},
     {0, "dry-run", NULL, "only show what would be purged", "log purge", "",
@@ -210,6 +211,8 @@ const struct option_row OPTIONS[] = {
     {0, "wait", "SECONDS", "timeout for catching up, before anything is changed (5)", SWITCH, "",
      SECONDS(options.run.wait)},
     {0, "wait", "SECONDS", "timeout for catching up (3600)", "source rejoin", "",
+     SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout for reading the binlog of each HOST (600)", "source fill", "",
      SECONDS(options.run.wait)},
     {0, "wait", "SECONDS", "timeout of the change (none; a minute for a node that does not join)",
      MEMBER_CHANGES, "", SECONDS(options.member.wait)},
@@ -245,7 +248,7 @@ const struct option_row OPTIONS[] = {
     {0, "force-new-cluster", NULL, "make the node a cluster of its own", "recover", "",
      FLAG(options.recover.force_new_cluster)},
     {0, "yes", NULL, "do not ask; answer all questions with yes",
-     "compensate, source check, source protect, source release, source stop, source drill, " CHANGES_ROLES,
+     "compensate, source check, source fill, source protect, source release, source stop, source drill, " CHANGES_ROLES,
      "", FLAG(options.run.yes)},
     {0, "yes", NULL, "do not ask for confirmation", "recover", "", FLAG(options.recover.yes)},
     {0, "via", "HOST[:P]", "address of a member as the server reaches it (that of -h)",

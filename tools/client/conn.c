@@ -330,15 +330,16 @@ int conn_await(struct conn *c, struct result *result, struct errmsg *em)
     return rv == RESULT_DONE ? 0 : rv;
 }
 
-int conn_dump(struct conn *c, bool by_gtid, uint32_t server_id, const void *gtids, size_t ngtids,
-              struct errmsg *em)
+int conn_dump(struct conn *c, const char *file, uint32_t server_id, const void *gtids,
+              size_t ngtids, struct errmsg *em)
 {
-    struct binlog_dump dump = {.by_gtid = by_gtid,
+    struct binlog_dump dump = {.by_gtid = !file[0],
                                .flags = DUMP_NON_BLOCK,
                                .server_id = server_id,
                                .pos = 4,
                                .gtids = gtids,
                                .ngtids = ngtids};
+    snprintf(dump.file, sizeof dump.file, "%s", file);
     conn_begin_step(c, c->answer_ms);
     wire_seq_reset(c->wire);
     int rv = command_put_binlog_dump(c->wire, &dump);

@@ -48,15 +48,14 @@ int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
 
 /* changes the timeout for all later answers */
 void conn_set_timeout(struct conn *conn, unsigned answer_ms);
-/* conn_dump asks for all binlog events that exist now. by_gtid (MySQL): without the transactions in
- * the encoded set `gtids`. Otherwise the dump begins where the connection's variables say
- * (MariaDB's @slave_connect_state).
+/* conn_dump asks for the binlog events that exist now, from the beginning of `file` on. With ""
+ * (MySQL only) it asks for all, without the transactions in the encoded set `gtids`.
  *
  * Then conn_dump_next returns 1 and the next event, which is valid until the next call. 0: the end.
  * E_PEER: the server sent an error, which is in `em`. The connection cannot be used for anything
  * else afterwards. */
-int conn_dump(struct conn *conn, bool by_gtid, uint32_t server_id, const void *gtids, size_t ngtids,
-              struct errmsg *em);
+int conn_dump(struct conn *conn, const char *file, uint32_t server_id, const void *gtids,
+              size_t ngtids, struct errmsg *em);
 int conn_dump_next(struct conn *conn, const uint8_t **event, size_t *n, struct errmsg *em);
 
 const char *conn_version(const struct conn *conn); /* the server's version, from its greeting */

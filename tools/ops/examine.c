@@ -2,18 +2,17 @@
  * back. It shows which transactions only this server has, and their events. It says whether the
  * server may rejoin, and prints the statements for that. Nothing is changed.
  *
- * Happy path: ask the server for a dump that contains only its errant transactions, so the size of
- * its binlog does not matter. List their events as SHOW BINLOG EVENTS does, EVENTS_LISTED at most.
+ * Happy path: read its errant transactions (own_transactions.h), and list their events as SHOW
+ * BINLOG EVENTS does, EVENTS_LISTED at most.
  *
- * Failure modes: the server refuses the dump, because the account lacks the privilege or the files
- * are purged. Or MariaDB cannot be told where to begin. Then the events in its last files are
- * listed, and the reason is printed. */
+ * Failure mode: the server refuses the dump, because the account lacks the privilege or the files
+ * are purged. Then the events in its last files are listed, and the reason is printed. */
 #include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/binlog/event.h"
 #include "tools/ops/advice.h"
 #include "tools/ops/difference.h"
+#include "tools/ops/own_transactions.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 
@@ -22,7 +21,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
 enum {
     FILES_LISTED = 3,          /* without a dump, list the events of this many binlog files */
@@ -30,9 +28,7 @@ enum {
     INFO_MAX = 120,            /* print at most this many bytes of an event's content */
     STATEMENTS_MAX = 64 << 10, /* max bytes of SQL statements */
     SET_MAX = 64 << 20,        /* max bytes of a GTID set */
-    EMPTY_MAX = 20,            /* print empty transactions for at most this many GTIDs */
-    /* our server_id in the dump; a part of the process id is added */
-    SERVER_ID = 4000000000u >> 1
+    EMPTY_MAX = 20             /* print empty transactions for at most this many GTIDs */
 };
 
 struct listing {
@@ -40,8 +36,6 @@ struct listing {
     const struct difference *d;
     unsigned left; /* how many more events may be listed */
     bool errant;   /* the current transaction is errant */
-    char file[EVENT_NAME_SIZE];
-    struct event_format format;
 };
 
 /* ---- one event ---- */
@@ -75,146 +69,16 @@ static bool examine_is_errant(const struct listing *l, const struct gtid *gtid)
 
 /* ---- events from a dump ---- */
 
-static int examine_set_variables(const struct server *s, struct conn *conn, const char *state,
-                                 struct errmsg *em)
+static bool examine_take_event(void *arg, const struct own_event *e)
 {
-    LOCAL_BUF(sql, SET_MAX);
-    LOCAL_RESULT(r);
-    buf_str(&sql, "SET @master_binlog_checksum = @@GLOBAL.binlog_checksum, ");
-    if (s->flavour == FLAVOUR_MARIADB) {
-        buf_printf(
-            &sql,
-            "@mariadb_slave_capability = 4, @slave_gtid_strict_mode = 0, @slave_connect_state = '%s'",
-            state);
-    } else {
-        buf_str(&sql, "@source_binlog_checksum = @@GLOBAL.binlog_checksum");
-    }
-    return conn_query(conn, buf_cstr(&sql), &r, em);
-}
-
-static int examine_ask_checksum(struct listing *l, struct conn *conn, struct errmsg *em)
-{
-    LOCAL_RESULT(r);
-    int rv = conn_query(conn, "SELECT @@GLOBAL.binlog_checksum", &r, em);
-    const char *value = rv ? NULL : result_value(&r, 0, 0, NULL);
-    event_format_init(&l->format, l->d->server->flavour,
-                      value && strcasecmp(value, "CRC32") == 0 ? CHECKSUM_CRC32 : CHECKSUM_NONE);
-    return rv;
-}
-
-/* Finds the position at which MariaDB begins the dump: after one GTID in each domain. In a domain
- * with errant transactions, this is the last GTID that the cluster holds from the server that wrote
- * them. In the other domains it is the newest GTID of the examined server. */
-static int examine_find_start(const struct listing *l, struct gtid_set *state, struct errmsg *em)
-{
-    struct gtid pair, newest, last;
-    size_t at = 0;
-    while (gtid_set_next(l->d->server->has, &at, &pair, NULL)) {
-        if (gtid_set_newest(l->d->server->has, pair.domain, &newest) &&
-            gtid_equal(&newest, &pair)) {
-            gtid_set_add(state, &newest);
-        }
-    }
-    for (at = 0; gtid_set_next(l->d->errant, &at, &pair, NULL);) {
-        if (!gtid_set_last(l->r->held, pair.domain, pair.server, &last) ||
-            !gtid_set_newest(state, pair.domain, &newest)) {
-            return err_set(em, E_UNSUPPORTED,
-                           "the cluster has nothing of server %" PRIu32 " in domain %" PRIu32,
-                           pair.server, pair.domain);
-        }
-        if (newest.server != pair.server || newest.gno < pair.gno) {
-            return err_set(em, E_UNSUPPORTED, "several servers wrote in domain %" PRIu32,
-                           pair.domain);
-        }
-        LOCAL_GTIDS(end) = gtid_set_new(FLAVOUR_MARIADB);
-        gtid_set_add(end, &newest);
-        gtid_set_subtract(state, end);
-        gtid_set_add(state, &last);
-    }
-    return 0;
-}
-
-static int examine_ask_dump(struct listing *l, struct conn *conn, struct errmsg *em)
-{
-    bool mariadb = l->d->server->flavour == FLAVOUR_MARIADB;
-    LOCAL_GTIDS(without) = gtid_set_new(l->d->server->flavour);
-    LOCAL_BUF(b, SET_MAX);
-    int rv;
-    if (mariadb) {
-        rv = examine_find_start(l, without, em);
-        gtid_set_print_position(without, &b);
-    } else {
-        rv = gtid_set_union(without, l->d->server->has);
-        (void)gtid_set_subtract(without, l->d->errant);
-        gtid_set_encode(without, &b);
-    }
-    rv = rv ? rv : examine_set_variables(l->d->server, conn, mariadb ? buf_cstr(&b) : "", em);
-    rv = rv ? rv
-            : conn_dump(conn, !mariadb, SERVER_ID + ((uint32_t)getpid() & 0xffff),
-                        mariadb ? NULL : b.data, mariadb ? 0 : b.len, em);
-    return rv;
-}
-
-/* Does this event belong to a file, and not to a transaction? */
-static bool examine_is_file_event(uint8_t type)
-{
-    return type == EVENT_FORMAT_DESCRIPTION || type == EVENT_ROTATE ||
-           type == EVENT_PREVIOUS_GTIDS || type == EVENT_GTID_LIST || type == EVENT_STOP ||
-           type == EVENT_BINLOG_CHECKPOINT || type == EVENT_START_ENCRYPTION ||
-           type == EVENT_HEARTBEAT || type == EVENT_HEARTBEAT_V2;
-}
-
-static int examine_take_event(struct listing *l, const uint8_t *event, size_t n, struct errmsg *em)
-{
-    struct event_header h;
-    struct event_rotate rotate;
-    struct event_gtid gtid;
-    int rv = event_header_read(event, n, &h, em);
-    rv = rv ? rv : event_crc_check(&l->format, event, n, em);
-    if (!rv && h.type == EVENT_FORMAT_DESCRIPTION) {
-        return event_format_read(event, n, &l->format, em);
-    }
-    if (!rv && h.type == EVENT_ROTATE) {
-        rv = event_rotate_read(&l->format, event, n, &rotate, em);
-        snprintf(l->file, sizeof l->file, "%s", rv ? "" : rotate.name);
-    }
-    if (!rv && event_is_gtid(h.type)) {
-        rv = event_gtid_read(&l->format, event, n, &gtid, em);
-        l->errant = !rv && examine_is_errant(l, &gtid.gtid);
-    }
-    if (!rv && l->errant && !examine_is_file_event(h.type)) {
-        LOCAL_BUF(info, SET_MAX);
-        char pos[24];
-        event_info(&l->format, event, n, &info);
-        snprintf(pos, sizeof pos, "%" PRIu32, h.log_pos > n ? h.log_pos - (uint32_t)n : 0);
-        examine_list_event(l, l->file, pos, event_type_name(h.type), buf_cstr(&info), info.len);
-    }
-    return rv;
-}
-
-/* A connection that has asked for a dump is of no use afterwards, so this is a second one. */
-static int examine_list_by_dump(struct listing *l, struct errmsg *em)
-{
-    LOCAL_SERVER(second);
-    const uint8_t *event;
-    size_t n;
-    if (!server_connect(l->r, &second, l->d->server->name)) {
-        (void)err_set(em, E_IO, "%s", l->r->failure.text);
-        run_recover(l->r, NULL);
-        return E_IO;
-    }
-    struct conn *conn = second.conn;
-    int rv = examine_ask_checksum(l, conn, em);
-    rv = rv ? rv : examine_ask_dump(l, conn, em);
-    while (!rv && l->left) {
-        int next = conn_dump_next(conn, &event, &n, em);
-        if (next <= 0) {
-            rv = next;
-            break;
-        }
-        rv = examine_take_event(l, event, n, em);
-    }
-    return rv;
+    struct listing *l = arg;
+    const struct event_header *h = e->header;
+    LOCAL_BUF(info, SET_MAX);
+    char pos[24];
+    event_info(e->format, e->bytes, h->size, &info);
+    snprintf(pos, sizeof pos, "%" PRIu32, h->log_pos > h->size ? h->log_pos - h->size : 0);
+    examine_list_event(l, e->file, pos, event_type_name(h->type), buf_cstr(&info), info.len);
+    return l->left > 0;
 }
 
 /* ---- events from the last files ---- */
@@ -277,7 +141,8 @@ static void examine_list_errant(struct listing *l)
     struct errmsg em = {""};
     run_say(l->r, "%s", "");
     run_say(l->r, "Their events:");
-    if (examine_list_by_dump(l, &em) && l->left == EVENTS_LISTED) {
+    if (own_transactions_read(l->r, l->d->server, l->d->errant, NULL, examine_take_event, l, &em) &&
+        l->left == EVENTS_LISTED) {
         run_say(l->r,
                 "  (they cannot be read one by one: %s; these are the last events in its files:)",
                 em.text);
@@ -293,33 +158,6 @@ static void examine_list_errant(struct listing *l)
 }
 
 /* ---- the verdict ---- */
-
-/* Appends the statements that commit an empty transaction for each GTID. The set is small. Its text
- * looks like "uuid:1-3:night:5,...". */
-static void examine_put_empty_transactions(const struct gtid_set *errant, struct buf *sql)
-{
-    LOCAL_BUF(text, SET_MAX);
-    char *next, *one, uuid[UUID_TEXT_SIZE + GTID_TAG_MAX + 2] = "";
-    gtid_set_print(errant, &text);
-    next = mem_str(buf_cstr(&text));
-    char *all = next;
-    while ((one = strsep(&next, ":,"))) {
-        uint64_t first, last;
-        int got = sscanf(one, "%" SCNu64 "-%" SCNu64, &first, &last);
-        if (strlen(one) == UUID_TEXT_SIZE - 1) {
-            snprintf(uuid, sizeof uuid, "%s", one);
-        } else if (got < 1 || strspn(one, "0123456789-") != strlen(one)) {
-            /* a tag: it belongs to the uuid before it */
-            snprintf(uuid + UUID_TEXT_SIZE - 1, sizeof uuid - UUID_TEXT_SIZE + 1, ":%.32s", one);
-        } else {
-            for (uint64_t gno = first; gno <= (got == 2 ? last : first); gno++) {
-                buf_printf(sql, "SET GTID_NEXT = '%s:%" PRIu64 "'\nBEGIN\nCOMMIT\n", uuid, gno);
-            }
-        }
-    }
-    buf_str(sql, "SET GTID_NEXT = 'AUTOMATIC'\n");
-    mem_free(all);
-}
 
 /* Appends the statements that make the server a replica. If it has no replication account, the
  * operator has to fill one in. */
@@ -338,21 +176,32 @@ static void examine_put_rejoin(struct run *r, struct server *s, struct buf *sql)
                       sql);
 }
 
+/* Does the server have errant transactions with the server_uuid of the source? */
+static bool examine_has_source_uuid(struct run *r, const struct difference *d)
+{
+    LOCAL_GTIDS(of_source) = gtid_set_new(FLAVOUR_MYSQL);
+    LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
+    run_sql(r, "SHOW REPLICA STATUS");
+    LOCAL_STR(one) = mem_printf("%s:1", rows_either(&r->rows, "Source_UUID", "Master_UUID"));
+    return gtid_set_parse(of_source, one, strlen(one), NULL) ||
+           gtid_set_keep_related(related, of_source) || !gtid_set_is_empty(related);
+}
+
 /* Would the nodes refuse this server as a replica? node/admin/errant.c decides in the same way. A
  * MariaDB replica tells the nodes the position to which it has replicated. Transactions that it
- * logged itself before this position do not count. */
-static bool examine_is_refused(const struct run *r, const struct difference *d)
+ * logged itself do not count. But a server that is not a replica yet begins at its newest GTID. */
+static bool examine_is_refused(struct run *r, const struct difference *d)
 {
     const struct server *s = d->server;
     struct gtid pair, applied;
     size_t at = 0;
     if (s->flavour == FLAVOUR_MYSQL) {
-        LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
-        return gtid_set_keep_related(related, r->held) || !gtid_set_is_empty(related);
+        LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
+        return cut || examine_has_source_uuid(r, d);
     }
     while (gtid_set_next(d->errant, &at, &pair, NULL)) {
         if (!s->applied || !gtid_set_newest(s->applied, pair.domain, &applied) ||
-            !gtid_set_contains(r->held, &applied) || applied.gno < pair.gno) {
+            !gtid_set_contains(r->held, &applied) || (!s->channels && applied.gno < pair.gno)) {
             return true;
         }
     }
@@ -362,7 +211,7 @@ static bool examine_is_refused(const struct run *r, const struct difference *d)
 static void examine_say_empty_transactions(struct run *r, const struct difference *d)
 {
     LOCAL_BUF(sql, STATEMENTS_MAX);
-    examine_put_empty_transactions(d->errant, &sql);
+    own_transactions_put_fill(d->errant, &sql);
     run_say(r,
             "Another way: on this server, run SET sql_log_bin = 0 and undo these changes by hand.");
     run_say(
@@ -372,11 +221,30 @@ static void examine_say_empty_transactions(struct run *r, const struct differenc
     run_say(r, "Then run holdfast source check again.");
 }
 
-static void examine_say_refused(const struct run *r)
+/* May the errant transactions be the tail of an old source? Others are more likely the load of a
+ * dump. */
+static bool examine_has_tail(const struct run *r, const struct difference *d)
+{
+    LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
+    struct gtid pair;
+    if (d->server->flavour == FLAVOUR_MYSQL) {
+        return gtid_set_keep_related(related, r->held) || !gtid_set_is_empty(related);
+    }
+    for (size_t at = 0; gtid_set_next(d->errant, &at, &pair, NULL);) {
+        if (changes_that_replaced(&r->changes, pair.server)) {
+            return true;
+        }
+    }
+    return d->diverges;
+}
+
+static void examine_say_cannot_rejoin(const struct run *r, bool refused)
 {
     run_say(
-        r,
-        "It cannot rejoin as it is: it has transactions that no other server has, so the nodes refuse it.");
+        r, "It cannot rejoin as it is: it has transactions that no other server has, %s.",
+        refused
+            ? "so the nodes refuse it"
+            : "so its tables differ. The nodes would serve it all the same, as the source would");
     run_say(
         r,
         "Check these transactions. Repeat those that you need on the source, and rebuild this server from a backup of another one.");
@@ -385,7 +253,8 @@ static void examine_say_refused(const struct run *r)
         "(A commit that returned to a client while the cluster followed this server is among them only if it returned without the cluster's ACK: holdfast alarm list.)");
 }
 
-static void examine_say_may_rejoin(const struct run *r, const struct difference *d, struct buf *sql)
+static void examine_say_may_rejoin(const struct run *r, const struct difference *d, bool harmless,
+                                   struct buf *sql)
 {
     if (d->n_errant) {
         run_say(r, "It can rejoin as a replica; the nodes serve it. On it:");
@@ -397,11 +266,14 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
             "It can rejoin as a replica, or be followed: it has exactly the transactions of the cluster. On it:");
     }
     advice_say(r, sql);
-    if (d->n_errant && d->server->flavour == FLAVOUR_MARIADB) {
+    if (harmless) {
+        return;
+    }
+    if (d->server->flavour == FLAVOUR_MARIADB) {
         run_say(
             r,
             "The errant transactions were made on this server itself. If it was built from a dump, they are the load of that dump, and harmless. If it became the source, the others would not get them.");
-    } else if (d->n_errant) {
+    } else {
         run_say(
             r,
             "The errant transactions were made on this server itself. If it became the source, the others would run them too.");
@@ -412,21 +284,30 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
 {
     LOCAL_BUF(sql, STATEMENTS_MAX);
     struct server *s = d->server;
-    bool may_rejoin = !d->n_errant || !examine_is_refused(r, d);
+    bool harmless = own_transactions_classify(r, s, d->errant, NULL, NULL) == OWN_HARMLESS,
+         refused = d->n_errant && examine_is_refused(r, d);
     run_say(r, "%s", "");
-    if (may_rejoin) {
-        examine_put_rejoin(r, s, &sql);
-        examine_say_may_rejoin(r, d, &sql);
+    if (refused || (!harmless && examine_has_tail(r, d))) {
+        examine_say_cannot_rejoin(r, refused);
     } else {
-        examine_say_refused(r);
+        examine_put_rejoin(r, s, &sql);
+        examine_say_may_rejoin(r, d, harmless, &sql);
     }
-    if (s->flavour == FLAVOUR_MYSQL && d->n_errant && d->n_errant <= EMPTY_MAX) {
+    if (d->n_errant && harmless && s->flavour == FLAVOUR_MYSQL) {
+        run_say(
+            r,
+            "The errant transactions change no data. This command gives their GTIDs to all servers: holdfast source fill %s",
+            s->name);
+    } else if (d->n_errant && harmless) {
+        run_say(r, "The errant transactions change no data.");
+    } else if (s->flavour == FLAVOUR_MYSQL && d->n_errant && d->n_errant <= EMPTY_MAX) {
         examine_say_empty_transactions(r, d);
     }
     if (!s->read_only) {
         run_say(r, "It is writable. Before clients connect to it: SET GLOBAL read_only = ON");
     }
-    json_bool(&r->json, "may_rejoin", may_rejoin);
+    json_bool(&r->json, "harmless", harmless);
+    json_bool(&r->json, "may_rejoin", !refused);
     advice_put_json(r, "rejoin_statements", &sql);
 }
 
@@ -455,6 +336,7 @@ void examine_server(struct run *r, char *address)
     server_prepare_login(r, (struct server_list){&address, 1});
     server_connect(r, &s, address);
     server_look(r, &s);
+    run_read_changes(r);
     run_look_at_status(r);
     server_check_flavour(r, &s);
     server_find_plugin(r, &s);

@@ -61,6 +61,7 @@ struct rejoin_options {
 void rewind_server(struct run *r, const struct rewind_options *options);
 void rejoin_server(struct run *r, const struct rejoin_options *options);
 void examine_server(struct run *r, char *address);
+void fill_source(struct run *r, struct server_list named);
 void compensate_servers(struct run *r, struct server_list named);
 
 #endif

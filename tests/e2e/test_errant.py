@@ -1,0 +1,103 @@
+"""Errant transactions: those that change no data are filled in, and a node refuses what the source refuses."""
+from harness import BOTH, MARIADB, MARIADB_11, MYSQL, OLDER, flavours, wait_for, wait_until
+
+HARMLESS = "FLUSH TABLES; /* nightly */ analyze table hf_load.commits; FLUSH PRIVILEGES"
+
+
+def commit_locally(server, text):
+    server.locally(f"SET sql_log_bin = 1; {text}")
+
+
+def examine(topology, server):
+    return topology.cluster.json(*topology.ops_words("check", server, "--yes"))
+
+
+def purge(server):
+    server.sql("FLUSH LOCAL BINARY LOGS")
+    wait_until(lambda: server.sql(f"PURGE BINARY LOGS TO '{server.binlogs()[-1].name}'") or len(server.binlogs()) == 1)
+
+
+@flavours(full=MYSQL, soak=OLDER)
+def test_only_transactions_that_change_no_data_are_filled_in(topology):
+    source, heir, third = topology.servers
+    commit_locally(heir, HARMLESS)
+    commit_locally(third, f"SET GTID_NEXT = '{third.value('SELECT @@server_uuid')}:7'; BEGIN; COMMIT")
+    topology.load().stop()
+    assert f"holdfast source fill {heir.address}" in topology.ops("check", heir, "--yes").out
+    topology.ops("rejoin", heir)
+
+    before = source.gtids()
+    topology.ops("fill", heir, third, "--dry-run")
+    assert source.gtids() == before
+    topology.ops("fill", heir, third)
+    for replica in (heir, third):
+        wait_for(lambda: examine(topology, replica)["errant"], 0)
+
+    before = source.gtids()
+    commit_locally(heir, "FLUSH TABLES")
+    commit_locally(third, "FLUSH TABLES; INSERT INTO hf_load.commits VALUES (1, 0, ''); FLUSH TABLES")
+    topology.refused("changes data", "fill", heir, third)
+    topology.refused("the cluster does not hold", "rejoin", third)
+    purge(heir)
+    topology.refused("unknown what they change", "fill", heir)
+    assert source.gtids() == before
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_mariadb_finds_errant_transactions_in_any_of_its_files(topology):
+    source, heir, third = topology.servers
+    source.sql("SET GLOBAL gtid_strict_mode = OFF")
+    commit_locally(heir, HARMLESS)
+    commit_locally(third, "SET binlog_format = STATEMENT; ANALYZE DELETE FROM hf_load.commits")
+    for _ in range(2):
+        for replica in (heir, third):
+            replica.sql("FLUSH BINARY LOGS")
+        topology.load().stop()
+    for replica in (heir, third):
+        replica.catch_up(source)
+        commit_locally(replica, "FLUSH TABLES")
+
+    report = examine(topology, heir)
+    assert report["harmless"] and [event["type"] for event in report["events"]] == ["Gtid", "Query"] * 4
+    assert not examine(topology, third)["harmless"]
+    assert "Nothing has to be filled in" in topology.ops("fill", heir).out
+    topology.ops("rejoin", heir)
+
+    purge(heir)
+    commit_locally(heir, "FLUSH TABLES")
+    assert not examine(topology, heir)["harmless"]
+
+
+@flavours(full=BOTH, soak=[MARIADB_11, *OLDER])
+def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
+    cluster = topology.cluster
+    cluster.add_user("repl")
+    topology.switch(topology.heir)
+    source, former = topology.source, topology.third
+
+    def is_served(upstream):
+        """Does the former source get a new commit from there?"""
+        former.replicate_from(upstream, tls=False)
+        row = next(topology.ledger.ids)
+        source.sql(f"INSERT INTO hf_load.commits VALUES ({row}, 0, '')")
+        wait_until(lambda: former.sql(f"SELECT 1 FROM hf_load.commits WHERE id = {row}")
+                   or former.replica_status()["Last_IO_Errno"] in (1236, 13114))
+        return former.replicates()
+
+    def check(served):
+        assert examine(topology, former)["may_rejoin"] == served
+        assert [is_served(source), is_served(cluster[2])] == [served, served]
+
+    source.sql("CREATE DATABASE first_of_the_new_source")
+    former.catch_up(source)
+    commit_locally(former, "FLUSH TABLES")
+    check(served=True)
+    if not former.is_mariadb:
+        wait_until(lambda: cluster.json("replica", "list")["errant"])
+
+    former.sql("STOP REPLICA")
+    if former.is_mariadb:
+        commit_locally(former, "SET gtid_seq_no = 9000; FLUSH TABLES; SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos")
+    else:
+        commit_locally(former, f"SET GTID_NEXT = '{source.value('SELECT @@server_uuid')}:9000'; BEGIN; COMMIT")
+    check(served=False)
