@@ -1,17 +1,18 @@
 /* rejoin.c: `holdfast source rejoin HOST` makes an old source, or one of its replicas, a replica of
  * a node, and proves that it equals the source.
  *
- * Happy path: the server has no transaction that the cluster lacks. It replicates until it has
- * caught up. If a rewind has cut transactions from it, each table that they touched is compared
- * with the source's: GTIDs cannot show a row that survived the cut. Only then may clients connect.
+ * Happy path: the server has no transaction that the cluster lacks, or only harmless ones. It
+ * replicates until it has caught up. Then its data is compared with the source's (compare.h): after
+ * a crash, equal GTIDs do not prove equal tables. Only then may clients connect.
  *
- * Failure modes: a server with transactions of its own is refused before anything is changed. If a
- * table differs, replication is stopped, and the server stays closed to clients. */
+ * Failure modes: a server with transactions of its own is refused before anything is changed. If
+ * its data differs, replication is stopped, and the server stays closed to clients. */
 #include "tools/ops/procedures.h"
 
-#include "protocol/base/mem.h"
 #include "tools/ops/candidate.h"
+#include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
+#include "tools/ops/own_transactions.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 
@@ -21,9 +22,30 @@
 
 enum {
     CATCH_UP_S = 3600,
-    SCAN_S = 86400, /* timeout for reading a whole table */
     NAMED_MAX = 300 /* max bytes of GTIDs in a message */
 };
+
+/* Returns the errant transactions that would make the server differ, if they change data.
+ *
+ * On MariaDB, older ones are usually the load of a dump. That is not so if a former source wrote
+ * them. Example: db1 dies with the unacknowledged 0-1-91, and commits it at its next start. It
+ * replicates 0-2-91 and 0-2-92 from the new source. Now its newest GTID looks right. */
+static struct gtid_set *rejoin_find_suspects(struct run *r, const struct difference *d)
+{
+    struct gtid pair;
+    bool newest;
+    if (d->server->flavour == FLAVOUR_MYSQL) {
+        return gtid_set_copy(d->errant);
+    }
+    struct gtid_set *suspects = gtid_set_new(FLAVOUR_MARIADB);
+    for (size_t at = 0; gtid_set_next(d->server->has, &at, &pair, &newest);) {
+        if (!gtid_set_contains(r->held, &pair) &&
+            (newest || changes_that_replaced(&r->changes, pair.server))) {
+            (void)gtid_set_add(suspects, &pair);
+        }
+    }
+    return suspects;
+}
 
 static bool rejoin_check_gtids(struct run *r, struct server *s)
 {
@@ -31,9 +53,13 @@ static bool rejoin_check_gtids(struct run *r, struct server *s)
     if (!server_look(r, s) || !run_look_at_status(r)) {
         return false;
     }
-    struct difference d = difference_of(r, s);
+    LOCAL_DIFFERENCE(d) = difference_of(r, s);
+    LOCAL_GTIDS(suspects) = rejoin_find_suspects(r, &d);
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
-    if (d.diverges || cut) {
+    /* A MariaDB server that is not a replica yet would ask for what follows its newest GTID. */
+    bool unservable = s->flavour == FLAVOUR_MARIADB && d.diverges && !s->channels;
+    if (cut || unservable ||
+        own_transactions_classify(r, s, suspects, NULL, NULL) != OWN_HARMLESS) {
         gtid_lacking_print(d.n_errant ? d.errant : cut, r->held, NAMED_MAX, &named);
         run_fail(
             r,
@@ -41,7 +67,6 @@ static bool rejoin_check_gtids(struct run *r, struct server *s)
             s->name, cut ? "were cut from the old source" : "the cluster does not hold",
             buf_cstr(&named), s->name);
     }
-    difference_free(&d);
     return run_ok(r);
 }
 
@@ -70,122 +95,6 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
         }
         run_recover(r, "the replication of a server is stopped");
         json_str(&r->json, NULL, s.name);
-    }
-}
-
-/* ---- comparing a table ---- */
-
-struct table_name {
-    const char *database, *table;
-    char quoted[600]; /* `database`.`table` */
-};
-
-static bool rejoin_ask_columns(struct run *r, struct server *s, const struct table_name *name)
-{
-    LOCAL_BUF(where, RUN_TEXT_MAX);
-    sql_literal(&where, "TABLE_SCHEMA = ", name->database);
-    sql_literal(&where, " AND TABLE_NAME = ", name->table);
-    return server_ask(
-        r, s,
-        "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE %s ORDER BY ORDINAL_POSITION",
-        buf_cstr(&where));
-}
-
-/* Returns the number of rows and a checksum of them, as a text that the caller frees. CHECKSUM
- * TABLE would not do: its result depends on the server's version and on the row format. */
-static char *rejoin_sum_table(struct run *r, struct server *s, const struct table_name *name)
-{
-    LOCAL_BUF(columns, RUN_TEXT_MAX);
-    rejoin_ask_columns(r, s, name);
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        sql_name(&columns, ", IFNULL(CRC32(CAST(", rows_cell(&r->rows, i, "COLUMN_NAME"));
-        buf_str(&columns, " AS BINARY)), '')");
-    }
-    s->extra_time = SCAN_S;
-    const char *sum = server_value(
-        r, s,
-        "SELECT CONCAT(COUNT(*), ' rows, checksum ', IFNULL(SUM(CRC32(CONCAT_WS(',', ''%s))), 0)) FROM %s",
-        buf_cstr(&columns), name->quoted);
-    s->extra_time = 0;
-    return mem_str(sum);
-}
-
-/* Begins a consistent snapshot on the source, and sets r->held to the source's GTIDs at that
- * moment. The table is locked meanwhile, so that its content matches these GTIDs; writes to it wait
- * briefly. */
-static void rejoin_take_snapshot(struct run *r, struct server *source,
-                                 const struct table_name *name)
-{
-    LOCAL_SERVER(locker);
-    LOCAL_STR(lock) = mem_printf("LOCK TABLES %s READ", name->quoted);
-    server_ask(r, source, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ");
-    server_open(r, &locker, source->name);
-    /* if this program hangs, the server ends the connection and so the lock */
-    server_ask(r, &locker, "SET SESSION wait_timeout = 2");
-    server_lock_quickly(r, &locker, lock);
-    server_ask(r, source, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
-    server_look(r, source);
-    if (server_ask(r, &locker, "UNLOCK TABLES")) {
-        gtid_set_free(r->held);
-        r->held = gtid_set_copy(source->has);
-    }
-}
-
-static void rejoin_compare_table(struct run *r, struct server *s, struct server *source,
-                                 const struct table_name *name)
-{
-    enum { UNKNOWN_DATABASE = 1049, UNKNOWN_TABLE = 1146 };
-    const char *replica = server_replica_word(s);
-    struct waiting w = run_begin_wait(r, CATCH_UP_S);
-    LOCAL_BUF(until, RUN_TEXT_MAX);
-    if (!server_ask(r, source, "SELECT 1 FROM %s LIMIT 0", name->quoted)) {
-        if (r->failure.number == UNKNOWN_TABLE || r->failure.number == UNKNOWN_DATABASE) {
-            run_recover(r, "a table was dropped or renamed meanwhile, and is not compared");
-        }
-        return;
-    }
-    replica_stop(r, s);
-    rejoin_take_snapshot(r, source, name);
-    gtid_set_print_position(r->held, &until);
-    LOCAL_STR(wanted) = rejoin_sum_table(r, source, name);
-    server_ask(r, source, "COMMIT");
-    run_show(r, s->name, "START %s UNTIL ..., the moment of that lock", replica);
-    server_ask(r, s, "START %s UNTIL %s = '%s'", replica,
-               s->flavour == FLAVOUR_MYSQL ? "SQL_AFTER_GTIDS" : "master_gtid_pos",
-               buf_cstr(&until));
-    replica_catch_up(r, s, &w, false);
-    replica_stop(r, s);
-    LOCAL_STR(found) = rejoin_sum_table(r, s, name);
-    if (strcmp(wanted, found) != 0) {
-        run_fail(
-            r,
-            "%s differs: the source has %s; %s has %s.\nA cut transaction may have been committed there. Keep clients away from it, and rebuild it from a copy of another server",
-            name->quoted, wanted, s->name, found);
-    }
-    run_say(r, "  %s is equal: %s", name->quoted, found);
-    json_open(&r->json, NULL, '{');
-    json_str(&r->json, "database", name->database);
-    json_str(&r->json, "table", name->table);
-    json_close(&r->json, '}');
-    replica_start(r, s);
-}
-
-/* `tables` has a line "database<TAB>table" for each table. */
-static void rejoin_compare_tables(struct run *r, struct server *s, const char *tables)
-{
-    LOCAL_SERVER(source);
-    LOCAL_STR(list) = mem_str(tables);
-    run_say(r, "Compare the tables that the cut transactions touched:");
-    server_open(r, &source, run_status(r, STATUS_source));
-    for (char *rest = list, *line;
-         run_ok(r) && (line = strsep(&rest, "\n")) && strchr(line, '\t');) {
-        LOCAL_BUF(quoted, RUN_TEXT_MAX);
-        struct table_name name = {.database = strsep(&line, "\t")};
-        name.table = line;
-        sql_name(&quoted, "", name.database);
-        sql_name(&quoted, ".", name.table);
-        snprintf(name.quoted, sizeof name.quoted, "%s", buf_cstr(&quoted));
-        rejoin_compare_table(r, s, &source, &name);
     }
 }
 
@@ -241,7 +150,7 @@ void rejoin_server(struct run *r, const struct rejoin_options *options)
     rejoin_check_gtids(r, &s);
     if (run_ok(r) && !gtid_set_subset(s.has, r->held)) {
         report_warn(
-            "%s has older transactions of its own, perhaps the load of a dump: holdfast source check %s lists them",
+            "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast source check %s lists them",
             s.name, s.name);
     }
     run_say(r, "Make %s a replica:", s.name);
@@ -258,12 +167,9 @@ void rejoin_server(struct run *r, const struct rejoin_options *options)
     }
     const struct change *change = changes_that_replaced(&r->changes, s.server_id);
     bool rewound = change && change->cut[0];
-    const char *tables = rewound && !options->no_checksum ? change->tables : "";
-    json_open(&r->json, "equal_tables", '[');
-    if (tables[0]) {
-        rejoin_compare_tables(r, &s, tables);
-    }
-    json_close(&r->json, ']');
+    bool differs;
+    enum compare_scope scope = options->no_checksum ? COMPARE_NOTHING : compare_scope_after(change);
+    compare_with_source(r, &s, scope, change ? change->tables : NULL, &differs);
     rejoin_check_gtids(r, &s);
     json_open(&r->json, "stopped_replicas", '[');
     if (rewound) { /* tell the cluster that no table is left to compare */
@@ -276,5 +182,5 @@ void rejoin_server(struct run *r, const struct rejoin_options *options)
     json_str(&r->json, "node", s.source);
     rejoin_admit_clients(r, &s);
     run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s.name, s.source,
-             tables[0] ? " and these tables" : "");
+             scope == COMPARE_OLD_SOURCE ? " and its data" : "");
 }

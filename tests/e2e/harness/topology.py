@@ -12,10 +12,11 @@ from .timing import wait_for
 
 
 class Topology:
-    def __init__(self, world, cables=False):
+    def __init__(self, world, cables=False, flavours=(None, None, None)):
         """With `cables`, nodes and commands reach each server through its cable: cables[server]."""
         self.world, self.ledger = world, world.ledger
-        self.servers = [world.server(f"db{n}", config="read_only = ON", wait=False) for n in (1, 2, 3)]
+        self.servers = [world.server(f"db{n}", flavour, config="read_only = ON", wait=False)
+                        for n, flavour in enumerate(flavours, 1)]
         self.source, self.heir, self.third = self.servers
         self.cables = {server: world.cable(server) for server in self.servers if cables}
         self.hook = world.hook("announce")

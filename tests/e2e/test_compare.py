@@ -1,0 +1,225 @@
+"""holdfast source rejoin accepts no server whose data differs from the source's, although its GTIDs agree."""
+import itertools
+import threading
+import time
+
+import pytest
+
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Topology, flavours,
+                     limit, now, wait_for, wait_until)
+
+TABLES = """USE hf_load;
+    CREATE TABLE jobs (id INT PRIMARY KEY, place POINT, note TEXT, twice INT AS (id * 2) VIRTUAL);
+    INSERT INTO jobs (id, place) VALUES (1, POINT(1, 2)), (2, NULL), (3, NULL);
+    CREATE TABLE parts (id INT PRIMARY KEY) PARTITION BY RANGE (id)
+        (PARTITION low VALUES LESS THAN (1000), PARTITION high VALUES LESS THAN MAXVALUE);
+    INSERT INTO parts VALUES {rows}, (5000);
+    CREATE TABLE m (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO m VALUES (1);
+    CREATE TABLE memory (id INT) ENGINE=MEMORY;
+    CREATE VIEW v AS SELECT id FROM jobs;
+    CREATE PROCEDURE p() BEGIN END;
+    CREATE TRIGGER g BEFORE DELETE ON jobs FOR EACH ROW BEGIN END;
+    CREATE USER leaver""".format(rows=",".join(f"({n})" for n in range(200)))
+
+
+def hang(topology, *statements):
+    """Sends each statement to the source, which gets no more ACKs."""
+    topology.wait_rewindable()
+    topology.cluster.holdfast("source", "stop", "--yes")
+    for statement in statements:
+        topology.world.background(topology.source.sql, f"USE hf_load; {statement}")
+        time.sleep(0.4)
+    wait_until(lambda: topology.source.semi_sync()["wait_sessions"])
+
+
+def lose_source(topology):
+    """Returns the old source."""
+    topology.source.kill()
+    topology.promote(topology.heir)
+    return topology.third
+
+
+def rewound(topology):
+    """The source dies. Returns it, rewound and started."""
+    topology.wait_rewindable()
+    old = lose_source(topology)
+    topology.start_closed(old, topology.rewind(old))
+    return old
+
+
+class Repeating:
+    """A client that runs its statements in turn, without a pause. {n} is a new number each time."""
+
+    def __init__(self, server, *statements):
+        self.stopping, self.slowest = threading.Event(), 0
+        self.done = server.world.background(self.run, server, statements)
+
+    def run(self, server, statements):
+        with server.connect(database="hf_load") as session:
+            for n in itertools.count(10000):
+                for statement in statements:
+                    began = now()
+                    session.sql(statement.format(n=n))
+                    self.slowest = max(self.slowest, now() - began)
+                if self.stopping.is_set():
+                    return
+
+    def stop(self):
+        self.stopping.set()
+        self.done.result(30)
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_truncate_that_never_reached_the_binlog_is_found(topology):
+    topology.source.sql(TABLES)
+    hang(topology, "INSERT INTO commits VALUES (1, 0, '')", "INSERT INTO commits VALUES (2, 0, '')", "TRUNCATE jobs")
+    old = lose_source(topology)
+    topology.start_closed(old, topology.rewind(old))
+    assert not old.sql("SELECT * FROM hf_load.jobs")
+    topology.source.sql("INSERT INTO hf_load.jobs (id) VALUES (4)")
+
+    topology.refused("jobs. differs", "rejoin", old)
+    assert not old.replicates()
+
+
+UNLOGGED = [  # a change that the binlog does not show, what takes it back, and the refusal
+    ("INSERT INTO m VALUES (7)", "DELETE FROM m WHERE id = 7", "m. differs"),
+    ("ALTER TABLE parts TRUNCATE PARTITION high", "INSERT INTO parts VALUES (5000)", "high.. differs"),
+    ("CREATE DATABASE e", "DROP DATABASE e", "schema e differs"),
+    ("RENAME TABLE parts TO u", "RENAME TABLE u TO parts", "table hf_load.parts differs"),
+    ("ALTER TABLE jobs MODIFY note VARCHAR(9)", "ALTER TABLE jobs MODIFY note TEXT", "column hf_load.jobs.note"),
+    ("CREATE INDEX i ON parts (id)", "DROP INDEX i ON parts", "index hf_load.parts.i differs"),
+    ("ALTER VIEW v AS SELECT 1 AS id", "ALTER VIEW v AS SELECT id FROM jobs", "view hf_load.v differs"),
+    ("DROP PROCEDURE p", "CREATE PROCEDURE p() BEGIN END", "routine hf_load.p differs"),
+    ("DROP TRIGGER g", "CREATE TRIGGER g BEFORE DELETE ON jobs FOR EACH ROW BEGIN END", "trigger hf_load.g differs"),
+    ("DROP USER leaver", "CREATE USER leaver", "account leaver.% differs"),
+    ("GRANT SELECT ON e.* TO leaver", "REVOKE SELECT ON e.* FROM leaver", "privilege of 'leaver'"),
+    ("XA START 'x'; INSERT INTO commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'", "XA ROLLBACK 'x'",
+     "XA transaction x differs"),
+]
+
+
+@flavours(full=MARIADB, soak=[MARIADB_11, MYSQL_5_7])
+def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology):
+    topology.source.sql(TABLES)
+    old = rewound(topology)
+    for change, back, refusal in UNLOGGED:
+        old.locally(f"USE hf_load; {change}")
+        topology.refused(refusal, "rejoin", old)
+        old.locally(f"USE hf_load; {back}")
+    old.locally("CREATE USER only_here@localhost")
+    topology.ops("rejoin", old)
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_an_equal_server_is_accepted_while_clients_change_everything(topology):
+    topology.source.sql(TABLES)
+    hang(topology, "INSERT INTO commits VALUES (1, 0, '')")
+    old = lose_source(topology)
+    topology.start_closed(old, topology.rewind(old))
+    source = topology.source
+    source.sql("USE hf_load; CREATE TABLE no_key (id INT); CREATE TABLE emptied (id INT)")
+    topology.load(source, pause=0.05)
+    clients = [Repeating(source, "INSERT INTO m VALUES ({n})", "INSERT INTO no_key VALUES ({n})", "DO SLEEP(0.05)"),
+               Repeating(source, "BEGIN", "UPDATE jobs SET note = {n}", "DO SLEEP(0.03)", "COMMIT"),
+               Repeating(source, "INSERT INTO emptied VALUES ({n})", "ALTER TABLE emptied ADD j INT",
+                         "TRUNCATE emptied", "ALTER TABLE emptied DROP j", "CREATE TABLE t{n} (i INT)",
+                         "DROP TABLE t{n}", "DO SLEEP(0.1)")]
+    for _ in range(3):
+        assert "m` is equal" in topology.ops("rejoin", old).text
+    for client in clients:
+        client.stop()
+        assert client.slowest < limit(2)
+    topology.check_all_equal()
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(topology):
+    source, replica = topology.source, topology.third
+    source.sql("USE hf_load; CREATE TABLE m (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO m VALUES (1)")
+    replica.catch_up(source)
+    replica.stop()
+    index = replica.dir / "data/hf_load/m.MYI"
+    before = index.read_bytes()
+    replica.start()
+    source.sql("INSERT INTO hf_load.m VALUES (2)")
+    topology.ops("rejoin", replica)
+    replica.kill()
+    index.write_bytes(before)  # the row was written, its key was not
+    replica.start("--myisam-recover-options=OFF")
+
+    topology.refused("m. is corrupt", "rejoin", replica)
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
+    topology.source.sql(
+        "USE hf_load; CREATE TABLE m (id INT) ENGINE=MyISAM; INSERT INTO m VALUES (1);"
+        + "INSERT INTO m SELECT * FROM m;" * 17 + "CREATE TABLE big (id INT AUTO_INCREMENT PRIMARY KEY);"
+        "INSERT INTO big SELECT NULL FROM m; ANALYZE TABLE big")
+    topology.heir.catch_up(topology.source)
+    hang(topology, "INSERT INTO big VALUES (NULL)")
+    old = lose_source(topology)
+    topology.start_closed(old, topology.rewind(old))
+
+    topology.refused("m. is not InnoDB, so writes to it would wait", "rejoin", old)
+    wait_until(old.replicates)
+    writer = Repeating(topology.source, "INSERT INTO big VALUES (NULL)", "DO SLEEP(0.01)")
+    assert "big` is equal" in topology.ops("rejoin", old, "--yes").text
+    writer.stop()
+
+
+@flavours(full=BOTH, soak=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+def test_a_table_is_compared_although_a_prepared_transaction_holds_it(topology):
+    topology.source.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'")
+    hang(topology, "INSERT INTO commits VALUES (2, 0, '')")
+    old = lose_source(topology)
+    topology.start_closed(old, topology.rewind(old))
+    topology.load(topology.source, clients=1)
+
+    old.locally("INSERT INTO hf_load.commits VALUES (2, 0, '')")
+    topology.refused("commits. differs", "rejoin", old)
+    old.locally("DELETE FROM hf_load.commits WHERE id = 2")
+    topology.ops("rejoin", old)
+    topology.check_all_equal()
+
+
+@flavours(full=[MYSQL, MYSQL_5_7], soak=[MYSQL_8_4, MYSQL_8_0])
+def test_xa_statements_are_cut_only_where_the_server_takes_them_back(topology):
+    def prepare(name, row):
+        return f"XA START '{name}'; INSERT INTO hf_load.commits VALUES ({row}, 0, ''); XA END '{name}'; XA PREPARE '{name}'"
+
+    topology.source.sql(prepare("a", 1))
+    topology.source.sql(prepare("b", 2))
+    wait_for(lambda: topology.source.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'root'"), 1)
+    hang(topology, "XA COMMIT 'a'", "XA ROLLBACK 'b'", prepare("c", 3))
+    old = lose_source(topology)
+    if old.flavour == MYSQL_5_7:
+        topology.rewind_refused("may not roll it back: XA COMMIT", old)
+    else:
+        topology.bring_back(old)
+        assert sorted(old.sql("XA RECOVER")) == sorted(topology.source.sql("XA RECOVER"))
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_tail_is_found_below_later_transactions(topology):
+    """The old source has a channel to the new one. It starts without a rewind, commits its tail, and replicates."""
+    old = topology.source
+    old.sql("SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos")
+    old.replicate_from(topology.heir, tls=False)
+    hang(topology, "INSERT INTO commits VALUES (1, 0, '')")
+    lose_source(topology)
+    old.start()
+    old.sql("START REPLICA")
+    topology.source.sql("INSERT INTO hf_load.commits VALUES (100, 0, ''); INSERT INTO hf_load.commits VALUES (101, 0, '')")
+    old.catch_up(topology.source)
+
+    topology.refused("transactions that the cluster does not hold", "rejoin", old, "--no-checksum")
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("older, newer", [(MARIADB, MARIADB_11), (MYSQL_5_7, MYSQL_8_0)])
+def test_servers_of_different_versions_are_equal(world, older, newer):
+    topology = Topology(world, flavours=[older, newer, newer])
+    topology.prepare().source.sql(TABLES)
+    topology.ops("rejoin", rewound(topology))

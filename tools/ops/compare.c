@@ -1,0 +1,261 @@
+/* compare.c: decides what has to be compared between a replica and the source; see compare.h.
+ *
+ * A crash can leave a server with the right GTIDs and other data:
+ * - A table without transactions, such as MyISAM, loses its last writes or is corrupt.
+ * - A transaction that a rewind has cut had been committed after all.
+ * - MariaDB and MySQL 5.7 carry out DDL before they write it to the binlog. Example: db1 is cut
+ *   off, and two commits wait for their ACK. A TRUNCATE empties its table, and then waits for its
+ *   turn at the binlog. db1 dies. No event tells of that TRUNCATE, so all tables are suspect.
+ *
+ * Happy path: list the tables on the replica, check those that are not crash-safe, and compare
+ * first the lists (compare_lists.c) and then the rows (compare_rows.c). Clients go on writing on
+ * the source meanwhile.
+ *
+ * Failure modes: see compare_with_source. */
+#include "tools/ops/compare_impl.h"
+
+#include "protocol/base/mem.h"
+#include "tools/ops/replica.h"
+
+#include <string.h>
+#include <strings.h>
+
+enum { CATCH_UP_S = 3600 };
+
+/* These engines keep no rows of their own, or lose them at each start: a rebuild would not help. */
+#define USER_TABLES \
+    "FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA" IS_USER_SCHEMA \
+    " AND IFNULL(ENGINE, '') NOT IN ('MEMORY', 'BLACKHOLE', 'FEDERATED', 'MRG_MyISAM', 'SPIDER', 'CONNECT', 'S3')"
+#define IS_UNSAFE "IFNULL(ENGINE, '') <> 'InnoDB'"
+
+enum compare_scope compare_scope_after(const struct change *replaced)
+{
+    return replaced && replaced->kind != HANDOVER_SWITCH ? COMPARE_OLD_SOURCE : COMPARE_AFTER_CRASH;
+}
+
+bool compare_has_unsafe_tables(struct run *r, struct server *s)
+{
+    return server_value(r, s, "SELECT 1 " USER_TABLES " AND " IS_UNSAFE " LIMIT 1")[0];
+}
+
+void compare_fail_different(struct comparison *c, const char *fmt, ...)
+{
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    BUF_FORMAT(&text, fmt);
+    if (run_ok(c->r)) {
+        c->differs = true;
+        run_fail(c->r,
+                 "%s.\nKeep clients away from %s, and rebuild it from a copy of another server",
+                 buf_cstr(&text), c->replica->name);
+    }
+}
+
+bool compare_await(struct comparison *c, const struct gtid_set *gtids)
+{
+    struct run *r = c->r;
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    if (run_ok(r)) {
+        struct gtid_set *held = r->held;
+        LOCAL_GTIDS(target) = r->held = gtid_set_copy(gtids);
+        replica_catch_up(r, c->replica, &w, false);
+        r->held = held;
+    }
+    return run_ok(r);
+}
+
+bool compare_await_source(struct comparison *c)
+{
+    return server_look(c->r, &c->source) && compare_await(c, c->source.has);
+}
+
+/* ---- which tables ---- */
+
+/* `partition` "": the whole table. */
+static void compare_add(struct comparison *c, const char *database, const char *table,
+                        const char *partition, bool all_rows)
+{
+    LOCAL_BUF(name, RUN_TEXT_MAX);
+    c->parts = mem_grow(c->parts, c->n_parts + 1, sizeof *c->parts);
+    struct table_part *part = &c->parts[c->n_parts++];
+    sql_name(&name, "", database);
+    sql_name(&name, ".", table);
+    *part = (struct table_part){.database = mem_str(database),
+                                .table = mem_str(table),
+                                .quoted = mem_str(buf_cstr(&name)),
+                                .all_rows = all_rows};
+    if (partition[0]) {
+        sql_name(&name, " PARTITION (", partition);
+        buf_str(&name, ")");
+    }
+    part->from = mem_str(buf_cstr(&name));
+}
+
+/* Is the table among the first n parts? */
+static bool compare_is_listed(const struct comparison *c, size_t n, const char *database,
+                              const char *table)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (!strcmp(c->parts[i].table, table) && !strcmp(c->parts[i].database, database)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Adds the replica's tables that meet an SQL condition, with all their rows. */
+static void compare_add_tables(struct comparison *c, const char *condition)
+{
+    const struct result *rows = &c->r->rows;
+    server_ask(c->r, c->replica, "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES " AND %s",
+               condition);
+    for (size_t i = 0; i < rows->nrows; i++) {
+        compare_add(c, rows_cell(rows, i, "TABLE_SCHEMA"), rows_cell(rows, i, "TABLE_NAME"), "",
+                    true);
+    }
+}
+
+static void compare_add_named(struct comparison *c, const char *tables)
+{
+    LOCAL_STR(list) = mem_str(tables);
+    for (char *rest = list, *line; (line = strsep(&rest, "\n")) && strchr(line, '\t');) {
+        const char *database = strsep(&line, "\t");
+        if (!compare_is_listed(c, c->n_parts, database, line)) {
+            compare_add(c, database, line, "", true);
+        }
+    }
+}
+
+/* Adds each partition of the InnoDB tables that are not listed yet. A TRUNCATE removes the oldest
+ * rows too, so the first rows show it, also after later inserts. */
+static void compare_add_first_rows(struct comparison *c)
+{
+    const struct result *rows = &c->r->rows;
+    size_t whole = c->n_parts;
+    server_ask(
+        c->r, c->replica,
+        "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(SUBPARTITION_NAME, PARTITION_NAME) AS part FROM information_schema.PARTITIONS JOIN (SELECT DISTINCT TABLE_SCHEMA AS s, TABLE_NAME AS t " USER_TABLES
+        ") u ON s = TABLE_SCHEMA AND t = TABLE_NAME WHERE TABLE_SCHEMA" IS_USER_SCHEMA);
+    for (size_t i = 0; i < rows->nrows; i++) {
+        const char *database = rows_cell(rows, i, "TABLE_SCHEMA"),
+                   *table = rows_cell(rows, i, "TABLE_NAME");
+        if (!compare_is_listed(c, whole, database, table)) {
+            compare_add(c, database, table, rows_cell(rows, i, "part"), false);
+        }
+    }
+}
+
+/* ---- the steps ---- */
+
+/* A checksum reads only the rows. So it does not notice an index that misses some of them. */
+static void compare_check_table(struct comparison *c, const struct table_part *part)
+{
+    const struct result *rows = &c->r->rows;
+    if (!server_ask(c->r, c->replica, "CHECK TABLE %s", part->quoted)) {
+        return;
+    }
+    const char *type = rows_cell(rows, rows->nrows - 1, "Msg_type"),
+               *last = rows_cell(rows, rows->nrows - 1, "Msg_text"),
+               *first = rows_cell(rows, 0, "Msg_text");
+    if (!strcasecmp(last, "Corrupt")) {
+        compare_fail_different(c, "%s is corrupt on %s: %s", part->quoted, c->replica->name, first);
+    } else if (!strcasecmp(type, "error") || !strcasecmp(last, "Operation failed")) {
+        run_fail(c->r, "%s: CHECK TABLE %s failed: %s", c->replica->name, part->quoted, first);
+    }
+}
+
+static void compare_open_source(struct comparison *c)
+{
+    struct run *r = c->r;
+    if (c->replica->delay) {
+        run_fail(
+            r,
+            "%s replicates with a delay, so it cannot be compared with the source. Remove the delay, or give --no-checksum",
+            c->replica->name);
+    }
+    run_say(r, "Compare %s with the source:", c->replica->name);
+    if (server_open(r, &c->source, run_status(r, STATUS_source)) &&
+        c->source.server_id == c->replica->server_id) {
+        run_fail(r, "%s is the source", c->replica->name);
+    }
+    c->source.extra_time = COMPARE_SCAN_S;
+}
+
+static void compare_in_scope(struct comparison *c, enum compare_scope scope, const char *tables)
+{
+    struct server *s = c->replica;
+    bool all_rows = scope == COMPARE_ALL || (scope == COMPARE_OLD_SOURCE && !strcmp(tables, "*")),
+         atomic_ddl = s->flavour == FLAVOUR_MYSQL && s->version >= 80000,
+         catalog = scope == COMPARE_ALL || (scope == COMPARE_OLD_SOURCE && !atomic_ddl);
+
+    /* When a MEMORY table is first opened after a start, the server logs that it is empty now. That
+     * would be an errant transaction. */
+    server_ask(c->r, s, "SET SESSION sql_log_bin = OFF");
+    compare_add_tables(c, IS_UNSAFE);
+    for (size_t i = 0; i < c->n_parts; i++) {
+        compare_check_table(c, &c->parts[i]);
+    }
+    /* A replica with a delay or with filters is meant to differ from the source. */
+    if (scope == COMPARE_AFTER_CRASH && (!c->n_parts || s->delay || s->filters)) {
+        return;
+    }
+    if (all_rows) {
+        compare_add_tables(c, "NOT " IS_UNSAFE);
+    }
+    if (scope >= COMPARE_OLD_SOURCE) {
+        compare_add_named(c, tables);
+    }
+    if (catalog && !all_rows) {
+        compare_add_first_rows(c);
+    }
+    compare_open_source(c);
+    if (scope >= COMPARE_OLD_SOURCE) {
+        compare_prepared_xa(c);
+    }
+    if (catalog) {
+        compare_catalog(c);
+    }
+    compare_rows(c);
+}
+
+/* After a failure: a server that differs must not go on as if it were well. Any other goes on. */
+static void compare_leave_replica(struct comparison *c)
+{
+    struct run *r = c->r;
+    struct failure failure = r->failure;
+    run_recover(r, NULL);
+    if (c->differs || c->stopped) {
+        replica_stop(r, c->replica);
+    }
+    if (!c->differs && c->stopped) {
+        replica_start(r, c->replica);
+    }
+    r->failure = failure;
+}
+
+bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
+                         const char *tables, bool *differs)
+{
+    struct comparison c = {.r = r, .replica = s};
+    unsigned extra_time = s->extra_time;
+    json_open(&r->json, "equal_tables", '[');
+    if (run_ok(r) && scope != COMPARE_NOTHING) {
+        s->extra_time = COMPARE_SCAN_S;
+        compare_in_scope(&c, scope, tables ? tables : "");
+        s->extra_time = extra_time;
+    }
+    json_close(&r->json, ']');
+    if (!run_ok(r)) {
+        compare_leave_replica(&c);
+    }
+    for (size_t i = 0; i < c.n_parts; i++) {
+        mem_free(c.parts[i].database);
+        mem_free(c.parts[i].table);
+        mem_free(c.parts[i].quoted);
+        mem_free(c.parts[i].from);
+        mem_free(c.parts[i].source_sum);
+    }
+    mem_free(c.parts);
+    server_close(&c.source);
+    *differs = c.differs;
+    return run_ok(r);
+}

@@ -1,0 +1,51 @@
+/* compare_impl.h: what compare.c, compare_lists.c and compare_rows.c share. */
+#ifndef HOLDFAST_TOOLS_OPS_COMPARE_IMPL_H
+#define HOLDFAST_TOOLS_OPS_COMPARE_IMPL_H
+
+#include "tools/ops/compare.h"
+
+/* Follows the name of a column, and leaves out the server's own schemas. */
+#define IS_USER_SCHEMA " NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+
+enum { COMPARE_SCAN_S = 86400 }; /* timeout for reading a whole table, or the catalog */
+
+/* A table, or one partition of it. */
+struct table_part {
+    char *database, *table;
+    char *quoted;  /* `database`.`table` */
+    char *from;    /* the same, perhaps with PARTITION (`name`) */
+    bool all_rows; /* false: the first rows are enough */
+    /* as the source says */
+    bool has_snapshots; /* it is InnoDB, so a reader does not hold up writers */
+    bool is_small;      /* reading all of it takes only a moment */
+    char *source_sum;   /* of the read without locks; NULL: there was none */
+};
+
+struct comparison {
+    struct run *r;
+    struct server *replica, source;
+    struct table_part *parts;
+    size_t n_parts;
+    bool differs;
+    bool stopped; /* the comparison has stopped the replication, or has given it an end */
+};
+
+/* ---- compare.c ---- */
+
+/* Fails the run, with the verdict that the replica needs a rebuild. */
+void compare_fail_different(struct comparison *c, const char *fmt, ...) PRINTF_LIKE(2);
+/* Waits until the replica has applied these GTIDs. */
+bool compare_await(struct comparison *c, const struct gtid_set *gtids);
+/* Waits until the replica has applied all that the source has now. */
+bool compare_await_source(struct comparison *c);
+
+/* ---- compare_lists.c ---- */
+
+void compare_prepared_xa(struct comparison *c);
+void compare_catalog(struct comparison *c);
+
+/* ---- compare_rows.c ---- */
+
+void compare_rows(struct comparison *c); /* of c->parts */
+
+#endif

@@ -1,0 +1,219 @@
+/* compare_lists.c: compares the catalog, and the prepared XA transactions, of a replica and the
+ * source. Each is a list of lines, such as "the column shop.orders.total".
+ *
+ * Happy path: read the list on the source, let the replica catch up, and read it there. The lists
+ * are equal. Nothing is locked.
+ *
+ * Failure mode: a client changes the list between the two reads. So a line counts as a difference
+ * only if the same server has it, and the other one lacks it, in each of ROUNDS rounds. */
+#include "tools/ops/compare_impl.h"
+
+#include "protocol/base/mem.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { ROUNDS = 12, ROUND_PAUSE_US = 100000 };
+
+#define IS_REMOTE_GRANTEE "GRANTEE NOT LIKE '%@''localhost''' AND GRANTEE NOT LIKE '''PUBLIC''%'"
+
+/* `name` and `facts` are lists of SQL expressions. Servers of different versions describe the same
+ * thing in different words, so `version_facts` count only between servers of one version. */
+static const struct catalog_list {
+    const char *what, *name, *facts, *version_facts, *from;
+} CATALOG[] = {
+    {"the schema", "SCHEMA_NAME", "''", "DEFAULT_COLLATION_NAME",
+     "information_schema.SCHEMATA WHERE SCHEMA_NAME NOT LIKE '#mysql50#%' AND SCHEMA_NAME" IS_USER_SCHEMA},
+    {"the table", "TABLE_SCHEMA, TABLE_NAME", "TABLE_TYPE, ENGINE", "TABLE_COLLATION",
+     "information_schema.TABLES WHERE TABLE_TYPE <> 'TEMPORARY' AND TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the column", "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME",
+     "ORDINAL_POSITION, DATA_TYPE, IS_NULLABLE, CHARACTER_MAXIMUM_LENGTH, NUMERIC_SCALE, COLUMN_TYPE LIKE '%unsigned%'",
+     "COLUMN_TYPE, COLUMN_DEFAULT, COLLATION_NAME, EXTRA, GENERATION_EXPRESSION",
+     "information_schema.COLUMNS WHERE (TABLE_SCHEMA, TABLE_NAME) NOT IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE = 'VIEW' AND TABLE_SCHEMA" IS_USER_SCHEMA
+     ") AND TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the index", "TABLE_SCHEMA, TABLE_NAME, INDEX_NAME", "SEQ_IN_INDEX, COLUMN_NAME, NON_UNIQUE",
+     "SUB_PART", "information_schema.STATISTICS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the foreign key of", "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME",
+     "REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, REFERENCED_COLUMN_NAME", "''",
+     "information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_TABLE_NAME IS NOT NULL AND TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the partition", "TABLE_SCHEMA, TABLE_NAME, PARTITION_NAME, SUBPARTITION_NAME",
+     "PARTITION_METHOD", "PARTITION_EXPRESSION, PARTITION_DESCRIPTION",
+     "information_schema.PARTITIONS WHERE PARTITION_NAME IS NOT NULL AND TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the view", "TABLE_SCHEMA, TABLE_NAME", "SECURITY_TYPE", "VIEW_DEFINITION",
+     "information_schema.VIEWS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the routine", "ROUTINE_SCHEMA, ROUTINE_NAME", "ROUTINE_TYPE", "ROUTINE_DEFINITION",
+     "information_schema.ROUTINES WHERE ROUTINE_SCHEMA" IS_USER_SCHEMA},
+    {"the trigger", "TRIGGER_SCHEMA, TRIGGER_NAME",
+     "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING", "ACTION_STATEMENT",
+     "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA" IS_USER_SCHEMA},
+    /* An event that runs only once is dropped by the server that has run it. */
+    {"the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
+     "information_schema.EVENTS WHERE EVENT_TYPE = 'RECURRING'"},
+    /* Each server has its own accounts at localhost, and MariaDB's installer may grant to
+       PUBLIC. */
+    {"the account", "User, Host", "''", "plugin, authentication_string",
+     "mysql.user WHERE Host <> 'localhost' AND User <> 'PUBLIC'"},
+    /* A new version has more global privileges, and gives them to its administrators. */
+    {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE",
+     "information_schema.USER_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA", "''", "PRIVILEGE_TYPE",
+     "information_schema.SCHEMA_PRIVILEGES WHERE GRANTEE NOT LIKE '''''@%' AND " IS_REMOTE_GRANTEE},
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME", "''", "PRIVILEGE_TYPE",
+     "information_schema.TABLE_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+};
+
+/* ---- sorted lines ---- */
+
+struct lines {
+    char **all;
+    size_t n;
+};
+
+static void lines_free(struct lines *l)
+{
+    for (size_t i = 0; i < l->n; i++) {
+        mem_free(l->all[i]);
+    }
+    mem_free(l->all);
+}
+
+#define LOCAL_LINES(name) __attribute__((cleanup(lines_free))) struct lines name
+
+static int lines_order(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* Adds a line for a row of the answer: `what`, and then each column with a TAB after it, beginning
+ * with the name. The first character is `order`, which only sorts the lines. */
+static void lines_add_row(struct lines *l, char order, const char *what, const struct result *rows,
+                          size_t row, size_t name_column)
+{
+    LOCAL_BUF(line, RUN_TEXT_MAX);
+    buf_printf(&line, "%c%s ", order, what);
+    for (size_t i = 0; i < rows->ncols; i++) {
+        size_t size = 0;
+        const char *value = result_value(rows, row, (name_column + i) % rows->ncols, &size);
+        out_plain(&line, value ? value : "", value ? size : 0);
+        buf_str(&line, "\t");
+    }
+    l->all[l->n++] = mem_str(buf_cstr(&line));
+}
+
+static void lines_add(struct lines *l, char order, const char *what, const struct result *rows,
+                      size_t name_column)
+{
+    l->all = mem_grow(l->all, l->n + rows->nrows + 1, sizeof *l->all);
+    for (size_t i = 0; i < rows->nrows; i++) {
+        lines_add_row(l, order, what, rows, i, name_column);
+    }
+    qsort(l->all, l->n, sizeof *l->all, lines_order);
+}
+
+static bool lines_have(const struct lines *l, const char *line)
+{
+    return bsearch(&line, l->all, l->n, sizeof *l->all, lines_order) != NULL;
+}
+
+/* Keeps the lines that `with` has and `without` lacks. */
+static void lines_keep(struct lines *l, const struct lines *with, const struct lines *without)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < l->n; i++) {
+        if (lines_have(with, l->all[i]) && !lines_have(without, l->all[i])) {
+            l->all[kept++] = l->all[i];
+        } else {
+            mem_free(l->all[i]);
+        }
+    }
+    l->n = kept;
+}
+
+static struct lines lines_only_in(const struct lines *with, const struct lines *without)
+{
+    struct lines l = {.all = mem_array(with->n + 1, sizeof *l.all)};
+    for (size_t i = 0; i < with->n; i++) {
+        if (!lines_have(without, with->all[i])) {
+            l.all[l.n++] = mem_str(with->all[i]);
+        }
+    }
+    return l;
+}
+
+/* ---- the comparison ---- */
+
+static struct lines compare_read_xa(struct comparison *c, struct server *s)
+{
+    enum { DATA_COLUMN = 3 };
+    struct lines l = {0};
+    server_ask(c->r, s, "XA RECOVER");
+    lines_add(&l, 'a', "the prepared XA transaction", &c->r->rows, DATA_COLUMN);
+    return l;
+}
+
+static struct lines compare_read_catalog(struct comparison *c, struct server *s)
+{
+    bool same_version = c->replica->version / 100 == c->source.version / 100;
+    struct lines l = {0};
+    for (size_t i = 0; i < sizeof CATALOG / sizeof *CATALOG; i++) {
+        const struct catalog_list *list = &CATALOG[i];
+        server_ask(
+            c->r, s,
+            "SELECT CONCAT_WS('.', %s), CRC32(CONCAT_WS(',', CAST('' AS BINARY), %s, %s)) FROM %s",
+            list->name, list->facts, same_version ? list->version_facts : "''", list->from);
+        lines_add(&l, (char)('a' + i), list->what, &c->r->rows, 0);
+    }
+    return l;
+}
+
+static void compare_lines(struct comparison *c,
+                          struct lines (*read_lines)(struct comparison *c, struct server *s))
+{
+    LOCAL_LINES(missing) = {0};
+    LOCAL_LINES(extra) = {0};
+    for (unsigned round = 0; round < ROUNDS && run_ok(c->r); round++) {
+        LOCAL_LINES(wanted) = read_lines(c, &c->source);
+        compare_await_source(c);
+        LOCAL_LINES(found) = read_lines(c, c->replica);
+        if (round == 0) {
+            missing = lines_only_in(&wanted, &found);
+            extra = lines_only_in(&found, &wanted);
+        } else {
+            lines_keep(&missing, &wanted, &found);
+            lines_keep(&extra, &found, &wanted);
+        }
+        if (!missing.n && !extra.n) {
+            return;
+        }
+        usleep(round ? ROUND_PAUSE_US : 0);
+    }
+    if (run_ok(c->r)) {
+        const char *line = (missing.n ? missing.all[0] : extra.all[0]) + 1;
+        compare_fail_different(c, "%.*s differs: %s %s", (int)strcspn(line, "\t"), line,
+                               c->replica->name,
+                               !missing.n ? "has it, and the source does not"
+                               : extra.n  ? "does not have it as the source has"
+                                          : "lacks it");
+    }
+}
+
+void compare_prepared_xa(struct comparison *c)
+{
+    enum { NEEDS_PRIVILEGE = 1401 };
+    /* MySQL 8.0 shows them only with XA_RECOVER_ADMIN. From 8.0.30 on, it keeps them in step with
+     * the binlog through a crash, so that a missing privilege is no reason to refuse the server. */
+    compare_lines(c, compare_read_xa);
+    if (!run_ok(c->r) && c->r->failure.number == NEEDS_PRIVILEGE) {
+        if (c->replica->version >= 80030) {
+            run_recover(c->r, NULL);
+        }
+        run_explain(c->r, "The account of --target-user needs XA_RECOVER_ADMIN.");
+    }
+}
+
+void compare_catalog(struct comparison *c)
+{
+    compare_lines(c, compare_read_catalog);
+    run_say(c->r, "  the definitions of tables, routines and accounts are equal");
+}
