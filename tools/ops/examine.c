@@ -336,7 +336,6 @@ void examine_server(struct run *r, char *address)
     server_prepare_login(r, (struct server_list){&address, 1});
     server_connect(r, &s, address);
     server_look(r, &s);
-    run_read_changes(r);
     run_look_at_status(r);
     server_check_flavour(r, &s);
     server_find_plugin(r, &s);
@@ -348,7 +347,7 @@ void examine_server(struct run *r, char *address)
     difference_say(r, &d);
     difference_put_json(r, &d);
     json_open(&r->json, "events", '[');
-    if (d.n_errant) {
+    if (d.n_errant && run_read_changes(r)) {
         examine_list_errant(&(struct listing){.r = r, .d = &d, .left = EVENTS_LISTED});
     }
     json_close(&r->json, ']');
