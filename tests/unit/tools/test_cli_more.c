@@ -336,7 +336,7 @@ static void compensate(const char *has_answer, const char *replica, const char *
 
 /* Is sent before the statements that make the server a replica are shown: if semi-sync is on there,
  * it must be switched off. */
-#define PLUGIN "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%\\_enabled'\n"
+#define PLUGIN "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%'\n"
 
 static void what_a_server_lacks_is_brought(void)
 {
