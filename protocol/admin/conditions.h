@@ -1,0 +1,116 @@
+/* conditions.h: the conditions that a database server has to meet, as one table. The verdict, the
+ * automatic failover and all procedures decide by it, so they cannot disagree.
+ *
+ * The column `asked` says how a condition is checked:
+ * - SETTING: with the statement in protocol/admin/checks.c. That needs only the cluster's own
+ *   account, so the leader checks the source all the time.
+ * - ADMIN: by the function ask_NAME in tools/ops/inspect.c, with an administrator's account. The
+ *   cluster stores what was found (raft/state/servers.h), so it is known when the server is dead.
+ *
+ * CONTRIBUTING.md says how to add a condition. */
+#ifndef HOLDFAST_PROTOCOL_ADMIN_CONDITIONS_H
+#define HOLDFAST_PROTOCOL_ADMIN_CONDITIONS_H
+
+#include <stdbool.h>
+
+/* What is in danger if a condition is not met; a row may have several. */
+enum danger {
+    DANGER_COMMITS = 1,     /* a commit that has returned may be lost */
+    DANGER_TWO_SOURCES = 2, /* an old source may commit beside the new one */
+    DANGER_FAILOVER = 4,    /* the server may be unable to become the source, or to hand over */
+    DANGER_REWIND = 8       /* after a crash the source may need a rebuild */
+};
+
+enum condition_effect {
+    CONDITION_WARNS,
+    /* A failover is still tried, but with such a candidate last, and status does not say "ready".
+     * A switchover is refused. */
+    CONDITION_DELAYS,
+    /* Commits: the verdict is "protected: no". Two sources: no automatic failover. Failover: the
+     * server is not a candidate. Rewind: it is refused. */
+    CONDITION_BLOCKS
+};
+
+/* The servers that have to meet a condition. */
+enum {
+    OF_SOURCE = 1,
+    OF_CANDIDATE = 2,
+    OF_OTHER = 4, /* a known server that is neither the source nor a candidate */
+    OF_BOTH = OF_SOURCE | OF_CANDIDATE,
+    OF_REPLICAS = OF_CANDIDATE | OF_OTHER
+};
+
+/* clang-format off */
+
+#define DANGER_ALL_THREE (DANGER_COMMITS | DANGER_TWO_SOURCES | DANGER_REWIND)
+
+/* C(name, asked, servers, dangers, effect, why it matters, remedy). The remedy of a SETTING is a
+ * statement, which checks.c makes in the server's dialect. */
+#define CONDITIONS(C) \
+    C(read_only, SETTING, OF_SOURCE, 0, WARNS, "a read-only source commits nothing, so its semi-sync may be off", "") \
+    C(semi_sync, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "without it commits do not wait for an ACK", "") \
+    C(wait_point, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise other clients see a transaction before it is safe", "") \
+    C(timeout, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_TWO_SOURCES, WARNS, "after this time a commit returns without an ACK", "") \
+    C(wait_without_replica, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise commits do not wait while the cluster is not connected", "") \
+    C(acks_wanted, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the number of ACKs that a commit waits for", "") \
+    C(other_clients, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "another semi-sync replica may send the ACK for a transaction that the cluster lacks", "") \
+    C(sync_binlog, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may lack transactions that the cluster holds, and then it cannot be followed", "") \
+    C(innodb_flush_log_at_trx_commit, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may lack rows that it had committed, although its GTIDs are complete", "") \
+    C(binlog_error_action, SETTING, OF_BOTH, DANGER_ALL_THREE, BLOCKS, "otherwise the source continues without a binlog if it cannot write it", "") \
+    C(gtid_mode, SETTING, OF_SOURCE, DANGER_FAILOVER, WARNS, "without GTIDs nobody can tell after a failover which server lacks which transactions", "") \
+    C(binlog_format, SETTING, OF_BOTH, DANGER_REWIND, WARNS, "a statement may have another effect on a replica, and cannot be rewound (open connections keep the old format)", "") \
+    C(persisted_globals_load, SETTING, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "otherwise the server starts writable and without semi-sync, unless it has the gate", "") \
+    C(retention, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "binlog files that the source purges before the cluster has copied them are lost to the cluster", "") \
+    C(grants, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the cluster's account needs them to read the binlog, to check the source, and to switch semi-sync on after a restart of MariaDB", "") \
+    C(filters, SETTING, OF_BOTH, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "filtered changes are not in the binlog, and so not in the cluster", "") \
+    C(reachable, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the server must answer at its address", "Start the server. If it is gone for good, remove it with holdfast source prepare --remove HOST") \
+    C(rejoined, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "an old source may differ from the new one", "Run holdfast source rejoin HOST; a server with the gate needs no person for that") \
+    C(waiting_commits, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "their clients would hear OK for transactions that no other server has", "End the server with SIGKILL, and run holdfast source rewind on its machine") \
+    C(replication, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "a candidate must apply everything, at once, over one channel", "Correct its replication, or remove it with holdfast source prepare --remove HOST") \
+    C(replicates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Start its replication, or run holdfast source rejoin HOST") \
+    C(lag, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "See in SHOW PROCESSLIST there what holds up its replication") \
+    C(errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its tables may differ from the source's", "List the transactions with holdfast source check HOST") \
+    C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, nobody can tell that they change no data", "Run holdfast source fill HOST; with failover=auto the cluster does that") \
+    C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash a MySQL replica may lack rows although its GTIDs are complete", "Set innodb_flush_log_at_trx_commit = 1 there, also in its configuration") \
+    C(restart, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast source rejoin HOST") \
+    C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it must be able to serve what it has replicated", "Put log_bin and log_slave_updates into its configuration, and restart it") \
+    C(plugin, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its commits could not wait for ACKs", "Run holdfast source prepare HOST") \
+    C(one_ack, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster sends one ACK, so commits would wait forever", "Set the number of ACKs to 1 there") \
+    C(semi_sync_clients, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "they would send ACKs in place of the cluster", "Switch semi-sync off on its replicas, or move them below a node with holdfast source rejoin") \
+    C(semi_sync_replica, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, BLOCKS, "it could acknowledge the commits of a source that was replaced", "Move it below a node: holdfast source rejoin HOST") \
+    C(starts_read_only, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "as an old source it would take writes after a restart", "Install the gate with holdfast server install, or run holdfast source prepare --start-read-only HOST") \
+    C(administrators, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "read_only does not stop them, so they can write on an old source", "Revoke READ_ONLY ADMIN (older servers: SUPER) from applications. List people's accounts with holdfast setting set administrators=NAME,...") \
+    C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Keep clients away from it, and see holdfast source check HOST") \
+    C(privileges, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "a statement that is denied during a source change could leave clients without a source", "Grant what is missing") \
+    C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Let it replicate the cluster's account, or create that account there") \
+    C(backup_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its replication cannot be stopped meanwhile", "Wait until the backup has ended") \
+    C(prepared_xa, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, DELAYS, "XA COMMIT succeeds on an old source although it is read-only", "Let the transaction manager commit them or roll them back; XA RECOVER lists them") \
+    C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover takes it last", "Upgrade the other servers, or remove it with holdfast source prepare --remove HOST") \
+    C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \
+    C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, and nobody has decided that", "Run ALTER EVENT ... ENABLE or DISABLE on the source")
+
+/* clang-format on */
+
+enum condition_id {
+#define CONDITION_ENUM(name, ...) CONDITION_##name,
+    CONDITIONS(CONDITION_ENUM)
+#undef CONDITION_ENUM
+        CONDITION_COUNT
+};
+
+struct condition {
+    const char *name;
+    enum { ASKED_SETTING, ASKED_ADMIN } asked;
+    unsigned servers; /* OF_SOURCE, ... */
+    unsigned dangers; /* enum danger */
+    enum condition_effect effect;
+    const char *why, *remedy;
+};
+
+extern const struct condition CONDITION_ROWS[CONDITION_COUNT];
+
+const struct condition *condition_find(const char *name); /* NULL: the name is unknown */
+/* Does the condition endanger one of `dangers`, with this effect or a stronger one? */
+bool condition_has(const struct condition *c, unsigned dangers, enum condition_effect least);
+
+#endif
