@@ -1,9 +1,12 @@
-/* jobs.c: starts the programs with which the leader changes the source.
+/* jobs.c: starts the programs with which the leader checks and changes the database servers.
  *
- * Happy path: node/monitor/failover.c names a job. The node runs `holdfast source ...` for it, with
- * the account in [failover], just as a person would. When a new source takes writes, the node runs
- * the operator's hook ([failover] command), and records in the cluster that it has succeeded. The
+ * Happy path: node/monitor/job_queue.c names a job. The node runs `holdfast ...` for it, with the
+ * account in [failover], just as a person would. When a new source takes writes, the node runs the
+ * operator's hook ([failover] command), and records in the cluster that it has succeeded. The
  * output of both programs goes to the node's log.
+ *
+ * A node without a [failover] account has one job only, with the account by which it follows the
+ * source: it switches semi-sync on after a restart of MariaDB.
  *
  * Failure modes: a job that fails is tried again. So is the hook, which is killed
  * after HOOK_TIMEOUT_S. If the leader dies before the success is recorded, the next leader runs the
@@ -25,6 +28,7 @@
 
 enum {
     LOOK_MS = 100,           /* time between two checks for a new job or an ended child */
+    HURRIED_LOOK_MS = 10,    /* the same, while clients may be waiting for a new source */
     HOOK_TIMEOUT_S = 30,     /* timeout of the hook */
     HOOK_RETRY_S = 10,       /* pause after the hook has failed */
     PIPE_BYTES_MAX = 1 << 20 /* the most that a pipe holds, with Linux's default limits */
@@ -49,7 +53,7 @@ struct child {
     /* For people: what it wrote to RESULT_FD, or how it has ended. Whether it has succeeded depends
      * on its exit status alone. */
     char result[1024];
-    bool inspects; /* runs JOB_INSPECT: its output is not logged, because that job repeats often */
+    bool quiet; /* its output is not logged, because the job repeats all the time */
 };
 
 static struct {
@@ -57,9 +61,10 @@ static struct {
     const struct config *config;
     struct daemon *daemon;
     struct env_timer timer;
-    struct child runner, hook;
-    uint64_t hook_change; /* number of the source change for which the hook was last started */
-    uint64_t hook_at;     /* earliest time to start the hook again for that change, ns */
+    struct child runners[JOB_LANES], hook;
+    char last_error[1024]; /* a job that fails again in the same way is not logged again */
+    uint64_t hook_change;  /* number of the source change for which the hook was last started */
+    uint64_t hook_at;      /* earliest time to start the hook again for that change, ns */
 } jobs;
 
 /* False: the program could not be started; child->result says why. */
@@ -109,8 +114,10 @@ static void child_take_line(struct child *child, int which)
     stream->line[stream->n] = 0;
     if (stream->n && which == RESULT) {
         memcpy(child->result, stream->line, stream->n + 1);
-    } else if (stream->n && !child->inspects) {
+    } else if (stream->n && !child->quiet && strcmp(stream->line, jobs.last_error) != 0) {
         env_log(jobs.loop, which == ERRORS ? ENV_WARN : ENV_INFO, "failover: %s", stream->line);
+        snprintf(jobs.last_error, sizeof jobs.last_error, "%s",
+                 which == ERRORS && child != &jobs.hook ? stream->line : "");
     }
     stream->n = 0;
 }
@@ -159,53 +166,86 @@ static bool child_has_ended(struct child *child, bool *ok)
     return true;
 }
 
-static bool start_runner(enum failover_job job)
+struct command_line {
+    const char *words[32];
+    size_t n;
+};
+
+/* Leaves out an option whose value is empty. */
+static void add_option(struct command_line *line, const char *option, const char *value)
 {
-    static const char *const words[][3] = {[JOB_PROMOTE] = {"promote", "--best"},
-                                           [JOB_RESUME] = {"resume"},
-                                           [JOB_INSPECT] = {"prepare"},
-                                           [JOB_DRILL] = {"switch", "--best"},
-                                           [JOB_DRY_DRILL] = {"switch", "--best", "--dry-run"}};
-    /* without HOME and HOLDFAST_..., so that no options of a person apply */
-    static char *no_environment[] = {NULL};
+    if (value[0]) {
+        line->words[line->n++] = option;
+        line->words[line->n++] = value;
+    }
+}
+
+/* Adds the login with which the cluster follows the source. Its password goes into `variable`, for
+ * the child's environment, which other users cannot read. */
+static void add_cluster_account(struct command_line *line, struct buf *variable)
+{
+    struct cluster *cluster = daemon_cluster(jobs.daemon);
+    const struct source_settings *source = &cluster_state(cluster)->source;
+    char password[SOURCE_PASSWORD_SIZE] = "";
+    (void)source_password(source, cluster_seal_key(cluster), password, NULL);
+    buf_printf(variable, "HOLDFAST_TARGET_PASSWORD=%s", password);
+    explicit_bzero(password, sizeof password);
+    add_option(line, "--target-user", source->user);
+    add_option(line, "--target-ssl-mode", source->ssl_mode);
+    add_option(line, "--target-ssl-ca", source->ssl_ca);
+    add_option(line, "--target-ssl-cert", source->ssl_cert);
+    add_option(line, "--target-ssl-key", source->ssl_key);
+    if (source->public_key) {
+        line->words[line->n++] = "--get-server-public-key";
+    }
+}
+
+static bool start_runner(struct child *runner, enum failover_job job, const char *address)
+{
+    const char *const words[][4] = {[JOB_PROMOTE] = {"source", "promote", "--best"},
+                                    [JOB_RESUME] = {"source", "resume"},
+                                    [JOB_REOPEN] = {"source", "reopen"},
+                                    [JOB_SWITCH] = {"source", "switch", "--best"},
+                                    [JOB_DRY_SWITCH] = {"source", "switch", "--best", "--dry-run"},
+                                    [JOB_CHECK] = {"server", "check"},
+                                    [JOB_REJOIN] = {"source", "rejoin", address}};
     const struct config *config = jobs.config;
     char program[1024] = "holdfast";
+    LOCAL_SECRET(password, 2 * SOURCE_PASSWORD_SIZE);
     if (!watcher_find_program("holdfast", program, sizeof program) || access(program, X_OK)) {
         (void)watcher_find_program("../bin/holdfast", program, sizeof program);
     }
-    /* clang-format off */
-    const char *argv[18] = {program, "--socket", config->socket, "--unattended",
-                            "--result-fd", RESULT_FD,
-                            "--target-user", config->failover_user,
-                            "--target-password-file", config->failover_password_file};
-    /* clang-format on */
-    size_t n = 10;
-    if (config->failover_ssl_ca[0]) {
-        argv[n++] = "--target-ssl-ca";
-        argv[n++] = config->failover_ssl_ca;
+    struct command_line line = {{program, "--unattended", "--socket", config->socket}, 4};
+    add_option(&line, "--result-fd", RESULT_FD);
+    if (config->failover_user[0]) {
+        add_option(&line, "--target-user", config->failover_user);
+        add_option(&line, "--target-password-file", config->failover_password_file);
+        add_option(&line, "--target-ssl-ca", config->failover_ssl_ca);
+    } else {
+        add_cluster_account(&line, &password);
     }
-    argv[n++] = "source";
-    memcpy(argv + n, words[job], sizeof words[job]);
-    bool started = child_start(&jobs.runner, argv, no_environment);
-    jobs.runner.inspects = job == JOB_INSPECT;
+    memcpy(line.words + line.n, words[job], sizeof words[job]);
+    /* without HOME and the other HOLDFAST_..., so that no options of a person apply */
+    char *environment[] = {password.len ? (char *)(uintptr_t)buf_cstr(&password) : NULL, NULL};
+    bool started = child_start(runner, line.words, environment);
+    runner->quiet = job == JOB_CHECK;
     return started;
 }
 
-static void tend_runner(void)
+static void tend_runner(struct failover *failover, enum job_lane lane)
 {
-    struct failover *failover = daemon_failover(jobs.daemon);
+    struct child *runner = &jobs.runners[lane];
+    char address[MEMBER_ADDRESS_SIZE];
     bool ok;
-    if (jobs.runner.pid && child_has_ended(&jobs.runner, &ok)) {
-        failover_job_ended(failover, ok, jobs.runner.result);
+    if (runner->pid && child_has_ended(runner, &ok)) {
+        failover_job_ended(failover, lane, ok, runner->result);
     }
-    if (jobs.runner.pid && jobs.runner.inspects && failover_is_silent(failover)) {
-        /* The periodic check of the candidates (JOB_INSPECT) may hang on the dead source, and no
-         * promotion can start while it runs. */
-        (void)kill(-jobs.runner.pid, SIGKILL);
+    if (runner->pid && failover_job_is_obsolete(failover, lane)) {
+        (void)kill(-runner->pid, SIGKILL);
     }
-    enum failover_job job = failover_take_job(failover);
-    if (job && !start_runner(job)) {
-        failover_job_ended(failover, false, jobs.runner.result);
+    enum failover_job job = failover_take_job(failover, lane, address);
+    if (job && !start_runner(runner, job, address)) {
+        failover_job_ended(failover, lane, false, runner->result);
     }
 }
 
@@ -249,24 +289,24 @@ static void tend_hook(void)
 
 static void jobs_timer_fired(struct env_timer *timer)
 {
-    env_timer_start(timer, LOOK_MS * ENV_MS);
-    if (jobs.config->failover_user[0]) {
-        tend_runner();
+    struct failover *failover = daemon_failover(jobs.daemon);
+    for (int lane = 0; lane < JOB_LANES; lane++) {
+        tend_runner(failover, (enum job_lane)lane);
     }
     if (jobs.config->failover_command[0]) {
         tend_hook();
     }
+    bool hurry = jobs.runners[LANE_SOURCE].pid || failover_is_imminent(failover);
+    env_timer_start(timer, (hurry ? HURRIED_LOOK_MS : LOOK_MS) * ENV_MS);
 }
 
 void jobs_begin(struct env *loop, const struct config *config, struct daemon *daemon)
 {
-    if (config->failover_user[0] || config->failover_command[0]) {
-        jobs.loop = loop;
-        jobs.config = config;
-        jobs.daemon = daemon;
-        env_timer_open(loop, &jobs.timer, jobs_timer_fired);
-        env_timer_start(&jobs.timer, 0);
-    }
+    jobs.loop = loop;
+    jobs.config = config;
+    jobs.daemon = daemon;
+    env_timer_open(loop, &jobs.timer, jobs_timer_fired);
+    env_timer_start(&jobs.timer, 0);
 }
 
 void jobs_stop(void)
@@ -275,9 +315,11 @@ void jobs_stop(void)
         env_timer_close(&jobs.timer);
         jobs.loop = NULL;
     }
-    /* Kill both children: the next leader does their work again. */
-    if (jobs.runner.pid) {
-        (void)kill(-jobs.runner.pid, SIGKILL);
+    /* Kill all children: the next leader does their work again. */
+    for (size_t i = 0; i < JOB_LANES; i++) {
+        if (jobs.runners[i].pid) {
+            (void)kill(-jobs.runners[i].pid, SIGKILL);
+        }
     }
     if (jobs.hook.pid) {
         (void)kill(-jobs.hook.pid, SIGKILL);

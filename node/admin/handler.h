@@ -18,7 +18,8 @@
 #define SQL_READER (ROLE_REPLICA | ROLE_ADMIN)
 #define SQL_MONITOR (ROLE_MONITOR | ROLE_ADMIN)
 #define SQL_ADMIN ((uint32_t)ROLE_ADMIN)
-#define SQL_ALL_ROLES (ROLE_REPLICA | ROLE_MONITOR | ROLE_ADMIN)
+#define SQL_ALL_ROLES \
+    (ROLE_REPLICA | ROLE_MONITOR | ROLE_ADMIN) /* an admin may do what a gate may */
 
 enum sql_where {
     ON_WORKER,
@@ -122,6 +123,11 @@ static inline bool sql_row_has(const struct sql_call *call, const char *word)
 const char *sql_needed(uint32_t roles);
 /* Returns false, with error 1227, if the session has none of these roles. */
 bool sql_require_role(struct sql_call *call, uint32_t roles);
+/* True: a majority has confirmed that this node is up to date. False: the handler must return; the
+ * statement has failed, or will run again when the confirmation has come. */
+bool sql_majority_confirms(struct sql_call *call);
+/* Reads a string with the HOST or HOST:PORT of a database server. */
+bool sql_read_server_address(struct sql_call *call, struct env_addr *addr);
 /* Changes the replicated state, and replies when the change is committed: see control_change. */
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n);
 /* Reads the next token, a string, into `to`. If it is too long, the error names `option`. */
@@ -159,7 +165,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(check_source) X(release_source) X(check_logs) X(show_all_logs) X(show_events) \
     X(show_problems) X(show_alarms) X(acknowledge_alarm) X(transfer_leader) X(flush_status) \
     X(change_member) X(show_handovers) X(show_source) X(alter_handover) X(check_login) X(start_drill) \
-    X(show_writable) X(alter_writable)
+    X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events)
 /* clang-format on */
 
 #define SQL_HANDLER(name) void sql_##name(struct sql_call *call);

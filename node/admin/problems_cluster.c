@@ -7,6 +7,7 @@
 #include "node/monitor/monitor.h"
 #include "node/monitor/quorum.h"
 #include "node/monitor/verdict.h"
+#include "raft/state/servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -137,10 +138,29 @@ static void find_failover_problems(const struct control *control, struct problem
             problem_advise(p, r.action, "%s", r.command);
         }
     }
-    if (r.finding[0]) {
-        problem_advise(problem_add(list, PROBLEM_candidate_problem, "cluster", "%s", r.finding),
-                       "Correct the server that the text names. Then check the candidates again",
-                       "holdfast source drill --dry-run");
+}
+
+static void find_server_problems(const struct state *state, struct problem_list *list)
+{
+    struct unmet_condition unmet;
+    const struct record_server *s;
+    for (size_t at = 0; (s = servers_next(state, &at));) {
+        if (s->refusal[0] && s->address[0]) {
+            problem_advise(
+                problem_add(list, PROBLEM_server_refused, s->address,
+                            "%s stays closed to clients: %s", s->address, s->refusal),
+                "Remove the cause, or rebuild the server from a copy of another one. Then "
+                "start it again; if it has no gate, run",
+                "holdfast source rejoin %s --target-user USER", s->address);
+        }
+    }
+    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
+        char subject[MEMBER_ADDRESS_SIZE + 64];
+        snprintf(subject, sizeof subject, "%s %s", unmet.server.address, unmet.row->name);
+        problem_advise(problem_add(list, PROBLEM_server_condition, subject, "%s: %s",
+                                   unmet.server.address, unmet.text),
+                       "See why it matters and what to do, and check the servers again",
+                       "holdfast server check --target-user USER");
     }
 }
 
@@ -223,4 +243,5 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_risky_settings(control, link.address, list);
     find_failover_problems(control, list);
     find_change_problems(control, list);
+    find_server_problems(state, list);
 }

@@ -17,7 +17,7 @@ static struct table *checks_table(const struct checks *checks)
     for (size_t i = 0; i < checks->n; i++) {
         const struct check_result *c = &checks->results[i];
         TABLE_ROW(table, c->name, check_state_text(c->state), c->value, c->wanted, c->statement,
-                  c->where, c->why);
+                  c->where, CONDITION_ROWS[c->id].why);
     }
     return table;
 }

@@ -7,6 +7,7 @@
 
 const char *sql_needed(uint32_t roles)
 {
+    roles &= ~(uint32_t)ROLE_GATE; /* only the gate should ever have it */
     return roles == SQL_ANYBODY   ? ""
            : roles == SQL_ADMIN   ? "CLUSTER_ADMIN"
            : roles == SQL_READER  ? "REPLICATION SLAVE, CLUSTER_ADMIN"
@@ -43,6 +44,25 @@ const char *sql_ask(struct sql_call *call, const char *name)
         call->asks = call->failed = true;
     }
     return value;
+}
+
+bool sql_majority_confirms(struct sql_call *call)
+{
+    sql_wants_current(call);
+    if (call->request->current < 0) {
+        sql_fail_as(call, ADMIN_NO_MAJORITY,
+                    "no majority of the cluster answers, so the source may have changed");
+    }
+    return call->request->current > 0;
+}
+
+bool sql_read_server_address(struct sql_call *call, struct env_addr *addr)
+{
+    const char *text = sql_take_string(call);
+    *addr = (struct env_addr){0};
+    return text &&
+           ((!env_addr_parse(text, 3306, addr, NULL) && !addr->is_path && !strchr(text, ',')) ||
+            sql_fail_as(call, ADMIN_STEP_REFUSED, "invalid address '%.64s'", text));
 }
 
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n)

@@ -15,6 +15,7 @@ static const struct {
     {ROLE_REPLICA, "replica", "REPLICATION SLAVE", "REPLICATION SLAVE"},
     {ROLE_MONITOR, "monitor", "REPLICATION CLIENT", "BINLOG MONITOR"},
     {ROLE_ADMIN, "admin", "CLUSTER_ADMIN", "CLUSTER_ADMIN"},
+    {ROLE_GATE, "gate", "SERVER_GATE", "SERVER_GATE"},
 };
 
 enum { N_ROLES = sizeof roles_table / sizeof *roles_table, TEXT_MAX = 4096 };

@@ -6,6 +6,7 @@
 #include "protocol/admin/status_variables.h"
 #include "node/serve/serve.h"
 #include "node/monitor/failover.h"
+#include "raft/state/servers.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
 
@@ -191,28 +192,49 @@ static void put_newest_handover(const struct status_facts *f, struct table *t)
     put_time(t, NAME(change_since), h ? h->since : 0);
 }
 
+static void put_gates(const struct status_facts *f, struct table *t)
+{
+    const struct record_server *s;
+    unsigned known = 0, gates = 0;
+    char text[200] = "";
+    for (size_t at = 0; (s = servers_next(f->state, &at));) {
+        known += s->address[0] != 0;
+        gates += s->address[0] && s->gate;
+    }
+    if (known > 1 || gates) {
+        snprintf(text, sizeof text, "on %u of %u servers%s", gates, known,
+                 gates == known
+                     ? ""
+                     : "; without it a failover is slower, and the old source needs a person");
+    }
+    TABLE_ROW(t, NAME(gate), text);
+}
+
 static void put_handovers(const struct status_facts *f, struct table *t)
 {
     const struct control *control = f->control;
     const struct state_era *era = state_era(f->state);
     char address[MEMBER_ADDRESS_SIZE] = "";
-    struct era_end end;
     struct failover_report failover;
     failover_get_report(control->failover, &failover);
-    failover_judge_end(control->failover, &end);
     if (control->address.host[0]) {
         env_addr_format(&control->address, address, sizeof address);
     }
-    TABLE_ROW(t, NAME(source_server_id), era ? era->origin.server_id : 0);
+    TABLE_ROW(t, NAME(source_server_id), servers_source_id(f->state));
+    TABLE_ROW(t, NAME(era_server_id), era ? era->origin.server_id : 0);
     TABLE_ROW(t, NAME(source_registered), f->source.registered ? "yes" : "no");
+    TABLE_ROW(t, NAME(source_starting), failover_awaits_recovery(control->failover) ? "yes" : "no");
     const char *fault = failover_fence_fault(control->failover);
     TABLE_ROW(t, NAME(source_fenced), fault ? "no" : "yes");
     TABLE_ROW(t, NAME(source_fenced_reason), fault ? fault : "");
-    TABLE_ROW(t, NAME(source_rewindable), end.doubt[0] ? "no" : "yes");
-    TABLE_ROW(t, NAME(source_rewindable_reason), end.doubt);
+    const char *risk = failover_rewind_risk(control->failover);
+    TABLE_ROW(t, NAME(source_rewindable), risk[0] ? "no" : "yes");
+    TABLE_ROW(t, NAME(source_rewindable_reason), risk);
     put_newest_handover(f, t);
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
     TABLE_ROW(t, NAME(failover_reason), failover.reason);
+    put_gates(f, t);
+    TABLE_ROW(t, NAME(failover_user), control->config->failover_user);
     TABLE_ROW(t, NAME(failover_account), control->config->failover_user[0] ? "yes" : "no");
     TABLE_ROW(t, NAME(drill), DRILL_STATE_NAMES[failover.drill]);
     TABLE_ROW(t, NAME(drill_result), failover.drill_result);

@@ -495,6 +495,7 @@ static const struct {
     {"BINLOG MONITOR", ROLE_MONITOR},
     {"SLAVE|REPLICA MONITOR", ROLE_MONITOR},
     {"CLUSTER_ADMIN", ROLE_ADMIN},
+    {"SERVER_GATE", ROLE_GATE},
     {"ALL [PRIVILEGES]", SQL_ALL_ROLES},
     {"USAGE", 0},
     {"LOCK TABLES", NO_ROLE},
@@ -567,7 +568,7 @@ void sql_revoke(struct sql_call *call)
     size_t from = call->at;
     if (sql_match(call, "ALL [PRIVILEGES]") && sql_take_mark(call, ",") &&
         sql_match(call, "GRANT OPTION")) {
-        change.roles = SQL_ALL_ROLES;
+        change.roles = SQL_ALL_ROLES | ROLE_GATE;
     } else {
         call->at = from;
         while (read_privilege(call, &change.roles) && sql_take_mark(call, ",")) {

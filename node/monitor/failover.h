@@ -1,9 +1,11 @@
-/* failover.h: decides when the cluster acts on the database servers without a person: it promotes a
- * replica because the source is gone (failover=auto), finishes a handover whose runner has died, or
- * makes a restarted source writable. node/jobs.c starts the program that does the work.
+/* failover.h: decides when the cluster acts on the database servers without a person. It never
+ * changes a server itself: node/jobs.c starts the procedure that does the work.
  *
- * This file also keeps the "fence record": was the source set up so that no commit could return
- * without our ACK? A dead source cannot be asked, so the answer is replicated while it lives.
+ * - silence.c: is the source gone?
+ * - fence.c: could the source commit without our ACK? A dead source cannot be asked, so its last
+ *   answers are replicated while it lives.
+ * - failover.c: may a replica be promoted?
+ * - job_queue.c: which procedure has to run next?
  *
  * The daemon owns struct failover; everything runs on its loop. */
 #ifndef HOLDFAST_NODE_MONITOR_FAILOVER_H
@@ -13,25 +15,32 @@
 
 struct failover;
 
-enum failover_job {
-    JOB_NONE,
-    JOB_PROMOTE,
-    JOB_RESUME, /* finish or undo a handover, or make a restarted source writable */
-    JOB_DRILL,  /* rehearse a failover: really switch to the best candidate */
-    JOB_DRY_DRILL,
-    JOB_INSPECT /* look for a problem with the candidates; changes nothing */
-};
-
 /* has_account: this node's configuration has an administrator's account on the servers. */
 struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
                               struct monitor *monitor, bool has_account);
 void failover_stop(struct failover *f); /* then free `f` with mem_free when cluster_close is done */
 void failover_leading(struct failover *f); /* this node has begun or ceased to lead */
-/* call it when a cluster setting or a source setting has changed */
+/* call it when the replicated state has changed, apart from binlog events */
 void failover_settings_changed(struct failover *f);
 
-/* Has this node had no answer from the source for failover_after seconds? */
+/* ---- silence.c ---- */
+
+/* Is the source gone, as far as this node can tell? */
 bool failover_is_silent(const struct failover *f);
+
+/* ---- fence.c ---- */
+
+/* Why could the source commit without the cluster? NULL: it cannot. Valid until the next call. */
+const char *failover_fence_fault(struct failover *f);
+/* Call it when the source's era is closed. Fills in end->cluster, end->doubt and end->fenced_until,
+ * which later decide whether that source may be rewound. */
+void failover_judge_end(const struct failover *f, struct era_end *end);
+/* Why might a rewind be refused if the source crashed now? "": no reason is known. Valid until the
+ * next call. */
+const char *failover_rewind_risk(struct failover *f);
+
+/* ---- failover.c; all of it is for the leader ---- */
+
 /* What stands in the way of a failover, and the action and command that remove it (struct
  * problem). */
 struct failover_obstacle {
@@ -39,19 +48,20 @@ struct failover_obstacle {
     const char *action, *command;
 };
 
-/* On the leader: could the cluster promote a replica if the source died now, apart from
- * failover_pause? The text is valid until the next call. */
-struct failover_obstacle failover_obstacle(struct failover *f);
-/* On the leader: is the source gone, and does nothing speak against a failover? */
+/* Would a failover fail if the source died now? The text is valid until the next call. */
+struct failover_obstacle failover_unready(struct failover *f);
+/* Is the source gone, and does nothing speak against a failover? */
 bool failover_is_due(struct failover *f);
+/* Will a failover begin in a moment? Then the gate must not let the source start. */
+bool failover_is_imminent(struct failover *f);
+/* Has the gate let the source start, and is the cluster still waiting for it? */
+bool failover_awaits_recovery(const struct failover *f);
 
 struct failover_report {
     enum failover_state state;
     /* why a failover is not possible, or what it waits for; "": nothing */
-    char reason[600];
+    char reason[800];
     const char *action, *command; /* if a failover is not possible: those of the obstacle */
-    /* what the last inspection of the candidates has found; "": all is well */
-    const char *finding;
     enum drill_state drill;
     const char *drill_result; /* the last message of the drill */
 };
@@ -59,21 +69,42 @@ struct failover_report {
 /* The pointers are valid until the loop runs its next callback. */
 void failover_get_report(struct failover *f, struct failover_report *report);
 
-/* Call it when the runner of the unfinished handover gives a sign of life. */
+/* ---- job_queue.c ---- */
+
+enum failover_job {
+    JOB_NONE,
+    JOB_PROMOTE,
+    JOB_RESUME, /* finish or undo a handover whose runner is gone */
+    JOB_REOPEN, /* protect a restarted source again, and make it writable */
+    JOB_SWITCH, /* to the best candidate: for a drill, or before the source is shut down */
+    JOB_DRY_SWITCH,
+    JOB_CHECK, /* check the conditions of all known servers, and store what was found */
+    JOB_REJOIN
+};
+
+/* Each lane runs one job at a time. So neither a check that hangs nor a long rejoin delays a
+ * failover. */
+enum job_lane { LANE_SOURCE, LANE_CHECK, LANE_REJOIN, JOB_LANES };
+
+/* Returns the job to start now. The lane gets no other job until failover_job_ended. `address`
+ * gets the server of a JOB_REJOIN. */
+enum failover_job failover_take_job(struct failover *f, enum job_lane lane,
+                                    char address[MEMBER_ADDRESS_SIZE]);
+/* Must the job of this lane be killed? */
+bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane);
+/* `result`: the error or the final message of the job, which is only shown. */
+void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const char *result);
+
+/* Call these when the runner of the unfinished handover gives a sign of life, or gives up. */
 void failover_runner_lives(struct failover *f);
+void failover_runner_gives_up(struct failover *f);
 bool failover_runner_is_gone(const struct failover *f);
 
-/* Why could the source commit without the cluster? NULL: it cannot. Valid until the next call. */
-const char *failover_fence_fault(struct failover *f);
-/* Call it when the source's era is closed. Fills in end->cluster, end->doubt and end->fenced_until,
- * which later decide whether that source may be rewound. */
-void failover_judge_end(const struct failover *f, struct era_end *end);
-
-/* Returns the job to start now. No other job is returned until failover_job_ended. */
-enum failover_job failover_take_job(struct failover *f);
-/* `result`: the error or the final message of the job, which is only shown. */
-void failover_job_ended(struct failover *f, bool ok, const char *result);
-/* requests a drill; false: one is pending or running */
+/* requests a drill; false: a switchover that was requested is pending or running */
 bool failover_ask_drill(struct failover *f, bool dry);
+/* A server is about to be shut down. Requests a switchover if it is the source and failover=auto.
+ */
+void failover_ask_leave(struct failover *f, uint32_t server_id);
+enum leave_state failover_leave_state(const struct failover *f, uint32_t server_id);
 
 #endif

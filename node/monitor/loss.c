@@ -18,7 +18,7 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
      * on. */
     bool unguarded = s->unguarded && s->streaming && loss->protected_once;
     if (!loss->protected_once) {
-        loss->protected_once = s->streaming && n->on;
+        loss->protected_once = s->streaming && (n->on || s->expected);
         loss->no_tx = n->no_tx;
         loss->yes_tx = n->yes_tx;
         if (!loss->protected_once && !s->open) {
@@ -32,7 +32,7 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
     uint64_t more = n->no_tx - loss->no_tx;
     loss->yes_tx = n->yes_tx;
     loss->no_tx = n->no_tx;
-    bool off = s->streaming && !n->on && s->streaming_s >= LOSS_GRACE_S;
+    bool off = s->streaming && !n->on && !s->read_only && s->streaming_s >= LOSS_GRACE_S;
     if (!s->open) {
         loss->lost = more;
         return more || off || unguarded ? LOSS_BEGIN : LOSS_NONE;

@@ -5,14 +5,14 @@
  * semi-sync. After that, a loss window begins in each of these cases:
  * - The source counts a commit without an ACK (no_tx). That also counts if we learn of it later,
  *   after a time without connection.
- * - The source's semi-sync is off while we stream. It counts nothing then.
+ * - The source's semi-sync is off while we stream, and it is writable. It counts nothing then.
  * - We receive a transaction that the source committed while its semi-sync was off.
  *
  * Pure. Owner: node/monitor/monitor_alarms.c. */
 #ifndef HOLDFAST_NODE_MONITOR_LOSS_H
 #define HOLDFAST_NODE_MONITOR_LOSS_H
 
-#include "node/monitor/checks.h"
+#include "protocol/admin/checks.h"
 #include "protocol/binlog/gtid.h"
 #include "raft/state/records.h"
 
@@ -35,6 +35,8 @@ struct loss_sample {
     bool unguarded;
     bool streaming;       /* we stream with semi-sync */
     uint64_t streaming_s; /* for how many seconds we have been streaming */
+    bool expected;        /* the source was protected by a procedure, so semi-sync should be on */
+    bool read_only;       /* the source takes no writes */
     bool open;            /* a loss window is open */
     /* we hold everything that the source has; only used while a window is open */
     bool caught_up;

@@ -78,7 +78,6 @@ static void monitor_drop_client(struct monitor *m)
     m->counters = (struct source_counters){0};
     m->hanging_since = 0;
     m->answering = false;
-    m->protect = (struct protect){.step = PROTECT_LOOK};
     monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_SENT, "the source does not answer");
     monitor_fail_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_SENT, "the source does not answer");
 }
@@ -178,7 +177,9 @@ bool monitor_find_source(const struct monitor *m, struct source_status *link)
 static bool commits_may_wait(const struct monitor *m, const struct source_status *link)
 {
     if (link->phase == SOURCE_OFF) {
-        return loss_stored(&cluster_state(m->cluster)->records, link->address).protected_once;
+        const struct state *state = cluster_state(m->cluster);
+        return !strcmp(setting_text(state, SETTING_ID_protect), "on") ||
+               loss_stored(&state->records, link->address).protected_once;
     }
     return link->phase == SOURCE_STREAMING || link->phase == SOURCE_REFUSED;
 }
@@ -262,7 +263,6 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
         .checks = &m->last, .checked_wall = m->checked_wall, .counters = m->counters};
     uint64_t hanging = m->hanging_since ? (env_now(m->loop) - m->hanging_since) / ENV_S : 0;
     report->hanging_s = hanging >= HANGING_S ? hanging : 0;
-    report->protect_error = m->protect.error;
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);
     report->error_code = m->error_code;

@@ -1,7 +1,7 @@
 /* monitor.h: watches the source over a second connection. The leader checks the source's settings
- * after each connect of the link and every minute, and reads its semi-sync counters every second.
- * The results go into the verdict. A problem that operators must also learn about later becomes a
- * replicated alarm.
+ * after each connect of the link, when one has changed, and every minute. It reads its semi-sync
+ * counters every second. The results go into the verdict. A problem that operators must also learn
+ * about later becomes a replicated alarm.
  *
  * The link never waits for the monitor. Each statement has a time limit; after it the second
  * connection is dropped and opened anew.
@@ -10,7 +10,7 @@
 #ifndef HOLDFAST_NODE_MONITOR_MONITOR_H
 #define HOLDFAST_NODE_MONITOR_MONITOR_H
 
-#include "node/monitor/checks.h"
+#include "protocol/admin/checks.h"
 #include "node/source/source.h"
 
 struct monitor;
@@ -28,8 +28,6 @@ struct monitor_report {
     uint64_t hanging_s;
     char error[512];     /* why the monitor is not connected to the source; "": no error */
     uint16_t error_code; /* MySQL's number of that error */
-    /* why semi-sync could not be switched on after the source's restart; "": no error */
-    const char *protect_error;
 };
 
 /* `serve` is the address at which replicas reach this node. The source shows it in SHOW

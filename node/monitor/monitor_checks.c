@@ -2,11 +2,13 @@
  * other, and logs each result that has changed. */
 #include "node/monitor/monitor_impl.h"
 
+#include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
 #include <string.h>
 
-enum { CHECK_EVERY_S = 60 /* seconds between two complete checks */ };
+/* Seconds between two complete checks, and after one that left the verdict unknown. */
+enum { CHECK_EVERY_S = 60, CHECK_AGAIN_S = 1 };
 
 static void log_check_changes(struct monitor *m)
 {
@@ -34,7 +36,11 @@ static void finish_check(struct monitor *m)
     m->last = m->running;
     m->checking = false;
     m->checked_wall = env_wall(m->loop);
-    m->check_at = env_now(m->loop) + CHECK_EVERY_S * ENV_S;
+    bool complete = true;
+    for (size_t i = 0; i < m->last.n; i++) {
+        complete = complete && !check_is_missing(&m->last.results[i], DANGER_COMMITS);
+    }
+    m->check_at = env_now(m->loop) + (complete ? CHECK_EVERY_S : CHECK_AGAIN_S) * ENV_S;
     monitor_answer_requests(m, MONITOR_CHECK, REQUEST_SENT,
                             &(struct monitor_answer){.checks = &m->last});
 }
@@ -65,9 +71,10 @@ void monitor_begin_check(struct monitor *m)
     const struct state *state = cluster_state(m->cluster);
     struct source_status link = monitor_link(m);
     uint64_t give_up_ms = setting_number(state, SETTING_ID_give_up_after) * 1000;
-    checks_begin(&m->running, server->is_mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL, server->version,
+    checks_begin(&m->running, server->is_mariadb, server->version,
                  link.phase == SOURCE_STREAMING && !link.catching_up,
                  source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT));
+    m->running.has_gate = servers_get(state, servers_source_id(state)).gate;
     /* the operator has chosen a shorter timeout */
     if (give_up_ms && give_up_ms < m->running.least_ms) {
         m->running.least_ms = give_up_ms;

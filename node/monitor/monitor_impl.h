@@ -5,7 +5,6 @@
 #include "node/monitor/monitor.h"
 
 #include "node/monitor/loss.h"
-#include "node/monitor/semi_sync_start.h"
 #include "node/source/client.h"
 
 /* REQUEST_SENT: the statement, or the check, that answers the request is under way. REQUEST_ANY:
@@ -35,7 +34,7 @@ struct monitor {
     uint64_t checked_wall;
     uint64_t link_since; /* since_wall of the link when it was checked last */
     struct monitor_request *requests;
-    struct protect protect;
+    uint32_t variables_crc; /* of the last answer to SOURCE_VARIABLES_QUERY */
 
     struct source_counters counters;
     struct loss loss;

@@ -93,33 +93,17 @@ struct gtid_set *monitor_parse_gtids(enum flavour flavour, const char *text)
     return set;
 }
 
-/* Changes MySQL's gtid_owned from "uuid:7#11:8#12" to "uuid:7:8": the thread that owns a GTID does
- * not matter. */
-static void strip_gtid_owners(char *text)
-{
-    char *to = text;
-    while (*text) {
-        if (*text == '#') {
-            text += 1 + strspn(text + 1, "0123456789");
-        } else {
-            *to++ = *text++;
-        }
-    }
-    *to = 0;
-}
-
 static void gtid_request_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     bool mariadb = client_server(m->client)->is_mariadb;
     enum flavour flavour = mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL;
     const char *value = status || !r->nrows ? NULL : result_value(r, 0, 1, NULL);
-    LOCAL_STR(second) = mem_str(value ? value : "");
-    strip_gtid_owners(second);
+    const char *second = value ? value : "";
     LOCAL_GTIDS(has) = status || !r->nrows
                            ? NULL
                            : monitor_parse_gtids(flavour, result_value(r, 0, 0, NULL));
-    LOCAL_GTIDS(more) = monitor_parse_gtids(flavour, second);
+    LOCAL_GTIDS(more) = mariadb ? monitor_parse_gtids(flavour, second) : gtid_set_of_owned(second);
     if (!has || !more || (!mariadb && gtid_set_union(has, more))) {
         monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_SENT,
                               "the source did not say which transactions it has");

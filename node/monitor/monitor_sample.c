@@ -1,14 +1,13 @@
 /* monitor_sample.c: what the monitor asks the source each second.
  *
  * Happy path: first come the semi-sync counters, and the source's GTIDs if commits may have been
- * unprotected; monitor_alarms.c judges both. Then comes the next step of semi_sync_start.h, or else
- * the variables that describe the binlog (source_variables.h). */
+ * unprotected; monitor_alarms.c judges both. Then come the variables (source_variables.h). If one
+ * of them has changed, the source's settings are checked at once. */
 #include "node/monitor/monitor_impl.h"
 
 #include "node/monitor/source_variables.h"
-#include "raft/state/settings.h"
+#include "protocol/base/crc.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 enum {
@@ -19,11 +18,25 @@ enum {
 
 /* ---- settings that describe the binlog ---- */
 
+static uint32_t checksum_of_values(const struct result *r)
+{
+    uint32_t crc = 0;
+    for (size_t row = 0; row < r->nrows; row++) {
+        const char *value = result_value(r, row, 1, NULL);
+        crc = value ? crc32c_of(crc, value, strlen(value) + 1) : crc;
+    }
+    return crc;
+}
+
 static void variables_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     struct record change;
     size_t at = 0;
+    if (!status && checksum_of_values(r) != m->variables_crc) {
+        m->variables_crc = checksum_of_values(r);
+        m->check_at = 0;
+    }
     while (!status && r->nrows &&
            source_variables_changed(&cluster_state(m->cluster)->records, r, &at, &change)) {
         monitor_propose_record(m, &change);
@@ -39,57 +52,12 @@ static void query_variables(struct monitor *m)
     }
 }
 
-/* ---- semi-sync after the source's restart ---- */
-
-static struct protect_facts monitor_protect_facts(const struct monitor *m)
-{
-    const struct state *state = cluster_state(m->cluster);
-    struct source_status link = monitor_link(m);
-    return (struct protect_facts){
-        .ready = link.registered && !link.catching_up &&
-                 !strcmp(setting_text(state, SETTING_ID_protect), "on") &&
-                 client_server(m->client)->is_mariadb,
-        .give_up_s = setting_number(state, SETTING_ID_give_up_after),
-        .done = records_get(&state->records, RECORD_PROTECTED_START)->protected_start,
-        .counters = &m->counters};
-}
-
-static void monitor_protect_answered(void *owner, int status, const struct result *r)
-{
-    struct monitor *m = owner;
-    struct protect_facts facts = monitor_protect_facts(m);
-    if (protect_answer(&m->protect, &facts, status, r)) {
-        monitor_propose_record(m, &(struct record){.kind = RECORD_PROTECTED_START,
-                                                   .protected_start = m->protect.start});
-        m->check_at = 0; /* check again: the timeout has changed */
-        env_log(m->loop, ENV_INFO,
-                "source: switched semi-sync on, until the server restarts server_id=%" PRIu32
-                " started=%" PRIu64,
-                m->protect.start.server_id, m->protect.start.started);
-    } else if (status) {
-        env_log(m->loop, ENV_WARN, "source: cannot switch semi-sync on: %s", m->protect.error);
-    }
-}
-
-static void monitor_protect_source(struct monitor *m)
-{
-    if (!m->client || !client_idle(m->client) || m->proposals) {
-        return;
-    }
-    struct protect_facts facts = monitor_protect_facts(m);
-    const char *sql = protect_next(&m->protect, &facts);
-    if (sql) {
-        monitor_query(m, sql, monitor_protect_answered);
-    }
-}
-
 /* ---- the counters ---- */
 
 static void finish_sample(struct monitor *m, bool caught_up)
 {
     monitor_take_sample(m, caught_up);
     monitor_next_step(m);
-    monitor_protect_source(m);
     query_variables(m);
 }
 

@@ -7,8 +7,12 @@
 #include <strings.h>
 
 #define NAME_IN_LIST(name) ", '" #name "'"
+/* The query also asks for the settings that protect commits, so that the monitor notices a change
+ * of them within a second. */
 const char SOURCE_VARIABLES_QUERY[] =
-    "SHOW GLOBAL VARIABLES WHERE Variable_name IN (''" SOURCE_VARIABLES(NAME_IN_LIST) ")";
+    "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync%' OR Variable_name IN ("
+    "'read_only', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'binlog_error_action'" SOURCE_VARIABLES(
+        NAME_IN_LIST) ")";
 
 static const char *const variable_names[] = {
 #define NAME(name) #name,

@@ -52,7 +52,6 @@ static void find_semi_sync_off(struct problem_list *list, const struct state *st
     /* The link learns that the source waits only when the source asks for an ACK. The source's own
      * counters show it earlier. */
     bool counters_on = report && report->counters.on;
-    const char *error = report && report->protect_error ? report->protect_error : "";
     if (link->semi_sync && report && report->counters.known && !counters_on) {
         problem_advise(
             problem_add(list, PROBLEM_semi_sync_off, link->address,
@@ -64,10 +63,8 @@ static void find_semi_sync_off(struct problem_list *list, const struct state *st
         return;
     } else if (!counters_on) {
         verdict_advise_protect(
-            problem_add(
-                list, PROBLEM_semi_sync_off, link->address,
-                "the source %s does not wait for ACKs (semi-sync is off)%s%s", link->address,
-                error[0] ? "; after its restart semi-sync could not be switched on: " : "", error),
+            problem_add(list, PROBLEM_semi_sync_off, link->address,
+                        "the source %s does not wait for ACKs (semi-sync is off)", link->address),
             "Its newest commits are lost if it dies. Switch the protection on", link->address,
             state);
     } else if (!link->registered) {
@@ -82,6 +79,7 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
                                  const struct monitor_report *report)
 {
     const struct checks *checks = report->checks;
+    bool reported = false; /* one unknown result stands for all */
     if (!checks->n) {
         struct problem *p = problem_add(list, PROBLEM_settings_unchecked, link->address,
                                         "the source's settings were not checked yet%s%s",
@@ -95,12 +93,19 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
     for (size_t i = 0; i < checks->n; i++) {
         const struct check_result *c = &checks->results[i];
         char subject[SOURCE_ADDRESS_SIZE + 64];
+        if (check_is_missing(c, DANGER_COMMITS) && !reported) {
+            reported = true;
+            problem_advise(problem_add(list, PROBLEM_settings_unchecked, link->address,
+                                       "the source's %s could not be checked: %s", c->name,
+                                       c->value),
+                           "If this lasts, run the checks now", "holdfast source check");
+        }
         if (c->state != CHECK_CRITICAL) {
             continue;
         }
         snprintf(subject, sizeof subject, "%s %s", link->address, c->name);
         struct problem *p =
-            !strcmp(c->name, "other_clients")
+            c->id == CONDITION_other_clients
                 ? problem_add(
                       list, PROBLEM_unsafe_setting, subject,
                       "another semi-sync replica is connected to the source; its ACK could replace the cluster's")

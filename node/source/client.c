@@ -49,6 +49,7 @@ struct client {
     unsigned inside; /* number of our callbacks that are running */
     bool freed;
     bool tried; /* see client_has_tried */
+    int stream_error;
     uint64_t heard_at;
 };
 
@@ -271,6 +272,7 @@ static void client_closed(void *owner, int code, const char *why)
 {
     struct client *c = owner;
     c->tried = code != E_NOTFOUND;
+    c->stream_error = code;
     if (c->phase == CLIENT_LOGIN) {
         client_fail(c, 2003, "%s", why);
     } else {
@@ -358,6 +360,11 @@ uint64_t client_heard_at(const struct client *c)
 bool client_has_tried(const struct client *c)
 {
     return c->tried;
+}
+
+int client_stream_error(const struct client *c)
+{
+    return c->stream_error;
 }
 
 bool client_idle(const struct client *c)

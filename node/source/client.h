@@ -48,6 +48,10 @@ uint64_t client_heard_at(const struct client *client);
  * does not resolve. */
 bool client_has_tried(const struct client *client);
 
+/* The error with which the stream has ended, such as E_REFUSED or E_CLOSED. 0: it is open, or the
+ * client itself has ended it. */
+int client_stream_error(const struct client *client);
+
 bool client_idle(const struct client *client); /* logged in, and no statement is under way */
 /* The next four calls need an idle client. */
 void client_query(struct client *client, const char *sql, uint64_t limit_ns, client_answer *answer);

@@ -36,6 +36,7 @@ enum source_fact {
     START_FILE,
     GTID_MODE,
     EXECUTED_GTIDS,
+    OWNED_GTIDS,
     REPLICA_POSITION,
     LOG_SLAVE_UPDATES,
     READ_ONLY
@@ -202,6 +203,29 @@ static void take_gtids(struct source *s, struct gtid_set **set)
     (void)gtid_set_parse(*set, text, strlen(text), NULL);
 }
 
+/* After a source change was undone, the cluster may hold a transaction that it got from the chosen
+ * replica, and that still waits for its ACK on the old source. MySQL does not count that one as
+ * executed yet. */
+static bool may_have_waiting_gtids(const struct source *s)
+{
+    const struct handover *h = handover_newest(cluster_state(s->cluster));
+    return source_is_another(s) && h && h->step >= HANDOVER_UNDOING;
+}
+
+static void take_owned_gtids(struct source *s)
+{
+    LOCAL_GTIDS(owned) = gtid_set_of_owned(first_row_value(s, 0));
+    if (owned && s->peer.has) {
+        (void)gtid_set_union(s->peer.has, owned);
+    }
+}
+
+/* A source that is read-only commits nothing, so it is no loss that its semi-sync is off. */
+static bool must_ask_read_only(const struct source *s)
+{
+    return source_is_another(s) || (must_register_semi_sync(s) && !s->peer.semi_sync_on);
+}
+
 static void build_connect_state(struct source *s, struct buf *sql)
 {
     LOCAL_GTIDS(set) = source_probe_set(s, FLAVOUR_MARIADB);
@@ -316,9 +340,13 @@ static void take_fact(struct source *s, enum source_fact fact)
     case START_FILE: snprintf(peer->start_file, sizeof peer->start_file, "%s", value); break;
     case GTID_MODE: snprintf(peer->gtid_mode, sizeof peer->gtid_mode, "%.31s", value); break;
     case EXECUTED_GTIDS: take_gtids(s, &peer->has); break;
+    case OWNED_GTIDS: take_owned_gtids(s); break;
     case REPLICA_POSITION: take_gtids(s, &peer->applied); break;
     case LOG_SLAVE_UPDATES: peer->logs_own_only = off; break;
-    case READ_ONLY: peer->writable = off; break;
+    case READ_ONLY:
+        peer->writable = off;
+        peer->read_only = on;
+        break;
     }
 }
 
@@ -355,12 +383,13 @@ static const struct source_query source_queries[] = {
     {FOR_MARIADB, "SET @slave_gtid_strict_mode=1", NULL, needs_gtid_start, NO_FACT, 0},
     {FOR_MYSQL, "SELECT @@GLOBAL.gtid_mode", NULL, source_is_another, GTID_MODE, 1193},
     {FOR_MYSQL, "SELECT @@GLOBAL.gtid_executed", NULL, source_is_another, EXECUTED_GTIDS, 1193},
+    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_owned", NULL, may_have_waiting_gtids, OWNED_GTIDS, ANY_ERROR},
     {FOR_MARIADB, "SELECT @@GLOBAL.gtid_binlog_state", NULL, source_is_another, EXECUTED_GTIDS, 0},
     {FOR_MARIADB, "SELECT @@GLOBAL.gtid_slave_pos", NULL, source_is_another, REPLICA_POSITION,
      ANY_ERROR},
     {FOR_MARIADB, "SELECT @@GLOBAL.log_slave_updates", NULL, source_is_another, LOG_SLAVE_UPDATES,
      ANY_ERROR},
-    {FOR_BOTH, "SELECT @@GLOBAL.read_only", NULL, source_is_another, READ_ONLY, ANY_ERROR},
+    {FOR_BOTH, "SELECT @@GLOBAL.read_only", NULL, must_ask_read_only, READ_ONLY, ANY_ERROR},
 };
 
 enum { N_QUERIES = sizeof source_queries / sizeof source_queries[0] };

@@ -451,7 +451,7 @@ static void note_unguarded(struct source *s)
     const struct gtid_set *held = cluster_state(s->cluster)->executed;
     if (s->status.semi_sync && !s->found_off) {
         source_set_protected(s);
-    } else if (!s->status.semi_sync) {
+    } else if (!s->status.semi_sync && !s->peer.read_only) {
         s->unguarded_held = s->unguarded || !held ? s->unguarded_held : gtid_set_copy(held);
         s->unguarded = true;
         s->found_off = s->found_off || !s->status.catching_up;

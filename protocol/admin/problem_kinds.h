@@ -47,7 +47,7 @@ enum problem_scope {
     K(source_disconnected, UNPROTECTED, LINK, 15, "the leader is connecting to the source, or its connection has failed for another reason") \
     K(catching_up, UNPROTECTED, SOURCE, 15, "the cluster copies old binlog files; commits do not wait for it until it has caught up") \
     K(semi_sync_off, UNPROTECTED, SOURCE, 10, "the source commits without waiting for an ACK") \
-    K(settings_unchecked, UNPROTECTED, LINK, 15, "the source's settings have not been checked yet") \
+    K(settings_unchecked, UNPROTECTED, LINK, 15, "a setting of the source that protects commits is unknown") \
     K(unsafe_setting, UNPROTECTED, SOURCE, 10, "a setting of the source lets a commit return before the cluster has it") \
     K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits wait for an ACK, and no semi-sync replica is registered at the source") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
@@ -58,7 +58,8 @@ enum problem_scope {
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
-    K(candidate_problem, OTHER, SOURCE, 0, "a failover candidate could not take over, or is writable beside the source") \
+    K(server_refused, OTHER, CLUSTER, 0, "an old source was not started or not opened, because its rewind was refused or it differs from the source") \
+    K(server_condition, OTHER, CLUSTER, 15, "a database server does not meet a condition for a safe failover") \
     K(risky_setting, OTHER, SOURCE, 15, "a setting of the source is risky, although commits are protected") \
     K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; stays until it is acknowledged") \
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; stays until it is acknowledged") \

@@ -22,6 +22,11 @@ const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES] = {"off",   "unknown", "
 
 const char *const DRILL_STATE_NAMES[DRILL_STATES] = {"none", "running", "passed", "failed"};
 
+const char *const SERVER_ROLE_NAMES[SERVER_ROLES] = {"unmanaged", "source", "replica", "replaced",
+                                                     "changing"};
+
+const char *const LEAVE_STATE_NAMES[LEAVE_STATES] = {"none", "running", "done", "failed"};
+
 const char *const MEMBER_STATUS_NAMES[MEMBER_STATUSES] = {"leader", "follower", "unreachable",
                                                           "awaited"};
 

@@ -1,7 +1,7 @@
 /* states.h: the states that a node reports by name, in status variables and in the columns of its
  * statements: the kinds and steps of a source change, the phases of the link, and the states of the
- * failover, of a drill, of members, replicas and binlog files. The node prints NAMES[value]; a
- * client reads it with state_name_find. */
+ * failover, of a drill, of database servers, members, replicas and binlog files. The node prints
+ * NAMES[value]; a client reads it with state_name_find. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_STATES_H
 #define HOLDFAST_PROTOCOL_ADMIN_STATES_H
 
@@ -58,6 +58,19 @@ enum failover_state {
 /* The last drill that a node ran: Holdfast_drill. */
 enum drill_state { DRILL_NONE, DRILL_RUNNING, DRILL_PASSED, DRILL_FAILED, DRILL_STATES };
 
+/* What a database server is for the cluster: the column Role of SHOW SERVERS. */
+enum server_role {
+    SERVER_UNMANAGED, /* no source is protected, or nobody could open this server after a start */
+    SERVER_SOURCE,
+    SERVER_REPLICA,
+    SERVER_REPLACED, /* it was the source, and has not rejoined as a replica yet */
+    SERVER_CHANGING, /* a source change from or to it is not decided yet */
+    SERVER_ROLES
+};
+
+/* The switchover that a source has asked for before its shutdown: Leaving in SHOW SERVERS. */
+enum leave_state { LEAVE_NONE, LEAVE_RUNNING, LEAVE_DONE, LEAVE_FAILED, LEAVE_STATES };
+
 /* The column State of SHOW CLUSTER MEMBERS. AWAITED: the member was added, and has not joined. */
 enum member_status {
     MEMBER_IS_LEADER,
@@ -92,6 +105,8 @@ extern const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS];
 extern const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES];
 extern const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES];
 extern const char *const DRILL_STATE_NAMES[DRILL_STATES];
+extern const char *const SERVER_ROLE_NAMES[SERVER_ROLES];
+extern const char *const LEAVE_STATE_NAMES[LEAVE_STATES];
 extern const char *const MEMBER_STATUS_NAMES[MEMBER_STATUSES];
 extern const char *const REPLICA_STATUS_NAMES[REPLICA_STATUSES];
 extern const char *const FILE_STATUS_NAMES[FILE_STATUSES];

@@ -51,6 +51,8 @@
     V(source_timeout, "", true, "semi-sync timeout of the source: seconds after which a commit returns without an ACK, or never") \
     V(source_waits, "holdfast_source_waiting_seconds", true, "for how long commits have been waiting at the source without any progress") \
     V(source_server_id, "", false, "server_id of the server from which the newest binlog file comes") \
+    V(era_server_id, "", false, "server_id of the server that the newest binlog file comes from") \
+    V(source_starting, "", false, "has the gate let the source start, and does the cluster wait for it?") \
     V(source_registered, "", true, "would the cluster acknowledge a commit of the source now?") \
     V(source_fenced, "", true, "is the source unable to commit without the cluster, so that it could not commit beside a new source?") \
     V(source_fenced_reason, "", true, "why the source is not fenced") \
@@ -64,6 +66,8 @@
     V(change_since, "", false, "") \
     V(failover, "", true, "state of the automatic failover: off, ready, not possible, waiting or promoting; unknown on a node that does not lead") \
     V(failover_reason, "", true, "why a failover is not possible, or what it waits for") \
+    V(gate, "", true, "how many of the known database servers have the gate, and what is weaker without it") \
+    V(failover_user, "", false, "the name of this node's account on the database servers") \
     V(failover_account, "", false, "does this node have an account with which it can change the source?") \
     V(drill, "", false, "the last drill that this node ran: none, running, passed or failed") \
     V(drill_result, "", false, "the last message of that drill") \

@@ -168,6 +168,10 @@ bool gtid_set_next(const struct gtid_set *set, size_t *at, struct gtid *gtid, bo
  * MariaDB: `0-1-5,0-2-7,...`; the last pair of a domain is its newest. E_INVALID, E_TOOBIG. */
 int gtid_set_parse(struct gtid_set *set, const char *text, size_t n, struct errmsg *em);
 
+/* Reads MySQL's gtid_owned, such as "uuid:7#11:8#12", without the threads that own the GTIDs. The
+ * caller frees the set. NULL: the text is invalid. */
+struct gtid_set *gtid_set_of_owned(const char *text);
+
 /* Appends the standard text. MySQL: sorted by uuid, then by tag, without blanks. MariaDB: as in
  * gtid_binlog_state, sorted by domain, then by server, but with the newest pair of a domain
  * last. */

@@ -648,3 +648,22 @@ const struct gtid_set_ops gtid_mysql_ops = {
     .encode = mysql_encode,
     .decode = mysql_decode,
 };
+
+struct gtid_set *gtid_set_of_owned(const char *text)
+{
+    LOCAL_STR(plain) = mem_str(text);
+    struct gtid_set *set = gtid_set_new(FLAVOUR_MYSQL);
+    size_t n = 0;
+    while (*text) {
+        if (*text == '#') {
+            text += 1 + strspn(text + 1, "0123456789");
+        } else {
+            plain[n++] = *text++;
+        }
+    }
+    if (gtid_set_parse(set, plain, n, NULL)) {
+        gtid_set_free(set);
+        return NULL;
+    }
+    return set;
+}

@@ -11,7 +11,7 @@
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 #include "raft/mutation.h"
-#include "raft/state/state.h"
+#include "raft/state/servers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -31,7 +31,8 @@ static const unsigned next_steps[HANDOVER_STEPS] = {
 #define F(type, name) FIELD(type, struct handover, name)
 static const struct field handover_fields[] = {
     F(u64, number), F(u8, kind), F(u8, step), F(u64, runner), F(u64, since), F(text, from_host),
-    F(u16, from_port), F(text, to_host), F(u16, to_port), F(flag, stops_old), F(flag, scheduler), F(flag, told),
+    F(u16, from_port), F(text, to_host), F(u16, to_port), F(u32, from_id), F(u32, to_id), F(flag, stops_old),
+    F(flag, told),
     F(u64, end.era), F(u32, end.server_id), F(text, end.file), F(u64, end.offset), F(u32, end.crc),
     F(text, end.cluster), F(text, end.doubt), F(u64, end.fenced_until), F(text, cut), F(text, tables)};
 #undef F
@@ -175,9 +176,9 @@ static const char *handover_begin_obstacle(const struct state *s, const struct h
     if (with->number != (last ? last->number : 0) + 1) {
         return "somebody else has begun a source change meanwhile";
     }
-    /* A handover that has reached FINAL cannot finish if its new source has died. So an operator
-     * may promote another server although such a handover is unfinished. */
-    if (handover_owns_source(s) || (handover_unfinished(s) && with->kind != HANDOVER_PROMOTE)) {
+    /* A handover that has reached FINAL cannot finish if its new source has died, nor can one at
+     * UNDOING without its old source. So a failover may replace such a handover. */
+    if (handover_owns_source(s) || (handover_unfinished(s) && with->kind == HANDOVER_SWITCH)) {
         return "another source change is not finished; see holdfast source changes";
     }
     return NULL;
@@ -213,8 +214,38 @@ const char *handover_obstacle(const struct state *s, const struct entry_handover
     return NULL;
 }
 
+/* Makes a server known, and returns its record. A known server keeps its address: the cluster may
+ * follow the source by one that moves with the role. */
+static struct record_server handover_server(const struct state *s, uint32_t server_id,
+                                            const char *host, uint16_t port)
+{
+    struct record_server server = servers_get(s, server_id);
+    if (!server.address[0]) {
+        handover_address(host, port, server.address);
+    }
+    return server;
+}
+
+static void handover_swap_roles(struct state *s, const struct handover *h)
+{
+    struct record_server old = handover_server(s, h->from_id, h->from_host, h->from_port),
+                         new = servers_get(s, h->to_id);
+    old.replaced_by = h->number;
+    old.must_end = h->kind != HANDOVER_SWITCH;
+    old.recovery_until = 0;
+    new.replaced_by = 0;
+    new.must_end = new.interrupted = false;
+    new.refusal[0] = 0;
+    servers_set(s, &old);
+    servers_set(s, &new);
+}
+
 static void handover_begin(struct state *s, const struct handover *with)
 {
+    uint32_t from_id = servers_source_id(s);
+    struct record_server new = handover_server(s, with->to_id, with->to_host, with->to_port);
+    new.interrupted = true;
+    servers_set(s, &new);
     bool stops_old = with->kind == HANDOVER_SWITCH;
     if (handover_unfinished(s)) {
         struct handover *last = &s->handovers[s->n_handovers - 1];
@@ -229,8 +260,9 @@ static void handover_begin(struct state *s, const struct handover *with)
                            .since = with->since,
                            .from_port = s->source.port,
                            .to_port = with->to_port,
-                           .stops_old = stops_old,
-                           .scheduler = with->scheduler};
+                           .from_id = from_id,
+                           .to_id = with->to_id,
+                           .stops_old = stops_old};
     memcpy(h->from_host, s->source.host, sizeof h->from_host);
     memcpy(h->to_host, with->to_host, sizeof h->to_host);
 }
@@ -280,12 +312,10 @@ void handover_apply(struct state *s, const struct entry_handover *e)
     case HANDOVER_TOLD: h->told = true; break;
     case HANDOVER_CUT:
         /* Keep the first record of the cut: a rewind that is repeated after an interruption finds
-         * less to cut. An entry without GTIDs says that the tables were compared. */
+         * less to cut. */
         if (!h->cut[0]) {
             memcpy(h->cut, e->with.cut, sizeof h->cut);
             memcpy(h->tables, e->with.tables, sizeof h->tables);
-        } else if (!e->with.cut[0]) {
-            h->tables[0] = 0;
         }
         break;
     case HANDOVER_STEP:
@@ -294,6 +324,8 @@ void handover_apply(struct state *s, const struct entry_handover *e)
             handover_close_era(s, h, &e->with.end);
         } else if (h->step == HANDOVER_FOLLOWING) {
             handover_follow(s, h->to_host, h->to_port);
+        } else if (h->step == HANDOVER_FINAL) {
+            handover_swap_roles(s, h);
         } else if (h->step == HANDOVER_UNDOING && h->end.era) {
             handover_follow(s, h->from_host, h->from_port);
         }

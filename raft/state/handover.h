@@ -44,18 +44,18 @@ struct handover {
     uint64_t since;  /* when the handover began: the leader's wall clock, in microseconds */
     char from_host[256], to_host[256];
     uint16_t from_port, to_port;
+    uint32_t from_id, to_id; /* server_ids; an address may lead to another server later */
     /* The old source is read-only because of this handover, or of an unfinished one that this one
      * has replaced. So undoing this handover must make the old source writable again. */
     bool stops_old;
-    bool scheduler; /* the old source's event scheduler was on */
     /* the operator's failover_command has run successfully, to announce the new source */
     bool told;
     struct era_end end;
     /* The GTIDs that a rewind has cut from the old source's binlog, in the text format that
      * gtid_find_cut reads. "": nothing was cut. */
     char cut[512];
-    /* The tables that the transactions in `cut` changed: a line "database<TAB>table" for each.
-     * Emptied when a rejoin has compared these tables on the old and the new source. */
+    /* The tables that the transactions in `cut` changed: a line "database<TAB>table" for each,
+     * or "*" if they are too many. A rejoin compares them on the old and the new source. */
     char tables[2048];
 };
 
@@ -64,9 +64,7 @@ enum handover_verb {
     HANDOVER_STEP,
     HANDOVER_TAKE, /* another runner takes over */
     HANDOVER_TOLD,
-    /* Records the GTIDs and tables that a rewind cuts. A later entry without GTIDs says that the
-     * tables have been compared, and empties their list. */
-    HANDOVER_CUT
+    HANDOVER_CUT /* records the GTIDs and tables that a rewind cuts */
 };
 
 /* `with` has the number of the handover, and the fields that the verb sets. */

@@ -16,13 +16,24 @@ static const struct field record_address_fields[] = {F(u64, id), F(u64, incarnat
 #undef F
 #define F(type, name) FIELD(type, struct record_fence, name)
 static const struct field record_fence_fields[] = {
-    F(u64, era), F(text, cluster), F(u64, seen), F(u64, timeout), F(flag, unprotected), F(text, why)};
+    F(u64, era), F(text, cluster), F(u64, seen), F(u64, timeout), F(text, no_failover), F(text, no_rewind),
+    F(text, rewind_risk)};
 #undef F
 #define F(type, name) FIELD(type, struct record_counters, name)
 static const struct field record_counters_fields[] = {F(text, source), F(u64, yes_tx), F(u64, no_tx)};
 #undef F
-#define F(type, name) FIELD(type, struct record_start, name)
-static const struct field record_start_fields[] = {F(u32, server_id), F(u64, started)};
+#define F(type, name) FIELD(type, struct record_server, name)
+static const struct field record_server_fields[] = {
+    F(u32, server_id), F(text, address), F(flag, candidate), F(u32, priority), F(u32, version),
+    F(flag, starts_read_only), F(text, accepted), F(u64, checked_start), F(flag, relaxed), F(flag, gate),
+    F(u64, starts), F(flag, crashed), F(u32, max_user_connections), F(u64, recovery_until), F(u64, replaced_by),
+    F(flag, must_end), F(flag, interrupted), F(text, refusal)};
+#undef F
+#define F(type, name) FIELD(type, struct record_condition, name)
+static const struct field record_condition_fields[] = {F(u32, server_id), F(text, name), F(text, text)};
+#undef F
+#define F(type, name) FIELD(type, struct record_events, name)
+static const struct field record_events_fields[] = {F(flag, scheduler), F(text, list)};
 #undef F
 #define F(type, name) FIELD(type, struct record_variable, name)
 static const struct field record_variable_fields[] = {F(text, name), F(flag, exists), F(text, value)};

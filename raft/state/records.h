@@ -23,16 +23,15 @@ struct record_address {
     char address[MEMBER_ADDRESS_SIZE];
 };
 
-/* Could the source commit without our ACK? See node/monitor/failover.h. */
+/* The last answers of the source to the checks of its settings: see node/monitor/fence.c. */
 struct record_fence {
     uint64_t era; /* 0: the source has not been checked */
     char cluster[UUID_TEXT_SIZE];
     uint64_t seen;    /* when the source was seen in this state, seconds since 1970 */
     uint64_t timeout; /* the source's semi-sync timeout, seconds */
-    bool unprotected; /* commits may return without our ACK */
-    /* Why the source is unprotected, or else why a crash may leave its tables and its binlog in
-     * different states. "": neither is the case. */
-    char why[120];
+    /* The first setting that prevents an automatic failover, that prevents a rewind, and that may
+     * prevent one. "": there is none. */
+    char no_failover[120], no_rewind[120], rewind_risk[120];
 };
 
 /* The source's counts of commits with and without an ACK: see node/monitor/loss.h. */
@@ -41,10 +40,49 @@ struct record_counters {
     uint64_t yes_tx, no_tx;
 };
 
-/* One start of one database server. */
-struct record_start {
+/* A database server: see raft/state/servers.h. Its server_id identifies it; an address may move. */
+struct record_server {
     uint32_t server_id;
-    uint64_t started; /* seconds since 1970, by the server's clock; 0: no start is stored */
+    char address[MEMBER_ADDRESS_SIZE]; /* "": only its gate knows it, or it was removed */
+    bool candidate;                    /* it may become the source */
+    uint32_t priority;                 /* a failover prefers the candidate with the highest */
+    uint32_t version;                  /* 80023 is 8.0.23; 0: unknown */
+    bool starts_read_only;             /* its configuration or its persisted variables say so */
+    /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
+    char accepted[256];
+
+    /* When the server had started that a procedure last opened or checked, in seconds since 1970
+     * by its own clock. 0: the present start has not been checked. */
+    uint64_t checked_start;
+    bool relaxed; /* innodb_flush_log_at_trx_commit was not 1 since that start */
+
+    /* what its gate has told */
+    bool gate;
+    uint64_t starts;               /* number of starts through the gate */
+    bool crashed;                  /* it has crashed, and was not checked since */
+    uint32_t max_user_connections; /* MariaDB: the value to restore when it is opened */
+    /* The source is starting: no failover before this time, in microseconds since 1970. */
+    uint64_t recovery_until;
+
+    /* what source changes have left */
+    uint64_t
+        replaced_by;   /* the change that replaced it as the source; 0: none, or it has rejoined */
+    bool must_end;     /* a failover has replaced it, and it has not passed its gate since */
+    bool interrupted;  /* a change that was undone may have stopped its replication */
+    char refusal[400]; /* why it was not started, or did not rejoin; "": it was not refused */
+};
+
+/* A condition (protocol/admin/conditions.h) that a server did not meet when it was last asked. */
+struct record_condition {
+    uint32_t server_id;
+    char name[48];
+    char text[400]; /* what was found; "": the condition is met again */
+};
+
+/* Which scheduled events run on the source. A replica cannot tell: it has them all disabled. */
+struct record_events {
+    bool scheduler;  /* event_scheduler is ON */
+    char list[4096]; /* only tools/ops/events.c understands it */
 };
 
 /* A variable that says how the source writes its binlog: see node/monitor/source_variables.h. */
@@ -54,17 +92,16 @@ struct record_variable {
     char value[256];
 };
 
-/* Columns: kind, member of struct record, its type, and how many of its first fields are the key.
- *
- * - PROTECTED_START: the start of the source after which the monitor last switched semi-sync on.
- * - WRITABLE_START: the start of the source after which it was last made writable. */
+/* Columns: kind, member of struct record, its type, and how many of its first fields are the
+ * key. */
 #define RECORD_KINDS(X) \
     X(IDENTITY, identity, record_identity, 0) \
     X(ADDRESS, address, record_address, 2) \
     X(FENCE, fence, record_fence, 0) \
     X(COUNTERS, counters, record_counters, 0) \
-    X(PROTECTED_START, protected_start, record_start, 0) \
-    X(WRITABLE_START, writable_start, record_start, 0) \
+    X(SERVER, server, record_server, 1) \
+    X(CONDITION, condition, record_condition, 2) \
+    X(EVENTS, events, record_events, 0) \
     X(VARIABLE, variable, record_variable, 1)
 
 /* clang-format off */

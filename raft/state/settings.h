@@ -51,18 +51,18 @@ enum setting_kind {
       "on: switch semi-sync on after each start of a MariaDB source; set by holdfast source protect and source release") \
     X(give_up_after, SETTING_NUMBER, 0, 4294967, NULL, "0", \
       "seconds after which a commit on a protected source returns without an ACK; 0: never") \
-    X(candidates, SETTING_TEXT, 0, 0, "HOST:PORT,...", "", \
-      "the servers that may become the source; set by holdfast source prepare") \
-    X(candidates_own, SETTING_TEXT, 0, 0, "GTID,...", "", \
-      "MariaDB: harmless transactions that only a candidate has; set by holdfast source prepare --accept-own") \
+    X(administrators, SETTING_TEXT, 0, 0, "USER,...", "", \
+      "accounts of people on the database servers; only these may have the right to ignore read_only") \
     X(failover, SETTING_CHOICE, 0, 0, "off|auto", "off", \
       "auto: the cluster promotes the best candidate when the source is gone; begin with holdfast source prepare --auto") \
     X(failover_after, SETTING_NUMBER, 3, 86400, NULL, "5", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
     X(failover_pause, SETTING_NUMBER, 0, 31536000, NULL, "3600", \
-      "seconds after a failover in which the cluster does not begin another one") \
+      "seconds after a failover in which a source that is only silent gets 6x failover_after") \
+    X(recovery_wait, SETTING_NUMBER, 1, 86400, NULL, "120", \
+      "seconds for which no failover begins after the gate has let the source start") \
     X(start_read_only, SETTING_CHOICE, 0, 0, "off|on", "off", \
-      "on: all servers start read-only, and the leader makes the source writable; set by holdfast source prepare --auto")
+      "on: all servers start read-only, and the leader makes the source writable; set by holdfast source prepare")
 
 enum setting_id {
 #define SETTING_ENUM(name, ...) SETTING_ID_##name,

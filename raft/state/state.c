@@ -14,7 +14,7 @@
 
 #include <string.h>
 
-enum { STATE_VERSION = 8 }; /* of the encoded state */
+enum { STATE_VERSION = 9 }; /* of the encoded state */
 
 struct state *state_new(void)
 {

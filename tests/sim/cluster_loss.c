@@ -557,9 +557,10 @@ static void loss_commit_until_death(struct loss *l)
  * undone. */
 static void loss_close_era(struct loss *l, struct sim_host *host)
 {
-    char begin[40];
+    char begin[64];
     bool dies = rng_chance(l->w.rng, 40), undone;
-    snprintf(begin, sizeof begin, "BEGIN promote 'db%zu' FORCE", l->now + 2);
+    snprintf(begin, sizeof begin, "BEGIN promote 'db%zu' %zu FORCE", l->now + 2,
+             source_sim_defaults(l->w.history->flavour).server_id + l->now + 1);
     if (dies) {
         sim_crash(host, cluster_any_crash(&l->w));
     }

@@ -11,6 +11,7 @@
 #include "node/source/source_impl.h"
 #include "protocol/binlog/tail.h"
 #include "raft/cluster_impl.h"
+#include "raft/state/servers.h"
 #include "tests/sim/cluster_world.h"
 
 #include <stdio.h>
@@ -64,6 +65,25 @@ static bool is_due(struct world *world)
     return world_leader(world) && failover_is_due(leaders_failover());
 }
 
+static enum failover_job take_job(enum job_lane lane)
+{
+    char address[MEMBER_ADDRESS_SIZE];
+    return failover_take_job(leaders_failover(), lane, address);
+}
+
+static const struct state *leaders_state(void)
+{
+    return cluster_state(world_leader(&w)->cluster);
+}
+
+/* Sends ALTER SERVER for the source. */
+static void tell_of_source(const char *words, const char *wanted)
+{
+    char sql[200];
+    snprintf(sql, sizeof sql, "ALTER SERVER %u %s", (unsigned)master->server_id, words);
+    ask(sql, wanted);
+}
+
 static void status_says(const char *wanted)
 {
     char text[1024];
@@ -90,7 +110,7 @@ static void begin(void)
     world_run(&w, 20 * ENV_S);
     ask("SET GLOBAL holdfast_failover = auto", "start read-only");
     ask("SET GLOBAL holdfast_protect = on", "OK");
-    ask("SET GLOBAL holdfast_candidates = 'db2:3306'", "OK");
+    ask("ALTER SERVER 2 SET address = 'db2:3306', candidate = 1", "OK");
     ask("SET GLOBAL holdfast_start_read_only = on", "OK");
     ask("SET GLOBAL holdfast_failover = auto", "OK");
     world_run(&w, 2 * ENV_S);
@@ -124,8 +144,8 @@ static void a_master_that_is_gone_is_replaced_after_five_seconds(void)
         }
         UNIT_TRUE(!world_until(&w, is_due, 4400 * ENV_MS));
         UNIT_TRUE(world_until(&w, is_due, 1600 * ENV_MS));
-        UNIT_INT(failover_take_job(leaders_failover()), JOB_PROMOTE);
-        failover_job_ended(leaders_failover(), false, "there is no candidate");
+        UNIT_INT(take_job(LANE_SOURCE), JOB_PROMOTE);
+        failover_job_ended(leaders_failover(), LANE_SOURCE, false, "there is no candidate");
         status_says("not possible: there is no candidate");
         world_free(&w);
     }
@@ -141,7 +161,7 @@ static void errors_and_unknown_names_cause_no_failover(void)
         end_connections_to_master();
         UNIT_TRUE(!world_until(&w, is_due, 60 * ENV_S));
     }
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2'", "not due");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "not due");
     world_free(&w);
 }
 
@@ -181,21 +201,90 @@ static void a_master_that_could_commit_alone_is_not_replaced(void)
     }
 }
 
-static void no_failover_during_a_change_or_soon_after_one(void)
+/* Only the end of the process is proof: a lost machine or a partition looks like a stall. */
+static void a_source_with_the_gate_is_replaced_as_soon_as_its_process_ends(void)
+{
+    for (int how = 0; how < 3; how++) {
+        begin();
+        tell_of_source("GATE ON", "OK");
+        if (how < 2) {
+            sim_crash(w.db, how ? SIM_POWER : SIM_KILL);
+        } else {
+            end_connections_to_master(); /* as KILL does */
+        }
+        UNIT_INT(world_until(&w, is_due, how ? 4 * ENV_S : 200 * ENV_MS), how == 0);
+        world_free(&w);
+    }
+}
+
+static void a_crashed_source_is_replaced_first_or_waited_for(void)
 {
     begin();
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2'", "OK");
+    tell_of_source("GATE ON", "OK");
+    sim_crash(w.db, SIM_KILL);
+    UNIT_TRUE(world_until(&w, is_due, ENV_S));
+    tell_of_source("STARTS AFTER CRASH", "ask again");
+    world_run(&w, 3 * ENV_S); /* no candidate has caught up in time */
+    tell_of_source("STARTS AFTER CRASH", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "not due");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db2' 2", "is starting");
+    status_says("waiting: the source is starting");
+    UNIT_TRUE(!world_until(&w, is_due, 100 * ENV_S));
+    tell_of_source("STARTS AFTER CRASH", "OK"); /* a second crash does not extend the wait */
+    UNIT_TRUE(world_until(&w, is_due, 21 * ENV_S));
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "OK");
+    tell_of_source("STARTS AFTER CRASH", "ask again");
+    world_free(&w);
+}
+
+static void a_check_of_an_earlier_start_is_refused(void)
+{
+    begin();
+    tell_of_source("STARTS AFTER CRASH", "OK");
+    tell_of_source("CHECKED 1790000000 AFTER 0", "restarted meanwhile");
+    UNIT_TRUE(failover_awaits_recovery(leaders_failover()));
+    tell_of_source("CHECKED 1790000000 AFTER 1", "OK");
+    UNIT_TRUE(!failover_awaits_recovery(leaders_failover()));
+    ask("ALTER SERVER 4294967296 REJOINED", "invalid number");
+    world_free(&w);
+}
+
+static void stored_conditions_decide_whether_a_failover_is_ready(void)
+{
+    begin();
+    ask("ALTER SERVER 2 CONDITION 'version' 'it is newer'", "OK");
+    status_says("ready");
+    ask("ALTER SERVER 2 CONDITION 'backup_lock' 'a backup runs'", "OK");
+    status_says("not possible: no candidate is ready; db2:3306: a backup runs");
+    ask("ALTER SERVER 3 SET address = 'db3:3306'", "OK");
+    ask("ALTER SERVER 3 CONDITION 'semi_sync_replica' 'it acknowledges'", "OK");
     sim_crash(w.db, SIM_KILL);
     UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
-    UNIT_INT(failover_take_job(leaders_failover()), JOB_RESUME);
+    status_says("two sources could commit, because of db3:3306");
+    ask("ALTER SERVER 3 SET address = ''", "OK");
+    UNIT_TRUE(world_until(&w, is_due, ENV_S)); /* the backup may be over, so it is tried */
+    world_free(&w);
+}
+
+static void a_source_that_dies_during_a_switchover_is_replaced(void)
+{
+    begin();
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2' 2", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP closed", "OK");
+    sim_crash(w.db, SIM_KILL);
+    UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
+    UNIT_INT(take_job(LANE_SOURCE), JOB_RESUME);
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP undoing", "OK");
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP undone", "OK");
-    ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN auto 'db2'", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 ABANDON", "OK");
+    failover_job_ended(leaders_failover(), LANE_SOURCE, false, "the old source is dead");
+    world_run(&w, 600 * ENV_MS);
+    UNIT_INT(take_job(LANE_SOURCE), JOB_PROMOTE);
+    ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN auto 'db2' 2", "OK");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP closed", "OK");
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP undoing", "OK");
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP undone", "OK");
-    UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
-    status_says("an attempt has just failed");
-    UNIT_TRUE(world_until(&w, is_due, 15 * ENV_S));
+    ask("ALTER SOURCE CHANGE 3 RUNNER 2 BEGIN auto 'db3' 3", "OK"); /* the next one, at once */
+    UNIT_UINT(handover_newest(leaders_state())->from_id, master->server_id);
     world_free(&w);
 }
 
@@ -204,14 +293,14 @@ static void no_failover_during_a_change_or_soon_after_one(void)
 static void only_one_runner_takes_the_steps_in_their_order(void)
 {
     begin();
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2'", "OK");
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2'", "OK");
-    ask("ALTER SOURCE CHANGE 1 RUNNER 2 BEGIN promote 'db3' FORCE", "somebody else");
-    ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN promote 'db3' FORCE", "is not finished");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2' 2", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2' 2", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 2 BEGIN promote 'db3' 3 FORCE", "somebody else");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN promote 'db3' 3 FORCE", "is not finished");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP following", "not possible");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP closed", "OK");
     ask("START REPLICA", "is being changed");
-    ask("ALTER SOURCE CHANGE 1 CUT 'x' TABLES ''", "no other server has become the source");
+    tell_of_source("CUT 'x' TABLES ''", "no other server has become the source");
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 TAKE", "still working");
     world_run(&w, 6 * ENV_S);
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 TAKE", "OK");
@@ -219,10 +308,10 @@ static void only_one_runner_takes_the_steps_in_their_order(void)
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP following", "OK");
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP final", "does not follow the new source");
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP undoing", "OK");
-    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' FORCE", "still working");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' 3 FORCE", "still working");
     world_run(&w, 6 * ENV_S);
-    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3'", "the source db1:3306 answers");
-    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' FORCE", "OK");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' 3", "the source db1:3306 answers");
+    ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' 3 FORCE", "OK");
     UNIT_TRUE(handover_newest(cluster_state(world_leader(&w)->cluster))->stops_old);
     world_free(&w);
 }
@@ -231,7 +320,7 @@ static void only_one_runner_takes_the_steps_in_their_order(void)
 static void the_old_master_is_not_asked_for_a_dump(void)
 {
     begin();
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db1' FORCE", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db1' 11 FORCE", "OK");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP closed", "OK");
     uint64_t dumps = source_sim_dumps(w.source);
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP following", "OK");
@@ -250,24 +339,10 @@ static void a_stale_node_does_not_answer(void)
     ask_node(stale, "SHOW SOURCE CHANGES", "OK");
     cut(w.node_hosts[stale], w.node_hosts[(stale + 1) % 3]);
     cut(w.node_hosts[stale], w.node_hosts[(stale + 2) % 3]);
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db2' FORCE", "OK");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db2' 2 FORCE", "OK");
     ask_node(stale, "SHOW SOURCE CHANGES", "no majority");
     ask_node(stale, "SHOW SOURCE", "no majority");
-    ask_node(stale, "SHOW SOURCE WRITABLE", "no majority");
-    world_free(&w);
-}
-
-static void the_writable_start_reaches_all_nodes(void)
-{
-    begin();
-    ask("ALTER SOURCE WRITABLE SERVER_ID 4294967296 STARTED 1", "invalid SERVER_ID");
-    ask("ALTER SOURCE WRITABLE SERVER_ID 7 STARTED 1790000000", "OK");
-    world_run(&w, ENV_S);
-    for (size_t i = 0; i < 3; i++) {
-        const struct records *records = &cluster_state(w.nodes[i].cluster)->records;
-        struct record_start start = records_get(records, RECORD_WRITABLE_START)->writable_start;
-        UNIT_TRUE(start.server_id == 7 && start.started == 1790000000);
-    }
+    ask_node(stale, "SHOW SERVER CONDITIONS", "no majority");
     world_free(&w);
 }
 
@@ -406,10 +481,14 @@ UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_five_sec
           UNIT_TEST(a_master_that_one_node_reaches_is_not_replaced),
           UNIT_TEST(a_new_leader_counts_anew),
           UNIT_TEST(a_master_that_could_commit_alone_is_not_replaced),
-          UNIT_TEST(no_failover_during_a_change_or_soon_after_one),
+          UNIT_TEST(a_source_with_the_gate_is_replaced_as_soon_as_its_process_ends),
+          UNIT_TEST(a_crashed_source_is_replaced_first_or_waited_for),
+          UNIT_TEST(a_check_of_an_earlier_start_is_refused),
+          UNIT_TEST(stored_conditions_decide_whether_a_failover_is_ready),
+          UNIT_TEST(a_source_that_dies_during_a_switchover_is_replaced),
           UNIT_TEST(only_one_runner_takes_the_steps_in_their_order),
           UNIT_TEST(the_old_master_is_not_asked_for_a_dump),
-          UNIT_TEST(a_stale_node_does_not_answer), UNIT_TEST(the_writable_start_reaches_all_nodes),
+          UNIT_TEST(a_stale_node_does_not_answer),
           UNIT_TEST(the_record_of_another_cluster_allows_no_rewind),
           UNIT_TEST(no_ack_goes_beyond_what_is_committed),
           UNIT_TEST(only_what_is_rolled_back_is_cut),

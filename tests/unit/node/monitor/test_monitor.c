@@ -3,12 +3,11 @@
  * the client that asks the source, against a server that answers, hangs, or closes the
  * connection. */
 #include "node/admin/errant.h"
-#include "node/monitor/checks.h"
+#include "protocol/admin/checks.h"
 #include "node/source/client.h"
 #include "node/monitor/lag.h"
 #include "node/monitor/loss.h"
 #include "node/monitor/monitor.h"
-#include "node/monitor/semi_sync_start.h"
 #include "node/source/schema_query.h"
 #include "node/monitor/source_variables.h"
 #include "node/monitor/verdict.h"
@@ -169,12 +168,12 @@ static void a_good_mysql_is_ok(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct checks c;
-    checks_begin(&c, FLAVOUR_MYSQL, "9.7.4", true, false);
+    checks_begin(&c, false, "9.7.4", true, false);
     ask_all(&c, &source);
     UNIT_UINT(c.n, 14);
     UNIT_UINT(checks_count(&c, CHECK_OK), 14);
     /* our link is not connected, so the one semi-sync client is another replica */
-    checks_begin(&c, FLAVOUR_MYSQL, "9.7.4", false, false);
+    checks_begin(&c, false, "9.7.4", false, false);
     ask_all(&c, &source);
     expect_check(
         &c, "other_clients", CHECK_CRITICAL,
@@ -203,7 +202,7 @@ static void everything_wrong_is_seen(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct checks c;
-    checks_begin(&c, FLAVOUR_MYSQL, "8.0.26", true, false);
+    checks_begin(&c, false, "8.0.26", true, false);
     ask_all(&c, &source);
     expect_check(&c, "semi_sync", CHECK_CRITICAL, "SET PERSIST rpl_semi_sync_source_enabled = ON");
     expect_check(&c, "wait_point", CHECK_CRITICAL,
@@ -214,8 +213,8 @@ static void everything_wrong_is_seen(void)
     /* two other clients could acknowledge a commit without us */
     UNIT_STR(check_state_text(find_check(&c, "other_clients")->state), "critical");
     UNIT_STR(find_check(&c, "other_clients")->value, "2");
-    expect_check(&c, "sync_binlog", CHECK_WARN, "SET PERSIST sync_binlog = 1");
-    expect_check(&c, "innodb_flush_log_at_trx_commit", CHECK_WARN,
+    expect_check(&c, "sync_binlog", CHECK_CRITICAL, "SET PERSIST sync_binlog = 1");
+    expect_check(&c, "innodb_flush_log_at_trx_commit", CHECK_CRITICAL,
                  "SET PERSIST innodb_flush_log_at_trx_commit = 1");
     expect_check(&c, "binlog_error_action", CHECK_CRITICAL,
                  "SET PERSIST binlog_error_action = ABORT_SERVER");
@@ -242,7 +241,7 @@ static void two_clusters_are_fine_with_two_acks(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct checks c;
-    checks_begin(&c, FLAVOUR_MYSQL, "9.7.4", true, false);
+    checks_begin(&c, false, "9.7.4", true, false);
     ask_all(&c, &source);
     expect_check(&c, "other_clients", CHECK_OK, "");
 }
@@ -260,15 +259,15 @@ static void own_connections_are_nobody_else(void)
         {COUNTERS_QUERY, COUNTERS("source", "1")}};
     struct canned_source crowd = CANNED_SOURCE(many), alone = CANNED_SOURCE(one);
     struct checks c, before;
-    checks_begin(&before, FLAVOUR_MYSQL, "9.7.4", true, true);
+    checks_begin(&before, false, "9.7.4", true, true);
     ask_all(&before, &alone);
     expect_check(&before, "other_clients", CHECK_OK, ""); /* the only client is ours */
-    checks_begin(&c, FLAVOUR_MYSQL, "9.7.4", true, true);
+    checks_begin(&c, false, "9.7.4", true, true);
     ask_all(&c, &crowd);
     expect_check(&c, "other_clients", CHECK_UNKNOWN, "");
     checks_keep(&c, &before);
     expect_check(&c, "other_clients", CHECK_OK, "");
-    checks_begin(&c, FLAVOUR_MYSQL, "9.7.4", true, false);
+    checks_begin(&c, false, "9.7.4", true, false);
     ask_all(&c, &crowd);
     UNIT_STR(check_state_text(find_check(&c, "other_clients")->state), "critical");
     UNIT_STR(find_check(&c, "other_clients")->value, "11");
@@ -286,14 +285,14 @@ static void an_old_plugin_has_other_names(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct checks c;
-    checks_begin(&c, FLAVOUR_MYSQL, "5.7.44", true, false);
+    checks_begin(&c, false, "5.7.44", true, false);
     ask_all(&c, &source);
     expect_check(&c, "semi_sync", CHECK_OK, "");
     expect_check(&c, "wait_without_replica", CHECK_CRITICAL,
                  "SET GLOBAL rpl_semi_sync_master_wait_no_slave = ON");
     expect_check(&c, "retention", CHECK_WARN, "SET GLOBAL expire_logs_days = 7");
     expect_check(&c, "filters", CHECK_OK, "");
-    checks_begin(&c, FLAVOUR_MYSQL, "8.0.35", true, false); /* a newer server with the old plugin */
+    checks_begin(&c, false, "8.0.35", true, false); /* a newer server with the old plugin */
     ask_all(&c, &source);
     expect_check(&c, "wait_without_replica", CHECK_CRITICAL,
                  "SET PERSIST rpl_semi_sync_master_wait_no_slave = ON");
@@ -304,13 +303,13 @@ static void no_plugin_has_to_be_installed(void)
     static const struct canned_answer answers[] = {{"SELECT @@GLOBAL.sync_binlog", "1"}};
     struct canned_source source = CANNED_SOURCE(answers);
     struct checks c;
-    checks_begin(&c, FLAVOUR_MYSQL, "9.7.4", false, false);
+    checks_begin(&c, false, "9.7.4", false, false);
     ask_all(&c, &source);
     expect_check(&c, "semi_sync", CHECK_CRITICAL,
                  "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'");
     UNIT_STR(find_check(&c, "wait_point")->name, "");
     expect_check(&c, "sync_binlog", CHECK_OK, "");
-    checks_begin(&c, FLAVOUR_MYSQL, "5.7.44", false, false);
+    checks_begin(&c, false, "5.7.44", false, false);
     ask_all(&c, &source);
     expect_check(&c, "semi_sync", CHECK_CRITICAL,
                  "INSTALL PLUGIN rpl_semi_sync_master SONAME 'semisync_master.so'");
@@ -329,7 +328,7 @@ static void mariadb_is_asked_in_its_own_words(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct checks c, before;
-    checks_begin(&c, FLAVOUR_MARIADB, "10.11.19-MariaDB", true, false);
+    checks_begin(&c, true, "10.11.19-MariaDB", true, false);
     ask_all(&c, &source);
     expect_check(&c, "wait_point", CHECK_CRITICAL,
                  "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC");
@@ -342,7 +341,7 @@ static void mariadb_is_asked_in_its_own_words(void)
     UNIT_STR(find_check(&c, "gtid_mode")->name, "");
     UNIT_STR(find_check(&c, "binlog_error_action")->name, "");
     before = c;
-    checks_begin(&c, FLAVOUR_MARIADB, "10.11.19-MariaDB", true, false);
+    checks_begin(&c, true, "10.11.19-MariaDB", true, false);
     while (checks_query(&c)) {
         checks_answer(&c, E_TIMEOUT, NULL);
     }
@@ -522,84 +521,6 @@ static void the_next_leader_goes_on(void)
     records_free(&records);
 }
 
-/* ---- semi-sync after a restart of the source ---- */
-
-/* Returns the next statement, or "" if there is none within five samples (seconds). */
-static const char *next_statement(struct protect *p, const struct protect_facts *f)
-{
-    const char *sql = NULL;
-    for (unsigned i = 0; i < 5 && !sql; i++) {
-        sql = protect_next(p, f);
-    }
-    return sql ? sql : "";
-}
-
-static bool answer_protect(struct protect *p, const struct protect_facts *f, const char *answer)
-{
-    struct result r;
-    result_init(&r, 1 << 20);
-    int status = read_answer(answer, &r);
-    bool done = protect_answer(p, f, status, &r);
-    result_free(&r);
-    return done;
-}
-
-static void a_restarted_mariadb_is_protected_again(void)
-{
-    struct source_counters counters = {.known = true, .clients = 1};
-    struct protect_facts f = {.counters = &counters, .give_up_s = 60};
-    struct protect p = {.step = PROTECT_LOOK};
-    UNIT_STR(next_statement(&p, &f), ""); /* not while the link is still catching up */
-    f.ready = true;
-    UNIT_TRUE(strstr(next_statement(&p, &f), "UPTIME"));
-    UNIT_TRUE(!answer_protect(&p, &f, "7\t1000\t0"));
-    UNIT_TRUE(strstr(next_statement(&p, &f),
-                     "AND NOT @@GLOBAL.rpl_semi_sync_master_enabled "
-                     "THEN SET GLOBAL rpl_semi_sync_master_timeout = 1000; END IF;"));
-    UNIT_TRUE(!answer_protect(&p, &f, ""));
-    UNIT_STR(next_statement(&p, &f), ""); /* commits do not wait for ACKs yet */
-    counters.on = true;
-    UNIT_STR(next_statement(&p, &f),
-             "IF @@GLOBAL.rpl_semi_sync_master_timeout < 60000 "
-             "THEN SET GLOBAL rpl_semi_sync_master_timeout = 60000; END IF");
-    UNIT_TRUE(answer_protect(&p, &f, ""));
-    UNIT_TRUE(p.start.server_id == 7 && p.start.started == 1000);
-    UNIT_STR(next_statement(&p, &f), "");
-}
-
-/* The node switches semi-sync on only once for each start of the server. If an operator switches it
- * off after that, it stays off. */
-static void once_for_each_start_of_the_server(void)
-{
-    struct source_counters counters = {.known = true, .clients = 1};
-    struct protect_facts f = {.ready = true, .counters = &counters, .done = {7, 1000}};
-    struct protect p = {.step = PROTECT_LOOK};
-    UNIT_TRUE(next_statement(&p, &f)[0]);
-    UNIT_TRUE(!answer_protect(&p, &f, "7\t1000\t0"));
-    UNIT_STR(next_statement(&p, &f), "");
-    p.step = PROTECT_LOOK;
-    UNIT_TRUE(next_statement(&p, &f)[0]);
-    UNIT_TRUE(!answer_protect(&p, &f, "7\t2000\t0"));
-    UNIT_TRUE(strstr(next_statement(&p, &f), "enabled = ON"));
-    UNIT_TRUE(!answer_protect(&p, &f, "!1227"));
-    UNIT_STR(next_statement(&p, &f), "");
-    UNIT_TRUE(p.error[0]);
-}
-
-/* The timeout stays short as long as commits go without an ACK. It is raised when the ACKs arrive
- * in time. */
-static void the_timeout_is_raised_when_acks_come(void)
-{
-    struct source_counters counters = {.known = true, .on = true, .clients = 1};
-    struct protect_facts f = {.ready = true, .counters = &counters};
-    struct protect p = {.step = PROTECT_WATCH};
-    for (counters.no_tx = 1; counters.no_tx < 20; counters.no_tx++) {
-        UNIT_TRUE(!protect_next(&p, &f));
-    }
-    UNIT_TRUE(strstr(next_statement(&p, &f),
-                     "SET GLOBAL rpl_semi_sync_master_timeout = 18446744073709551615"));
-}
-
 /* ---- the verdict ---- */
 
 /* Returns the command of the problem of this kind; "": it has none; NULL: there is no such problem.
@@ -624,8 +545,11 @@ static void the_verdict_says_why(void)
     struct state *state = state_new();
     struct source_status link = {
         .phase = SOURCE_STREAMING, .semi_sync = true, .address = "db1:3306"};
-    struct checks checks = {
-        .n = 1, .results = {{.name = "wait_point", .state = CHECK_OK, .wanted = "AFTER_SYNC"}}};
+    struct checks checks = {.n = 1,
+                            .results = {{.id = CONDITION_wait_point,
+                                         .name = "wait_point",
+                                         .state = CHECK_OK,
+                                         .wanted = "AFTER_SYNC"}}};
     struct monitor_report report = {.checks = &checks, .counters = {.known = true, .on = true}};
     struct verdict_facts facts = {
         .voters = 3, .self = 1, .leader = 1, .state = state, .source = &link, .report = &report};
@@ -640,6 +564,9 @@ static void the_verdict_says_why(void)
     report.counters.on = true;
     checks.results[0].state = CHECK_WARN;
     UNIT_TRUE(verdict(&facts, reason, sizeof reason));
+    checks.results[0].state = CHECK_UNKNOWN;
+    UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
+    UNIT_STR(advice_for(&facts, PROBLEM_settings_unchecked), "holdfast source check");
     checks.results[0].state = CHECK_CRITICAL;
     snprintf(checks.results[0].value, sizeof checks.results[0].value, "AFTER_COMMIT");
     facts.voters = 1;
@@ -1124,9 +1051,6 @@ UNIT_MAIN("monitor", UNIT_TEST(a_replica_can_be_days_behind), UNIT_TEST(a_good_m
           UNIT_TEST(what_came_while_semi_sync_was_off_is_a_window),
           UNIT_TEST(an_alarm_names_what_was_not_protected),
           UNIT_TEST(a_restarted_source_counts_from_zero), UNIT_TEST(the_next_leader_goes_on),
-          UNIT_TEST(a_restarted_mariadb_is_protected_again),
-          UNIT_TEST(once_for_each_start_of_the_server),
-          UNIT_TEST(the_timeout_is_raised_when_acks_come), UNIT_TEST(the_verdict_says_why),
-          UNIT_TEST(the_client_asks), UNIT_TEST(what_goes_wrong_is_said_once),
-          UNIT_TEST(a_query_is_sent_to_each_address_once),
+          UNIT_TEST(the_verdict_says_why), UNIT_TEST(the_client_asks),
+          UNIT_TEST(what_goes_wrong_is_said_once), UNIT_TEST(a_query_is_sent_to_each_address_once),
           UNIT_TEST(only_what_nobody_else_has_is_errant))

@@ -9,7 +9,7 @@
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
-#include "raft/state/state.h"
+#include "raft/state/servers.h"
 #include "tests/sim/rng.h"
 
 #include <stdio.h>
@@ -641,7 +641,7 @@ static const char *stored_address(const struct state *s, uint64_t id, uint64_t i
 static void a_record_replaces_the_one_with_its_key(void)
 {
     struct state *s = state_new(), *again = NULL;
-    struct record_fence fence = {2, "c", 1000, UINT64_MAX, true, "its timeout\nwas 1"};
+    struct record_fence fence = {2, "c", 1000, UINT64_MAX, "its timeout\nwas 1", "", "r"};
     LOCAL_BUF(manifest, 1 << 20);
     LOCAL_BUF(text, 1000);
     UNIT_UINT(records_get(&s->records, RECORD_FENCE)->fence.era, 0);
@@ -650,7 +650,8 @@ static void a_record_replaces_the_one_with_its_key(void)
     store_record(s, (struct record){.kind = RECORD_ADDRESS, .address = {1, 9, "a:1"}});
     store_record(s, (struct record){.kind = RECORD_ADDRESS, .address = {1, 10, "b:1"}});
     store_record(s, (struct record){.kind = RECORD_ADDRESS, .address = {1, 9, "c:1"}});
-    store_record(s, (struct record){.kind = RECORD_WRITABLE_START, .writable_start = {7, 50}});
+    store_record(
+        s, (struct record){.kind = RECORD_SERVER, .server = {.server_id = 7, .checked_start = 50}});
     state_encode(s, &manifest);
     struct cur c = cur_of(manifest.data, manifest.len);
     UNIT_REQUIRE(state_decode(&c, &again) == 0);
@@ -658,12 +659,13 @@ static void a_record_replaces_the_one_with_its_key(void)
     UNIT_STR(stored_address(again, 1, 9), "c:1");
     UNIT_STR(stored_address(again, 1, 10), "b:1");
     UNIT_STR(stored_address(again, 2, 9), "(none)");
-    UNIT_UINT(records_get(&again->records, RECORD_WRITABLE_START)->writable_start.started, 50);
-    UNIT_UINT(records_get(&again->records, RECORD_PROTECTED_START)->protected_start.started, 0);
+    UNIT_UINT(servers_get(again, 7).checked_start, 50);
+    UNIT_UINT(servers_get(again, 8).checked_start, 0);
     record_print(records_get(&again->records, RECORD_FENCE), &text);
-    UNIT_STR(buf_cstr(&text),
-             "record=fence era=2 cluster=\"c\" seen=1000 "
-             "timeout=18446744073709551615 unprotected=1 why=\"its timeout\nwas 1\"");
+    UNIT_STR(
+        buf_cstr(&text),
+        "record=fence era=2 cluster=\"c\" seen=1000 "
+        "timeout=18446744073709551615 no_failover=\"its timeout\nwas 1\" no_rewind=\"\" rewind_risk=\"r\"");
     state_free(s);
     state_free(again);
 }

@@ -1,10 +1,10 @@
-/* checks.c: see checks.h. One table has all checks. A row has the query, the value that is wanted,
- * and how to correct it.
+/* checks.c: see checks.h. For each condition that is a setting, a row has the query, the value that
+ * is wanted, and how to correct it.
  *
  * Failure modes: the server may not know a variable (error 1193). If the row is `optional`, it has
  * no result then; maybe the next row asks for the same thing by another name. If a query is not
  * allowed or not answered, its result is "unknown". */
-#include "node/monitor/checks.h"
+#include "protocol/admin/checks.h"
 
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
@@ -19,14 +19,12 @@
 enum { UNKNOWN_VARIABLE = 1193, PARSE_ERROR = 1064, HOUR_MS = 3600000, DAY_S = 86400 };
 
 struct check_row {
-    const char *name;
+    enum condition_id id;
     const char *variable[DIALECTS]; /* queried with SELECT @@GLOBAL; NULL: this dialect has none */
     const char *query[DIALECTS];    /* a statement instead of a variable */
-    enum check_state severity;      /* the state if the value is wrong */
     const char *wanted;
     bool (*right)(const char *value); /* NULL: the value has to be `wanted` */
     const char *set;                  /* the value for the SET statement; NULL: `wanted` */
-    const char *why;
     /* Instead of `right` and `set`: judges the answer and completes the result. out->value already
      * has the first value of the answer. */
     void (*judge)(struct checks *c, const struct check_row *row, const struct result *r,
@@ -63,10 +61,36 @@ static const char *set_verb(const struct checks *c)
 
 /* ---- judges ---- */
 
+static enum check_state state_if_wrong(const struct check_row *row)
+{
+    return condition_has(&CONDITION_ROWS[row->id], DANGER_COMMITS, CONDITION_BLOCKS)
+               ? CHECK_CRITICAL
+               : CHECK_WARN;
+}
+
+static void judge_read_only(struct checks *c, const struct check_row *row, const struct result *r,
+                            struct check_result *out)
+{
+    (void)row, (void)r;
+    c->read_only = strcmp(out->value, "0") != 0 && strcasecmp(out->value, "OFF") != 0;
+    out->state = CHECK_OK;
+}
+
+static void judge_persisted(struct checks *c, const struct check_row *row, const struct result *r,
+                            struct check_result *out)
+{
+    (void)r;
+    out->state = is_on(out->value) || c->has_gate ? CHECK_OK : state_if_wrong(row);
+    if (out->state != CHECK_OK) {
+        out->where =
+            "install the gate (holdfast server install), or remove persisted_globals_load from the server's configuration and restart it";
+    }
+}
+
 static void judge_value(struct checks *c, const struct check_row *row, bool right, const char *set,
                         struct check_result *out)
 {
-    out->state = right ? CHECK_OK : row->severity;
+    out->state = right ? CHECK_OK : state_if_wrong(row);
     if (!right) {
         snprintf(out->statement, sizeof out->statement, "SET %s %s = %s", set_verb(c),
                  row->variable[c->dialect], set);
@@ -102,11 +126,10 @@ static void judge_count(struct checks *c, const struct check_row *row, const str
 static void judge_clients(struct checks *c, const struct check_row *row, const struct result *r,
                           struct check_result *out)
 {
-    struct source_counters n;
-    counters_read(&n, r);
-    uint64_t others = n.clients > c->ours ? n.clients - c->ours : 0;
+    counters_read(&c->counters, r);
+    uint64_t others = c->counters.clients > c->ours ? c->counters.clients - c->ours : 0;
     bool bad = others && c->acks_wanted <= others;
-    out->state = !bad ? CHECK_OK : c->settling ? CHECK_UNKNOWN : row->severity;
+    out->state = !bad ? CHECK_OK : c->settling ? CHECK_UNKNOWN : state_if_wrong(row);
     if (bad && c->settling) {
         snprintf(out->value, sizeof out->value,
                  "unknown yet: the cluster's own closed connections may still be counted");
@@ -133,7 +156,7 @@ static void judge_gtid_mode(struct checks *c, const struct check_row *row, const
     while (at < 3 && strcmp(steps[at], out->value) != 0) {
         at++;
     }
-    out->state = at == 3 ? CHECK_OK : row->severity;
+    out->state = at == 3 ? CHECK_OK : state_if_wrong(row);
     if (out->state == CHECK_OK) {
         return;
     }
@@ -155,7 +178,7 @@ static void judge_filters(struct checks *c, const struct check_row *row, const s
     (void)c;
     only = only ? only : "";
     never = never ? never : "";
-    out->state = *only || *never ? row->severity : CHECK_OK;
+    out->state = *only || *never ? state_if_wrong(row) : CHECK_OK;
     snprintf(out->value, sizeof out->value, "%s%s%s%s%s", *only ? "do " : "", only,
              *only && *never ? ", " : "", *never ? "ignore " : "", never);
     if (out->state != CHECK_OK) {
@@ -204,7 +227,7 @@ static void judge_grants(struct checks *c, const struct check_row *row, const st
                  strstr(what, "BINLOG MONITOR");
         admin = admin || all || strstr(what, "REPLICATION MASTER ADMIN") || strstr(what, "SUPER");
     }
-    out->state = slave && client && admin ? CHECK_OK : row->severity;
+    out->state = slave && client && admin ? CHECK_OK : state_if_wrong(row);
     snprintf(out->value, sizeof out->value, "%s%s%s", slave ? "REPLICATION SLAVE" : "",
              slave && client ? ", " : "",
              client  ? "REPLICATION CLIENT"
@@ -240,119 +263,92 @@ static void judge_grants(struct checks *c, const struct check_row *row, const st
     }
 
 static const struct check_row check_rows[] = {
-    {.name = "semi_sync",
+    /* The first row. A procedure switches semi-sync on before it switches read_only off. So in this
+     * order a check never sees a writable source without semi-sync that did not exist. */
+    {.id = CONDITION_read_only,
+     .variable = ALL_DIALECTS("read_only"),
+     .judge = judge_read_only,
+     .wanted = "any",
+     .optional = true},
+    {.id = CONDITION_semi_sync,
      .variable = SEMI_SYNC("enabled", "enabled"),
-     .severity = CHECK_CRITICAL,
      .right = is_on,
-     .wanted = "ON",
-     .why = "without it commits do not wait for an ACK"},
-    {.name = "wait_point",
+     .wanted = "ON"},
+    {.id = CONDITION_wait_point,
      .variable = SEMI_SYNC("wait_point", "wait_point"),
-     .severity = CHECK_CRITICAL,
      .wanted = "AFTER_SYNC",
-     .why = "otherwise other clients see a transaction before it is safe",
      .semi_sync = true},
-    {.name = "timeout",
+    {.id = CONDITION_timeout,
      .variable = SEMI_SYNC("timeout", "timeout"),
-     .severity = CHECK_WARN,
      .judge = judge_timeout,
      .wanted = "an hour or more (3600000)",
-     .why = "after this time a commit returns without an ACK",
      .semi_sync = true},
-    {.name = "wait_without_replica",
+    {.id = CONDITION_wait_without_replica,
      .variable = SEMI_SYNC("wait_no_replica", "wait_no_slave"),
-     .severity = CHECK_CRITICAL,
      .right = is_on,
      .wanted = "ON",
-     .why = "otherwise commits do not wait while the cluster is not connected",
      .semi_sync = true},
-    {.name = "acks_wanted",
+    {.id = CONDITION_acks_wanted,
      .variable = {"rpl_semi_sync_source_wait_for_replica_count",
                   "rpl_semi_sync_master_wait_for_slave_count", NULL},
-     .severity = CHECK_WARN,
      .judge = judge_count,
      .wanted = "1; with other semi-sync replicas, more than their number",
-     .why = "the number of ACKs that a commit waits for",
      .optional = true,
      .semi_sync = true},
-    {.name = "other_clients",
+    {.id = CONDITION_other_clients,
      .query = ALL_DIALECTS(COUNTERS_QUERY),
-     .severity = CHECK_CRITICAL,
      .judge = judge_clients,
      .wanted = "0, or acks_wanted is higher",
-     .why = "another semi-sync replica may send the ACK for a transaction that the cluster lacks",
      .semi_sync = true},
-    {.name = "sync_binlog",
-     .variable = ALL_DIALECTS("sync_binlog"),
-     .severity = CHECK_WARN,
-     .wanted = "1",
-     .why =
-         "after a crash the source may lack transactions that the cluster holds, and then it cannot be followed"},
-    {.name = "innodb_flush_log_at_trx_commit",
+    {.id = CONDITION_sync_binlog, .variable = ALL_DIALECTS("sync_binlog"), .wanted = "1"},
+    {.id = CONDITION_innodb_flush_log_at_trx_commit,
      .variable = ALL_DIALECTS("innodb_flush_log_at_trx_commit"),
-     .severity = CHECK_WARN,
-     .wanted = "1",
-     .why = "after a crash the source may lack transactions that it had committed"},
-    {.name = "binlog_error_action",
+     .wanted = "1"},
+    {.id = CONDITION_binlog_error_action,
      .variable = {"binlog_error_action", "binlog_error_action", NULL},
-     .severity = CHECK_CRITICAL,
      .wanted = "ABORT_SERVER",
-     .why = "otherwise the source continues without a binlog if it cannot write it",
      .optional = true},
-    {.name = "gtid_mode",
+    {.id = CONDITION_gtid_mode,
      .variable = {"gtid_mode", "gtid_mode", NULL},
-     .severity = CHECK_WARN,
      .judge = judge_gtid_mode,
      .wanted = "ON",
-     .why = "without GTIDs nobody can tell after a failover which server lacks which transactions",
      .optional = true},
-    {.name = "binlog_format",
+    {.id = CONDITION_binlog_format,
      .variable = ALL_DIALECTS("binlog_format"),
-     .severity = CHECK_WARN,
      .wanted = "ROW",
-     .why =
-         "a statement may have another effect on a replica (open connections keep the old format)",
      .optional = true},
-    {.name = "retention",
+    {.id = CONDITION_persisted_globals_load,
+     .variable = {"persisted_globals_load", "persisted_globals_load", NULL},
+     .judge = judge_persisted,
+     .wanted = "ON",
+     .optional = true},
+    {.id = CONDITION_retention,
      .variable = ALL_DIALECTS("binlog_expire_logs_seconds"),
-     .severity = CHECK_WARN,
      .right = is_a_day_in_seconds,
      .wanted = "a day or more (86400), or 0 (never)",
      .set = "604800",
-     .why =
-         "binlog files that the source purges before the cluster has copied them are lost to the cluster",
      .optional = true},
-    {.name = "retention",
+    {.id = CONDITION_retention,
      .variable = ALL_DIALECTS("expire_logs_days"),
-     .severity = CHECK_WARN,
      .right = is_a_day_in_days,
      .wanted = "a day or more, or 0 (never)",
      .set = "7",
-     .why =
-         "binlog files that the source purges before the cluster has copied them are lost to the cluster",
      .optional = true,
      .instead = true},
-    {.name = "grants",
+    {.id = CONDITION_grants,
      .query = ALL_DIALECTS("SHOW GRANTS FOR CURRENT_USER"),
-     .severity = CHECK_WARN,
      .judge = judge_grants,
-     .wanted = "REPLICATION SLAVE, REPLICATION CLIENT; MariaDB: REPLICATION MASTER ADMIN",
-     .why =
-         "the cluster's account needs them to read the binlog, to check the source, and to switch semi-sync on after a restart of MariaDB"},
-    {.name = "filters",
+     .wanted = "REPLICATION SLAVE, REPLICATION CLIENT; MariaDB: REPLICATION MASTER ADMIN"},
+    {.id = CONDITION_filters,
      .query = {"SHOW BINARY LOG STATUS", NULL, NULL},
-     .severity = CHECK_CRITICAL,
      .judge = judge_filters,
      .wanted = "none",
-     .why = "filtered changes are not in the binlog, and so not in the cluster",
      .optional = true},
     /* The last row, because MariaDB answers it only when no commit waits for an ACK. */
-    {.name = "filters",
+    {.id = CONDITION_filters,
      .query = ALL_DIALECTS("SHOW MASTER STATUS"),
-     .severity = CHECK_CRITICAL,
      .judge = judge_filters,
      .wanted = "none",
-     .why = "filtered changes are not in the binlog, and so not in the cluster",
      .instead = true},
 };
 
@@ -366,20 +362,19 @@ const char *check_state_text(enum check_state state)
     return texts[state];
 }
 
-void checks_begin(struct checks *c, enum flavour flavour, const char *version, bool ours,
-                  bool settling)
+void checks_begin(struct checks *c, bool mariadb, const char *version, bool ours, bool settling)
 {
     char *end;
     unsigned long major = strtoul(version, &end, 10),
                   minor = *end == '.' ? strtoul(end + 1, &end, 10) : 0;
     unsigned long patch = *end == '.' ? strtoul(end + 1, &end, 10) : 0;
-    bool mariadb = flavour == FLAVOUR_MARIADB;
     bool has_admin = mariadb && (major > 10 || (major == 10 && minor >= 5));
     bool newer = major > 8 || (major == 8 && (minor > 0 || patch >= 26));
     *c = (struct checks){.dialect = mariadb ? DIALECT_MARIADB
                                     : newer ? DIALECT_SOURCE
                                             : DIALECT_MASTER,
                          .persists = !mariadb && major >= 8,
+                         .only = OF_SOURCE,
                          .acks_wanted = 1,
                          .least_ms = HOUR_MS,
                          .has_admin = has_admin,
@@ -396,7 +391,7 @@ const char *checks_query(struct checks *c)
 {
     for (; c->at < N_CHECKS; c->at++) {
         const struct check_row *row = &check_rows[c->at];
-        if (!check_query_text(c, row)) {
+        if (!check_query_text(c, row) || !(CONDITION_ROWS[row->id].servers & c->only)) {
             c->skipped = true;
         } else if (!(row->instead && !c->skipped) && !(row->semi_sync && c->no_plugin)) {
             break;
@@ -417,7 +412,7 @@ const char *checks_query(struct checks *c)
 static void judge_no_plugin(struct checks *c, const struct check_row *row, struct check_result *out)
 {
     c->no_plugin = true;
-    out->state = row->severity;
+    out->state = state_if_wrong(row);
     snprintf(out->value, sizeof out->value, "not installed");
     if (c->dialect == DIALECT_MARIADB) {
         out->where = "semi-sync is built in since MariaDB 10.3: use a newer server";
@@ -428,11 +423,12 @@ static void judge_no_plugin(struct checks *c, const struct check_row *row, struc
     }
 }
 
-/* Switches between the two MySQL dialects if the server does not know the first variable. True:
+/* Switches between the two MySQL dialects if the server does not know the semi-sync variable. True:
  * send the query again. */
 static bool try_other_dialect(struct checks *c)
 {
-    if (c->at != 0 || c->dialect == DIALECT_MARIADB || c->tried_both) {
+    if (check_rows[c->at].id != CONDITION_semi_sync || c->dialect == DIALECT_MARIADB ||
+        c->tried_both) {
         return false;
     }
     c->tried_both = true;
@@ -449,7 +445,7 @@ void checks_answer(struct checks *c, int status, const struct result *r)
                    (r->code == UNKNOWN_VARIABLE ||
                     (row->query[c->dialect] && r->code == PARSE_ERROR));
     *out = (struct check_result){
-        .name = row->name, .wanted = row->wanted, .why = row->why, .where = ""};
+        .id = row->id, .name = CONDITION_ROWS[row->id].name, .wanted = row->wanted, .where = ""};
     if (missing && try_other_dialect(c)) {
         return;
     }
@@ -459,7 +455,7 @@ void checks_answer(struct checks *c, int status, const struct result *r)
         return;
     }
     c->n++;
-    if (missing && c->at == 1) {
+    if (missing && row->id == CONDITION_semi_sync) {
         if (c->tried_both) {
             /* go back to the dialect that fits the server's version */
             c->dialect = c->dialect == DIALECT_SOURCE ? DIALECT_MASTER : DIALECT_SOURCE;
@@ -484,7 +480,7 @@ void checks_keep(struct checks *c, const struct checks *before)
 {
     for (size_t i = 0; i < c->n; i++) {
         for (size_t k = 0; c->results[i].state == CHECK_UNKNOWN && k < before->n; k++) {
-            if (!strcmp(c->results[i].name, before->results[k].name)) {
+            if (c->results[i].id == before->results[k].id) {
                 c->results[i] = before->results[k];
             }
         }
@@ -494,12 +490,18 @@ void checks_keep(struct checks *c, const struct checks *before)
 bool checks_timeout(const struct checks *c, uint64_t *seconds)
 {
     for (size_t i = 0; i < c->n; i++) {
-        if (!strcmp(c->results[i].name, "timeout") && c->results[i].state != CHECK_UNKNOWN) {
+        if (c->results[i].id == CONDITION_timeout && c->results[i].state != CHECK_UNKNOWN) {
             *seconds = strtoull(c->results[i].value, NULL, 10) / 1000;
             return true;
         }
     }
     return false;
+}
+
+bool check_is_missing(const struct check_result *r, unsigned dangers)
+{
+    return r->state == CHECK_UNKNOWN &&
+           condition_has(&CONDITION_ROWS[r->id], dangers, CONDITION_BLOCKS);
 }
 
 size_t checks_count(const struct checks *c, enum check_state state)

@@ -1,14 +1,15 @@
-/* checks.h: checks the settings of the source that the promise depends on. For each it tells the
- * value, the value that is wanted, and the statement that corrects it.
+/* checks.h: checks the conditions (conditions.h) that are settings of a server. For each it tells
+ * the value, the value that is wanted, and the statement that corrects it.
  *
  * Pure: it makes statements and takes answers. Call checks_begin. Then, as long as checks_query
  * returns a statement, send it and give its answer to checks_answer.
  *
- * Owner: node/monitor/monitor.c, on the loop. Nothing has to be freed. */
-#ifndef HOLDFAST_NODE_MONITOR_CHECKS_H
-#define HOLDFAST_NODE_MONITOR_CHECKS_H
+ * The monitor checks the source with it, and tools/ops/inspect.c the candidates. Nothing has to be
+ * freed. */
+#ifndef HOLDFAST_PROTOCOL_ADMIN_CHECKS_H
+#define HOLDFAST_PROTOCOL_ADMIN_CHECKS_H
 
-#include "protocol/binlog/gtid.h"
+#include "protocol/admin/conditions.h"
 #include "protocol/wire/result.h"
 
 enum check_state {
@@ -21,11 +22,11 @@ enum check_state {
 const char *check_state_text(enum check_state state);
 
 struct check_result {
+    enum condition_id id;
     const char *name;
     enum check_state state;
     char value[160];
     const char *wanted;
-    const char *why; /* why the wanted value matters */
     /* SQL that corrects the value; "": none is needed, or none can correct it */
     char statement[640];
     /* Where to run the statement, or what to do instead of one; "": nothing. */
@@ -35,6 +36,16 @@ struct check_result {
 /* The names of the semi-sync variables differ: MySQL 8.0.26 and later (SOURCE), older MySQL
  * (MASTER), MariaDB. */
 enum check_dialect { DIALECT_SOURCE, DIALECT_MASTER, DIALECT_MARIADB, DIALECTS };
+
+/* The source's own semi-sync counters (SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%'). */
+struct source_counters {
+    bool known; /* the server has semi-sync */
+    bool on;    /* commits wait for ACKs */
+    /* the server's variables are rpl_semi_sync_master_..., not ..._source_... */
+    bool master;
+    uint64_t clients, yes_tx, no_tx; /* yes_tx, no_tx: commits with and without an ACK */
+    uint64_t waiting;                /* sessions whose commit waits for an ACK */
+};
 
 enum { CHECKS_MAX = 24 };
 
@@ -51,8 +62,13 @@ struct checks {
     /* The source may still count connections of ours that have just ended. So extra semi-sync
      * clients in its count do not yet prove that another replica sends ACKs. */
     bool settling;
+    unsigned only; /* check the conditions of these servers: OF_SOURCE unless the caller sets it */
+    bool has_gate; /* the server starts through the gate */
+
     struct check_result results[CHECKS_MAX];
     size_t n;
+    bool read_only;                  /* the server was read-only when the check began */
+    struct source_counters counters; /* as they were during the check */
 
     /* the rest is for checks.c only */
     size_t at; /* the next row of the table in checks.c */
@@ -64,8 +80,7 @@ struct checks {
     char query[256];
 };
 
-void checks_begin(struct checks *c, enum flavour flavour, const char *version, bool ours,
-                  bool settling);
+void checks_begin(struct checks *c, bool mariadb, const char *version, bool ours, bool settling);
 const char *checks_query(struct checks *c); /* NULL: all checks are done */
 /* `status` is 0, or E_PEER or E_DENIED: the result has the server's error. Any other code: there
  * was no answer, and `result` is NULL. */
@@ -73,19 +88,11 @@ void checks_answer(struct checks *c, int status, const struct result *result);
 
 /* Replaces each result that is unknown this time by that of the previous check, `before`. */
 void checks_keep(struct checks *c, const struct checks *before);
+/* Is the result unknown, although a wrong value would block one of `dangers`? */
+bool check_is_missing(const struct check_result *result, unsigned dangers);
 size_t checks_count(const struct checks *c, enum check_state state);
 /* The source's semi-sync timeout. False: it is unknown. */
 bool checks_timeout(const struct checks *c, uint64_t *seconds);
-
-/* The source's own semi-sync counters (SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%'). */
-struct source_counters {
-    bool known; /* the server has semi-sync */
-    bool on;    /* commits wait for ACKs */
-    /* the server's variables are rpl_semi_sync_master_..., not ..._source_... */
-    bool master;
-    uint64_t clients, yes_tx, no_tx; /* yes_tx, no_tx: commits with and without an ACK */
-    uint64_t waiting;                /* sessions whose commit waits for an ACK */
-};
 
 #define COUNTERS_QUERY "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%'"
 void counters_read(struct source_counters *counters, const struct result *result);

@@ -1,0 +1,77 @@
+/* servers.c: see servers.h. */
+#include "raft/state/servers.h"
+
+#include "raft/state/settings.h"
+
+#include <string.h>
+
+struct record_server servers_get(const struct state *s, uint32_t server_id)
+{
+    struct record key = {.kind = RECORD_SERVER, .server.server_id = server_id};
+    const struct record *found = records_find(&s->records, &key);
+    return found ? found->server : key.server;
+}
+
+void servers_set(struct state *s, const struct record_server *server)
+{
+    records_set(&s->records, &(struct record){.kind = RECORD_SERVER, .server = *server});
+}
+
+static const struct record *servers_next_record(const struct state *s, enum record_kind kind,
+                                                size_t *at)
+{
+    while (*at < s->records.n) {
+        const struct record *r = &s->records.all[(*at)++];
+        if (r->kind == kind) {
+            return r;
+        }
+    }
+    return NULL;
+}
+
+const struct record_server *servers_next(const struct state *s, size_t *at)
+{
+    const struct record *r = servers_next_record(s, RECORD_SERVER, at);
+    return r ? &r->server : NULL;
+}
+
+uint32_t servers_source_id(const struct state *s)
+{
+    const struct era_end *earlier = handover_earlier_end(s);
+    if (handover_owns_source(s)) {
+        return handover_newest(s)->from_id;
+    }
+    return earlier ? earlier->server_id : state_era(s) ? state_era(s)->origin.server_id : 0;
+}
+
+enum server_role servers_role(const struct state *s, uint32_t server_id)
+{
+    const struct handover *h = handover_newest(s);
+    bool is_source = server_id == servers_source_id(s);
+    if (handover_owns_source(s) && (is_source || server_id == h->to_id)) {
+        return SERVER_CHANGING;
+    }
+    if (!is_source && servers_get(s, server_id).replaced_by) {
+        return SERVER_REPLACED;
+    }
+    if (strcmp(setting_text(s, SETTING_ID_protect), "on") != 0) {
+        return SERVER_UNMANAGED;
+    }
+    return is_source ? SERVER_SOURCE : SERVER_REPLICA;
+}
+
+bool servers_next_unmet(const struct state *s, size_t *at, struct unmet_condition *unmet)
+{
+    for (const struct record *r; (r = servers_next_record(s, RECORD_CONDITION, at));) {
+        unmet->server = servers_get(s, r->condition.server_id);
+        unmet->row = condition_find(r->condition.name);
+        unmet->text = r->condition.text;
+        unsigned is = unmet->server.server_id == servers_source_id(s) ? OF_SOURCE
+                      : unmet->server.candidate                       ? OF_CANDIDATE
+                                                                      : OF_OTHER;
+        if (unmet->text[0] && unmet->server.address[0] && unmet->row && unmet->row->servers & is) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,36 @@
+/* servers.h: the database servers that the cluster knows, and the role of each.
+ *
+ * A server becomes known when it is protected or prepared, when it takes part in a source change,
+ * or when its gate asks. It has a struct record_server, and a struct record_condition for each
+ * condition that it has failed. Its role is not stored: it follows from the source changes.
+ *
+ * The records are part of the replicated state (state.h). The functions do no I/O. Pointers are
+ * valid until the next entry is applied. */
+#ifndef HOLDFAST_RAFT_STATE_SERVERS_H
+#define HOLDFAST_RAFT_STATE_SERVERS_H
+
+#include "protocol/admin/conditions.h"
+#include "raft/state/state.h"
+
+/* Returns a copy of a server's record. If there is none, only its server_id is set. */
+struct record_server servers_get(const struct state *s, uint32_t server_id);
+void servers_set(struct state *s, const struct record_server *server);
+/* Gives one server after the other. Begin with *at = 0. NULL: there are no more. */
+const struct record_server *servers_next(const struct state *s, size_t *at);
+
+/* The server_id of the source, also if it is dead. 0: none has been followed. */
+uint32_t servers_source_id(const struct state *s);
+enum server_role servers_role(const struct state *s, uint32_t server_id);
+
+/* A condition that a server did not meet when it was last asked. */
+struct unmet_condition {
+    struct record_server server;
+    const struct condition *row;
+    const char *text;
+};
+
+/* Gives one after the other. Begin with *at = 0. Leaves out servers that were removed, and
+ * conditions that do not apply to a server's present role. */
+bool servers_next_unmet(const struct state *s, size_t *at, struct unmet_condition *unmet);
+
+#endif
