@@ -30,11 +30,7 @@ def kill_sources(world, topology, count):
 @flavours(default=BOTH)
 def test_a_dead_source_is_replaced(world, topology):
     kill_sources(world, topology, 1)
-
     topology.wait_failover_ready()
-    topology.set("failover_pause=3600")
-    topology.cluster.wait_variable("failover", "^not possible$")
-    topology.cluster.wait_variable("failover_reason", "failover_pause")
 
 
 @pytest.mark.alone

@@ -120,6 +120,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(status) X(source_show) X(source_set) X(source_check) X(source_start) X(source_reset) \
     X(source_changes) X(source_stop) X(source_protect) X(source_release) X(source_examine) \
     X(source_switch) X(source_promote) X(source_resume) X(source_prepare) X(source_drill) \
+    X(source_reopen) X(server_list) X(server_check) \
     X(source_rewind) X(source_rejoin) X(source_fill) X(compensate) \
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(recover) X(debug) X(replica_list) \

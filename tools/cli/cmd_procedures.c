@@ -93,13 +93,33 @@ int cmd_source_prepare(struct cli *cli)
     struct run *r = procedure_begin(cli);
     struct prepare_options *options = &cli->options.prepare;
     options->named = procedure_servers(cli);
-    if (cli->nwords) {
-        prepare_candidates(r, options);
-    } else if (options->automatic) {
-        run_fail_usage(r, "source prepare --auto: name the replicas that may take over");
+    if (!cli->nwords && (options->remove || !(options->automatic || options->start_read_only))) {
+        run_fail_usage(
+            r,
+            "source prepare: name the servers. To check the present ones: holdfast server check");
+    } else if (options->remove && (options->automatic || options->start_read_only ||
+                                   options->has_priority || options->accept_own)) {
+        run_fail_usage(
+            r, "source prepare --remove: no other option of this command can be given with it");
+    } else if (options->remove) {
+        remove_candidates(r, options->named);
     } else {
-        check_candidates(r, options->accept_own);
+        prepare_candidates(r, options);
     }
+    return procedure_end(cli, r);
+}
+
+int cmd_source_reopen(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    reopen_source(r);
+    return procedure_end(cli, r);
+}
+
+int cmd_server_check(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    check_servers(r);
     return procedure_end(cli, r);
 }
 

@@ -19,7 +19,8 @@ static const struct {
     const char *role, *privilege;
 } ROLES[] = {{"replica", "REPLICATION SLAVE"},
              {"monitor", "REPLICATION CLIENT"},
-             {"admin", "CLUSTER_ADMIN"}};
+             {"admin", "CLUSTER_ADMIN"},
+             {"gate", "SERVER_GATE"}};
 enum { NROLES = sizeof ROLES / sizeof ROLES[0] };
 
 /* NAME or NAME@HOST. The host begins after the last @. */
@@ -58,8 +59,8 @@ static int user_read_roles(const char *text, unsigned *grants)
             i++;
         }
         if (i == NROLES) {
-            rv = report_usage("--role: unknown role '%s'; valid roles: replica, monitor, admin",
-                              one);
+            rv = report_usage(
+                "--role: unknown role '%s'; valid roles: replica, monitor, admin, gate", one);
         } else {
             *grants |= 1u << i;
         }

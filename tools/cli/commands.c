@@ -127,29 +127,37 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
      "", 0, 16, cmd_source_promote},
     {"source prepare", TASK_CHANGE, "name candidates; --auto for automatic failover",
-     "[HOST[:P]...] [--auto] [--dry-run]",
-     "check the replicas that may become the source, and remember them",
-     "Installs the semi-sync plugin where it is missing. The servers and the present source replace the setting candidates, from which --best chooses. Without HOST the command only checks the present candidates.\n"
+     "[HOST[:P]...] [--auto] [--priority N] [--remove] [--dry-run]",
+     "check replicas that may become the source, and add them to the candidates",
+     "Installs the semi-sync plugin where it is missing. The servers and the present source are added to the candidates, from which --best and the automatic failover choose. "
+     "Of those that have caught up, the one with the highest priority is taken. --remove makes the cluster forget servers.\n"
      "\n"
-     "--auto also sets failover=auto: the cluster promotes the best one when a majority of the nodes gets no answer from the source. "
-     "For that each node needs an account in its section [failover] (man holdfast.conf). "
-     "From then on all servers start read-only, and the leader makes the source writable after a restart.\n",
-     "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n",
+     "With --start-read-only all candidates start read-only from then on, and the leader makes the source writable after a restart. "
+     "For that each node needs an account in its section [failover] (man holdfast.conf).\n"
+     "\n"
+     "--auto does that too, and sets failover=auto: the cluster promotes the best candidate when the source is gone.\n",
+     "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n"
+     "holdfast source prepare db2 --priority 10 --target-user ops\nholdfast source prepare --remove db3\n",
      "", 0, 15, cmd_source_prepare},
     {"source drill", TASK_CHANGE, "rehearse an automatic failover", "[--dry-run] [--yes]",
      "rehearse an automatic failover",
      "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the source, and runs the hook of [failover]. "
      "The old source is not killed: it hands over as in holdfast source switch.\n",
      "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill},
-    {"source changes", TASK_CHANGE, "list source changes; finish an interrupted one", "",
+    {"source changes", TASK_CHANGE, "list changes; finish an interruption", "",
      "list the switchovers and failovers",
      "For each change: how far it came, where the old source's binlog ends, and which transactions a rewind has cut.\n",
      "holdfast source changes\n", "", 0, 0, cmd_source_changes},
     {"source resume", TASK_CHANGE, NULL, "",
      "finish or undo a source change whose command has died",
      "A switchover is undone if the new source cannot have taken writes yet. Every other change is finished. "
-     "A leader that has a [failover] account does this by itself after six seconds.\n",
+     "A leader that has a [failover] account does this by itself after five seconds.\n",
      "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume},
+    {"source reopen", TASK_CHANGE, NULL, "",
+     "protect a restarted source again, and let clients write there",
+     "For a source that has started read-only, or without semi-sync. The command acts once for each start of the server, and only if a majority says that it is still the source. "
+     "A leader that has a [failover] account does this by itself.\n",
+     "holdfast source reopen --target-user ops\n", "", 0, 0, cmd_source_reopen},
     {"source rewind", TASK_BRING_BACK, "cut a crashed source's unacknowledged tail",
      "--data-dir DIR [--server-config FILE] [--dry-run]",
      "cut what was never acknowledged from the binlog of a crashed source",
@@ -180,6 +188,15 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Only MySQL needs this.\n",
      "holdfast source fill db2 db3 --target-user ops\n", "", 1, 16, cmd_source_fill},
+    {"server list", TASK_CHANGE, "the known servers; what speaks against each", "",
+     "list the database servers that the cluster knows",
+     "A server is known by its server_id, since it was protected or prepared, or since its gate has asked.\n",
+     "holdfast server list\n", "", 0, 0, cmd_server_list},
+    {"server check", TASK_CHANGE, NULL, "",
+     "check all known servers for what would endanger a failover",
+     "For each condition that a server does not meet, the command says why it matters and what to do. "
+     "The cluster stores the result, and status shows it. A leader that has a [failover] account does this every five seconds.\n",
+     "holdfast server check --target-user ops\n", "", 0, 0, cmd_server_check},
     {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
      "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",

@@ -128,6 +128,16 @@ static int option_set_give_up_after(struct cli *cli, const struct option_row *ro
                : OUTCOME_OK;
 }
 
+static int option_set_priority(struct cli *cli, const struct option_row *row, const char *value)
+{
+    enum { PRIORITY_MAX = 1000 };
+    cli->options.prepare.has_priority = true;
+    return strcmp(value, "0") != 0 &&
+                   input_read_number(value, PRIORITY_MAX, &cli->options.prepare.priority)
+               ? report_usage("--%s: invalid priority '%s' (0-%d)", row->name, value, PRIORITY_MAX)
+               : OUTCOME_OK;
+}
+
 static int option_set_result_fd(struct cli *cli, const struct option_row *row, const char *value)
 {
     return option_set_number(row, "file descriptor", value, INT_MAX, &cli->options.result_fd);
@@ -145,8 +155,9 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define PREPARE "source prepare"
 #define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin"
 #define LOGS_IN_TO_SERVER \
-    "compensate, source check, source fill, source protect, source release, source resume, " CHANGES_ROLES
-#define RUN_BY_NODES "source resume, " PREPARE ", " SWITCH ", " PROMOTE
+    "compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, " CHANGES_ROLES
+#define RUN_BY_NODES \
+    "source resume, source reopen, source rejoin, server check, " SWITCH ", " PROMOTE
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 
 const struct option_row OPTIONS[] = {
@@ -173,8 +184,8 @@ const struct option_row OPTIONS[] = {
      TEXT(defaults_file)},
     {0, "check", NULL, "only the verdict and the problems, with an exit status", "status", "",
      FLAG(options.status.check)},
-    {0, "role", "ROLE,...", "replica (default), monitor, admin", "user add",
-     "replica monitor admin", TEXT(options.user_add.role)},
+    {0, "role", "ROLE,...", "replica (default), monitor, admin, gate", "user add",
+     "replica monitor admin gate", TEXT(options.user_add.role)},
     {0, "auth", "PLUGIN", "default, caching_sha2_password, mysql_native_password", "user add",
      "default caching_sha2_password mysql_native_password", TEXT(options.user_add.auth)},
     {0, "to", "[ERA/]FILE", "the oldest file to keep", "log purge", "", TEXT(options.purge.to)},
@@ -243,6 +254,12 @@ const struct option_row OPTIONS[] = {
      FLAG(options.promote.force)},
     {0, "auto", NULL, "let the cluster fail over to one of them by itself", PREPARE, "",
      FLAG(options.prepare.automatic)},
+    {0, "start-read-only", NULL, "let all servers start read-only; the leader opens the source",
+     PREPARE, "", FLAG(options.prepare.start_read_only)},
+    {0, "priority", "N", "a failover prefers the candidate with the highest (0)", PREPARE, "",
+     option_set_priority, 0},
+    {0, "remove", NULL, "make the cluster forget these servers", PREPARE, "",
+     FLAG(options.prepare.remove)},
     {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "source rejoin", "",
      FLAG(options.rejoin.no_checksum)},
     {0, "force-new-cluster", NULL, "make the node a cluster of its own", "recover", "",
@@ -254,7 +271,7 @@ const struct option_row OPTIONS[] = {
     {0, "via", "HOST[:P]", "address of a member as the server reaches it (that of -h)",
      "compensate, source check, source protect, source release", "", TEXT(options.run.via)},
     {0, "via", "HOST[:P]", "address of a member as the servers reach it (the leader's)",
-     "source resume, " CHANGES_ROLES, "", TEXT(options.run.via)},
+     "source resume, server check, " CHANGES_ROLES, "", TEXT(options.run.via)},
     {0, "target-user", "USER", "account on the server (root)", LOGS_IN_TO_SERVER, "",
      TEXT(options.run.user)},
     {0, "target-password-file", "FILE", "its password is the first line of FILE", LOGS_IN_TO_SERVER,
@@ -263,6 +280,9 @@ const struct option_row OPTIONS[] = {
      "disabled preferred required verify_ca verify_identity", TLS_MODE(options.run.tls)},
     {0, "target-ssl-ca", "FILE", "like --ssl-ca, for the server", LOGS_IN_TO_SERVER, "",
      TEXT(options.run.tls.ca)},
+    {0, "target-ssl-cert", "FILE", "client certificate, for a server that requires one",
+     LOGS_IN_TO_SERVER, "", TEXT(options.run.cert)},
+    {0, "target-ssl-key", "FILE", "its key", LOGS_IN_TO_SERVER, "", TEXT(options.run.key)},
     {0, "unattended", NULL, "only for a node that runs this command by itself", RUN_BY_NODES, "",
      FLAG(options.run.unattended)},
     {0, "result-fd", "N",

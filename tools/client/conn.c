@@ -239,7 +239,7 @@ static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool 
     bool local = opts->addr.is_path;
     enum tls_mode mode = local ? TLS_DISABLED : opts->tls_mode;
     if (mode != TLS_DISABLED) {
-        struct tls_files files = {.ca = opts->ssl_ca};
+        struct tls_files files = {.ca = opts->ssl_ca, .cert = opts->ssl_cert, .key = opts->ssl_key};
         tls = tls_client_ctx(mode, &files, em);
         if (!tls) {
             return E_TLS;

@@ -23,9 +23,10 @@ struct conn;
 struct conn_opts {
     struct env_addr addr;
     const char *user;
-    const char *password;   /* "": none */
-    enum tls_mode tls_mode; /* a local socket never uses TLS, whatever this says */
-    const char *ssl_ca;     /* certificates in PEM format; NULL: those of the system */
+    const char *password;           /* "": none */
+    enum tls_mode tls_mode;         /* a local socket never uses TLS, whatever this says */
+    const char *ssl_ca;             /* certificates in PEM format; NULL: those of the system */
+    const char *ssl_cert, *ssl_key; /* our own, in PEM format; NULL: none */
     /* without TLS: encrypt the password with a key that the server itself offers, and send it */
     bool public_key;
     unsigned connect_ms; /* milliseconds for the connect and the login */

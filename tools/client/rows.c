@@ -1,6 +1,9 @@
 /* rows.c: finds values in the answer to a statement. */
 #include "tools/client/rows.h"
 
+#include "protocol/admin/states.h"
+
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -40,4 +43,32 @@ bool value_is_yes(const char *value)
 {
     return value && (strcasecmp(value, "yes") == 0 || strcasecmp(value, "on") == 0 ||
                      strcasecmp(value, "true") == 0 || strcmp(value, "1") == 0);
+}
+
+const char *row_text(struct row_reader *in, const char *column)
+{
+    if (result_column(in->rows, column) < 0) {
+        in->bad = column;
+    }
+    return rows_cell(in->rows, in->row, column);
+}
+
+uint64_t row_number(struct row_reader *in, const char *column)
+{
+    return strtoull(row_text(in, column), NULL, 10);
+}
+
+int row_state(struct row_reader *in, const char *column, const char *const *names, size_t n)
+{
+    int state = state_name_find(names, n, row_text(in, column));
+    if (state < 0) {
+        in->bad = column;
+        return 0;
+    }
+    return state;
+}
+
+bool row_is_yes(struct row_reader *in, const char *column)
+{
+    return value_is_yes(row_text(in, column));
 }

@@ -18,6 +18,19 @@ const char *rows_either(const struct result *r, const char *newer, const char *o
  * together are the name. NULL: there is no such row. */
 const char *rows_find(const struct result *r, const char *prefix, const char *name);
 
+/* Reads the columns of one row, for a caller that must not take a missing column for "" or 0. */
+struct row_reader {
+    const struct result *rows;
+    size_t row;
+    const char *bad; /* a column that could not be read; NULL: none */
+};
+
+const char *row_text(struct row_reader *in, const char *column);
+uint64_t row_number(struct row_reader *in, const char *column);
+bool row_is_yes(struct row_reader *in, const char *column);
+/* returns the index of the value in one of the lists of protocol/admin/states.h */
+int row_state(struct row_reader *in, const char *column, const char *const *names, size_t n);
+
 bool value_is_yes(const char *value); /* Is it yes, on, 1 or true? NULL is not. */
 
 #endif

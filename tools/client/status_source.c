@@ -92,6 +92,7 @@ static void source_put_changes(const struct lines *l)
     source_line_with_reason(l, "rewindable", VALUE(source_rewindable),
                             VALUE(source_rewindable_reason));
     source_line_with_reason(l, "failover", VALUE(failover), VALUE(failover_reason));
+    source_line(l, "gate", VALUE(gate));
     snprintf(text, sizeof text, "%s, %s from %s to %s at %s: %s", VALUE(change_number),
              VALUE(change_kind), VALUE(change_from), VALUE(change_to), VALUE(change_since),
              VALUE(change_step));

@@ -1,39 +1,42 @@
-/* candidate.h: may a server become the source, and which one is the best? Nothing here changes
+/* candidate.h: which servers may become the source, and which one is the best? Nothing here changes
  * anything. All functions need run_look. */
 #ifndef HOLDFAST_TOOLS_OPS_CANDIDATE_H
 #define HOLDFAST_TOOLS_OPS_CANDIDATE_H
 
+#include "tools/ops/inspect.h"
 #include "tools/ops/procedures.h"
 
-enum candidate_purpose { FOR_SWITCH, FOR_PROMOTE, FOR_PREPARE };
-
-/* What a server has to be fit for. */
-struct candidate_rules {
-    enum candidate_purpose purpose;
-    bool accept_own;
-    bool will_start_read_only; /* also if the setting start_read_only is still off */
-    bool says_lag;             /* print what each server lacks */
+struct candidate {
+    struct server server;
+    /* What decides its rank, the most important first. */
+    bool has_own;   /* it has transactions of its own, which the operator has accepted */
+    uint64_t extra; /* transactions that it has received from the source, and the cluster lacks */
+    bool delayed;   /* a condition with CONDITION_DELAYS is not met */
+    bool newer;     /* its version is newer than that of another server */
+    uint32_t priority;
+    uint64_t lacks; /* transactions */
 };
 
-/* Fails with all reasons if an open server cannot become the source. Returns its rank; the lowest
- * is the best. */
-int64_t candidate_check(struct run *r, struct server *s, const struct candidate_rules *rules);
-/* Opens the server that the options name, or the best candidate, and checks it. */
-bool candidate_choose(struct run *r, struct server *s, enum candidate_purpose purpose,
-                      const struct candidate_options *options);
+/* The servers that may become the source, the best first. */
+struct candidates {
+    struct candidate all[SERVERS_MAX];
+    size_t n;
+};
 
-/* Adds a reason to the list `against`. */
-void candidate_object(struct buf *against, const char *fmt, ...) PRINTF_LIKE(2);
-/* Adds a reason for each privilege that the account of --target-user lacks. A statement that is
- * denied in the middle of a source change could leave the clients without a source. */
-void candidate_check_privileges(struct run *r, struct server *s,
-                                const struct candidate_rules *rules, struct buf *against);
+void candidates_free(struct candidates *list);
+#define LOCAL_CANDIDATES(name) \
+    __attribute__((cleanup(candidates_free))) struct candidates name = {.n = 0}
 
-/* Returns the transactions that this server has and the cluster lacks, except those that came from
- * the source; the caller frees them. */
-struct gtid_set *candidate_own_transactions(struct run *r, const struct server *s);
+/* Opens and inspects the servers that the options name, or else the known candidates. Fails, with
+ * all reasons, if none may become the source. planned: for a switchover. */
+bool candidates_find(struct run *r, const struct candidate_options *options, bool planned,
+                     struct candidates *list);
+/* Takes a candidate out of the list. Its connection moves to *to; NULL: it is closed. */
+void candidates_remove(struct candidates *list, size_t i, struct server *to);
+/* Do two candidates differ only in what they lack? Then the one that catches up first is better. */
+bool candidates_are_equal(const struct candidate *a, const struct candidate *b);
 
-/* Calls visit() for each named server; if there is none, for each in the setting `candidates`. */
+/* Calls visit() for each named server; if there is none, for each known candidate. */
 void candidate_each(struct run *r, struct server_list named,
                     void (*visit)(struct run *r, const char *address, void *arg), void *arg);
 

@@ -7,61 +7,28 @@
 #include "protocol/base/mem.h"
 #include "tools/client/rows.h"
 
-#include <stdlib.h>
-
-struct row_reader {
-    const struct result *rows;
-    size_t row;
-    const char *bad; /* a column that could not be read; NULL: none */
-};
-
-static const char *changes_text(struct row_reader *in, const char *column)
-{
-    if (result_column(in->rows, column) < 0) {
-        in->bad = column;
-    }
-    return rows_cell(in->rows, in->row, column);
-}
-
-static uint64_t changes_number(struct row_reader *in, const char *column)
-{
-    return strtoull(changes_text(in, column), NULL, 10);
-}
-
-static int changes_state(struct row_reader *in, const char *column, const char *const *names,
-                         size_t n)
-{
-    int state = state_name_find(names, n, changes_text(in, column));
-    if (state < 0) {
-        in->bad = column;
-        return 0;
-    }
-    return state;
-}
-
 int changes_parse(struct changes *c, struct errmsg *em)
 {
     struct row_reader in = {.rows = &c->rows};
     c->list = mem_array(c->rows.nrows + 1, sizeof *c->list);
     for (; in.row < c->rows.nrows; in.row++) {
         c->list[c->n++] = (struct change){
-            .number = changes_number(&in, "Number"),
-            .kind = (enum handover_kind)changes_state(&in, "Kind", HANDOVER_KIND_NAMES,
-                                                      HANDOVER_KINDS),
-            .step = (enum handover_step)changes_state(&in, "Step", HANDOVER_STEP_NAMES,
-                                                      HANDOVER_STEPS),
-            .from = changes_text(&in, "Old"),
-            .to = changes_text(&in, "New"),
-            .server_id = (uint32_t)changes_number(&in, "Server_id"),
-            .file = changes_text(&in, "File"),
-            .position = changes_number(&in, "Position"),
-            .checksum = changes_number(&in, "Checksum"),
-            .doubt = changes_text(&in, "Doubt"),
-            .fenced_until = changes_number(&in, "Fenced_until"),
-            .scheduler = value_is_yes(changes_text(&in, "Scheduler")),
-            .stops_old = value_is_yes(changes_text(&in, "Stops_old")),
-            .cut = changes_text(&in, "Cut"),
-            .tables = changes_text(&in, "Tables"),
+            .number = row_number(&in, "Number"),
+            .kind = (enum handover_kind)row_state(&in, "Kind", HANDOVER_KIND_NAMES, HANDOVER_KINDS),
+            .step = (enum handover_step)row_state(&in, "Step", HANDOVER_STEP_NAMES, HANDOVER_STEPS),
+            .from = row_text(&in, "Old"),
+            .to = row_text(&in, "New"),
+            .server_id = (uint32_t)row_number(&in, "Server_id"),
+            .file = row_text(&in, "File"),
+            .position = row_number(&in, "Position"),
+            .checksum = row_number(&in, "Checksum"),
+            .doubt = row_text(&in, "Doubt"),
+            .fenced_until = row_number(&in, "Fenced_until"),
+            .from_id = (uint32_t)row_number(&in, "Old_id"),
+            .to_id = (uint32_t)row_number(&in, "New_id"),
+            .stops_old = row_is_yes(&in, "Stops_old"),
+            .cut = row_text(&in, "Cut"),
+            .tables = row_text(&in, "Tables"),
         };
     }
     if (in.bad) {

@@ -11,17 +11,17 @@ struct change {
     uint64_t number;
     enum handover_kind kind;
     enum handover_step step;
-    const char *from, *to; /* addresses of the old and the new source */
-    uint32_t server_id;    /* of the old source */
+    const char *from, *to;   /* addresses of the old and the new source */
+    uint32_t from_id, to_id; /* their server_ids */
+    uint32_t server_id;      /* of the old source, once its era is closed */
     /* where the old source's era ends, and the CRC-32C of that file up to there */
     const char *file;
     uint64_t position, checksum;
     const char *doubt;     /* why the old source must not be rewound; "": it may */
     uint64_t fenced_until; /* no commit can have returned without an ACK before this Unix time */
-    bool scheduler;        /* the old source's event scheduler was on */
     bool stops_old;        /* the old source may have been made read-only */
     const char *cut;       /* the GTIDs that a rewind has cut */
-    /* the tables that these touched and that were not compared yet: "database<TAB>table" lines */
+    /* the tables that these touched: "database<TAB>table" lines, or "*" */
     const char *tables;
 };
 

@@ -157,6 +157,8 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
     if (s->flavour == FLAVOUR_MARIADB) { /* the cluster switches semi-sync on after each restart */
         more = s->version >= 100500 ? ", REPLICATION MASTER ADMIN" : ", SUPER";
     }
+    /* The link must get into a source that the gate has closed to ordinary accounts. */
+    const char *own_limit = s->flavour == FLAVOUR_MARIADB ? " WITH MAX_USER_CONNECTIONS 1000" : "";
     if (from) {
         buf_printf(&sql, "CREATE USER %s", name);
         buf_printf(&shown, "%s IDENTIFIED ... (the password of '%s'@'%s')", buf_cstr(&sql), a->user,
@@ -169,7 +171,14 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
     }
     server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown));
     undo_add(r, s, "DROP USER IF EXISTS %s", name);
-    server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s", more, name);
+    server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s%s", more, name,
+                  own_limit);
+    if (s->persists && run_ok(r) &&
+        !server_change(r, s, "GRANT CONNECTION_ADMIN ON *.* TO %s", name) &&
+        r->failure.number == ER_SPECIFIC_ACCESS_DENIED) {
+        run_recover(
+            r, "the gate cannot be installed until the cluster's account has CONNECTION_ADMIN");
+    }
 }
 
 /* Creates an existing account for the hosts of nodes that joined later. */

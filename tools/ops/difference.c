@@ -7,6 +7,22 @@
 
 enum { NAMED_MAX = 2000 }; /* max bytes of GTIDs in a line of text */
 
+/* After a crash, the binlog of a MariaDB replica may have transactions that InnoDB has lost. Its
+ * position as a replica is stored in InnoDB, so it tells what the tables really have. */
+static void difference_add_unapplied(const struct run *r, struct difference *d)
+{
+    const struct server *s = d->server;
+    struct gtid held, applied;
+    bool newest;
+    for (size_t at = 0; s->applied && s->channels && gtid_set_next(r->held, &at, &held, &newest);) {
+        if (newest && held.server != s->server_id && gtid_set_contains(s->has, &held) &&
+            gtid_set_newest(s->applied, held.domain, &applied) && applied.gno < held.gno) {
+            (void)gtid_set_add(d->lacking, &held);
+            d->n_lacking += held.gno - applied.gno;
+        }
+    }
+}
+
 struct difference difference_of(const struct run *r, struct server *s)
 {
     struct difference d = {.server = s};
@@ -17,6 +33,7 @@ struct difference difference_of(const struct run *r, struct server *s)
     d.common = gtid_set_copy(s->has);
     (void)gtid_set_intersect(d.common, r->held);
     d.n_lacking = gtid_lacking_count(d.lacking, d.common);
+    difference_add_unapplied(r, &d);
     d.n_errant = gtid_lacking_count(d.errant, r->held);
     d.diverges = d.n_errant && gtid_brings_more(r->held, s->has);
     return d;

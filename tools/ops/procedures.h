@@ -24,7 +24,7 @@ void stop_following(struct run *r);
 /* Which server is to become the source. */
 struct candidate_options {
     struct server_list named; /* without `best`, exactly one */
-    bool best;                /* the best of the named ones, or else of the setting `candidates` */
+    bool best;                /* the best of the named ones, or else of the known candidates */
     bool accept_own;          /* accept transactions that only that server has */
 };
 
@@ -36,14 +36,19 @@ struct promote_options {
 struct prepare_options {
     struct server_list named;
     bool accept_own;
-    bool automatic; /* also set failover=auto */
+    bool start_read_only; /* let all servers start read-only */
+    bool automatic;       /* that, and set failover=auto */
+    bool remove, has_priority;
+    unsigned long priority;
 };
 
 void switch_source(struct run *r, const struct candidate_options *options);
 void promote_replica(struct run *r, const struct promote_options *options);
 void resume_change(struct run *r);
 void prepare_candidates(struct run *r, const struct prepare_options *options);
-void check_candidates(struct run *r, bool accept_own);
+void remove_candidates(struct run *r, struct server_list named);
+void check_servers(struct run *r);
+void reopen_source(struct run *r);
 void drill_failover(struct run *r);
 
 /* ---- other servers ---- */

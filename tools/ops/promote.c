@@ -1,47 +1,181 @@
 /* promote.c: `holdfast source promote`, a failover: a replica becomes the source after the source
  * was lost. With failover=auto the leader runs it by itself.
  *
- * This file has the checks before the change; source_change.c has the change. */
+ * Happy path: all candidates catch up at once. The change (source_change.c) begins only when one of
+ * them has everything. Until then the old source keeps its role, so it can still come back.
+ *
+ * Failure modes: if a candidate fails, before or during the change, the next one is taken at once.
+ */
 #include "tools/ops/procedures.h"
 
 #include "tools/ops/candidate.h"
+#include "tools/ops/replica.h"
 #include "tools/ops/source_change.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
+
+enum {
+    CATCH_UP_S = 600, /* for a candidate to apply all that it lacks */
+    PREFERRED_S = 1   /* a candidate that has caught up waits this long for a better one */
+};
+
+struct promotion {
+    struct run *r;
+    const struct promote_options *options;
+    struct candidates candidates;
+    struct catch_up progress[SERVERS_MAX]; /* in the order of `candidates` */
+    char from[SERVER_NAME_SIZE];
+    bool fenced; /* the cluster has every commit that has returned */
+};
 
 /* Asks unless the old source is known to be unable to commit without the cluster. */
-static void promote_confirm_unfenced(struct run *r, const char *from)
+static void promote_confirm_unfenced(struct promotion *p)
 {
-    if (run_status_is_yes(r, STATUS_source_fenced)) {
-        return;
-    }
+    struct run *r = p->r;
+    p->fenced = run_status_is_yes(r, STATUS_source_fenced);
     const char *reason = run_status(r, STATUS_source_fenced_reason);
-    if (!run_confirm(
+    if (!p->fenced &&
+        !run_confirm(
             r,
-            "Careful: %s. It may have commits that the cluster lacks. Is %s dead, or out of the clients' reach?",
-            reason, from)) {
+            "Careful: %s. It may have commits that the cluster lacks. Is %s dead, and kept from starting or out of the clients' reach?",
+            reason, p->from)) {
         run_fail(
             r,
-            "%s. It may have commits that the cluster lacks.\nMake sure that %s is dead, or out of the clients' reach; then give --yes",
-            reason, from);
+            "%s. It may have commits that the cluster lacks.\nMake sure that %s is dead, and kept from starting or out of the clients' reach; then give --yes",
+            reason, p->from);
     }
+}
+
+/* Fails if the source is there, or is on its way. */
+static bool promote_check_source_is_gone(struct promotion *p)
+{
+    struct run *r = p->r;
+    if (r->options.unattended) {
+        if (run_status_state(r, STATUS_failover, FAILOVER_STATE_NAMES, FAILOVER_STATES) ==
+                FAILOVER_READY ||
+            run_source_phase(r) == SOURCE_STREAMING ||
+            run_status_is_yes(r, STATUS_source_starting)) {
+            run_fail(r, "%s is back, so it stays the source", p->from);
+        }
+    } else if (run_source_phase(r) == SOURCE_STREAMING && !p->options->force) {
+        run_fail(
+            r,
+            "%s still answers. For a switchover: holdfast source switch. If it hangs, --force promotes all the same",
+            p->from);
+    }
+    return run_ok(r);
+}
+
+static void promote_remove(struct promotion *p, size_t i, struct server *to)
+{
+    candidates_remove(&p->candidates, i, to);
+    memmove(&p->progress[i], &p->progress[i + 1], (p->candidates.n - i) * sizeof *p->progress);
+}
+
+/* A candidate must also apply what it has received beyond the cluster's end. */
+static bool promote_is_ready(struct promotion *p, size_t i)
+{
+    struct candidate *c = &p->candidates.all[i];
+    if (!replica_has_caught_up(p->r, &c->server, &p->progress[i])) {
+        return false;
+    }
+    LOCAL_GTIDS(unapplied) = replica_unapplied(&c->server);
+    return gtid_set_is_empty(unapplied) || !c->server.applies || p->options->force;
+}
+
+/* Lets every candidate go on. Returns the best one that is ready; p->candidates.n: none is. */
+static size_t promote_find_ready(struct promotion *p)
+{
+    for (size_t i = 0; i < p->candidates.n && run_ok(p->r);) {
+        if (promote_is_ready(p, i)) {
+            return i;
+        }
+        if (!run_ok(p->r) && p->candidates.n > 1) {
+            run_recover(p->r, "left out");
+            promote_remove(p, i, NULL);
+        } else {
+            i++;
+        }
+    }
+    return p->candidates.n;
+}
+
+/* If the source was not fenced, what the best candidate has received may be commits that have
+ * returned. Then no other candidate will do. */
+static bool promote_may_take(const struct promotion *p, size_t i, double ready_since)
+{
+    const struct candidate *best = &p->candidates.all[0], *c = &p->candidates.all[i];
+    return candidates_are_equal(best, c) ||
+           (clock_seconds() - ready_since >= PREFERRED_S && (p->fenced || c->extra >= best->extra));
+}
+
+/* Waits until a candidate has caught up, and moves it to *chosen. */
+static bool promote_await_candidate(struct promotion *p, struct server *chosen)
+{
+    struct run *r = p->r;
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    double ready_since = 0;
+    while (run_ok(r)) {
+        size_t i = promote_find_ready(p);
+        if (run_ok(r) && i < p->candidates.n) {
+            ready_since = ready_since > 0 ? ready_since : clock_seconds();
+            if (promote_may_take(p, i, ready_since)) {
+                promote_remove(p, i, chosen);
+                return true;
+            }
+        }
+        const struct server *best = &p->candidates.all[0].server;
+        run_wait(r, &w, "%s lacks %" PRIu64 " transactions%s%s", best->name, p->progress[0].lacks,
+                 best->io_error[0] ? "; " : "", best->io_error);
+        run_read_status(r);
+        promote_check_source_is_gone(p);
+    }
+    return false;
+}
+
+/* True: the attempt has failed, and another candidate may be tried. */
+static bool promote_attempt(struct promotion *p)
+{
+    struct run *r = p->r;
+    LOCAL_SOURCE_CHANGE(c) = {.r = r};
+    snprintf(c.from, sizeof c.from, "%s", p->from);
+    promote_await_candidate(p, &c.new);
+    source_change_run(&c, r->options.unattended ? HANDOVER_AUTO : HANDOVER_PROMOTE,
+                      p->options->force);
+    if (run_ok(r) || !c.taken_back || !p->candidates.n) {
+        return false;
+    }
+    struct failure failure = r->failure;
+    run_recover(r, "the next candidate is tried");
+    if (!run_show_life(r)) { /* it was a signal */
+        r->failure = failure;
+        return false;
+    }
+    run_look(r);
+    source_change_choose_number(r);
+    return promote_check_source_is_gone(p);
 }
 
 void promote_replica(struct run *r, const struct promote_options *options)
 {
-    LOCAL_SOURCE_CHANGE(c) = {.r = r};
+    struct promotion p = {.r = r, .options = options};
     if (!server_prepare_login(r, options->candidate.named) || !run_look(r)) {
         return;
     }
-    snprintf(c.from, sizeof c.from, "%s", run_status(r, STATUS_source));
+    snprintf(p.from, sizeof p.from, "%s", run_status(r, STATUS_source));
     source_change_choose_number(r);
-    if (run_source_phase(r) == SOURCE_STREAMING && !options->force && !r->options.unattended) {
-        run_fail(
-            r,
-            "%s still answers. For a switchover: holdfast source switch. If it hangs, --force promotes all the same",
-            c.from);
+    promote_check_source_is_gone(&p);
+    candidates_find(r, &options->candidate, false, &p.candidates);
+    promote_confirm_unfenced(&p);
+    for (size_t i = 0; i < p.candidates.n; i++) {
+        p.progress[i].may_point = true;
     }
-    candidate_choose(r, &c.new, FOR_PROMOTE, &options->candidate);
-    promote_confirm_unfenced(r, c.from);
-    source_change_run(&c, r->options.unattended ? HANDOVER_AUTO : HANDOVER_PROMOTE, options->force);
+    if (!run_ok(r)) {
+        run_explain(r, "No server was changed.");
+    }
+    while (run_ok(r) && promote_attempt(&p)) {
+    }
+    candidates_free(&p.candidates);
 }

@@ -15,8 +15,9 @@
 #include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/status.h"
 #include "tools/ops/cluster_account.h"
+#include "tools/ops/known_servers.h"
+#include "tools/ops/last_word.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 #include "tools/ops/undo.h"
@@ -139,6 +140,17 @@ static void protect_check_cluster(struct protection *p)
     cluster_account_choose(r, p->s, user, &p->account);
 }
 
+static void protect_warn_of_other_replicas(struct protection *p)
+{
+    uint64_t clients = semi_sync_count(p->r, p->s).clients;
+    if (!p->follows && clients) {
+        report_warn(
+            "%s has %" PRIu64
+            " semi-sync replica%s. Commits are not protected until semi-sync is off on them, because their ACKs replace the cluster's",
+            p->s->name, clients, clients == 1 ? "" : "s");
+    }
+}
+
 /* These settings make the server slower, so ask first. */
 static void protect_ask_durable(struct protection *p)
 {
@@ -153,7 +165,7 @@ static void protect_ask_durable(struct protection *p)
             DURABILITY[i], value, p->s->name);
         if (!p->durable) {
             report_warn(
-                "%s stays %s at %s: if that server crashes, it may lose its last transactions, and must then be rebuilt. --yes sets it to 1",
+                "%s stays %s at %s, so commits are not protected: if that server crashes, it may lose its last transactions. --yes sets it to 1",
                 DURABILITY[i], value, p->s->name);
         }
         return;
@@ -198,13 +210,6 @@ static void protect_await_caught_up(struct protection *p)
         bool streams = phase == SOURCE_STREAMING, caught_up = !strcmp(lag, "0");
         double now = clock_seconds();
         if (streams && caught_up && clients) {
-            if (clients > 1) {
-                run_say(
-                    r,
-                    "  NOTE: %" PRIu64
-                    " other semi-sync replica%s there may acknowledge commits instead of the cluster. What to do: holdfast source check",
-                    clients - 1, clients == 2 ? "" : "s");
-            }
             return;
         }
         if (streams || !error[0]) {
@@ -344,6 +349,16 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     if (before != p->give_up_after) {
         undo_add(r, NULL, "SET GLOBAL holdfast_give_up_after = %lu", before);
     }
+    /* Before `protect` is on: otherwise the leader would take this start of the server for a new
+     * one. */
+    known_servers_read(r);
+    server_identify(r, p->s);
+    bool awaits_opening = value_is_yes(protect_variable(p, "read_only")) &&
+                          (server_has_passed_gate(r, p->s) ||
+                           (p->cluster_protects && run_setting_is_on(r, "start_read_only")));
+    if (!awaits_opening) {
+        known_server_checked(r, p->s);
+    }
     run_set(r, "protect", "on");
     if (!p->was_on && !p->cluster_protects) {
         undo_add(r, NULL, "SET GLOBAL holdfast_protect = 'off'");
@@ -411,21 +426,14 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
     }
 }
 
-/* Prints the verdict, as holdfast status does. */
 static void protect_say_verdict(struct run *r)
 {
-    LOCAL_BUF(verdict, RUN_TEXT_MAX);
-    /* Check the source now. Otherwise the verdict may be a minute old. */
-    run_try(r, "CHECK REPLICATION SOURCE");
     run_say(r, "%s", "");
-    run_read_status(r);
-    bool protected = run_status_is_yes(r, STATUS_protected);
-    if (run_recover(r, "the cluster's verdict is unknown")) {
-        json_str(&r->json, "protected", NULL);
-    } else {
-        json_bool(&r->json, "protected", protected);
-        status_verdict(&verdict, &r->status);
-        run_print(r, &verdict);
+    if (last_word_say(r) >= LAST_WORD_UNPROTECTED) {
+        run_fail(
+            r,
+            "commits are not protected yet. Nothing was undone, so they are as soon as the reason is removed.\n"
+            "holdfast source check shows the statements for that");
     }
     run_done(
         r,
@@ -473,6 +481,7 @@ void protect_source(struct run *r, const struct protect_options *options)
     protect_confirm_replica(r, &s);
     protect_check_cluster(&p);
     if (run_ok(r)) {
+        protect_warn_of_other_replicas(&p);
         protect_ask_durable(&p);
         run_hold_signals();
         protect_run_steps(&p);

@@ -1,9 +1,10 @@
 /* read_only.c: stops and allows writes on a server. */
 #include "tools/ops/read_only.h"
 
+#include "tools/ops/known_servers.h"
+
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 bool read_only_set(struct run *r, struct server *s)
 {
@@ -35,38 +36,11 @@ bool read_only_unlock(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-/* When did the server start? Seconds since 1970; two calls may differ by a second. */
-static long long read_only_start_time(struct run *r, struct server *s)
-{
-    long long now = strtoll(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), NULL, 10);
-    server_ask(r, s, "SHOW GLOBAL STATUS LIKE 'Uptime'");
-    return now - strtoll(rows_cell(&r->rows, 0, "Value"), NULL, 10);
-}
-
-bool read_only_was_restarted(struct run *r, struct server *s)
-{
-    if (run_sql(r, "SHOW SOURCE WRITABLE") && r->rows.nrows &&
-        (!result_get(&r->rows, 0, "Started") || !result_get(&r->rows, 0, "Server_id"))) {
-        return run_fail(r, "the node does not tell when the source was made writable");
-    }
-    long long started = strtoll(rows_cell(&r->rows, 0, "Started"), NULL, 10);
-    if (!started || strtoul(rows_cell(&r->rows, 0, "Server_id"), NULL, 10) != s->server_id) {
-        /* No start time is stored for this server, so it became the source without a source change.
-         * Store the time now. */
-        read_only_at_start(r, s);
-        return false;
-    }
-    return llabs(read_only_start_time(r, s) - started) > 1 && run_ok(r);
-}
-
 bool read_only_at_start(struct run *r, struct server *s)
 {
     if (s->persists) {
         server_change(r, s, "SET PERSIST_ONLY read_only = ON, super_read_only = ON");
-    }
-    if (server_is_source(r, s)) {
-        run_change(r, "ALTER SOURCE WRITABLE SERVER_ID %" PRIu32 " STARTED %lld", s->server_id,
-                   read_only_start_time(r, s));
+        known_server_alter(r, s->server_id, "SET starts_read_only = 1");
     }
     return run_ok(r);
 }
@@ -75,11 +49,31 @@ bool read_only_allow_writes(struct run *r, struct server *s)
 {
     bool only_now = run_setting_is_on(r, "start_read_only");
     read_only_unlock(r, s);
-    if (server_change(r, s, "SET %s %sread_only = OFF",
-                      only_now ? "GLOBAL" : server_lasting_scope(s),
-                      s->flavour == FLAVOUR_MYSQL ? "super_read_only = OFF, " : "") &&
-        only_now) {
+    if (only_now && !known_server_find(r, s->server_id).starts_read_only) {
         read_only_at_start(r, s);
     }
-    return run_ok(r);
+    return server_change(r, s, "SET %s %sread_only = OFF",
+                         only_now ? "GLOBAL" : server_lasting_scope(s),
+                         s->flavour == FLAVOUR_MYSQL ? "super_read_only = OFF, " : "");
+}
+
+/* ---- closed to ordinary accounts ---- */
+
+bool read_only_is_closed(struct run *r, struct server *s)
+{
+    return value_is_yes(
+        server_value(r, s, "SELECT @@GLOBAL.%s",
+                     s->flavour == FLAVOUR_MYSQL ? "offline_mode" : "max_user_connections = -1"));
+}
+
+bool read_only_admit_clients(struct run *r, struct server *s)
+{
+    if (!read_only_is_closed(r, s)) {
+        return run_ok(r);
+    }
+    if (s->flavour == FLAVOUR_MYSQL) {
+        return server_change(r, s, "SET GLOBAL offline_mode = OFF");
+    }
+    return server_change(r, s, "SET GLOBAL max_user_connections = %" PRIu32,
+                         known_server_find(r, s->server_id).max_user_connections);
 }

@@ -12,11 +12,11 @@ bool read_only_stop_all_writes(struct run *r, struct server *s);
 bool read_only_unlock(struct run *r, struct server *s);
 bool read_only_allow_writes(struct run *r, struct server *s);
 
-/* Makes the server read-only at its future starts, if it has SET PERSIST. If it is the source, also
- * stores its start time in the cluster, for read_only_was_restarted. */
+/* Makes the server read-only at its future starts, if it has SET PERSIST. */
 bool read_only_at_start(struct run *r, struct server *s);
-/* Has the server been restarted since it was last made writable? If no start time is stored for
- * this server, does read_only_at_start and returns false. */
-bool read_only_was_restarted(struct run *r, struct server *s);
+
+/* Was it started so that only administrators can log in, by the gate or after a rewind? */
+bool read_only_is_closed(struct run *r, struct server *s);
+bool read_only_admit_clients(struct run *r, struct server *s);
 
 #endif

@@ -5,14 +5,20 @@
  * replicates until it has caught up. Then its data is compared with the source's (compare.h): after
  * a crash, equal GTIDs do not prove equal tables. Only then may clients connect.
  *
+ * The leader runs it by itself for an old source that has passed its gate, and for a candidate that
+ * has crashed or was left behind by a source change. Such a candidate keeps its own source.
+ *
  * Failure modes: a server with transactions of its own is refused before anything is changed. If
- * its data differs, replication is stopped, and the server stays closed to clients. */
+ * its data differs, replication is stopped, and the server stays closed to clients. The cluster
+ * stores such a refusal, shows it as a problem, and does not try again. */
 #include "tools/ops/procedures.h"
 
+#include "protocol/base/mem.h"
 #include "tools/ops/candidate.h"
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/own_transactions.h"
+#include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 
@@ -47,7 +53,8 @@ static struct gtid_set *rejoin_find_suspects(struct run *r, const struct differe
     return suspects;
 }
 
-static bool rejoin_check_gtids(struct run *r, struct server *s)
+/* *differs: trying again will not help. */
+static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
 {
     LOCAL_BUF(named, RUN_TEXT_MAX);
     if (!server_look(r, s) || !run_look_at_status(r)) {
@@ -58,8 +65,10 @@ static bool rejoin_check_gtids(struct run *r, struct server *s)
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
     /* A MariaDB server that is not a replica yet would ask for what follows its newest GTID. */
     bool unservable = s->flavour == FLAVOUR_MARIADB && d.diverges && !s->channels;
-    if (cut || unservable ||
-        own_transactions_classify(r, s, suspects, NULL, NULL) != OWN_HARMLESS) {
+    enum own_kind kind = cut || unservable ? OWN_CHANGES_DATA
+                                           : own_transactions_classify(r, s, suspects, NULL, NULL);
+    if (kind != OWN_HARMLESS) {
+        *differs = kind == OWN_CHANGES_DATA;
         gtid_lacking_print(d.n_errant ? d.errant : cut, r->held, NAMED_MAX, &named);
         run_fail(
             r,
@@ -76,6 +85,7 @@ static bool rejoin_check_gtids(struct run *r, struct server *s)
 static void rejoin_check_replica(struct run *r, const char *address, void *arg)
 {
     const struct server *old = arg;
+    bool differs;
     LOCAL_SERVER(s);
     if (!strcmp(address, old->name) || !strcmp(address, run_status(r, STATUS_source))) {
         return;
@@ -87,7 +97,7 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s.has, r->held);
     cut = cut ? cut : changes_find_cut(&r->changes, s.received, r->held);
     if (cut && s.channels && replica_stop(r, &s)) {
-        if (rejoin_check_gtids(r, &s)) {
+        if (rejoin_check_gtids(r, &s, &differs)) {
             run_fail(
                 r,
                 "%s has cut transactions in its relay log. Do not start its replication; holdfast source rejoin %s discards them",
@@ -99,19 +109,6 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
 }
 
 /* ---- the procedure ---- */
-
-/* Admits clients again. `source rewind` has told the operator to start the server with offline_mode
- * (MySQL) or max_user_connections=-1 (MariaDB); this resets them. */
-static void rejoin_admit_clients(struct run *r, struct server *s)
-{
-    if (s->flavour == FLAVOUR_MYSQL &&
-        value_is_yes(server_value(r, s, "SELECT @@GLOBAL.offline_mode"))) {
-        server_change(r, s, "SET GLOBAL offline_mode = OFF");
-    }
-    if (!strcmp(server_value(r, s, "SELECT @@GLOBAL.max_user_connections"), "-1")) {
-        server_change(r, s, "SET GLOBAL max_user_connections = 0");
-    }
-}
 
 /* Disables the scheduled events of an old MariaDB source: read_only does not stop an event whose
  * definer is an administrator. */
@@ -128,59 +125,173 @@ static void rejoin_disable_events(struct run *r, struct server *s)
     }
 }
 
+struct rejoining {
+    struct run *r;
+    const struct rejoin_options *options;
+    struct server *s;
+    struct known_server known;
+    enum compare_scope scope;
+    bool differs; /* the run has failed, and trying again will not help */
+};
+
+static void rejoin_check_cluster(struct run *r, const struct server *s)
+{
+    if (server_is_source(r, s)) {
+        run_fail(r, "%s is the source%s", s->name, s->channels ? ", or has its server_id" : "");
+    } else if (changes_unfinished(&r->changes)) {
+        run_fail(r, "a source change is not finished; see holdfast source changes");
+    } else if (s->channels > 1) {
+        run_fail(r, "%s replicates over several channels; point the right one at a node by hand",
+                 s->name);
+    }
+}
+
+/* An address may lead to another server by now. And an old source that has not passed its gate may
+ * still have commits that wait. */
+static void rejoin_check_unattended(struct rejoining *j)
+{
+    if (strcmp(j->known.address, j->s->name) != 0 || j->known.must_end) {
+        run_fail(j->r, "%s is not the server that waits for a rejoin", j->s->name);
+    }
+}
+
+static void rejoin_choose_scope(struct rejoining *j)
+{
+    struct run *r = j->r;
+    const struct change *change = changes_that_replaced(&r->changes, j->s->server_id);
+    if (j->options->no_checksum) {
+        j->scope = COMPARE_NOTHING;
+    } else if (inspect_may_lack_rows(r, j->s)) {
+        j->scope = COMPARE_ALL;
+    } else if (j->known.replaced_by) { /* the cluster may have forgotten so old a change */
+        j->scope = change ? compare_scope_after(change) : COMPARE_ALL;
+    }
+    if (!j->options->no_checksum && j->scope == COMPARE_NOTHING &&
+        (j->known.crashed || j->known.refusal[0]) && compare_has_unsafe_tables(r, j->s)) {
+        j->scope = COMPARE_AFTER_CRASH;
+    }
+    if (j->scope == COMPARE_ALL && r->options.unattended) {
+        j->differs = run_ok(r);
+        run_fail(
+            r,
+            "%s may lack rows, so all tables have to be compared. That loads the source, so a person has to start it",
+            j->s->name);
+    }
+}
+
+static void rejoin_replicate(struct rejoining *j)
+{
+    struct run *r = j->r;
+    struct server *s = j->s;
+    rejoin_check_gtids(r, s, &j->differs);
+    if (run_ok(r) && !gtid_set_subset(s->has, r->held)) {
+        report_warn(
+            "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast source check %s lists them",
+            s->name, s->name);
+    }
+    run_say(r, "Make %s a replica:", s->name);
+    if (s->flavour == FLAVOUR_MARIADB) {
+        rejoin_disable_events(r, s);
+    }
+    if (run_ok(r)) {
+        replica_follow_node(r, s);
+    }
+}
+
+/* Takes back what a source change did to a candidate, if that change could not. */
+static void rejoin_restore_replica(struct rejoining *j)
+{
+    if (j->known.interrupted) {
+        semi_sync_switch_off(j->r, j->s);
+    }
+    if ((j->known.interrupted || j->scope != COMPARE_NOTHING) && !j->s->running) {
+        replica_start(j->r, j->s);
+    }
+}
+
+static void rejoin_prove(struct rejoining *j, bool keeps_source)
+{
+    struct run *r = j->r;
+    struct server *s = j->s;
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    if (!s->delay && (!keeps_source || j->scope != COMPARE_NOTHING)) {
+        replica_catch_up(r, s, &w, false);
+        j->differs = j->differs || s->apply_failed;
+    }
+    const struct change *change = j->known.replaced_by
+                                      ? changes_that_replaced(&r->changes, s->server_id)
+                                      : NULL;
+    bool rewound = change && change->cut[0];
+    if (run_ok(r)) {
+        compare_with_source(r, s, j->scope, change ? change->tables : NULL, &j->differs);
+    }
+    if (!keeps_source) {
+        rejoin_check_gtids(r, s, &j->differs);
+    }
+    json_open(&r->json, "stopped_replicas", '[');
+    if (rewound) {
+        struct server_list replicas = {j->options->named.addresses + 1, j->options->named.n - 1};
+        r->connect_quickly = true;
+        candidate_each(r, replicas, rejoin_check_replica, s);
+    }
+    json_close(&r->json, ']');
+    if (!keeps_source) {
+        replica_await_running(r, s, r->node->timeout);
+    }
+}
+
+static void rejoin_store_refusal(struct rejoining *j)
+{
+    struct run *r = j->r;
+    struct failure failure = r->failure;
+    if (j->differs && j->known.address[0] && run_recover(r, NULL)) {
+        LOCAL_STR(line) = mem_printf("%.*s", (int)strcspn(failure.text, "\n"), failure.text);
+        known_server_alter_text(r, j->s->server_id, "REFUSED", line);
+        r->failure = failure;
+    }
+}
+
 void rejoin_server(struct run *r, const struct rejoin_options *options)
 {
     LOCAL_SERVER(s);
+    struct rejoining j = {.r = r, .options = options, .s = &s};
     if (!server_prepare_login(r, options->named) || !run_look(r)) {
         return;
     }
+    r->connect_quickly = r->options.unattended;
     server_open(r, &s, options->named.addresses[0]);
     json_str(&r->json, "server", s.name);
     server_claim(r, &s, false);
     run_look(r);
-    if (!strcmp(s.name, run_status(r, STATUS_source)) || (server_is_source(r, &s) && !s.channels)) {
-        run_fail(r, "%s is the source", s.name);
-    } else if (changes_unfinished(&r->changes)) {
-        run_fail(r, "a source change is not finished; see holdfast source changes");
-    } else if (s.channels > 1) {
-        run_fail(r, "%s replicates over several channels; point the right one at a node by hand",
-                 s.name);
+    j.known = known_server_find(r, s.server_id);
+    rejoin_check_cluster(r, &s);
+    if (r->options.unattended) {
+        rejoin_check_unattended(&j);
     }
     semi_sync_check_no_waiting(r, &s);
-    rejoin_check_gtids(r, &s);
-    if (run_ok(r) && !gtid_set_subset(s.has, r->held)) {
-        report_warn(
-            "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast source check %s lists them",
-            s.name, s.name);
+    rejoin_choose_scope(&j);
+    bool keeps_source = r->options.unattended && !j.known.replaced_by && s.channels;
+    if (keeps_source) {
+        rejoin_restore_replica(&j);
+    } else {
+        rejoin_replicate(&j);
     }
-    run_say(r, "Make %s a replica:", s.name);
-    if (s.flavour == FLAVOUR_MARIADB) {
-        rejoin_disable_events(r, &s);
+    if (run_ok(r) && !r->options.dry_run) {
+        rejoin_prove(&j, keeps_source);
     }
-    if (!run_ok(r) || !replica_follow_node(r, &s) || r->options.dry_run) {
+    if (!run_ok(r) || r->options.dry_run) {
+        rejoin_store_refusal(&j);
         run_done(r, "Nothing was changed.");
         return;
     }
-    struct waiting w = run_begin_wait(r, CATCH_UP_S);
-    if (!s.delay) {
-        replica_catch_up(r, &s, &w, false);
-    }
-    const struct change *change = changes_that_replaced(&r->changes, s.server_id);
-    bool rewound = change && change->cut[0];
-    bool differs;
-    enum compare_scope scope = options->no_checksum ? COMPARE_NOTHING : compare_scope_after(change);
-    compare_with_source(r, &s, scope, change ? change->tables : NULL, &differs);
-    rejoin_check_gtids(r, &s);
-    json_open(&r->json, "stopped_replicas", '[');
-    if (rewound) { /* tell the cluster that no table is left to compare */
-        struct server_list replicas = {options->named.addresses + 1, options->named.n - 1};
-        run_sql(r, "ALTER SOURCE CHANGE %" PRIu64 " CUT '' TABLES ''", change->number);
-        candidate_each(r, replicas, rejoin_check_replica, &s);
-    }
-    json_close(&r->json, ']');
-    replica_await_running(r, &s, r->node->timeout);
     json_str(&r->json, "node", s.source);
-    rejoin_admit_clients(r, &s);
-    run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s.name, s.source,
-             scope == COMPARE_OLD_SOURCE ? " and its data" : "");
+    read_only_admit_clients(r, &s);
+    known_server_checked(r, &s);
+    known_server_alter(r, s.server_id, "REJOINED");
+    if (keeps_source) {
+        run_done(r, "%s was checked after a restart or an interrupted source change.", s.name);
+    } else {
+        run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s.name, s.source,
+                 j.scope >= COMPARE_OLD_SOURCE ? " and its data" : "");
+    }
 }

@@ -12,9 +12,12 @@
  *   so that commits go on. The cluster still follows the source when it has a leader again. */
 #include "tools/ops/procedures.h"
 
+#include "tools/ops/known_servers.h"
+#include "tools/ops/read_only.h"
 #include "tools/ops/semi_sync.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Warns about the connected replicas. They stay connected and look up to date, while the source
@@ -40,13 +43,35 @@ static void release_name_replicas(struct run *r)
     }
 }
 
-static void release_stop_following(struct run *r)
+/* The cluster will no longer make the source writable after a start. `s` NULL: this command has no
+ * account there. */
+static void release_open_source(struct run *r, struct server *s)
 {
-    release_name_replicas(r);
-    if (run_try(r, "SHOW SETTINGS") && value_is_yes(rows_find(&r->rows, "", "start_read_only"))) {
+    run_read_settings(r);
+    run_read_status(r);
+    known_servers_read(r);
+    bool starts_read_only = run_setting_is_on(r, "start_read_only");
+    struct known_server k =
+        known_server_find(r, (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10));
+    if (s && (starts_read_only || k.gate) && server_identify(r, s)) {
+        if (s->persists && k.starts_read_only) {
+            server_change(r, s, "SET PERSIST_ONLY super_read_only = OFF, read_only = OFF");
+            known_server_alter(r, k.server_id, "SET starts_read_only = 0");
+        }
+        if (server_start_time(r, s) != k.checked_start) { /* it still waits to be opened */
+            read_only_admit_clients(r, s);
+            server_change(r, s, "SET GLOBAL read_only = OFF");
+        }
+    }
+    if (run_ok(r) && k.starts_read_only && !(s && s->persists)) {
         report_warn(
             "the source starts read-only, and the cluster no longer makes it writable.\nRemove read_only from its configuration; on MySQL run there: SET PERSIST super_read_only = OFF, read_only = OFF");
     }
+}
+
+static void release_stop_following(struct run *r)
+{
+    release_name_replicas(r);
     run_set(r, "protect", "off");
     run_change(r, "STOP REPLICA");
     json_bool(&r->json, "still_followed", r->options.dry_run);
@@ -139,6 +164,7 @@ static void release_on_server(struct run *r, char *address)
     }
     semi_sync_switch_off(r, &s);
     if (has_leader) {
+        release_open_source(r, &s);
         release_stop_following(r);
         return;
     }
@@ -164,6 +190,7 @@ static void release_by_cluster(struct run *r)
             r,
             "If no login works there, run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
     }
+    release_open_source(r, NULL);
     release_stop_following(r);
 }
 

@@ -38,6 +38,46 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
     return run_ok(r);
 }
 
+/* ---- the relay log ---- */
+
+struct gtid_set *replica_unapplied(const struct server *s)
+{
+    return s->received ? gtid_lacking(s->received, s->has, s->applied) : gtid_set_new(s->flavour);
+}
+
+static bool replica_has_unapplied(const struct server *s)
+{
+    LOCAL_GTIDS(unapplied) = replica_unapplied(s);
+    return !gtid_set_is_empty(unapplied);
+}
+
+/* Pointing a replica elsewhere deletes its relay log. If the source was not protected, that may be
+ * the last copy of commits that have returned. */
+static bool replica_confirm_relay_log(struct run *r, struct server *s)
+{
+    enum { NAMED_MAX = 200, ACK_S = 1 };
+    LOCAL_BUF(named, RUN_TEXT_MAX);
+    LOCAL_GTIDS(only) = replica_unapplied(s);
+    LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->received, r->held);
+    /* A direct replica of a living source is a moment ahead of the cluster. */
+    for (double end = clock_seconds() + ACK_S; !cut && !gtid_set_subset(only, r->held) &&
+                                               clock_seconds() < end && run_look_at_status(r);) {
+        clock_nap();
+    }
+    if (!run_ok(r) || cut || gtid_set_subset(only, r->held)) {
+        return run_ok(r);
+    }
+    gtid_lacking_print(only, r->held, NAMED_MAX, &named);
+    return run_confirm(
+               r, "The relay log of %s has transactions that the cluster lacks (%s). Discard them?",
+               s->name, buf_cstr(&named)) ||
+           run_fail(
+               r,
+               "the relay log of %s has transactions that the cluster lacks (%s), and would be deleted.\n"
+               "If the old source was protected, no client has heard OK for them. Otherwise save the relay log first. Then give --yes",
+               s->name, buf_cstr(&named));
+}
+
 /* ---- pointing ---- */
 
 void replica_put_point(const struct server *s, const struct env_addr *node,
@@ -63,7 +103,9 @@ void replica_put_point(const struct server *s, const struct env_addr *node,
         if (!mariadb) {
             buf_printf(sql, ", %s_RETRY_COUNT=1000000", p);
         }
-        if (!s->has_ca) { /* without a CA, the server cannot verify the node's certificate */
+        if (s->lacks_tls) {
+            buf_printf(sql, ", %s_SSL=0", p);
+        } else if (!s->has_ca) { /* without a CA, the server cannot verify the node's certificate */
             buf_printf(sql, ", %s_SSL=1, %s_SSL_VERIFY_SERVER_CERT=0", p, p);
         }
         buf_printf(sql, ", %s_CONNECT_RETRY=1, %s_USER='%s', %s_PASSWORD='%s'", p, p, account->user,
@@ -78,7 +120,8 @@ bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
     struct replica_account hidden = {account ? account->user : NULL, "..."};
-    if (!run_ok(r)) {
+    /* With an account, replica_follow_node has asked before it changed anything. */
+    if (!run_ok(r) || (!account && !replica_confirm_relay_log(r, s))) {
         return false;
     }
     replica_put_point(s, node, account, &sql);
@@ -125,12 +168,17 @@ bool replica_follow_node(struct run *r, struct server *s)
     char user[32], password[64] = "";
     struct env_addr node;
     snprintf(user, sizeof user, "replica_%" PRIu32, s->server_id);
-    difference_check_own_id(r, s);
+    if (!difference_check_own_id(r, s) || !replica_confirm_relay_log(r, s)) {
+        return false;
+    }
     replica_find_node(r, s, NULL, &node);
     replica_make_account(r, user, password);
     read_only_set(r, s);
     semi_sync_check_no_waiting(r, s);
     semi_sync_switch_off(r, s);
+    if (s->acknowledges) { /* nodes need no ACKs, and an old source must not get any */
+        server_change(r, s, "SET %s %s = OFF", server_lasting_scope(s), s->acknowledges);
+    }
     read_only_unlock(r, s);
     if (s->persists) {
         server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
@@ -142,35 +190,71 @@ bool replica_follow_node(struct run *r, struct server *s)
 
 /* ---- waiting ---- */
 
-bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool may_point)
+/* MariaDB deletes the relay log when a thread starts after both were stopped. */
+static bool replica_can_apply(const struct server *s)
+{
+    return s->applies || s->receives || s->flavour == FLAVOUR_MYSQL;
+}
+
+static bool replica_start_applier(struct run *r, struct server *s)
+{
+    return server_change(r, s, "START %s SQL_THREAD", server_replica_word(s));
+}
+
+bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
 {
     /* Seconds without progress after which the server's source counts as dead, even if the
      * connection looks good. */
     const double STALL_S = 1;
-    double moved_at = clock_seconds();
-    uint64_t before = 0;
-    while (server_look(r, s)) {
-        struct difference d = difference_of(r, s);
-        bool complete = gtid_set_is_empty(d.lacking);
-        uint64_t lacks = d.n_lacking;
-        difference_free(&d);
-        moved_at = lacks != before ? clock_seconds() : moved_at;
-        before = lacks;
-        if (complete) {
-            return true;
-        }
-        if (may_point && !s->busy && (!s->running || clock_seconds() - moved_at >= STALL_S)) {
-            may_point = false;
-            if (replica_follow_node(r, s) && r->options.dry_run) {
-                return true;
-            }
-        } else if (!may_point && s->stop_error[0]) {
-            return run_fail(r, "the replication of %s has stopped: %s", s->name, s->stop_error);
-        }
-        run_wait(r, w, "%s lacks %" PRIu64 " transactions%s%s", s->name, lacks,
-                 s->io_error[0] ? "; " : "", s->io_error);
+    if (!server_look(r, s)) {
+        return false;
+    }
+    LOCAL_DIFFERENCE(d) = difference_of(r, s);
+    bool applying = replica_has_unapplied(s) && replica_can_apply(s);
+    if (d.n_lacking != c->lacks || c->moved_at <= 0) {
+        c->moved_at = clock_seconds();
+    }
+    c->lacks = d.n_lacking;
+    if (s->apply_failed || (!c->may_point && s->stop_error[0] && !gtid_set_is_empty(d.lacking))) {
+        return run_fail(r, "the replication of %s has stopped: %s", s->name, s->stop_error);
+    }
+    if (c->may_point && applying && !s->applies) {
+        return replica_start_applier(r, s) && r->options.dry_run;
+    }
+    if (gtid_set_is_empty(d.lacking)) {
+        return true;
+    }
+    /* Never point a server that is still applying: STOP REPLICA would wait for it. */
+    if (c->may_point && !applying && (!s->running || clock_seconds() - c->moved_at >= STALL_S)) {
+        c->may_point = false;
+        return replica_follow_node(r, s) && r->options.dry_run;
     }
     return false;
+}
+
+bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool may_point)
+{
+    struct catch_up c = {.may_point = may_point};
+    while (!replica_has_caught_up(r, s, &c) && run_ok(r)) {
+        run_wait(r, w, "%s lacks %" PRIu64 " transactions%s%s", s->name, c.lacks,
+                 s->io_error[0] ? "; " : "", s->io_error);
+    }
+    return run_ok(r);
+}
+
+bool replica_drain(struct run *r, struct server *s, struct waiting *w)
+{
+    if (s->receives && s->applies) {
+        server_change(r, s, "STOP %s IO_THREAD", server_replica_word(s));
+    }
+    while (!r->options.dry_run && server_look(r, s) && replica_has_unapplied(s)) {
+        if (!s->applies) {
+            replica_confirm_relay_log(r, s);
+            break;
+        }
+        run_wait(r, w, "%s has not applied its relay log yet", s->name);
+    }
+    return replica_stop(r, s);
 }
 
 bool replica_await_running(struct run *r, struct server *s, double seconds)

@@ -35,6 +35,18 @@ bool replica_follow_node(struct run *r, struct server *s);
 /* Waits until the server has all transactions in r->held. may_point: if the server gets nothing
  * from its present source, does replica_follow_node. */
 bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool may_point);
+/* The same without waiting, for a caller that watches several servers. Call it until it returns
+ * true or the run fails. */
+struct catch_up {
+    bool may_point;
+    uint64_t lacks;  /* transactions */
+    double moved_at; /* when that number last changed (clock_seconds) */
+};
+bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c);
+/* Returns what the server has received and not applied; the caller frees it. */
+struct gtid_set *replica_unapplied(const struct server *s);
+/* Lets the server apply its whole relay log, and stops its replication. */
+bool replica_drain(struct run *r, struct server *s, struct waiting *w);
 /* Waits until the server is connected to its source, and applies what it gets. */
 bool replica_await_running(struct run *r, struct server *s, double seconds);
 

@@ -415,7 +415,7 @@ static void rewind_cut(struct rewind *w)
     tail_print_gtids(&w->tail, &gtids);
     sql_literal(&sql, "CUT ", buf_cstr(&gtids));
     sql_literal(&sql, " TABLES ", buf_cstr(&w->tail.tables));
-    run_sql(w->r, "ALTER SOURCE CHANGE %" PRIu64 " %s", w->change->number, buf_cstr(&sql));
+    run_sql(w->r, "ALTER SERVER %" PRIu32 " %s", w->change->server_id, buf_cstr(&sql));
     rewind_save(w, &w->files[at], buf_cstr(&gtids));
     /* With its old UUID, MySQL would give the GTIDs of the cut transactions to new ones. */
     if (!access(identity, F_OK)) {

@@ -8,7 +8,9 @@
 #include "tools/ops/run.h"
 
 #include "protocol/admin/errors.h"
+#include "protocol/base/mem.h"
 #include "tools/client/input.h"
+#include "tools/ops/known_servers.h"
 #include "tools/ops/undo.h"
 
 #include <inttypes.h>
@@ -38,7 +40,9 @@ void run_begin(struct run *r, struct node *node, const struct run_options *optio
                       .leader_timeout = FIRST_LEADER_S,
                       .document.max = DOCUMENT_MAX,
                       .statements.max = DOCUMENT_MAX,
-                      .ca.max = CA_MAX};
+                      .ca.max = CA_MAX,
+                      .cert.max = CA_MAX,
+                      .key.max = CA_MAX};
     r->json = json_begin(&r->document, '{');
     json_bool(&r->json, "ok", true);
     json_bool(&r->json, "dry_run", options->dry_run);
@@ -77,6 +81,9 @@ int run_end(struct run *r, struct buf *out)
     buf_free(&r->document);
     buf_free(&r->statements);
     buf_free(&r->ca);
+    buf_free(&r->cert);
+    buf_wipe(&r->key);
+    mem_free(r->servers);
     explicit_bzero(r->password, sizeof r->password);
     return r->failure.outcome;
 }
@@ -116,7 +123,7 @@ bool run_recover(struct run *r, const char *what)
     return failed;
 }
 
-static bool run_fail_version(struct run *r, const char *what)
+bool run_fail_version(struct run *r, const char *what)
 {
     return run_fail(
         r,
@@ -401,6 +408,7 @@ bool run_look(struct run *r)
     /* Ask this first: it waits until the node is up to date, so the next answers are current
      * too. */
     run_read_changes(r);
+    known_servers_read(r);
     run_read_settings(r);
     return run_look_at_status(r);
 }

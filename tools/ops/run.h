@@ -35,6 +35,7 @@ struct run_options {
     /* the account on the database servers */
     const char *user, *password_file;
     struct tls_choice tls;
+    const char *cert, *key; /* paths of a client certificate; NULL: none */
 };
 
 struct failure {
@@ -53,6 +54,8 @@ struct run {
     /* The cluster's answers. Each is replaced, and pointers into it end, when it is read again. */
     struct result status, settings;
     struct changes changes;
+    struct known_server *servers; /* known_servers.h */
+    size_t n_servers;
     struct gtid_set *held;   /* the transactions that the cluster holds; see run_look_at_status */
     unsigned leader_timeout; /* seconds for which a statement is sent again while no node leads */
 
@@ -62,9 +65,9 @@ struct run {
     struct buf statements; /* place and text of each statement so far, each with a NUL */
     char summary[1024];    /* the message of run_done */
 
-    /* server.c: the password and the CA for database servers */
+    /* server.c: the password and the PEM files for database servers */
     char password[PASSWORD_SIZE];
-    struct buf ca;
+    struct buf ca, cert, key;
     bool connect_quickly; /* give up soon on a server that does not answer */
 
     /* undo.c */
@@ -98,6 +101,8 @@ static inline bool run_ok(const struct run *r)
 bool run_fail_as(struct run *r, int outcome, unsigned number, const char *fmt, ...) PRINTF_LIKE(4);
 #define run_fail(r, ...) run_fail_as(r, OUTCOME_FAILED, 0, __VA_ARGS__)
 #define run_fail_usage(r, ...) run_fail_as(r, OUTCOME_USAGE, 0, __VA_ARGS__)
+/* `what` is missing in a node's answer, or has an unknown value. */
+bool run_fail_version(struct run *r, const char *what);
 /* Adds a line to the message of the failure, if there is one. */
 void run_explain(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 /* Clears the failure, so that the following calls work again. If `what` is not NULL, prints "what:
@@ -160,7 +165,7 @@ bool run_read_settings(struct run *r);
 bool run_read_changes(struct run *r); /* needs a majority */
 /* run_read_status, and r->held. Fails if the cluster holds no GTID. */
 bool run_look_at_status(struct run *r);
-/* Reads the changes, the settings, the status and r->held. */
+/* Reads the changes, the servers, the settings, the status and r->held. */
 bool run_look(struct run *r);
 
 /* These return what was read last. A name that the node does not report fails the run. */

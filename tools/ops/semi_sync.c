@@ -168,10 +168,11 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
     while (!r->options.dry_run && run_look_at_status(r)) {
         enum source_phase phase = run_source_phase(r);
         const char *error = run_status(r, STATUS_source_error);
-        if (server_is_source(r, s) && run_status_is_yes(r, STATUS_source_registered) &&
-            !gtid_brings_more(r->held, s->has)) {
+        if (s->server_id == strtoul(run_status(r, STATUS_era_server_id), NULL, 10) &&
+            run_status_is_yes(r, STATUS_source_registered) && !gtid_brings_more(r->held, s->has)) {
             break;
         }
+        server_ask(r, s, "DO 1"); /* fails at once if the server has died */
         if (phase == SOURCE_REFUSED) {
             return run_fail(r, "the cluster cannot follow %s: %s", s->name, error);
         }

@@ -153,6 +153,10 @@ static void server_read_replica(struct server *s, const struct result *r)
                *host = rows_either(r, "Source_Host", "Master_Host");
     s->channels = host[0] ? r->nrows : 0;
     if (!s->channels) {
+        gtid_set_free(s->received);
+        s->received = NULL;
+        s->running = s->receives = s->applies = s->apply_failed = false;
+        s->stop_error[0] = 0;
         return;
     }
     snprintf(s->source, sizeof s->source, "%.255s:%.10s", host,
@@ -171,9 +175,12 @@ static void server_read_replica(struct server *s, const struct result *r)
     (void)server_read_gtids(s, rows_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &s->received,
                             NULL);
     s->running = value_is_yes(io) && value_is_yes(sql);
-    s->busy = value_is_yes(sql) &&
-              !strstr(rows_either(r, "Replica_SQL_Running_State", "Slave_SQL_Running_State"),
-                      "has read all relay log");
+    s->receives = io_runs;
+    s->applies = value_is_yes(sql);
+    s->source_id = (uint32_t)strtoul(rows_either(r, "Source_Server_Id", "Master_Server_Id"), NULL,
+                                     10);
+    snprintf(s->source_uuid, sizeof s->source_uuid, "%s",
+             rows_either(r, "Source_UUID", "Master_UUID"));
     s->has_ca = rows_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
                 rows_either(r, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
     s->filters = false;
@@ -205,6 +212,14 @@ bool server_find_plugin(struct run *r, struct server *s)
     if (!server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%'")) {
         return false;
     }
+    static const char *const replica_sides[] = {"rpl_semi_sync_replica_enabled",
+                                                "rpl_semi_sync_slave_enabled"};
+    s->acknowledges = NULL;
+    for (size_t i = 0; i < sizeof replica_sides / sizeof *replica_sides; i++) {
+        if (value_is_yes(rows_find(&r->rows, "", replica_sides[i]))) {
+            s->acknowledges = replica_sides[i];
+        }
+    }
     s->plugin = NULL;
     for (size_t i = 0; !s->plugin && i < sizeof plugins / sizeof *plugins; i++) {
         const char *enabled = rows_find(&r->rows, plugins[i], "_enabled");
@@ -214,6 +229,40 @@ bool server_find_plugin(struct run *r, struct server *s)
         s->semi_sync_timeout_ms = timeout ? strtoull(timeout, NULL, 10) : 0;
     }
     return true;
+}
+
+bool server_identify(struct run *r, struct server *s)
+{
+    s->server_id = (uint32_t)strtoul(server_value(r, s, "SELECT @@GLOBAL.server_id"), NULL, 10);
+    return run_ok(r);
+}
+
+/* The result is exact if the clock shows the same second before and after the uptime is read. So it
+ * tells two starts apart that are only a second from each other. */
+uint64_t server_start_time(struct run *r, struct server *s)
+{
+    enum { TRIES = 10 };
+    uint64_t now = 0, before = 1, uptime = 0;
+    for (unsigned i = 0; i < TRIES && now != before && run_ok(r); i++) {
+        before = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), NULL, 10);
+        server_ask(r, s, "SHOW GLOBAL STATUS LIKE 'Uptime'");
+        uptime = strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10);
+        now = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), NULL, 10);
+    }
+    if (now != before) {
+        run_fail(r, "%s answers too slowly to tell when it was started", s->name);
+    }
+    return now - uptime;
+}
+
+bool server_is_relaxed(struct run *r, struct server *s)
+{
+    return value_is_yes(server_value(r, s, "SELECT @@innodb_flush_log_at_trx_commit IN (0, 2)"));
+}
+
+bool server_has_passed_gate(struct run *r, struct server *s)
+{
+    return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.init_file LIKE '%%holdfast-gate%%'"));
 }
 
 bool server_is_source(struct run *r, const struct server *s)
@@ -251,6 +300,8 @@ static bool server_log_in(struct run *r, struct server *s)
         .password = r->password,
         .tls_mode = tls_choice_mode(&r->options.tls),
         .ssl_ca = r->options.tls.ca ? buf_cstr(&r->ca) : NULL,
+        .ssl_cert = r->options.cert ? buf_cstr(&r->cert) : NULL,
+        .ssl_key = r->options.key ? buf_cstr(&r->key) : NULL,
         .public_key = r->node->public_key,
         .connect_ms = quickly ? QUICK_CONNECT_MS : r->node->timeout * 1000,
         .answer_ms = r->node->timeout * 1000,
@@ -307,7 +358,10 @@ bool server_open(struct run *r, struct server *s, const char *address)
     server_check_flavour(r, s);
     server_limit_lock_waits(r, s, 1);
     server_ask(r, s, "SET SESSION autocommit = 1, sql_mode = '', time_zone = '+00:00'");
-    s->server_id = (uint32_t)strtoul(server_value(r, s, "SELECT @@GLOBAL.server_id"), NULL, 10);
+    server_identify(r, s);
+    if (s->flavour == FLAVOUR_MYSQL && !s->persists) {
+        s->lacks_tls = !strstr(server_value(r, s, "SELECT @@GLOBAL.tls_version"), "TLSv1.2");
+    }
     if (s->flavour == FLAVOUR_MARIADB && server_ask(r, s, "SHOW ALL SLAVES STATUS") &&
         (r->rows.nrows > 1 || rows_cell(&r->rows, 0, "Connection_name")[0])) {
         return run_fail(r, "%s replicates over a named connection; change its role by hand",

@@ -25,13 +25,15 @@ struct server {
     unsigned version;   /* the server's version as a number: 80023 is 8.0.23 */
     bool replica_words; /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
     bool persists;      /* knows SET PERSIST (MySQL since 8.0) */
-    uint32_t server_id; /* set by server_open */
+    uint32_t server_id; /* set by server_open and server_identify */
+    bool lacks_tls;     /* set by server_open: it cannot speak a version of TLS that nodes accept */
     bool locked;        /* this connection holds FLUSH TABLES WITH READ LOCK */
 
     /* set by server_find_plugin */
     const char *plugin; /* rpl_semi_sync_source or rpl_semi_sync_master; NULL: not installed */
     bool semi_sync_on;
     uint64_t semi_sync_timeout_ms;
+    const char *acknowledges; /* the variable that makes it a semi-sync replica; NULL: it is not */
 
     /* set by server_look */
     bool read_only;
@@ -41,17 +43,19 @@ struct server {
     /* its state as a replica; set by server_look and server_look_at_replication */
     size_t channels; /* number of replication channels; 0: the server is not a replica */
     char source[SERVER_NAME_SIZE];
+    uint32_t source_id; /* server_id of its source; 0: it has not connected since its start */
+    char source_uuid[UUID_TEXT_SIZE];
     char io_error[500]; /* the last error of its connection to its source */
     /* the error that stopped its replication, which does not continue by itself */
     char stop_error[500];
     struct gtid_set *received; /* GTIDs received from its source, applied or not; may be NULL */
     bool by_gtid;
-    unsigned long delay; /* it applies transactions this many seconds late, on purpose */
-    bool running;        /* it is connected to its source, and applies what it gets */
-    bool busy;           /* it has not applied everything yet that it has received */
-    bool apply_failed;   /* stop_error is about a transaction that it cannot apply */
-    bool filters;        /* it leaves out some databases or tables */
-    bool has_ca;         /* it has a CA with which it can verify its source */
+    unsigned long delay;    /* it applies transactions this many seconds late, on purpose */
+    bool running;           /* it is connected to its source, and applies what it gets */
+    bool receives, applies; /* its two replication threads run, connected or not */
+    bool apply_failed;      /* stop_error is about a transaction that it cannot apply */
+    bool filters;           /* it leaves out some databases or tables */
+    bool has_ca;            /* it has a CA with which it can verify its source */
 };
 
 #define LOCAL_SERVER(name) \
@@ -100,7 +104,14 @@ bool server_claim(struct run *r, struct server *s, bool by_force);
 bool server_look(struct run *r, struct server *s);
 bool server_look_at_replication(struct run *r, struct server *s);
 bool server_find_plugin(struct run *r, struct server *s);
-/* Does the cluster's newest binlog file come from this server? Needs server_open. */
+bool server_identify(struct run *r, struct server *s); /* sets s->server_id */
+/* When did the server start? In seconds since 1970, by its own clock. */
+uint64_t server_start_time(struct run *r, struct server *s);
+/* May a crash cost the server commits, because InnoDB does not sync each one? */
+bool server_is_relaxed(struct run *r, struct server *s);
+/* Has its present process been started through the gate? */
+bool server_has_passed_gate(struct run *r, struct server *s);
+/* Does the cluster count this server as its source? Needs s->server_id. */
 bool server_is_source(struct run *r, const struct server *s);
 /* Fails unless the server has the flavour of the cluster's GTIDs. */
 bool server_check_flavour(struct run *r, const struct server *s);

@@ -3,7 +3,6 @@
 #include "tools/ops/server.h"
 
 #include "protocol/admin/problem_kinds.h"
-#include "protocol/base/mem.h"
 #include "tools/client/input.h"
 
 #include <stdlib.h>
@@ -33,14 +32,16 @@ static bool login_has_alarm(struct run *r, const char *name)
     return false;
 }
 
-/* Has an administrator listed this server with `source prepare`? */
-static bool login_is_candidate(struct run *r, const char *name)
+/* Has an administrator named this server before, for example with `source prepare`? */
+static bool login_is_known(struct run *r, const char *name)
 {
-    run_try(r, "SHOW SETTINGS");
-    const char *candidates = rows_find(&r->rows, "", "candidates");
-    LOCAL_STR(list) = mem_printf(",%s,", candidates ? candidates : "");
-    LOCAL_STR(item) = mem_printf(",%s,", name);
-    return strstr(list, item) != NULL;
+    run_try(r, "SHOW SERVERS");
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        if (!strcmp(rows_cell(&r->rows, i, "Address"), name)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Asks before a password is sent to a host that only an alarm names.
@@ -53,7 +54,7 @@ static void login_confirm_unverified(struct run *r, const struct env_addr *addr)
     char name[SERVER_NAME_SIZE];
     env_addr_format(addr, name, sizeof name);
     if (tls_choice_mode(&r->options.tls) < TLS_VERIFY_CA && login_has_alarm(r, name) &&
-        !login_is_candidate(r, name) &&
+        !login_is_known(r, name) &&
         !run_confirm(
             r,
             "%s is known only from an alarm, and its certificate is not verified. Is it your server, and may it receive the password?",
@@ -93,7 +94,7 @@ bool server_prepare_login(struct run *r, struct server_list named)
 {
     struct env_addr addrs[SERVERS_MAX], via;
     struct errmsg em;
-    const char *ca = r->options.tls.ca;
+    const char *ca = r->options.tls.ca, *cert = r->options.cert, *key = r->options.key;
     if (named.n > SERVERS_MAX) {
         return run_fail_usage(r, "more than %d servers", SERVERS_MAX);
     }
@@ -108,7 +109,9 @@ bool server_prepare_login(struct run *r, struct server_list named)
         login_confirm_unverified(r, &addrs[i]);
     }
     if (run_ok(r) &&
-        (login_find_password(r, &em) || (ca && input_load("target-ssl-ca", ca, "", &r->ca, &em)))) {
+        (login_find_password(r, &em) || (ca && input_load("target-ssl-ca", ca, "", &r->ca, &em)) ||
+         (cert && input_load("target-ssl-cert", cert, "", &r->cert, &em)) ||
+         (key && input_load("target-ssl-key", key, "", &r->key, &em)))) {
         run_fail_usage(r, "%s", em.text);
     }
     return run_ok(r);

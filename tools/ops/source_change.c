@@ -15,6 +15,9 @@
 #include "tools/ops/source_change.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/events.h"
+#include "tools/ops/known_servers.h"
+#include "tools/ops/last_word.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
@@ -29,8 +32,10 @@ enum {
     /* switchover: seconds for the new source to apply the last transactions, while clients cannot
      * write */
     LAST_BIT_S = 3,
-    CATCH_UP_S = 600, /* failover: seconds for the new source to apply all that it lacks */
-    REPLICATES_S = 5  /* switchover: seconds for the old source to connect to a node */
+    /* failover: the same; the new source had caught up before, unless the change was forced */
+    CATCH_UP_S = 10,
+    XA_MS = 300, /* switchover: for prepared XA transactions to end, after writes have stopped */
+    REPLICATES_S = 5 /* switchover: seconds for the old source to connect to a node */
 };
 
 static bool change_is_at(const struct source_change *c, enum handover_step step)
@@ -47,14 +52,39 @@ static const struct change *change_record(const struct run *r)
     return newest ? newest : &none;
 }
 
-/* Connects to a server unless it is connected. Then takes the named lock that lets only one
- * holdfast process change the server's role, by force if needed (see server_claim). */
-static bool change_reach(struct run *r, struct server *s, const char *address)
+/* Connects to the old or the new source unless it is connected. Then takes the named lock that lets
+ * only one holdfast process change the server's role, by force if needed (see server_claim).
+ *
+ * The address may have moved with the role, for example by the operator's hook. So the server_id
+ * decides whether this is the right server. */
+static bool change_reach(struct source_change *c, struct server *s)
 {
-    return (s->conn || server_open(r, s, address)) && server_claim(r, s, true);
+    struct run *r = c->r;
+    bool old = s == &c->old;
+    uint32_t wanted = old ? change_record(r)->from_id : change_record(r)->to_id;
+    if (!s->conn) {
+        struct known_server k = known_server_find(r, wanted);
+        server_open(r, s, old && k.address[0] ? k.address : old ? c->from : c->to);
+        if (run_ok(r) && s->server_id != wanted) {
+            run_fail(r, "%s leads to another server now (server_id %" PRIu32 ", not %" PRIu32 ")",
+                     s->name, s->server_id, wanted);
+            server_close(s);
+        }
+    }
+    return server_claim(r, s, true);
 }
 
 /* ---- the way forward ---- */
+
+/* read_only does not stop XA COMMIT. After the switchover it would succeed on the old source, and
+ * the transaction would stay prepared on the new one. */
+static void change_await_xa(struct run *r, struct server *s)
+{
+    struct waiting w = {.began = clock_seconds(), .timeout = XA_MS / 1000.0};
+    while (!r->options.dry_run && server_ask(r, s, "XA RECOVER") && r->rows.nrows) {
+        run_wait(r, &w, "%s has prepared XA transactions; XA RECOVER lists them", s->name);
+    }
+}
 
 static void change_close_era(struct source_change *c)
 {
@@ -63,9 +93,10 @@ static void change_close_era(struct source_change *c)
     semi_sync_install(r, &c->new);
     if (c->planned) {
         run_say(r, "Stop the writes on the old source:");
-        change_reach(r, &c->old, c->from);
+        change_reach(c, &c->old);
         c->stopped_at = clock_seconds();
         read_only_stop_all_writes(r, &c->old);
+        change_await_xa(r, &c->old);
         semi_sync_await_cluster(r, &c->old);
     }
     run_record(r, HANDOVER_CLOSED);
@@ -82,7 +113,7 @@ static void change_complete_new(struct source_change *c)
             run_status(r, STATUS_committed_position));
     run_say(r, "Bring %s to that end, and follow it:", c->to);
     replica_catch_up(r, &c->new, &w, !c->planned);
-    replica_stop(r, &c->new);
+    replica_drain(r, &c->new, &w);
     /* The cluster copies the new source's current file from its beginning, so begin an empty one.
      */
     server_change(r, &c->new, "FLUSH LOCAL BINARY LOGS");
@@ -125,62 +156,32 @@ static void change_skip_cut_numbers(struct run *r, struct server *s)
     }
 }
 
-/* Makes the server that the cluster follows a protected source that takes writes. */
-static void change_open(struct run *r, struct server *s)
+bool source_change_open(struct run *r, struct server *s)
 {
-    if (server_look(r, s) && s->channels) { /* a restart may have started its replication again */
-        replica_stop(r, s);
-        server_change(r, s, "RESET %s ALL", server_replica_word(s));
-    }
-    /* Replicas often do not sync at each commit, so make the new source sync. Skip that if the
-     * cluster has recorded a doubt that the old source was safe (see era_end.doubt). */
-    if (!change_record(r)->doubt[0] &&
-        !value_is_yes(server_value(
+    /* Replicas often do not sync at each commit, and their files say so at each start. */
+    if (!value_is_yes(server_value(
             r, s, "SELECT @@sync_binlog = 1 AND @@innodb_flush_log_at_trx_commit = 1"))) {
         server_change(r, s, "SET %s sync_binlog = 1, innodb_flush_log_at_trx_commit = 1",
                       server_lasting_scope(s));
     }
     semi_sync_switch_on(r, s, true);
+    /* After a crash the cluster takes the unacknowledged transactions, before any client sees them.
+     */
     semi_sync_await_cluster(r, s);
     change_skip_cut_numbers(r, s);
-    read_only_allow_writes(r, s);
+    read_only_admit_clients(r, s);
+    return read_only_allow_writes(r, s);
 }
 
-/* Enables scheduled events on the new source: a replica has them, but disabled. Only the old source
- * knows which of them should run. So after a failover this function only prints the statements. */
-static void change_move_events(struct source_change *c)
+/* A restart may have started the replication of a server again that has become the source. */
+static void change_open_replica(struct run *r, struct server *s)
 {
-    struct run *r = c->r;
-    LOCAL_BUF(all, RUN_TEXT_MAX);
-    server_ask(r, c->planned ? &c->old : &c->new,
-               "SELECT EVENT_SCHEMA, EVENT_NAME, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
-               "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User "
-               "FROM information_schema.EVENTS WHERE STATUS LIKE '%s'",
-               c->planned ? "ENABLED" : "%SIDE_DISABLED");
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        /* without DEFINER the event would run with our privileges from now on */
-        sql_literal(&all, "ALTER DEFINER = ", rows_cell(&r->rows, i, "User"));
-        sql_literal(&all, "@", rows_cell(&r->rows, i, "Host"));
-        sql_name(&all, " EVENT ", rows_cell(&r->rows, i, "EVENT_SCHEMA"));
-        sql_name(&all, ".", rows_cell(&r->rows, i, "EVENT_NAME"));
-        buf_str_nul(&all, " ENABLE");
+    if (server_look(r, s) && s->channels) {
+        replica_stop(r, s);
+        server_change(r, s, "RESET %s ALL", server_replica_word(s));
     }
-    for (size_t at = 0; !all.err && at < all.len; at += strlen((char *)all.data + at) + 1) {
-        const char *sql = (char *)all.data + at;
-        if (!c->planned || !server_change(r, &c->new, "%s", sql)) {
-            run_recover(r, "cannot enable an event");
-            report_warn("an event does not run on %s. If it should, run there: %s", c->to, sql);
-        }
-    }
-    if (c->scheduler) {
-        server_change(r, &c->new, "SET GLOBAL event_scheduler = ON");
-    } else if (!c->planned &&
-               server_value(
-                   r, &c->new,
-                   "SELECT 1 FROM information_schema.EVENTS WHERE @@event_scheduler = 'OFF'")[0]) {
-        report_warn("no event runs on %s until you run there: SET GLOBAL event_scheduler = ON",
-                    c->to);
-    }
+    source_change_open(r, s);
+    known_server_checked(r, s);
 }
 
 /* Kills the client sessions on a MariaDB server. read_only does not stop administrators: their
@@ -218,6 +219,9 @@ static void change_demote_old(struct source_change *c)
     }
     replica_follow_node(r, s);
     replica_await_running(r, s, REPLICATES_S);
+    if (!read_only_is_closed(r, s)) { /* otherwise it has restarted, and a rejoin checks it */
+        known_server_alter(r, s->server_id, "REJOINED");
+    }
 }
 
 /* The last step: moves the scheduled events, and after a switchover makes the old source a replica.
@@ -228,12 +232,11 @@ static void change_tidy_up(struct source_change *c)
     if (!run_set(r, "protect", "on")) {
         return;
     }
-    if (c->planned) {
-        change_reach(r, &c->old, c->from);
-    }
-    change_move_events(c);
+    bool has_old = c->planned && change_reach(c, &c->old);
+    run_recover(r, "the old source is not a replica");
+    events_restore(r, &c->new, has_old ? &c->old : NULL);
     run_recover(r, "check the scheduled events on the new source");
-    if (c->planned) {
+    if (has_old) {
         change_demote_old(c);
         c->demoted = !run_recover(r, "the old source is not a replica");
     }
@@ -248,31 +251,70 @@ static void change_say_result(struct source_change *c)
         return;
     }
     run_say(r, "%s", "");
-    if (!c->new.persists && !run_setting_is_on(r, "start_read_only")) {
+    bool gate = known_server_find(r, change_record(r)->from_id).gate;
+    if (!c->new.persists && !gate && !run_setting_is_on(r, "start_read_only")) {
         run_say(
             r,
             "For their next start, set read_only = OFF in the configuration file of %s, and ON in that of %s.",
             c->to, c->from);
     }
-    if (!c->new.persists && c->new.flavour == FLAVOUR_MYSQL) {
+    if (!c->new.persists && !gate && c->new.flavour == FLAVOUR_MYSQL) {
         run_say(
             r,
             "Move the semi-sync lines from the old source's configuration file to the new one's.");
     }
-    if (!c->demoted) {
+    if (c->demoted && c->stopped_at > 0) {
+        run_say(r, "Clients could not write for %.0f ms.", c->pause * 1000);
+    } else if (!c->demoted && c->planned) {
+        run_say(r, "%s is not a replica yet. To make it one: holdfast source rejoin HOST", c->from);
+    } else if (!c->planned && gate) {
+        run_say(r, "%s has the gate, so it rejoins by itself when it starts.", c->from);
+    } else if (!c->planned) {
         run_say(r, "Do not start %s yet. If it runs with commits that hang, end it with SIGKILL.",
                 c->from);
         run_say(r, "Then, on its machine: holdfast source rewind --data-dir DIR");
+    }
+    if (!c->demoted) {
         run_say(r,
                 "For each replica that was connected to it directly: holdfast source rejoin HOST");
-    } else if (c->stopped_at > 0) {
-        run_say(r, "Clients could not write for %.0f ms.", c->pause * 1000);
     }
-    run_done(r, "%s is the source, and is protected (change %" PRIu64 ").", c->to,
-             r->change.number);
+    /* A node must be free for its next job. Its status shows the verdict. */
+    bool protected = !r->options.unattended && last_word_say(r) == LAST_WORD_PROTECTED;
+    run_done(r, "%s is the source%s (change %" PRIu64 ").", c->to,
+             protected ? ", and is protected" : "", r->change.number);
 }
 
 /* ---- the way back ---- */
+
+static void change_restore_old(struct source_change *c)
+{
+    struct run *r = c->r;
+    struct server *s = &c->old;
+    if (!c->planned) { /* an earlier, unfinished change left it read-only */
+        change_open_replica(r, s);
+    } else if (server_start_time(r, s) != known_server_find(r, s->server_id).checked_start &&
+               run_setting_is_on(r, "protect")) {
+        source_change_open(r, s);
+    } else if (semi_sync_await_cluster(r, s)) {
+        read_only_allow_writes(r, s);
+    }
+    events_start_scheduler(r, s);
+    known_server_checked(r, s);
+}
+
+static void change_restore_new(struct source_change *c)
+{
+    struct run *r = c->r;
+    struct server *s = &c->new;
+    semi_sync_check_no_waiting(r, s);
+    semi_sync_switch_off(r, s);
+    if (s->channels) {
+        replica_start(r, s);
+    }
+    if (s->channels && !known_server_find(r, s->server_id).replaced_by) {
+        known_server_alter(r, s->server_id, "REJOINED");
+    }
+}
 
 void source_change_undo(struct source_change *c)
 {
@@ -282,27 +324,17 @@ void source_change_undo(struct source_change *c)
     run_look(r);
     /* Open new connections, because the existing ones may be broken. Restore the old source first,
      * because clients are waiting for it. */
-    if (change_record(r)->stops_old && server_open(r, &c->old, c->from) &&
-        server_claim(r, &c->old, true)) {
-        if (!c->planned) { /* an earlier, unfinished change left it read-only */
-            change_open(r, &c->old);
-        } else if (semi_sync_await_cluster(r, &c->old)) {
-            read_only_allow_writes(r, &c->old);
-        }
-        if (c->scheduler) {
-            server_change(r, &c->old, "SET GLOBAL event_scheduler = ON");
-        }
+    source_change_free(c);
+    if (change_record(r)->stops_old && change_reach(c, &c->old)) {
+        change_restore_old(c);
     }
     if (!change_is_at(c, HANDOVER_UNDOING)) {
         return;
     }
+    c->taken_back = true;
     bool writable = !run_recover(r, "the old source does not take writes");
-    server_open(r, &c->new, c->to);
-    server_claim(r, &c->new, true);
-    semi_sync_check_no_waiting(r, &c->new);
-    semi_sync_switch_off(r, &c->new);
-    if (c->new.channels) {
-        replica_start(r, &c->new);
+    if (change_reach(c, &c->new)) {
+        change_restore_new(c);
     }
     run_recover(r, "the chosen server does not replicate; holdfast source rejoin fixes that");
     if (!writable) {
@@ -311,10 +343,24 @@ void source_change_undo(struct source_change *c)
     run_record(r, HANDOVER_UNDONE);
 }
 
+void source_change_abandon(struct run *r)
+{
+    char sql[128];
+    struct failure failure = r->failure;
+    snprintf(sql, sizeof sql, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " ABANDON",
+             r->change.number, r->change.runner);
+    if (r->change.has_step && !r->options.dry_run) {
+        run_recover(r, NULL);
+        run_try(r, sql);
+    }
+    r->failure = failure;
+    r->change.has_step = r->must_finish = false;
+}
+
 void source_change_drive(struct source_change *c)
 {
     struct run *r = c->r;
-    if (!change_reach(r, &c->new, c->to) && change_is_at(c, HANDOVER_WRITABLE)) {
+    if (!change_reach(c, &c->new) && change_is_at(c, HANDOVER_WRITABLE)) {
         run_recover(r, "the new source does not answer");
     }
     if (change_is_at(c, HANDOVER_BEGUN) && run_ok(r)) {
@@ -329,12 +375,15 @@ void source_change_drive(struct source_change *c)
     r->must_finish = true;
     if (change_is_at(c, HANDOVER_FINAL) && run_ok(r)) {
         run_say(r, "Let the clients in; from here on there is no way back:");
-        change_open(r, &c->new);
+        change_open_replica(r, &c->new);
         run_record(r, HANDOVER_WRITABLE);
         c->pause = clock_seconds() - c->stopped_at;
     }
     if (change_is_at(c, HANDOVER_WRITABLE)) {
         change_tidy_up(c);
+    }
+    if (change_is_at(c, HANDOVER_DONE)) {
+        r->change.has_step = false; /* it has ended, so the cluster expects no sign of life */
         change_say_result(c);
     }
     if (run_ok(r) || r->options.dry_run) {
@@ -385,19 +434,24 @@ void source_change_run(struct source_change *c, enum handover_kind kind, bool fo
     change_choose_runner(r);
     run_hold_signals();
     if (!r->options.dry_run) {
-        run_sql(r, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " BEGIN %s %s%s%s",
+        run_sql(r, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " BEGIN %s %s %" PRIu32 "%s",
                 r->change.number, r->change.runner, HANDOVER_KIND_NAMES[kind], buf_cstr(&address),
-                c->scheduler ? " WITH SCHEDULER" : "", force ? " FORCE" : "");
+                c->new.server_id, force ? " FORCE" : "");
     }
     if (!run_ok(r)) {
-        run_explain(r, "No server was changed.");
+        run_explain(r, c->planned ? "No server was changed." : "The source was not changed.");
         return;
     }
     run_say(r, "%s %" PRIu64 ": from %s to %s.",
             r->options.dry_run ? "Dry run of change" : "Change", r->change.number, c->from, c->to);
     run_record(r, HANDOVER_BEGUN);
+    run_read_changes(r);
     source_change_drive(c);
-    source_change_put_json(c);
+    if (run_ok(r)) {
+        source_change_put_json(c);
+    } else {
+        source_change_abandon(r);
+    }
 }
 
 bool source_change_take(struct source_change *c)
@@ -417,7 +471,6 @@ bool source_change_take(struct source_change *c)
     snprintf(c->from, sizeof c->from, "%s", record->from);
     snprintf(c->to, sizeof c->to, "%s", record->to);
     c->planned = record->kind == HANDOVER_SWITCH;
-    c->scheduler = record->scheduler;
     return run_ok(r);
 }
 

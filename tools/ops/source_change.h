@@ -1,5 +1,5 @@
-/* source_change.h: the steps that switch.c, promote.c and resume.c share. source_change.c tells
- * their story. */
+/* source_change.h: the steps that switch.c, promote.c, resume.c and reopen.c share.
+ * source_change.c tells their story. */
 #ifndef HOLDFAST_TOOLS_OPS_SOURCE_CHANGE_H
 #define HOLDFAST_TOOLS_OPS_SOURCE_CHANGE_H
 
@@ -10,10 +10,10 @@ struct source_change {
     struct server old, new;
     char from[SERVER_NAME_SIZE], to[SERVER_NAME_SIZE]; /* their addresses */
     bool planned;                                      /* a switchover, not a failover */
-    bool scheduler;                                    /* the old source's event scheduler was on */
     /* when the writes were stopped (clock_seconds; 0: not by this process), and for how long */
     double stopped_at, pause;
-    bool demoted; /* the old source is a replica now */
+    bool demoted;    /* the old source is a replica now */
+    bool taken_back; /* the change has failed, and the cluster follows the old source again */
 };
 
 void source_change_free(struct source_change *c);
@@ -33,6 +33,10 @@ bool source_change_take(struct source_change *c);
  * still possible. */
 void source_change_drive(struct source_change *c);
 void source_change_undo(struct source_change *c);
+/* Makes the server that the cluster follows a protected source that takes writes. */
+bool source_change_open(struct run *r, struct server *s);
+/* Tells the cluster that this process will not finish the change. Keeps the run's failure. */
+void source_change_abandon(struct run *r);
 /* adds the number, the servers and the step of the change to r->json */
 void source_change_put_json(struct source_change *c);
 

@@ -6,6 +6,8 @@
 #include "tools/ops/procedures.h"
 
 #include "tools/ops/candidate.h"
+#include "tools/ops/events.h"
+#include "tools/ops/own_transactions.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/source_change.h"
 
@@ -42,49 +44,55 @@ static void switch_confirm_no_account(struct run *r)
     }
 }
 
+static void switch_object(struct buf *against, const char *text)
+{
+    buf_printf(against, "%s%s", against->len ? "; " : "", text);
+}
+
 static void switch_check_old(struct run *r, struct server *s)
 {
     LOCAL_BUF(against, RUN_TEXT_MAX);
-    candidate_check_privileges(r, s, &(struct candidate_rules){.purpose = FOR_SWITCH}, &against);
+    struct inspection in = {.as = OF_SOURCE, .planned = true};
+    inspect_server(r, s, &in);
+    inspect_objects(&in, DANGER_FAILOVER, CONDITION_DELAYS, &against);
+    /* The old source stays within the clients' reach. What it would do after a restart or a
+     * partition does not matter here: a switchover may be the way to get rid of it. */
+    static const enum condition_id leaks[] = {CONDITION_administrators, CONDITION_prepared_xa};
+    for (size_t i = 0; i < sizeof leaks / sizeof *leaks; i++) {
+        if (in.found[leaks[i]][0]) {
+            switch_object(&against, in.found[leaks[i]]);
+        }
+    }
     if (!server_is_source(r, s)) {
-        candidate_object(
-            &against, "from this machine, its address leads to another server than from the nodes");
+        switch_object(&against,
+                      "from this machine, its address leads to another server than from the nodes");
     }
     if (s->read_only || s->channels) {
-        candidate_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
+        switch_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
     }
     server_ask(r, s,
                "SELECT ID, TIME, LEFT(INFO, 60) AS Info FROM information_schema.PROCESSLIST "
                "WHERE INFO IS NOT NULL AND TIME >= %d ORDER BY TIME DESC LIMIT 3",
                LONG_STATEMENT_S);
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        candidate_object(&against, "a statement has been running for %s s (id %s: %s)",
-                         rows_cell(&r->rows, i, "TIME"), rows_cell(&r->rows, i, "ID"),
-                         rows_cell(&r->rows, i, "Info"));
+        switch_object(&against, "a statement has been running");
+        buf_printf(&against, " for %s s (id %s: %s)", rows_cell(&r->rows, i, "TIME"),
+                   rows_cell(&r->rows, i, "ID"), rows_cell(&r->rows, i, "Info"));
     }
     if (against.len) {
         run_fail(r, "%s is not ready for a switchover: %s", s->name, buf_cstr(&against));
     }
 }
 
-/* On MariaDB, read_only does not stop an account with READ_ONLY ADMIN. */
-static void switch_confirm_administrators(struct run *r, struct server *s)
+/* The old source must have all that the new one passes on, or the switchover could not be undone.
+ * The inspection has shown that these transactions change no data. */
+static void switch_fill_harmless(struct run *r, struct source_change *c)
 {
-    const char *users = server_value(
-        r, s,
-        "SELECT GROUP_CONCAT(DISTINCT p.USER) FROM information_schema.PROCESSLIST p "
-        "JOIN information_schema.USER_PRIVILEGES g ON g.GRANTEE LIKE CONCAT('''', p.USER, '''@%%') "
-        "WHERE g.PRIVILEGE_TYPE = 'READ_ONLY ADMIN' AND p.COMMAND IN ('Sleep', 'Query', 'Execute') "
-        "AND p.USER <> SUBSTRING_INDEX(USER(), '@', 1)");
-    if (users[0] &&
-        !run_confirm(
-            r,
-            "Clients of %s use accounts that read_only does not stop (%s). If they connect to it again, they can write there. Continue?",
-            s->name, users)) {
-        run_fail(
-            r,
-            "clients of %s use accounts that read_only does not stop (%s), so they could write there after the switchover.\nRevoke READ_ONLY ADMIN from them, or give --yes",
-            s->name, users);
+    LOCAL_GTIDS(own) = run_ok(r) && c->new.flavour == FLAVOUR_MYSQL
+                           ? inspect_own_transactions(r, &c->new)
+                           : NULL;
+    if (own && !gtid_set_is_empty(own)) {
+        own_transactions_fill(r, &c->old, own);
     }
 }
 
@@ -110,6 +118,7 @@ static void switch_await_caught_up(struct run *r, struct server *s)
 void switch_source(struct run *r, const struct candidate_options *options)
 {
     LOCAL_SOURCE_CHANGE(c) = {.r = r, .planned = true};
+    LOCAL_CANDIDATES(candidates);
     struct env_addr node;
     if (!server_prepare_login(r, options->named) || !run_look(r)) {
         return;
@@ -117,15 +126,15 @@ void switch_source(struct run *r, const struct candidate_options *options)
     snprintf(c.from, sizeof c.from, "%s", run_status(r, STATUS_source));
     source_change_choose_number(r);
     switch_check_cluster(r, c.from);
-    candidate_choose(r, &c.new, FOR_SWITCH, options);
+    if (candidates_find(r, options, true, &candidates)) {
+        candidates_remove(&candidates, 0, &c.new);
+    }
     switch_confirm_no_account(r);
     server_open(r, &c.old, c.from);
     switch_check_old(r, &c.old);
-    if (c.old.flavour == FLAVOUR_MARIADB) {
-        switch_confirm_administrators(r, &c.old);
-    }
     replica_find_node(r, &c.old, NULL, &node);
-    c.scheduler = value_is_yes(server_value(r, &c.old, "SELECT @@GLOBAL.event_scheduler"));
+    switch_fill_harmless(r, &c);
+    events_remember(r, &c.old);
     switch_await_caught_up(r, &c.new);
     source_change_run(&c, HANDOVER_SWITCH, false);
 }

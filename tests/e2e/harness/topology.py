@@ -76,12 +76,13 @@ class Topology:
     # ---- source changes
 
     def prepare(self):
-        self.ops("prepare", self.heir, self.third)
+        """MariaDB and MySQL 5.7 would forget their protection in a restart, so `promote` would ask."""
+        read_only = ["--start-read-only", "--yes"] if self.source.has_old_words else []
+        self.ops("prepare", self.heir, self.third, *read_only)
         return self
 
     def enable_failover(self):
         self.ops("prepare", "--auto", self.heir, self.third, "--yes")
-        self.set("failover_pause=0")
         self.wait_failover_ready()
 
     def wait_failover_ready(self):

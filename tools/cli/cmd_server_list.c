@@ -1,0 +1,40 @@
+/* cmd_server_list.c: `holdfast server list`: the database servers that the cluster knows. */
+#include "tools/cli/cli.h"
+
+enum { FOR_PEOPLE = 7 }; /* columns in the table; the later ones are for the procedures */
+
+static void server_list_put_json(struct cli *cli, const struct result *r)
+{
+    struct json j = json_begin(&cli->out, '[');
+    for (size_t i = 0; i < r->nrows; i++) {
+        const char *refusal = rows_cell(r, i, "Refusal");
+        json_open(&j, NULL, '{');
+        json_number(&j, "server_id", rows_cell(r, i, "Server_id"));
+        json_str(&j, "address", rows_cell(r, i, "Address"));
+        json_str(&j, "role", rows_cell(r, i, "Role"));
+        json_bool(&j, "candidate", value_is_yes(rows_cell(r, i, "Candidate")));
+        json_number(&j, "priority", rows_cell(r, i, "Priority"));
+        json_bool(&j, "gate", value_is_yes(rows_cell(r, i, "Gate")));
+        json_str(&j, "refusal", refusal[0] ? refusal : NULL);
+        json_close(&j, '}');
+    }
+    json_end(&j, ']');
+}
+
+int cmd_server_list(struct cli *cli)
+{
+    LOCAL_RESULT(r);
+    int rv = node_query(&cli->node, "SHOW SERVERS", &r);
+    if (rv) {
+        return rv;
+    }
+    if (cli->json) {
+        server_list_put_json(cli, &r);
+    } else if (!r.nrows) {
+        buf_str(&cli->out,
+                "The cluster knows no server. Begin with: holdfast source protect HOST\n");
+    } else {
+        out_columns(&cli->out, &r, FOR_PEOPLE, TITLES_HUMAN, 0);
+    }
+    return OUTCOME_OK;
+}

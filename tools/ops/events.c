@@ -1,0 +1,101 @@
+/* events.c: see events.h.
+ *
+ * The list has an item for each event: "+" for enabled or "-" for disabled, and a checksum of its
+ * name. Only the servers read it, with FIND_IN_SET.
+ *
+ * Failure mode: an event is not in the list, because it was created in the last seconds or the list
+ * was too long to store. It stays disabled, and the condition `events` reports it. */
+#include "tools/ops/events.h"
+
+#include "protocol/base/mem.h"
+
+#include <string.h>
+
+enum { STORED_MAX = 4095 }; /* bytes of the list that the cluster stores: about 450 events */
+
+#define EVENT_SUM "CONV(CRC32(CONCAT(EVENT_SCHEMA, '.', EVENT_NAME)), 10, 36)"
+
+static char *events_list(struct run *r, struct server *s)
+{
+    server_ask(r, s, "SET SESSION group_concat_max_len = %d", RUN_TEXT_MAX / 4);
+    return mem_str(
+        server_value(r, s,
+                     "SELECT GROUP_CONCAT(IF(STATUS = 'ENABLED', '+', '-'), " EVENT_SUM
+                     " ORDER BY EVENT_SCHEMA, EVENT_NAME) "
+                     "FROM information_schema.EVENTS WHERE STATUS IN ('ENABLED', 'DISABLED')"));
+}
+
+bool events_remember(struct run *r, struct server *source)
+{
+    LOCAL_STR(list) = events_list(r, source);
+    LOCAL_BUF(literal, RUN_TEXT_MAX);
+    bool scheduler = value_is_yes(server_value(r, source, "SELECT @@GLOBAL.event_scheduler"));
+    while (strlen(list) > STORED_MAX) {
+        char *comma = strrchr(list, ',');
+        *(comma ? comma : list) = 0;
+    }
+    if (!run_sql(r, "SHOW SOURCE EVENTS") || r->options.dry_run ||
+        (r->rows.nrows && !strcmp(list, rows_cell(&r->rows, 0, "List")) &&
+         scheduler == value_is_yes(rows_cell(&r->rows, 0, "Scheduler")))) {
+        return run_ok(r);
+    }
+    sql_literal(&literal, "", list);
+    return run_sql(r, "ALTER SOURCE EVENTS %s%s", buf_cstr(&literal),
+                   scheduler ? " WITH SCHEDULER" : "");
+}
+
+static char *events_stored_list(struct run *r)
+{
+    run_sql(r, "SHOW SOURCE EVENTS");
+    return mem_str(rows_cell(&r->rows, 0, "List"));
+}
+
+bool events_restore(struct run *r, struct server *source, struct server *old)
+{
+    LOCAL_STR(list) = old ? events_list(r, old) : events_stored_list(r);
+    LOCAL_BUF(literal, RUN_TEXT_MAX);
+    LOCAL_BUF(all, RUN_TEXT_MAX);
+    sql_literal(&literal, "", list);
+    server_ask(r, source,
+               "SELECT EVENT_SCHEMA, EVENT_NAME, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
+               "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User, "
+               "CASE WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) THEN ' ENABLE' "
+               "WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN ' DISABLE' END AS Wanted "
+               "FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED'",
+               buf_cstr(&literal), buf_cstr(&literal));
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        const char *wanted = rows_cell(&r->rows, i, "Wanted");
+        LOCAL_BUF(sql, RUN_TEXT_MAX);
+        /* without DEFINER the event would run with our privileges from now on */
+        sql_literal(&sql, "ALTER DEFINER = ", rows_cell(&r->rows, i, "User"));
+        sql_literal(&sql, "@", rows_cell(&r->rows, i, "Host"));
+        sql_name(&sql, " EVENT ", rows_cell(&r->rows, i, "EVENT_SCHEMA"));
+        sql_name(&sql, ".", rows_cell(&r->rows, i, "EVENT_NAME"));
+        if (wanted[0]) {
+            buf_str(&all, buf_cstr(&sql));
+            buf_str_nul(&all, strcmp(wanted, " ENABLE") == 0 ? " ENABLE" : " DISABLE");
+        } else {
+            report_warn(
+                "it is unknown whether an event should run on %s. If it should, run there: %s ENABLE",
+                source->name, buf_cstr(&sql));
+        }
+    }
+    for (size_t at = 0; run_ok(r) && !all.err && at < all.len;
+         at += strlen((char *)all.data + at) + 1) {
+        const char *sql = (char *)all.data + at;
+        if (!server_change(r, source, "%s", sql) && source->conn) {
+            run_recover(r, "cannot change an event");
+            report_warn("run on %s: %s", source->name, sql);
+        }
+    }
+    return events_start_scheduler(r, source);
+}
+
+bool events_start_scheduler(struct run *r, struct server *source)
+{
+    if (run_sql(r, "SHOW SOURCE EVENTS") && value_is_yes(rows_cell(&r->rows, 0, "Scheduler")) &&
+        !value_is_yes(server_value(r, source, "SELECT @@GLOBAL.event_scheduler"))) {
+        server_change(r, source, "SET GLOBAL event_scheduler = ON");
+    }
+    return run_ok(r);
+}

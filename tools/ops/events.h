@@ -1,0 +1,17 @@
+/* events.h: carries the scheduled events over to a new source. A replica has them all disabled, and
+ * cannot tell which of them run on the source. So the cluster stores that while the source lives.
+ */
+#ifndef HOLDFAST_TOOLS_OPS_EVENTS_H
+#define HOLDFAST_TOOLS_OPS_EVENTS_H
+
+#include "tools/ops/server.h"
+
+/* Stores which events run on the source, and whether its event scheduler is on. */
+bool events_remember(struct run *r, struct server *source);
+/* Enables and disables the events on a new source as they were on `old`. NULL: as the cluster has
+ * stored it. */
+bool events_restore(struct run *r, struct server *source, struct server *old);
+/* Starts the event scheduler if it was on when it was last stored. */
+bool events_start_scheduler(struct run *r, struct server *source);
+
+#endif

@@ -1,0 +1,37 @@
+/* known_servers.h: reads and writes what the cluster knows of the database servers. struct
+ * record_server in raft/state/records.h explains the fields. */
+#ifndef HOLDFAST_TOOLS_OPS_KNOWN_SERVERS_H
+#define HOLDFAST_TOOLS_OPS_KNOWN_SERVERS_H
+
+#include "tools/ops/server.h"
+
+struct known_server {
+    uint32_t server_id;
+    char address[SERVER_NAME_SIZE];
+    enum server_role role;
+    bool candidate, gate, must_end, interrupted, crashed, relaxed, starts_read_only;
+    enum leave_state leaving;
+    uint32_t priority, version, max_user_connections;
+    uint64_t replaced_by, starts, checked_start;
+    char refusal[400], accepted[256];
+};
+
+/* Reads all servers into r->servers. run_look does that, too. */
+bool known_servers_read(struct run *r);
+/* Asks for one server, which need not be known. An account with the role `gate` may do that. */
+bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k);
+/* Returns a server of r->servers. If it is not known, only its server_id and its role are set. */
+struct known_server known_server_find(const struct run *r, uint32_t server_id);
+/* Needs the status. The role does not tell this during a source change, or without protection. */
+bool known_server_is_source(struct run *r, const struct known_server *k);
+
+/* Sends ALTER SERVER with these words, unless this is a dry run. It prints nothing: the statement
+ * changes no server, and nobody would run it by hand. */
+bool known_server_alter(struct run *r, uint32_t server_id, const char *fmt, ...) PRINTF_LIKE(3);
+bool known_server_alter_text(struct run *r, uint32_t server_id, const char *words,
+                             const char *text);
+/* Stores that the server is as it should be since its last start. Fails if it has passed its gate
+ * again since r->servers was read. Stores its address if none is known. */
+bool known_server_checked(struct run *r, struct server *s);
+
+#endif

@@ -1,0 +1,96 @@
+/* reopen.c: `holdfast source reopen` protects a source again that was restarted, and lets clients
+ * write there. The leader runs it by itself whenever it has connected to the source.
+ *
+ * It acts once for each start of the server. So what a person changes afterwards, such as
+ * read_only, stays as it is.
+ *
+ * A protected MariaDB server starts with semi-sync off. After a crash in a DDL statement it writes
+ * to its binlog before anybody can connect, and would wait for that ACK forever. Switching
+ * semi-sync on is all that the cluster's own account is used for here.
+ *
+ * Failure modes: the start is recorded last, so a run that has failed is repeated. */
+#include "tools/ops/procedures.h"
+
+#include "tools/ops/events.h"
+#include "tools/ops/known_servers.h"
+#include "tools/ops/semi_sync.h"
+#include "tools/ops/source_change.h"
+
+#include <stdlib.h>
+
+/* Needs no privilege on the server. */
+static bool reopen_is_needed(struct run *r, struct server *s)
+{
+    server_identify(r, s);
+    server_find_plugin(r, s);
+    server_claim(r, s, false);
+    /* Ask a majority after the lock was taken: a source change takes it from us. */
+    run_read_changes(r);
+    run_read_settings(r);
+    run_read_status(r);
+    return run_ok(r) && run_setting_is_on(r, "protect") && !changes_unfinished(&r->changes) &&
+           server_is_source(r, s) &&
+           server_start_time(r, s) != known_server_find(r, s->server_id).checked_start && run_ok(r);
+}
+
+/* A failover may rely on the timeout of a server that is protected or read-only. */
+static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
+{
+    struct semi_sync_settings settings =
+        semi_sync_protecting(s, strtoull(run_setting(r, "give_up_after"), NULL, 10));
+    char *timeout = settings.variables[SEMI_SYNC_TIMEOUT].value;
+    bool read_only =
+        !value_is_yes(server_value(r, s, "SELECT CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF')"));
+    if ((read_only || s->semi_sync_on) && s->semi_sync_timeout_ms > strtoull(timeout, NULL, 10)) {
+        timeout[0] = 0;
+    }
+    if (!run_status_is_yes(r, STATUS_source_registered)) {
+        run_fail(r, "the cluster does not acknowledge the commits of %s yet, so they would wait",
+                 s->name);
+    }
+    semi_sync_apply(r, s, &settings, false);
+}
+
+static bool reopen_restarted(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    bool gate = server_has_passed_gate(r, s);
+    /* Without an earlier start, the server has become the source by other means than ours. */
+    bool waits = gate || (run_setting_is_on(r, "start_read_only") && k.checked_start);
+    bool may_open = !r->options.unattended || run_status_is_yes(r, STATUS_failover_account);
+    if (k.gate && !gate && k.checked_start) {
+        known_server_alter(r, s->server_id, "GATE OFF");
+    }
+    if (waits && may_open) {
+        run_look_at_status(r);
+        source_change_open(r, s);
+    } else if (s->flavour == FLAVOUR_MARIADB) {
+        reopen_switch_semi_sync_on(r, s);
+    }
+    if (gate && may_open) {
+        events_start_scheduler(r, s);
+    }
+    if (may_open || !waits) { /* otherwise a leader with an account has to finish it */
+        known_server_checked(r, s);
+    }
+    return waits && may_open;
+}
+
+void reopen_source(struct run *r)
+{
+    LOCAL_SERVER(s);
+    server_prepare_login(r, (struct server_list){.n = 0});
+    known_servers_read(r); /* before the server is asked: see known_server_checked */
+    run_read_status(r);
+    server_connect(r, &s, run_status(r, STATUS_source));
+    bool needed = reopen_is_needed(r, &s), opened = needed && reopen_restarted(r, &s);
+    json_bool(&r->json, "reopened", needed);
+    if (needed) {
+        run_done(r, "%s was restarted. It is still the source%s.", s.name,
+                 opened                         ? ", and takes writes again"
+                 : s.flavour == FLAVOUR_MARIADB ? "; switched semi-sync on"
+                                                : "");
+    } else if (!r->options.unattended) {
+        run_done(r, "Nothing was changed: the source has not been restarted, or is not protected.");
+    }
+}
