@@ -6,6 +6,7 @@
 #define HOLDFAST_TOOLS_OPS_PROCEDURES_H
 
 #include "tools/ops/server.h"
+#include "tools/ops/server_config.h"
 
 /* ---- protection ---- */
 
@@ -56,6 +57,9 @@ void drill_failover(struct run *r);
 struct rewind_options {
     const char *data_dir;
     const char *server_config; /* NULL: the usual files */
+    /* Only the gate sets this: the configuration, which it has read already. The gate starts the
+     * server itself, so the rewind does not say how to. */
+    const struct server_config *gate_config;
 };
 
 struct rejoin_options {
@@ -63,7 +67,8 @@ struct rejoin_options {
     bool no_checksum;
 };
 
-void rewind_server(struct run *r, const struct rewind_options *options);
+/* Returns false if the cluster did not answer: then the failure of the run is not a refusal. */
+bool rewind_server(struct run *r, const struct rewind_options *options);
 void rejoin_server(struct run *r, const struct rejoin_options *options);
 void examine_server(struct run *r, char *address);
 void fill_source(struct run *r, struct server_list named);

@@ -12,6 +12,7 @@
  * middle, the server can start from each state, and the program can be run again. */
 #include "tools/ops/procedures.h"
 
+#include "protocol/admin/errors.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
@@ -30,10 +31,11 @@
 #include <unistd.h>
 
 enum {
-    TEXT_MAX = 64 << 20,                  /* max bytes of a binlog index */
-    LOCK_WAIT_S = 3,                      /* seconds to wait for the locks of a dying server */
-    EVENTS_LISTED = 200,                  /* list at most this many events */
-    INFO_MAX = 120,                       /* max bytes of an event's content in that list */
+    TEXT_MAX = 64 << 20, /* max bytes of a binlog index */
+    LOCK_WAIT_S = 3,     /* seconds to wait for the locks of a dying server */
+    EVENTS_LISTED = 200, /* list at most this many events */
+    TABLES_MAX = 2047,   /* max bytes of the list of tables that the cluster stores */
+    INFO_MAX = 120,      /* max bytes of an event's content in that list */
     FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17, /* offset of the byte with a binlog's in-use bit */
 };
 
@@ -49,8 +51,11 @@ struct binlog_file {
 
 struct rewind {
     struct run *r;
+    const struct rewind_options *options;
     const char *dir;
-    bool running; /* a database server is running on `dir` */
+    int locks[2];    /* descriptors of the locked files; -1: none */
+    bool unanswered; /* the cluster did not answer, so a failure is not a refusal */
+    bool running;    /* a database server is running on `dir` */
     struct server_config config;
     char *index_path;
     struct buf index;
@@ -69,9 +74,7 @@ static bool rewind_io(struct rewind *w, bool ok, const char *verb, const char *p
 /* Paths in the server's configuration and index may be relative to its data directory. */
 static char *rewind_path(const struct rewind *w, const char *name, const char *ending)
 {
-    name += strncmp(name, "./", 2) ? 0 : 2;
-    return mem_printf("%s%s%s%s", name[0] == '/' ? "" : w->dir, name[0] == '/' ? "" : "/", name,
-                      ending);
+    return server_config_path(w->dir, name, ending);
 }
 
 static const char *name_of_path(const char *path)
@@ -87,11 +90,16 @@ static bool is_same_file(const char *a, const char *b)
 
 /* ---- the server's configuration ---- */
 
-static void rewind_check_options(struct rewind *w, const char *given)
+static void rewind_check_options(struct rewind *w)
 {
+    const char *given = w->options->server_config;
     LOCAL_STR(kept_path) = rewind_path(w, "mysqld-auto.cnf", "");
     LOCAL_BUF(kept, TEXT_MAX);
-    server_config_read(w->r, given, &w->config);
+    if (w->options->gate_config) {
+        w->config = *w->options->gate_config;
+    } else {
+        server_config_read(w->r, given, &w->config);
+    }
     const char *harmful = w->config.prevents_rollback, *datadir = w->config.datadir;
     if (!datadir[0]) {
         datadir = given ? w->dir : "/var/lib/mysql";
@@ -114,7 +122,7 @@ static void rewind_check_options(struct rewind *w, const char *given)
     }
 }
 
-/* A running server holds a lock on at least one of these files. This program keeps the locks until
+/* A running server holds a lock on at least one of these files. The rewind keeps the locks until
  * it ends, so that the server cannot start in the middle. */
 static void rewind_lock(struct rewind *w)
 {
@@ -125,7 +133,7 @@ static void rewind_lock(struct rewind *w)
     double deadline = clock_seconds() + LOCK_WAIT_S;
     for (size_t i = 0; i < (gtid_set_flavour(w->r->held) == FLAVOUR_MARIADB ? 2u : 1u); i++) {
         struct flock lock = {.l_type = F_WRLCK};
-        int fd = open(paths[i], O_RDWR | O_CLOEXEC);
+        int fd = w->locks[i] = open(paths[i], O_RDWR | O_CLOEXEC);
         while (rewind_io(w, fd >= 0, "open", paths[i]) && !w->running &&
                fcntl(fd, F_SETLK, &lock)) {
             /* A server that was just killed keeps its locks until its memory has been freed. */
@@ -139,22 +147,16 @@ static void rewind_lock(struct rewind *w)
 
 static void rewind_find_index(struct rewind *w)
 {
-    char *name = w->config.log_bin_index[0] ? w->config.log_bin_index : w->config.log_bin;
-    char *dot = strrchr(name, '.');
-    bool has_ending = dot && dot > name_of_path(name);
-    if (name[0]) {
-        if (has_ending && name == w->config.log_bin) {
-            *dot = 0; /* the server also ignores an extension in log_bin */
-        }
-        w->index_path = rewind_path(w, name,
-                                    has_ending && name != w->config.log_bin ? "" : ".index");
+    w->index_path = server_config_binlog_index(&w->config, w->dir);
+    if (w->index_path) {
         return;
     }
     /* The configuration gives no name, so the server has chosen one. Take it from the file names in
      * the cluster's record of source changes. */
     for (size_t i = 0; i < w->r->changes.n; i++) {
         LOCAL_STR(base) = mem_str(w->r->changes.list[i].file);
-        if ((dot = strrchr(base, '.'))) {
+        char *dot = strrchr(base, '.');
+        if (dot) {
             *dot = 0;
             mem_free(w->index_path);
             w->index_path = rewind_path(w, base, ".index");
@@ -414,8 +416,12 @@ static void rewind_cut(struct rewind *w)
     LOCAL_BUF(sql, TEXT_MAX);
     tail_print_gtids(&w->tail, &gtids);
     sql_literal(&sql, "CUT ", buf_cstr(&gtids));
-    sql_literal(&sql, " TABLES ", buf_cstr(&w->tail.tables));
-    run_sql(w->r, "ALTER SERVER %" PRIu32 " %s", w->change->server_id, buf_cstr(&sql));
+    /* "*" makes the rejoin compare all tables */
+    sql_literal(&sql, " TABLES ",
+                w->tail.tables.len > TABLES_MAX ? "*" : buf_cstr(&w->tail.tables));
+    if (!run_sql(w->r, "ALTER SERVER %" PRIu32 " %s", w->change->server_id, buf_cstr(&sql))) {
+        w->unanswered = !w->r->failure.number || admin_error_passes(w->r->failure.number);
+    }
     rewind_save(w, &w->files[at], buf_cstr(&gtids));
     /* With its old UUID, MySQL would give the GTIDs of the cut transactions to new ones. */
     if (!access(identity, F_OK)) {
@@ -474,19 +480,24 @@ static void rewind_finish(struct rewind *w)
     } else {
         run_say(r, "The binlog has nothing that the cluster lacks, so there is nothing to cut.");
     }
+    if (w->options->gate_config) {
+        return;
+    }
     run_done(
         r,
         "\nStart the server once with these options, which keep clients and replicas out:\n  %s\nThen run: holdfast source rejoin %s --target-user USER\nIf replicas were connected to it directly, add them to that command: they may have read what was cut.",
         start_options, w->change->from);
 }
 
-void rewind_server(struct run *r, const struct rewind_options *options)
+bool rewind_server(struct run *r, const struct rewind_options *options)
 {
-    if (!run_connect(r) || !run_look(r)) {
-        return;
+    /* The gate's account may run no other SHOW statements than these two. The changes come first:
+     * that statement waits until the node is up to date. */
+    if (!run_connect(r) || !run_read_changes(r) || !run_look_at_status(r)) {
+        return false;
     }
-    struct rewind *w = MEM_NEW(struct rewind, .r = r, .dir = options->data_dir,
-                               .index.max = TEXT_MAX);
+    struct rewind *w = MEM_NEW(struct rewind, .r = r, .options = options, .dir = options->data_dir,
+                               .locks = {-1, -1}, .index.max = TEXT_MAX);
     tail_init(&w->tail, r->held);
     if (!r->changes.n) {
         run_fail(
@@ -494,18 +505,26 @@ void rewind_server(struct run *r, const struct rewind_options *options)
             "this cluster has not promoted another server. If this one is its source, just start it; the cluster then takes its last transactions and acknowledges them");
     }
     rewind_io(w, !access(w->dir, W_OK), "write to", w->dir);
-    rewind_check_options(w, options->server_config);
+    rewind_check_options(w);
     rewind_lock(w);
     if (run_ok(r) && rewind_read_index(w) && rewind_find_change(w) && rewind_compare_end(w) &&
         rewind_read_tail(w)) {
         rewind_finish(w);
     }
-    for (size_t i = 0; i < w->n_files; i++) { /* no munmap: the program is about to end */
+    for (size_t i = 0; i < w->n_files; i++) {
+        if (w->files[i].bytes) {
+            munmap(w->files[i].bytes, w->files[i].n + 1);
+        }
         mem_free(w->files[i].path);
     }
+    for (size_t i = 0; i < 2 && w->locks[i] >= 0; i++) {
+        close(w->locks[i]);
+    }
+    bool decided = !w->unanswered;
     tail_free(&w->tail);
     buf_free(&w->index);
     mem_free(w->files);
     mem_free(w->index_path);
     mem_free(w);
+    return decided;
 }
