@@ -8,7 +8,9 @@ import pytest
 from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, wait_for, wait_until
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
-ONLY_TEXT = {"help", "completion", "recover", "debug"}
+ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard"}
+# They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
+GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
 
 
 def read_page():
@@ -204,5 +206,5 @@ def test_every_command_prints_what_the_page_promises(world, topology):
     check_members(contract, world, topology.cluster)
 
     parts = {kind for rows in PAGE.values() for _, kind, _ in rows}
-    assert set(PAGE) - parts - contract.seen == {"failure"}
-    assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT
+    assert set(PAGE) - parts - contract.seen == {"failure"} | GATE
+    assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT | GATE

@@ -2,7 +2,8 @@
  *
  * Options may be anywhere, also after the command; "--" ends them. Every argument is copied first.
  * Then the parts that may hold a secret (-pPASSWORD, password=…, the text of `sql`) are overwritten
- * in argv, because `ps` shows it.
+ * in argv, because `ps` shows it. After `server gate`, "--" begins the database server's command,
+ * which is left as it is.
  *
  * Failure mode: the command line is wrong: OUTCOME_USAGE, and a message that says what is wrong and
  * what would be right. */
@@ -132,11 +133,17 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
 
 static int args_copy(struct cli *cli, int argc, char **argv)
 {
-    if (argc - 1 > CLI_WORDS_MAX * 2) {
-        return report_usage("too many arguments");
-    }
-    bool in_sql = false, in_options = true;
+    bool in_sql = false, in_options = true, in_gate = false;
     for (int i = 1; i < argc; i++) {
+        if (in_gate && in_options && !strcmp(argv[i], "--")) {
+            cli->options.gate.server.command = argv + i + 1;
+            return argv[i + 1] ? OUTCOME_OK : report_usage("the command after -- is missing");
+        }
+        if (i > CLI_WORDS_MAX * 2) {
+            return report_usage("too many arguments");
+        }
+        in_gate = in_gate ||
+                  (!in_sql && !strcmp(argv[i], "gate") && !strcmp(argv[i - 1], "server"));
         cli->args[cli->nargs++] = mem_str(argv[i]);
         bool is_sql = strcmp(argv[i], "sql") == 0;
         in_options = in_options && strcmp(argv[i], "--") != 0;
@@ -417,6 +424,15 @@ static int args_find_addresses(struct cli *cli)
     return rv;
 }
 
+/* Broken credentials must not keep a database server down. These commands go on as if no node
+ * answered. */
+static bool args_works_without_nodes(const struct command *c)
+{
+    return c &&
+           (c->run == cmd_server_gate || c->run == cmd_server_guard || c->run == cmd_server_leave ||
+            c->run == cmd_server_open || c->run == cmd_server_uninstall);
+}
+
 int args_parse(struct cli *cli, int argc, char **argv)
 {
     struct scoped_options scoped = {.n = 0};
@@ -427,7 +443,7 @@ int args_parse(struct cli *cli, int argc, char **argv)
     size_t nargs = cli->nargs;
     const char *format = args_peek(cli, nargs, "--format");
     cli->json = format && strcmp(format, "json") == 0; /* also for an error in an earlier option */
-    rv = rv ? rv : optfile_read(cli, args_peek(cli, nargs, "--defaults-file"));
+    int nodes_rv = rv ? rv : optfile_read(cli, args_peek(cli, nargs, "--defaults-file"));
     const char *hosts = cli->hosts, *socket = cli->socket;
     bool has_port = cli->has_port;
     for (size_t i = 0; !rv && i < nargs; i++) {
@@ -446,11 +462,33 @@ int args_parse(struct cli *cli, int argc, char **argv)
         args_override_file(cli, hosts, socket, has_port);
         rv = args_find_command(cli, &scoped);
     }
-    if (!rv && !cli->help && !cli->version && cli->command->run != cmd_help &&
-        cli->command->run != cmd_completion) {
-        rv = args_find_addresses(cli);
+    if (rv) {
+        return rv;
     }
-    return rv;
+    if (!nodes_rv && !cli->help && !cli->version && cli->command->run != cmd_help &&
+        cli->command->run != cmd_completion) {
+        nodes_rv = args_find_addresses(cli);
+    }
+    if (nodes_rv && args_works_without_nodes(cli->command)) {
+        cli->node.naddrs = 0;
+        return OUTCOME_OK;
+    }
+    return nodes_rv;
+}
+
+void args_use_file(struct cli *cli, const char *path)
+{
+    static struct cli file; /* cli->node points to its strings */
+    if (cli->hosts || cli->socket || cli->defaults_file) {
+        return;
+    }
+    args_free(&file);
+    file = (struct cli){.port = NODE_PORT, .node.timeout = cli->node.timeout};
+    if (optfile_read(&file, path) || args_find_addresses(&file)) {
+        file.node.naddrs = 0;
+    }
+    node_close(&cli->node);
+    cli->node = file.node;
 }
 
 void args_free(struct cli *cli)

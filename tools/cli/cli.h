@@ -14,6 +14,7 @@
 #include "tools/client/input.h"
 #include "tools/client/quote.h"
 #include "tools/client/status.h"
+#include "tools/gate/gate.h"
 #include "tools/ops/procedures.h"
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
@@ -59,6 +60,11 @@ struct command_options {
     struct prepare_options prepare;
     struct rewind_options rewind;
     struct rejoin_options rejoin;
+    struct {
+        struct local_options server;
+        const char *unit;
+        bool writable;
+    } gate;
     unsigned long result_fd; /* see cmd_procedures.c */
 };
 
@@ -68,7 +74,7 @@ struct cli {
     const char *hosts, *socket;
     uint16_t port;
     bool has_port, ask_password, has_password;
-    const char *defaults_file; /* not used: args_parse reads this file before all other options */
+    const char *defaults_file; /* args_parse reads this file before all other options */
     bool json, help, version;
 
     const struct command *command; /* NULL: none was given */
@@ -91,6 +97,9 @@ struct cli {
  * or OUTCOME_USAGE. */
 int args_parse(struct cli *cli, int argc, char **argv);
 void args_free(struct cli *cli);
+/* Takes the nodes and the account from an option file, unless the user has named nodes. If the file
+ * cannot be used, cli->node has no address. */
+void args_use_file(struct cli *cli, const char *path);
 
 /* ---- cli.c ---- */
 
@@ -122,6 +131,8 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(source_switch) X(source_promote) X(source_resume) X(source_prepare) X(source_drill) \
     X(source_reopen) X(server_list) X(server_check) \
     X(source_rewind) X(source_rejoin) X(source_fill) X(compensate) \
+    X(server_install) X(server_uninstall) X(server_open) X(server_gate) X(server_guard) \
+    X(server_leave) \
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(recover) X(debug) X(replica_list) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \

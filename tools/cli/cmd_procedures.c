@@ -1,5 +1,5 @@
-/* cmd_procedures.c: the commands that run a procedure of tools/ops. Each checks its arguments, and
- * gives the procedure its options.
+/* cmd_procedures.c: the commands that run a procedure of tools/ops or tools/gate. Each checks its
+ * arguments, and gives the procedure its options.
  *
  * A node that starts such a command (node/jobs.c) learns from the exit status whether it has
  * succeeded. With --result-fd it also gets one line to show in its status: the error, or the final
@@ -169,5 +169,83 @@ int cmd_compensate(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     compensate_servers(r, procedure_servers(cli));
+    return procedure_end(cli, r);
+}
+
+/* ---- on the machine of a database server ---- */
+
+/* Returns NULL after a failure. */
+static struct local_server *procedure_find_server(struct cli *cli, struct run *r, bool after_gate)
+{
+    static struct local_server server;
+    cli->options.gate.server.credentials = cli->defaults_file;
+    return local_server_find(r, &cli->options.gate.server, after_gate, &server) ? &server : NULL;
+}
+
+int cmd_server_gate(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    struct local_server *s = procedure_find_server(cli, r, false);
+    if (s && s->options.command) {
+        gate_wrap(r, s);
+    } else if (s) {
+        gate_pass(r, s);
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_server_guard(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    struct local_server *s = procedure_find_server(cli, r, true);
+    if (s) {
+        gate_guard(r, s, -1);
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_server_leave(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    struct local_server *s = procedure_find_server(cli, r, true);
+    if (s) {
+        gate_leave(r, s);
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_server_open(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    struct local_server *s = procedure_find_server(cli, r, true);
+    if (s && s->credentials[0] && cli->options.gate.writable) {
+        args_use_file(cli, s->credentials);
+    }
+    if (s) {
+        gate_open(r, s, cli->options.gate.writable);
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_server_install(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    struct local_server *s = procedure_find_server(cli, r, false);
+    if (s) {
+        gate_install(r, s, cli->options.gate.unit);
+    }
+    return procedure_end(cli, r);
+}
+
+static void procedure_use_credentials(void *cli, const char *path)
+{
+    args_use_file(cli, path);
+}
+
+int cmd_server_uninstall(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    gate_uninstall(r, &cli->options.gate.server, cli->options.gate.unit, procedure_use_credentials,
+                   cli);
     return procedure_end(cli, r);
 }

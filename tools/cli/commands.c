@@ -197,6 +197,60 @@ const struct command COMMANDS_TABLE[] = {
      "For each condition that a server does not meet, the command says why it matters and what to do. "
      "The cluster stores the result, and status shows it. A leader that has a [failover] account does this every five seconds.\n",
      "holdfast server check --target-user ops\n", "", 0, 0, cmd_server_check},
+    {"server install", TASK_BRING_BACK, "the gate: rewind and rejoin without a person",
+     "[--server-config FILE] [--unit NAME] [--dry-run]",
+     "put the gate into the systemd unit of the database server on this machine",
+     "From then on the server asks the cluster before each start, and tells it before each stop. "
+     "It always starts read-only, and the cluster opens it in its role. "
+     "A source that was replaced is rewound and becomes a replica, without a person.\n"
+     "\n"
+     "Run it as root while the server runs; the server is not restarted. "
+     "-h names all nodes, and -u an administrator there. "
+     "The nodes need an account in their section [failover]. "
+     "The command can be run again, for example after the nodes have moved.\n",
+     "holdfast -h node1,node2,node3 -u admin -p server install --dry-run\n"
+     "holdfast -h node1,node2,node3 -u admin -p server install\n",
+     "", 0, 0, cmd_server_install},
+    {"server uninstall", TASK_BRING_BACK, NULL, "[--server-config FILE] [--unit NAME] [--dry-run]",
+     "remove the gate from a systemd unit",
+     "Without options it removes every gate of this machine. No node has to answer. "
+     "A running server stays as it is.\n",
+     "holdfast server uninstall\n", "", 0, 0, cmd_server_uninstall},
+    {"server open", TASK_BRING_BACK, NULL, "[--server-config FILE] [--writable] [--yes]",
+     "open the database server on this machine without any node",
+     "For the case that no majority of the nodes answers. "
+     "A running server is opened for reading. A waiting gate starts the server, and so do later ones, until a majority answers again.\n"
+     "\n"
+     "--writable also switches semi-sync and read_only off. "
+     "Use it on one server only. It is refused if a majority says that this server is not the source.\n"
+     "\n"
+     "After a refused rewind, the command lets the server start once without a rewind, closed to ordinary accounts.\n",
+     "holdfast server open\nholdfast server open --writable\n", "", 0, 0, cmd_server_open},
+    {"server gate", TASK_BRING_BACK, "the parts of the gate, which systemd runs",
+     "[--server-config FILE] [-- COMMAND...]",
+     "ask the cluster how the database server on this machine may start",
+     "Rewinds the server if it was replaced as the source, and writes its init file. "
+     "If the rewind is refused, the exit status is 1, and the server must not start.\n"
+     "\n"
+     "Without a majority, only a crashed server whose binlog ends with its own transactions waits. Any other starts read-only within 30 seconds.\n"
+     "\n"
+     "With COMMAND, the gate also runs the server and the guard, does holdfast server leave at SIGTERM, and ends as the server ends. "
+     "That is for containers; under systemd use holdfast server install. "
+     "The account on the nodes is gate_N with the role gate, where N is the server_id.\n",
+     "holdfast --defaults-file /etc/holdfast/gate.cnf server gate -- mysqld --user=mysql\n", "", 0,
+     0, cmd_server_gate},
+    {"server guard", TASK_BRING_BACK, NULL, "[--server-config FILE]",
+     "kill the database server on this machine if it was replaced as the source",
+     "Asks the cluster twice a second, until it is stopped. "
+     "A source that was replaced while it was cut off gets SIGKILL, so that the gate can rewind it.\n",
+     "holdfast --defaults-file /etc/holdfast/gate.cnf server guard\n", "", 0, 0, cmd_server_guard},
+    {"server leave", TASK_BRING_BACK, NULL, "[--server-config FILE]",
+     "prepare an orderly stop of the database server on this machine",
+     "If the server is the source and failover is auto, the cluster makes a switchover first. "
+     "A server that stays the source is made read-only. "
+     "If that fails, it gets SIGKILL, because SIGTERM would answer its waiting commits with OK. "
+     "The command takes at most about ten seconds.\n",
+     "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave},
     {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
      "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",

@@ -158,6 +158,8 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
     "compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, " CHANGES_ROLES
 #define RUN_BY_NODES \
     "source resume, source reopen, source rejoin, server check, " SWITCH ", " PROMOTE
+#define INSTALLS "server install, server uninstall"
+#define ON_SERVER_MACHINE INSTALLS ", server open, server gate, server guard, server leave"
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 
 const struct option_row OPTIONS[] = {
@@ -240,6 +242,20 @@ const struct option_row OPTIONS[] = {
      TEXT(options.rewind.data_dir)},
     {0, "server-config", "FILE", "its configuration file (/etc/my.cnf, /etc/mysql/my.cnf)",
      "source rewind", "", TEXT(options.rewind.server_config)},
+    {0, "server-config", "FILE",
+     "configuration file of the database server (/etc/my.cnf, /etc/mysql/my.cnf)",
+     ON_SERVER_MACHINE, "", TEXT(options.gate.server.server_config)},
+    {0, "data-dir", "DIR", "its data directory (the one of that file)", ON_SERVER_MACHINE, "",
+     TEXT(options.gate.server.data_dir)},
+    {0, "unit", "NAME", "its systemd unit", INSTALLS, "", TEXT(options.gate.unit)},
+    {0, "dry-run", NULL, "only show what would be done", INSTALLS, "", FLAG(options.run.dry_run)},
+    {0, "target-user", "USER", "account on the server (root)", "server install", "",
+     TEXT(options.run.user)},
+    {0, "target-password-file", "FILE", "its password is the first line of FILE", "server install",
+     "", TEXT(options.run.password_file)},
+    {0, "writable", NULL, "also allow writes, which then have no protection", "server open", "",
+     FLAG(options.gate.writable)},
+    {0, "yes", NULL, "do not ask for confirmation", "server open", "", FLAG(options.run.yes)},
     {0, "best", NULL, "choose the server that lacks the least", SWITCH, "",
      FLAG(options.switchover.best)},
     {0, "best", NULL, "choose the server that lacks the least", PROMOTE, "",

@@ -1,0 +1,106 @@
+/* ask.c: see ask.h. */
+#include "tools/gate/ask.h"
+
+#include "protocol/admin/errors.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { ATTEMPT_S = 2 }; /* timeout of a connect, and of an answer */
+
+/* The timeout of a connect does not cover the lookup of a host name. By default that takes ten
+ * seconds for each silent name server. */
+#define QUICK_LOOKUP "timeout:1 attempts:1"
+
+struct asker ask_begin(struct run *r, uint32_t server_id)
+{
+    struct node *node = r->node;
+    struct asker a = {.r = r, .server_id = server_id, .n = node->naddrs, .timeout = node->timeout};
+    memcpy(a.addrs, node->addrs, sizeof a.addrs);
+    node_close(node);
+    node->naddrs = 1;
+    node->timeout = ATTEMPT_S;
+    setenv("RES_OPTIONS", QUICK_LOOKUP, 0);
+    return a;
+}
+
+void ask_end(struct asker *a)
+{
+    struct node *node = a->r->node;
+    const char *lookup = getenv("RES_OPTIONS");
+    node_close(node);
+    memcpy(node->addrs, a->addrs, sizeof a->addrs);
+    node->naddrs = a->n;
+    node->timeout = a->timeout;
+    if (lookup && !strcmp(lookup, QUICK_LOOKUP)) { /* the server must not inherit it */
+        unsetenv("RES_OPTIONS");
+    }
+}
+
+static bool ask_failed(struct asker *a, bool denied, const char *error)
+{
+    snprintf(a->error, sizeof a->error, "%.*s", (int)strcspn(error, "\n"), error);
+    a->denied = denied;
+    if (a->n) {
+        node_close(a->r->node);
+        a->at = (a->at + 1) % a->n;
+        a->r->node->addrs[0] = a->addrs[a->at];
+    }
+    return false;
+}
+
+static bool ask_send(struct asker *a, const char *sql, struct result *answer)
+{
+    struct node *node = a->r->node;
+    if (!a->n) {
+        return ask_failed(a, true, "the addresses and the account for the nodes cannot be read");
+    }
+    int rv = node_try(node, sql, answer);
+    a->denied = false;
+    return !rv ||
+           ask_failed(a, rv != OUTCOME_UNREACHABLE && !admin_error_passes(node->error_number),
+                      node->error);
+}
+
+bool ask_alter(struct asker *a, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    LOCAL_RESULT(answer);
+    buf_printf(&sql, "ALTER SERVER %" PRIu32 " ", a->server_id);
+    BUF_FORMAT(&sql, fmt);
+    return ask_send(a, buf_cstr(&sql), &answer);
+}
+
+bool ask_state(struct asker *a, struct standing *state)
+{
+    LOCAL_RESULT(answer);
+    char sql[64];
+    snprintf(sql, sizeof sql, "SHOW SERVERS %" PRIu32, a->server_id);
+    if (!ask_send(a, sql, &answer)) {
+        return false;
+    }
+    int role = state_name_find(SERVER_ROLE_NAMES, SERVER_ROLES, rows_cell(&answer, 0, "Role"));
+    int leaving = state_name_find(LEAVE_STATE_NAMES, LEAVE_STATES,
+                                  rows_cell(&answer, 0, "Leaving"));
+    if (role < 0 || leaving < 0) {
+        return ask_failed(a, true, "cannot understand the node; does it have the same version?");
+    }
+    *state = (struct standing){.role = (enum server_role)role,
+                               .leaving = (enum leave_state)leaving,
+                               .gate = value_is_yes(rows_cell(&answer, 0, "Gate")),
+                               .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
+    return true;
+}
+
+bool ask_state_of_any(struct asker *a, struct standing *state)
+{
+    size_t tried = 0;
+    while (!ask_state(a, state)) {
+        if (++tried >= a->n) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,45 @@
+/* ask.h: asks the cluster about the server on this machine, without ever waiting long.
+ *
+ * Each call is one attempt with one node. After a failure the next call takes the next node: the
+ * one that was asked may run, but be cut off from the majority. A failure is not that of the run;
+ * `error` says what it was.
+ *
+ * Between ask_begin and ask_end, r->node has only the address of the present node, and a short
+ * timeout. */
+#ifndef HOLDFAST_TOOLS_GATE_ASK_H
+#define HOLDFAST_TOOLS_GATE_ASK_H
+
+#include "tools/ops/run.h"
+
+/* What a majority says about the server: its row of SHOW SERVERS. */
+struct standing {
+    enum server_role role;
+    enum leave_state leaving;
+    bool gate;     /* the cluster knows that it has the gate */
+    bool must_end; /* it was replaced as the source, and may still run as one */
+};
+
+struct asker {
+    struct run *r;
+    uint32_t server_id;
+    struct env_addr addrs[NODE_ADDRS_MAX];
+    size_t n, at;     /* n is 0 if the credentials could not be read */
+    unsigned timeout; /* that of r->node before ask_begin */
+    char error[400];  /* one line */
+    bool denied;      /* the last attempt failed for a reason that does not pass by itself */
+};
+
+#define LOCAL_ASKER(name, r, server_id) \
+    __attribute__((cleanup(ask_end))) struct asker name = ask_begin(r, server_id)
+
+struct asker ask_begin(struct run *r, uint32_t server_id);
+void ask_end(struct asker *a); /* also closes the connection */
+
+/* Sends "ALTER SERVER n " and the given words. */
+bool ask_alter(struct asker *a, const char *fmt, ...) PRINTF_LIKE(2);
+/* True: a majority has answered. */
+bool ask_state(struct asker *a, struct standing *state);
+/* ask_state with each node, until one answers. */
+bool ask_state_of_any(struct asker *a, struct standing *state);
+
+#endif

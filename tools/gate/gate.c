@@ -1,0 +1,227 @@
+/* gate.c: `holdfast server gate` decides how the server on this machine starts.
+ *
+ * Happy path: tell the cluster that the server starts, and ask a majority what it is now.
+ *
+ *     the source               read-only; after a crash also closed, because the cluster has to
+ *                              take its last transactions before anybody reads them
+ *     a replica                read-only
+ *     a replaced source        closed; after a crash it is rewound first
+ *     unmanaged                as the user has configured it
+ *
+ * The cluster then opens the server in its role.
+ *
+ * Failure modes:
+ * - The rewind is refused. The server does not start, because a start would commit its tail.
+ * - No majority answers. Only a crashed server whose binlog ends with its own transactions can need
+ *   a rewind, so only that one waits. Any other starts read-only after a few seconds: the gate must
+ *   never be why a healthy database stays down. */
+#include "tools/gate/gate.h"
+
+#include "protocol/base/mem.h"
+#include "tools/gate/ask.h"
+#include "tools/gate/start.h"
+#include "tools/ops/procedures.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+
+enum {
+    DYING_S = 10,        /* a killed server keeps its locks until its memory has been freed */
+    REPLICA_WAIT_S = 3,  /* without a majority, a server starts after this time, */
+    SOURCE_WAIT_S = 20,  /* or after this, if its binlog ends with its own transactions */
+    EAGER_S = 5,         /* for this time the gate asks often: a failover takes less */
+    EAGER_US = 50000,    /* pause between two attempts in that time, */
+    PATIENT_US = 500000, /* and after it */
+    PROGRESS_S = 30,     /* between two lines that say what the gate waits for */
+    REFUSAL_MAX = 400    /* max bytes of the reason that the cluster stores */
+};
+
+struct gate {
+    struct run *r;
+    struct local_server *s;
+    struct asker *asker;
+    double began, next_line_at; /* clock_seconds */
+    bool crashed;
+    bool own_is_known, own; /* see gate_ends_with_own */
+    const char *role;       /* NULL: no majority has answered */
+    bool rewound;
+    struct start start;
+};
+
+/* Reads the binlog only if the answer is needed, and only once. */
+static bool gate_ends_with_own(struct gate *g)
+{
+    if (!g->own_is_known) {
+        g->own = local_binlog_ends_with_own(g->s);
+        g->own_is_known = true;
+    }
+    return g->own;
+}
+
+/* For MariaDB: will the server replicate? RESET SLAVE ALL removes this file. */
+static bool gate_has_channel(const struct gate *g)
+{
+    LOCAL_STR(path) = server_config_path(g->s->dir, "master.info", "");
+    struct stat st;
+    return !stat(path, &st) && st.st_size;
+}
+
+static bool gate_await_no_server(struct gate *g)
+{
+    double end = clock_seconds() + DYING_S;
+    while (local_server_locker(g->s)) {
+        if (clock_seconds() > end) {
+            return run_fail(g->r, "a server is running on %s", g->s->dir);
+        }
+        usleep(EAGER_US);
+    }
+    return true;
+}
+
+/* ---- a replaced source ---- */
+
+/* Returns false if the cluster did not answer. A refusal is the failure of the run. */
+static bool gate_try_rewind(struct gate *g)
+{
+    struct run rewind; /* of its own, because it has its own JSON */
+    if (local_marker_read(g->s) == MARKER_WRITABLE) {
+        run_fail(
+            g->r,
+            "cannot rewind: the server was opened with holdfast server open --writable, so its commits have returned without an ACK");
+        return true;
+    }
+    run_begin(&rewind, g->r->node, &g->r->options);
+    bool decided = rewind_server(
+        &rewind, &(struct rewind_options){.data_dir = g->s->dir, .gate_config = &g->s->config});
+    g->rewound = run_ok(&rewind);
+    if (decided && !g->rewound) {
+        run_fail(g->r, "%s", rewind.failure.text);
+    }
+    run_recover(&rewind, NULL);
+    LOCAL_BUF(unused, RUN_TEXT_MAX);
+    run_end(&rewind, &unused);
+    return decided;
+}
+
+static void gate_report_refusal(struct gate *g)
+{
+    struct run *r = g->r;
+    struct failure refusal = r->failure;
+    LOCAL_BUF(literal, RUN_TEXT_MAX);
+    size_t n = strcspn(refusal.text, "\n");
+    LOCAL_STR(reason) = mem_printf("%.*s", (int)(n < REFUSAL_MAX ? n : REFUSAL_MAX), refusal.text);
+    sql_literal(&literal, "", reason);
+    run_recover(r, NULL);
+    bool told = false;
+    for (size_t i = 0; !told && i <= g->asker->n; i++) {
+        told = ask_alter(g->asker, "REFUSED %s", buf_cstr(&literal));
+    }
+    if (local_marker_read(g->s) != MARKER_NONE) {
+        report_warn("%s", reason);
+        run_say(r, "holdfast server open allows this one start without a rewind.");
+        return;
+    }
+    r->failure = refusal;
+    run_explain(
+        r,
+        "The server is not started, because a start would commit these transactions. To start it once all the same, closed to ordinary accounts, run this and start it again:\nholdfast server open --data-dir %s",
+        g->s->dir);
+}
+
+/* ---- the decision; both functions return false if there is none yet ---- */
+
+static bool gate_ask_cluster(struct gate *g)
+{
+    struct standing state;
+    LOCAL_BUF(limit, RUN_TEXT_MAX);
+    if (g->s->kind == LOCAL_MARIADB && start_user_limit(g->s)) {
+        buf_printf(&limit, " MAX_USER_CONNECTIONS %lu", start_user_limit(g->s));
+    }
+    if (!ask_alter(g->asker, "STARTS%s%s", g->crashed ? " AFTER CRASH" : "", buf_cstr(&limit)) ||
+        !ask_state(g->asker, &state)) {
+        return false;
+    }
+    switch (state.role) {
+    case SERVER_UNMANAGED: g->start = (struct start){START_CONFIGURED, false}; break;
+    case SERVER_REPLICA: g->start = (struct start){START_REPLICA, false}; break;
+    case SERVER_SOURCE:
+        g->start = (struct start){g->crashed ? START_CLOSED : START_READABLE, true};
+        break;
+    case SERVER_REPLACED:
+        if (g->crashed && gate_ends_with_own(g) && !gate_try_rewind(g)) {
+            strcpy(g->asker->error, "the cluster stopped answering during the rewind");
+            return false;
+        }
+        if (!run_ok(g->r)) {
+            gate_report_refusal(g);
+        }
+        g->start = (struct start){START_CLOSED, !gate_has_channel(g)};
+        break;
+    default: strcpy(g->asker->error, "a source change is under way"); return false;
+    }
+    g->role = SERVER_ROLE_NAMES[state.role];
+    /* The cluster has decided, so the operator's earlier decision ends. */
+    if (state.role != SERVER_UNMANAGED) {
+        local_marker_set(g->r, g->s, MARKER_NONE);
+    }
+    return true;
+}
+
+static bool gate_decide_alone(struct gate *g)
+{
+    double waited = clock_seconds() - g->began;
+    if (waited < REPLICA_WAIT_S) {
+        return false;
+    }
+    enum marker marker = local_marker_read(g->s);
+    if (marker == MARKER_NONE && gate_ends_with_own(g) && (g->crashed || waited < SOURCE_WAIT_S)) {
+        if (clock_seconds() >= g->next_line_at) {
+            g->next_line_at = clock_seconds() + PROGRESS_S;
+            run_say(g->r, "Waiting for a majority of the nodes: %s", g->asker->error);
+            if (g->crashed) {
+                run_say(
+                    g->r,
+                    "The server may need a rewind. If the nodes are gone for good: holdfast server open --data-dir %s",
+                    g->s->dir);
+            }
+        }
+        return false;
+    }
+    run_say(g->r, "No majority of the nodes has decided: %s", g->asker->error);
+    g->start = marker == MARKER_WRITABLE
+                   ? (struct start){START_WRITABLE, false}
+                   : (struct start){START_READABLE, gate_ends_with_own(g) && !gate_has_channel(g)};
+    return true;
+}
+
+void gate_pass(struct run *r, struct local_server *s)
+{
+    static const char *const how[START_MODES] = {
+        [START_CLOSED] = "read-only and closed; the cluster opens it",
+        [START_READABLE] = "read-only",
+        [START_REPLICA] = "read-only",
+        [START_WRITABLE] = "writable and unprotected, as holdfast server open has asked",
+        [START_CONFIGURED] = "as its configuration says"};
+    LOCAL_ASKER(asker, r, s->server_id);
+    struct gate g = {.r = r, .s = s, .asker = &asker};
+    if (!gate_await_no_server(&g)) {
+        return;
+    }
+    g.began = clock_seconds();
+    g.crashed = local_binlog_has_crashed(s);
+    while (!gate_ask_cluster(&g) && !gate_decide_alone(&g)) {
+        usleep(clock_seconds() < g.began + EAGER_S && !asker.denied ? EAGER_US : PATIENT_US);
+    }
+    if (password_make(s->password)) {
+        run_fail(r, "cannot make a password: no random numbers are available");
+    }
+    start_write(r, s, g.start);
+    json_u64(&r->json, "server_id", s->server_id);
+    json_str(&r->json, "role", g.role);
+    json_bool(&r->json, "crashed", g.crashed);
+    json_bool(&r->json, "rewound", g.rewound);
+    json_str(&r->json, "start", START_MODE_NAMES[g.start.mode]);
+    run_done(r, "Server %" PRIu32 " (role: %s%s) starts %s.", s->server_id,
+             g.role ? g.role : "unknown", g.crashed ? "; it has crashed" : "", how[g.start.mode]);
+}

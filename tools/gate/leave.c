@@ -1,0 +1,96 @@
+/* leave.c: `holdfast server leave` runs before the server gets SIGTERM.
+ *
+ * Happy path: tell the cluster. If the server is the source and failover is auto, the leader makes
+ * a switchover, and the server stops as a replica.
+ *
+ * Failure modes: the server is still a source afterwards, or nobody answers. SIGTERM would answer
+ * its waiting commits with OK, although the cluster may lack them. So the server is made read-only
+ * first. If that fails, and nothing else proves that no commit can wait, it gets SIGKILL. */
+#include "tools/gate/gate.h"
+
+#include "tools/gate/ask.h"
+#include "tools/ops/semi_sync.h"
+
+enum {
+    SILENCE_S = 2,    /* give up on the cluster if it has not answered for this time */
+    SWITCHOVER_S = 7, /* or if its switchover takes longer than this */
+    LOCAL_S = 2,      /* limit for the login, for read_only, and for the end of waiting commits */
+    POLL_US = 20000,
+    KILLED_MS = 5000 /* wait this long for the end of a killed server */
+};
+
+/* Returns false if the server's role is unknown. */
+static bool leave_tell_cluster(struct run *r, const struct local_server *s, struct standing *state)
+{
+    LOCAL_ASKER(a, r, s->server_id);
+    double began = clock_seconds(), heard_at = began;
+    bool told = false, known = false;
+    /* Ask a second node even if the first one has used up the time. */
+    for (unsigned failures = 0; clock_seconds() < began + SWITCHOVER_S && !a.denied &&
+                                (failures < 2 || clock_seconds() < heard_at + SILENCE_S);) {
+        told = told || ask_alter(&a, "LEAVES");
+        known = told && ask_state(&a, state);
+        if (known && state->leaving != LEAVE_RUNNING && state->role != SERVER_CHANGING) {
+            return true;
+        }
+        failures = known ? 0 : failures + 1;
+        heard_at = known ? clock_seconds() : heard_at;
+        usleep(POLL_US);
+    }
+    report_warn("%s", known ? "the switchover takes too long" : a.error);
+    return known;
+}
+
+/* Fails unless no commit waits for an ACK, and none can begin to. */
+static bool leave_stop_commits(struct run *r, const struct local_server *s)
+{
+    LOCAL_SERVER(session);
+    r->node->timeout = LOCAL_S;
+    local_server_log_in(r, s, &session);
+    session.extra_time = 1; /* the server's own limit for the lock comes first */
+    server_limit_lock_waits(r, &session, LOCAL_S);
+    if (!server_find_plugin(r, &session) || !session.semi_sync_on) {
+        return run_ok(r);
+    }
+    /* This waits for all commits that have begun. */
+    server_change(r, &session, "SET GLOBAL %sread_only = ON",
+                  session.flavour == FLAVOUR_MYSQL ? "super_" : "");
+    /* On MariaDB, administrators commit in spite of read_only. */
+    struct waiting w = run_begin_wait(r, LOCAL_S);
+    while (semi_sync_count(r, &session).waiting) {
+        run_wait(r, &w, "commits wait for an ACK");
+    }
+    return run_ok(r);
+}
+
+/* Is the server harmless, although it could not be made read-only? */
+static bool leave_is_harmless(const struct local_server *s, const struct standing *state)
+{
+    /* A source that was just promoted may write its first transaction at any moment. */
+    bool may_write = state && state->role != SERVER_REPLACED;
+    return !may_write && !local_binlog_ends_with_own(s);
+}
+
+void gate_leave(struct run *r, const struct local_server *s)
+{
+    struct standing state;
+    LOCAL_PROCESS(p) = local_server_process(r, s);
+    bool known = p.fd >= 0 && leave_tell_cluster(r, s, &state), killed = false;
+    if (p.fd < 0) {
+        run_done(r, "No server is running on %s.", s->dir);
+    } else if (known && (state.role == SERVER_REPLICA || state.role == SERVER_UNMANAGED)) {
+        run_done(r, "The server may stop (role: %s).", SERVER_ROLE_NAMES[state.role]);
+    } else if (leave_stop_commits(r, s)) {
+        run_done(r, "The server may stop: no commit waits for an ACK.");
+    } else if (run_recover(r, "cannot stop the server's commits") &&
+               leave_is_harmless(s, known ? &state : NULL)) {
+        run_done(r, "The server may stop: its last transaction is not its own.");
+    } else {
+        killed = local_process_kill(r, &p);
+        local_process_has_ended(&p, KILLED_MS);
+        run_done(r,
+                 "The server got SIGKILL, because SIGTERM could answer commits that have no ACK.");
+    }
+    json_str(&r->json, "role", known ? SERVER_ROLE_NAMES[state.role] : NULL);
+    json_bool(&r->json, "killed", killed);
+}

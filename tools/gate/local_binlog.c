@@ -1,0 +1,163 @@
+/* local_binlog.c: reads how the binlog of the server on this machine ends.
+ *
+ * Failure modes: the binlog may be missing, encrypted or torn. None of these is an error, because
+ * the server may well be able to start. Such a binlog cannot be rewound, so waiting for the cluster
+ * would gain nothing. */
+#include "tools/gate/local_server.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/binlog/tail.h"
+#include "tools/client/input.h"
+
+#include <fcntl.h>
+#include <glob.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+
+enum { INDEX_MAX = 64 << 20 }; /* bytes */
+
+/* Goes through the files, from the newest to the oldest. */
+struct binlog_walk {
+    const struct local_server *server;
+    struct buf index; /* the lines of the files that are still to come */
+    uint8_t *bytes;   /* the present file (mmap); NULL: it is empty, or cannot be read */
+    size_t n;
+};
+
+static void walk_unmap(struct binlog_walk *w)
+{
+    if (w->bytes) {
+        munmap(w->bytes, w->n);
+    }
+    w->bytes = NULL;
+    w->n = 0;
+}
+
+static void walk_end(struct binlog_walk *w)
+{
+    walk_unmap(w);
+    buf_free(&w->index);
+}
+
+#define LOCAL_WALK(name, s) \
+    __attribute__((cleanup(walk_end))) struct binlog_walk name = walk_begin(s)
+
+/* Without a name in its configuration, the server uses binlog.index or HOST-bin.index. There are
+ * several if the host was renamed; the one that was changed last is in use. */
+static char *walk_guess_index(const struct local_server *s)
+{
+    LOCAL_STR(pattern) = mem_printf("%s/*bin*.index", s->dir);
+    const char *best = NULL;
+    time_t newest = 0;
+    glob_t found = {0};
+    (void)glob(pattern, 0, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        struct stat st;
+        const char *path = found.gl_pathv[i];
+        if (!strstr(strrchr(path, '/'), "relay") && !stat(path, &st) && st.st_mtime >= newest) {
+            newest = st.st_mtime;
+            best = path;
+        }
+    }
+    char *copy = mem_str(best);
+    globfree(&found);
+    return copy;
+}
+
+static struct binlog_walk walk_begin(const struct local_server *s)
+{
+    struct binlog_walk w = {.server = s, .index.max = INDEX_MAX};
+    LOCAL_STR(path) = server_config_binlog_index(&s->config, s->dir);
+    path = path ? path : walk_guess_index(s);
+    if (path && input_read_path(path, &w.index)) {
+        buf_reset(&w.index);
+    }
+    return w;
+}
+
+/* Returns false if no file is left. */
+static bool walk_to_older_file(struct binlog_walk *w)
+{
+    struct buf *index = &w->index;
+    struct stat st;
+    walk_unmap(w);
+    while (index->len && index->data[index->len - 1] == '\n') {
+        index->len--;
+    }
+    if (!index->len) {
+        return false;
+    }
+    const char *all = buf_cstr(index), *newline = strrchr(all, '\n');
+    LOCAL_STR(path) = server_config_path(w->server->dir, newline ? newline + 1 : all, "");
+    index->len = newline ? (size_t)(newline - all) : 0;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return true;
+    }
+    void *bytes = fstat(fd, &st) ? MAP_FAILED
+                                 : mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_SHARED, fd, 0);
+    if (bytes != MAP_FAILED) {
+        w->bytes = bytes;
+        w->n = (size_t)st.st_size;
+    }
+    close(fd);
+    return true;
+}
+
+/* Unlike tail_read_head, also reads MariaDB's encrypted files: their first event is plain. */
+static bool walk_read_head(const struct binlog_walk *w, struct event_header *h)
+{
+    struct cur c = cur_of(w->bytes, w->n);
+    const uint8_t *magic = cur_bytes(&c, EVENT_MAGIC_SIZE);
+    return cur_ok(&c) && !memcmp(magic, EVENT_MAGIC, EVENT_MAGIC_SIZE) &&
+           !event_peek(c.p, cur_left(&c), h, NULL);
+}
+
+uint32_t local_binlog_server_id(const struct local_server *s)
+{
+    LOCAL_WALK(w, s);
+    struct event_header h;
+    while (walk_to_older_file(&w)) {
+        if (walk_read_head(&w, &h)) {
+            return h.server_id;
+        }
+    }
+    return 0;
+}
+
+bool local_binlog_has_crashed(const struct local_server *s)
+{
+    LOCAL_WALK(w, s);
+    struct event_header h;
+    return walk_to_older_file(&w) && (!walk_read_head(&w, &h) || h.flags & EVENT_FLAG_IN_USE);
+}
+
+bool local_binlog_ends_with_own(const struct local_server *s)
+{
+    LOCAL_WALK(w, s);
+    while (walk_to_older_file(&w)) {
+        struct event_header head, h;
+        struct cur c = cur_of(w.bytes, w.n);
+        bool has_transaction = false, own = false;
+        int rv = tail_read_head(w.bytes, w.n, &head, NULL);
+        if (rv == E_MALFORMED) { /* the server has crashed while it began this file */
+            continue;
+        }
+        /* A file with another server_id came with a copy of that server's data directory. */
+        if (rv || head.server_id != s->server_id) {
+            return false;
+        }
+        cur_skip(&c, EVENT_MAGIC_SIZE);
+        while (!event_peek(c.p, cur_left(&c), &h, NULL) && cur_bytes(&c, h.size)) {
+            if (event_is_gtid(h.type)) {
+                has_transaction = true;
+                own = h.server_id == s->server_id;
+            }
+        }
+        if (has_transaction) {
+            return own;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,316 @@
+/* local_server.c: see local_server.h.
+ *
+ * Failure modes: this program may run as root, in a directory that belongs to the server's user. So
+ * it follows no symbolic link when it reads or writes the gate's files. */
+#include "tools/gate/local_server.h"
+
+#include "protocol/base/mem.h"
+#include "tools/client/input.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+
+enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
+
+/* ---- files ---- */
+
+static bool local_has(const struct local_server *s, const char *name)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, name, "");
+    return !access(path, F_OK);
+}
+
+/* Returns the content of a file in the data directory; "": it cannot be read. */
+static const char *local_read(const struct local_server *s, const char *name, struct buf *text)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, name, "");
+    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)input_read_all(fd, text);
+        close(fd);
+    }
+    return buf_cstr(text);
+}
+
+static bool local_sync_directory(const char *path)
+{
+    LOCAL_STR(dir) = mem_printf("%.*s/", (int)(strrchr(path, '/') - path), path);
+    int fd = open(dir, O_RDONLY | O_CLOEXEC);
+    bool synced = fd >= 0 && !fsync(fd);
+    return fd >= 0 && !close(fd) && synced;
+}
+
+bool local_file_write(struct run *r, const char *path, struct buf *content, uid_t uid, gid_t gid,
+                      mode_t mode)
+{
+    LOCAL_STR(temporary) = mem_printf("%s.new", path);
+    if (!run_ok(r)) {
+        return false;
+    }
+    (void)unlink(temporary); /* from a run that was interrupted */
+    int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0 || (!geteuid() && fchown(fd, uid, gid)) || fchmod(fd, mode) ||
+        out_write(fd, content, NULL) || fsync(fd) || rename(temporary, path) ||
+        !local_sync_directory(path)) {
+        run_fail(r, "cannot write %s: %s", path, strerror(errno));
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+    return run_ok(r);
+}
+
+bool local_server_write(struct run *r, const struct local_server *s, const char *name,
+                        struct buf *content)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, name, "");
+    return local_file_write(r, path, content, s->uid, s->gid, 0600);
+}
+
+/* The marker names the server, so that it means nothing in a copy of the data directory. */
+static char *local_marker_text(const struct local_server *s, enum marker marker)
+{
+    return mem_printf("server %" PRIu32 " is %s\n", s->server_id,
+                      marker == MARKER_WRITABLE ? "writable" : "readable");
+}
+
+enum marker local_marker_read(const struct local_server *s)
+{
+    LOCAL_BUF(text, TEXT_MAX);
+    const char *found = local_read(s, GATE_MARKER_FILE, &text);
+    for (enum marker marker = MARKER_READABLE; marker <= MARKER_WRITABLE; marker++) {
+        LOCAL_STR(wanted) = local_marker_text(s, marker);
+        if (!strcmp(found, wanted)) {
+            return marker;
+        }
+    }
+    return MARKER_NONE;
+}
+
+bool local_marker_set(struct run *r, const struct local_server *s, enum marker marker)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, GATE_MARKER_FILE, "");
+    LOCAL_STR(text) = local_marker_text(s, marker);
+    LOCAL_BUF(content, TEXT_MAX);
+    if (marker != MARKER_NONE) {
+        buf_str(&content, text);
+        return local_server_write(r, s, GATE_MARKER_FILE, &content);
+    }
+    if (run_ok(r) && (unlink(path) ? errno != ENOENT : !local_sync_directory(path))) {
+        run_fail(r, "cannot remove %s: %s", path, strerror(errno));
+    }
+    return run_ok(r);
+}
+
+/* ---- what the server is ---- */
+
+bool local_server_remember(struct run *r, const struct local_server *s)
+{
+    LOCAL_SECRET(text, TEXT_MAX);
+    buf_printf(&text, "password=%s\ncredentials=%s\nsocket=%s\nserver_id=%" PRIu32 "\n",
+               s->password, s->credentials, s->config.socket, s->server_id);
+    buf_printf(&text, "max_user_connections=%s\nevent_scheduler=%s\n",
+               s->config.max_user_connections, s->config.event_scheduler);
+    return local_server_write(r, s, GATE_LAST_FILE, &text);
+}
+
+static void local_recall(struct local_server *s)
+{
+    LOCAL_SECRET(text, TEXT_MAX);
+    if (!local_read(s, GATE_LAST_FILE, &text)[0]) {
+        return;
+    }
+    for (char *rest = (char *)text.data, *line; (line = strsep(&rest, "\n"));) {
+        if (!strncmp(line, "password=", 9)) {
+            snprintf(s->password, sizeof s->password, "%s", line + 9);
+        } else if (!strncmp(line, "credentials=", 12)) {
+            snprintf(s->credentials, sizeof s->credentials, "%s", line + 12);
+        } else if (strncmp(line, "server_id=", 10) != 0 || !s->config.server_id[0]) {
+            /* the configured server_id wins: the file may have come with a copy of the data */
+            server_config_take_line(&s->config, line);
+        }
+    }
+}
+
+/* Returns what follows `option` in a word of the server's command. NULL: it has no such word. */
+static const char *local_command_option(const struct local_server *s, const char *option)
+{
+    for (char *const *word = s->options.command; word && *word; word++) {
+        if (!strncmp(*word, option, strlen(option))) {
+            return *word + strlen(option);
+        }
+    }
+    return NULL;
+}
+
+static bool local_read_config(struct run *r, struct local_server *s)
+{
+    const char *file = s->options.server_config ? s->options.server_config
+                                                : local_command_option(s, "--defaults-file=");
+    const char *extra = local_command_option(s, "--defaults-extra-file=");
+    if (!local_command_option(s, "--no-defaults")) {
+        server_config_read(r, file, &s->config);
+    } else { /* MySQL then ignores its persisted variables, too */
+        strcpy(s->config.persisted_globals_load, "OFF");
+    }
+    if (extra) {
+        server_config_read(r, extra, &s->config);
+    }
+    if (s->options.command) {
+        server_config_take_words(&s->config, s->options.command);
+    }
+    return run_ok(r);
+}
+
+static char *local_innodb_path(const struct local_server *s)
+{
+    return server_config_path(s->dir, s->config.innodb_home[0] ? s->config.innodb_home : ".",
+                              "/ibdata1");
+}
+
+static bool local_find_directory(struct run *r, struct local_server *s)
+{
+    const char *dir = s->options.data_dir    ? s->options.data_dir
+                      : s->config.datadir[0] ? s->config.datadir
+                                             : "/var/lib/mysql";
+    struct stat st;
+    if (!realpath(dir, s->dir) || stat(s->dir, &st) || access(s->dir, W_OK | X_OK)) {
+        return run_fail(
+            r,
+            "cannot use the data directory %s: %s.\nRun this command as root or as the server's user, and name the server's configuration file with --server-config FILE",
+            dir, strerror(errno));
+    }
+    LOCAL_STR(innodb) = local_innodb_path(s);
+    if (access(innodb, F_OK)) {
+        return run_fail(r, "%s is missing. Initialize the server's data directory first", innodb);
+    }
+    strcpy(s->config.datadir, s->dir);
+    s->uid = st.st_uid;
+    s->gid = st.st_gid;
+    /* mysql.ibd comes first: Aria's file may be left over from a migration */
+    s->kind = local_has(s, "mysql.ibd")          ? LOCAL_MYSQL_8
+              : local_has(s, "aria_log_control") ? LOCAL_MARIADB
+                                                 : LOCAL_MYSQL_5;
+    return true;
+}
+
+bool local_server_find(struct run *r, const struct local_options *options, bool after_gate,
+                       struct local_server *s)
+{
+    LOCAL_SECRET(persisted, TEXT_MAX);
+    *s = (struct local_server){.options = *options, .config.skips_unreadable = true};
+    if (!local_read_config(r, s) || !local_find_directory(r, s)) {
+        return false;
+    }
+    if (s->kind == LOCAL_MYSQL_8) {
+        server_config_take_persisted(&s->config, local_read(s, "mysqld-auto.cnf", &persisted));
+    }
+    if (after_gate) {
+        local_recall(s);
+    }
+    if (options->credentials && !realpath(options->credentials, s->credentials)) {
+        s->credentials[0] = 0;
+    }
+    s->server_id = (uint32_t)strtoul(s->config.server_id, NULL, 10);
+    s->server_id = s->server_id ? s->server_id : local_binlog_server_id(s);
+    return s->server_id ||
+           run_fail(r, "the server in %s has no server_id. Set one in its configuration", s->dir);
+}
+
+/* ---- the process ---- */
+
+/* MySQL locks InnoDB's first file. MariaDB may not, but always locks that of Aria. */
+pid_t local_server_locker(const struct local_server *s)
+{
+    LOCAL_STR(path) = s->kind == LOCAL_MARIADB ? server_config_path(s->dir, "aria_log_control", "")
+                                               : local_innodb_path(s);
+    struct flock lock = {.l_type = F_WRLCK};
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return 0;
+    }
+    bool locked = !fcntl(fd, F_GETLK, &lock) && lock.l_type != F_UNLCK;
+    close(fd);
+    return !locked ? 0 : lock.l_pid > 0 ? lock.l_pid : -1;
+}
+
+struct local_process local_process_open(pid_t pid)
+{
+    return (struct local_process){pid, (int)syscall(SYS_pidfd_open, pid, 0)};
+}
+
+static bool local_is_holdfast(pid_t pid)
+{
+    LOCAL_STR(path) = mem_printf("/proc/%d/comm", (int)pid);
+    LOCAL_BUF(name, TEXT_MAX);
+    return !input_read_path(path, &name) && !strcmp(buf_cstr(&name), "holdfast\n");
+}
+
+struct local_process local_server_process(struct run *r, const struct local_server *s)
+{
+    struct local_process p = {.pid = local_server_locker(s), .fd = -1};
+    if (p.pid < 0) {
+        run_fail(r, "the server on %s runs in another pid namespace. Run this command there",
+                 s->dir);
+    } else if (p.pid) {
+        p = local_process_open(p.pid);
+        if (p.fd < 0 && errno != ESRCH) {
+            run_fail(r, "cannot watch the server's process %d: %s (this needs Linux 5.3 or later)",
+                     (int)p.pid, strerror(errno));
+        }
+        /* Look at the lock again: the pid may have gone to another process meanwhile. */
+        if (local_is_holdfast(p.pid) || local_server_locker(s) != p.pid) {
+            local_process_close(&p);
+        }
+    }
+    return p;
+}
+
+bool local_process_has_ended(const struct local_process *p, int wait_ms)
+{
+    return poll(&(struct pollfd){.fd = p->fd, .events = POLLIN}, 1, wait_ms) > 0;
+}
+
+bool local_process_kill(struct run *r, const struct local_process *p)
+{
+    return !syscall(SYS_pidfd_send_signal, p->fd, SIGKILL, NULL, 0) || errno == ESRCH ||
+           run_fail(r, "cannot kill the server's process %d: %s", (int)p->pid, strerror(errno));
+}
+
+void local_process_close(struct local_process *p)
+{
+    if (p->fd >= 0) {
+        close(p->fd);
+    }
+    p->fd = -1;
+}
+
+/* ---- logging in ---- */
+
+bool local_server_connect(struct run *r, const struct local_server *s, struct server *session)
+{
+    /* the defaults of Debian's packages, and of MySQL's for Red Hat */
+    const char *usual = local_has(s, "mysql.sock") ? "mysql.sock" : "/run/mysqld/mysqld.sock";
+    LOCAL_STR(path) = server_config_path(s->dir, s->config.socket[0] ? s->config.socket : usual,
+                                         "");
+    return server_connect(r, session, path);
+}
+
+bool local_server_log_in(struct run *r, const struct local_server *s, struct server *session)
+{
+    if (!s->password[0]) {
+        return run_fail(r, "%s/" GATE_LAST_FILE " is missing: no gate has started this server",
+                        s->dir);
+    }
+    r->options.user = GATE_LOCAL_USER;
+    snprintf(r->password, sizeof r->password, "%s", s->password);
+    return local_server_connect(r, s, session);
+}

@@ -1,0 +1,102 @@
+/* local_server.h: the database server on this machine, which need not run: its configuration, its
+ * binlog, its process, and the gate's files in its data directory.
+ *
+ * These are plain files, because the server would take a directory for a database:
+ *
+ *     holdfast-gate.sql    the init file (start.h)
+ *     holdfast-gate.last   what the last gate knew, for the commands that come after it
+ *     holdfast-gate.open   the marker of `holdfast server open`
+ *
+ * Errors are those of the run. The caller owns the struct, which needs no freeing. */
+#ifndef HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
+#define HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
+
+#include "tools/ops/server.h"
+#include "tools/ops/server_config.h"
+
+#include <sys/types.h>
+
+#define GATE_INIT_FILE GATE_NAME ".sql"
+#define GATE_LAST_FILE GATE_NAME ".last"
+#define GATE_MARKER_FILE GATE_NAME ".open"
+#define GATE_LOCAL_USER "holdfast_gate"
+
+/* NULL: not given. */
+struct local_options {
+    const char *server_config, *data_dir;
+    char *const *command;    /* the server's command line; ends with NULL */
+    const char *credentials; /* the option file with the gate's account on the nodes */
+};
+
+enum local_kind { LOCAL_MARIADB, LOCAL_MYSQL_5, LOCAL_MYSQL_8 /* and later */ };
+
+struct local_server {
+    struct local_options options;
+    struct server_config config; /* what the user has configured, without the gate's options */
+    char dir[PATH_MAX];          /* the data directory; absolute */
+    uid_t uid;                   /* of its owner */
+    gid_t gid;
+    enum local_kind kind;
+    uint32_t server_id;
+    char password[64];          /* of the local account; "": unknown */
+    char credentials[PATH_MAX]; /* absolute; "": unknown */
+};
+
+/* Reads the configuration, and looks at the data directory. after_gate: also reads what the last
+ * gate knew, which may come from the server's command line. */
+bool local_server_find(struct run *r, const struct local_options *options, bool after_gate,
+                       struct local_server *s);
+/* Stores what later commands need of `s`. */
+bool local_server_remember(struct run *r, const struct local_server *s);
+
+/* ---- the process ---- */
+
+/* Returns the process that has locked the data directory: a server, or a rewind. 0: none. -1: one
+ * in another pid namespace. */
+pid_t local_server_locker(const struct local_server *s);
+
+/* The descriptor (a pidfd) keeps its meaning when the pid is reused. It becomes readable when the
+ * process ends. */
+struct local_process {
+    pid_t pid;
+    int fd; /* -1: there is no process */
+};
+#define LOCAL_PROCESS(name) __attribute__((cleanup(local_process_close))) struct local_process name
+
+struct local_process local_process_open(pid_t pid);
+/* Returns the running server, and never a holdfast process. Fails if it cannot be reached. */
+struct local_process local_server_process(struct run *r, const struct local_server *s);
+bool local_process_has_ended(const struct local_process *p, int wait_ms);
+bool local_process_kill(struct run *r, const struct local_process *p); /* SIGKILL */
+void local_process_close(struct local_process *p);
+
+/* Connects through the server's socket, with r->options.user and r->password. */
+bool local_server_connect(struct run *r, const struct local_server *s, struct server *session);
+/* The same with the local account. */
+bool local_server_log_in(struct run *r, const struct local_server *s, struct server *session);
+
+/* ---- files ---- */
+
+/* Replaces a file atomically. */
+bool local_file_write(struct run *r, const char *path, struct buf *content, uid_t uid, gid_t gid,
+                      mode_t mode);
+/* The same for a file in the data directory, which only its owner can read. */
+bool local_server_write(struct run *r, const struct local_server *s, const char *name,
+                        struct buf *content);
+
+enum marker { MARKER_NONE, MARKER_READABLE, MARKER_WRITABLE };
+
+enum marker local_marker_read(const struct local_server *s);
+bool local_marker_set(struct run *r, const struct local_server *s, enum marker marker);
+
+/* ---- local_binlog.c ---- */
+
+/* The server_id in the newest binlog file. 0: unknown. */
+uint32_t local_binlog_server_id(const struct local_server *s);
+/* Was the newest binlog file left open? Also true if it cannot be read. */
+bool local_binlog_has_crashed(const struct local_server *s);
+/* Has this server itself written the last transaction? False if that cannot be read. May read
+ * whole files. */
+bool local_binlog_ends_with_own(const struct local_server *s);
+
+#endif

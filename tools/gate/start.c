@@ -1,0 +1,189 @@
+/* start.c: see start.h.
+ *
+ * Failure mode: after an error in an init file, the server skips the rest of it and starts all the
+ * same. So the file first makes the server read-only, and does what matters most before the user's
+ * own statements, which may fail. */
+#include "tools/gate/start.h"
+
+#include "protocol/base/mem.h"
+#include "tools/client/input.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { INIT_FILE_MAX = 64 << 20 }; /* bytes */
+
+#define ACCOUNT "'" GATE_LOCAL_USER "'@'localhost'"
+
+const char *const START_MODE_NAMES[START_MODES] = {[START_CLOSED] = "closed",
+                                                   [START_READABLE] = "readable",
+                                                   [START_REPLICA] = "replica",
+                                                   [START_WRITABLE] = "writable",
+                                                   [START_CONFIGURED] = "configured"};
+
+unsigned long start_user_limit(const struct local_server *s)
+{
+    long limit = strtol(s->config.max_user_connections, NULL, 10);
+    return limit > 0 ? (unsigned long)limit : 0;
+}
+
+bool start_user_wants_events(const struct local_server *s)
+{
+    return server_config_is_on(s->config.event_scheduler, s->kind == LOCAL_MYSQL_8);
+}
+
+void start_put_options(const struct local_server *s, struct buf *lines)
+{
+    buf_printf(lines, "init-file=%s/" GATE_INIT_FILE "\nread-only=ON\nevent-scheduler=OFF\n",
+               s->dir);
+    if (s->kind != LOCAL_MARIADB) {
+        buf_str(lines, "super-read-only=ON\noffline-mode=ON\n");
+        return;
+    }
+    /* A server that has started with max_user_connections=0 could not be closed later. */
+    buf_str(lines, "max-user-connections=-1\n");
+    /* After a crash in DDL, the recovery writes to the binlog, and would wait for an ACK forever.
+     */
+    buf_str(lines, "rpl-semi-sync-master-enabled=OFF\n");
+    /* Otherwise MariaDB cuts its binlog by itself, and cuts acknowledged transactions too. */
+    buf_str(lines, "init-rpl-role=MASTER\nrpl-semi-sync-slave-enabled=OFF\n");
+}
+
+/* The account is dropped first, because a password history may forbid ALTER USER. */
+void start_put_account(const struct local_server *s, const char *password, struct buf *lines)
+{
+    static const char *const rights[] = {
+        [LOCAL_MARIADB] =
+            "SUPER /*M!100502 , CONNECTION ADMIN, READ_ONLY ADMIN, REPLICATION MASTER ADMIN */",
+        [LOCAL_MYSQL_5] = "SUPER",
+        [LOCAL_MYSQL_8] = "CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN"};
+    buf_printf(lines,
+               "DROP USER IF EXISTS " ACCOUNT "\nCREATE USER " ACCOUNT " IDENTIFIED BY '%s' %s\n"
+               "GRANT %s ON *.* TO " ACCOUNT "\n",
+               password,
+               s->kind == LOCAL_MARIADB ? "/*M!100403 PASSWORD EXPIRE NEVER */"
+                                        : "PASSWORD EXPIRE NEVER",
+               rights[s->kind]);
+}
+
+/* ---- the init file ---- */
+
+static void start_put_switch(struct buf *sql, const char *name, bool on)
+{
+    buf_printf(sql, "SET GLOBAL %s = %s;\n", name, on ? "ON" : "OFF");
+}
+
+static void start_put_access(const struct local_server *s, enum start_mode mode, struct buf *sql)
+{
+    const struct server_config *c = &s->config;
+    bool configured = mode == START_CONFIGURED;
+    bool closed = mode == START_CLOSED ||
+                  (configured && (server_config_is_on(c->offline_mode, false) ||
+                                  !strcmp(c->max_user_connections, "-1")));
+    start_put_switch(sql, "read_only",
+                     configured ? server_config_is_on(c->read_only, false)
+                                : mode != START_WRITABLE);
+    if (s->kind != LOCAL_MARIADB) {
+        start_put_switch(sql, "offline_mode", closed);
+    } else {
+        buf_printf(sql, "SET GLOBAL max_user_connections = %ld;\n",
+                   closed ? -1 : (long)start_user_limit(s));
+    }
+}
+
+static void start_put_local_account(const struct local_server *s, struct buf *sql)
+{
+    LOCAL_SECRET(lines, RUN_TEXT_MAX);
+    start_put_account(s, s->password, &lines);
+    buf_str(sql, "SET SESSION sql_log_bin = 0;\n");
+    for (const char *line = buf_cstr(&lines); *line; line = strchr(line, '\n') + 1) {
+        buf_printf(sql, "%.*s;\n", (int)strcspn(line, "\n"), line);
+    }
+    buf_str(sql, "SET SESSION sql_log_bin = 1;\n");
+}
+
+/* Does the last line that is not empty or a comment lack its semicolon? */
+static bool start_lacks_semicolon(const char *text)
+{
+    bool lacks = false;
+    while (*(text += strspn(text, " \t\r\n"))) {
+        size_t n = strcspn(text, "\n"), end = n;
+        while (strchr(" \t\r", text[end - 1])) {
+            end--;
+        }
+        if (text[0] != '#' && strncmp(text, "--", 2) != 0) {
+            lacks = text[end - 1] != ';';
+        }
+        text += n;
+    }
+    return lacks;
+}
+
+/* A server has only one init_file, so the user's statements are copied into the gate's. */
+static void start_put_users_file(struct run *r, const struct local_server *s, struct buf *sql)
+{
+    LOCAL_SECRET(text, INIT_FILE_MAX);
+    LOCAL_STR(path) = server_config_path(s->dir, s->config.init_file, "");
+    if (!s->config.init_file[0] || strstr(path, GATE_INIT_FILE)) {
+        return;
+    }
+    if (input_read_path(path, &text)) { /* the server would not start either */
+        run_fail(r, "cannot read the server's init_file %s: %s", path, strerror(errno));
+    }
+    buf_printf(sql, "%s\n%s", buf_cstr(&text), start_lacks_semicolon(buf_cstr(&text)) ? ";\n" : "");
+}
+
+static void start_put_semi_sync(const struct local_server *s, struct start start, struct buf *sql)
+{
+    const struct server_config *c = &s->config;
+    bool mariadb = s->kind == LOCAL_MARIADB;
+    if (mariadb && start.fenced) {
+        buf_printf(sql,
+                   "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, "
+                   "GLOBAL rpl_semi_sync_master_wait_no_slave = ON, "
+                   "GLOBAL rpl_semi_sync_master_timeout = %" PRIu64 ";\n",
+                   UINT64_MAX);
+        start_put_switch(sql, "rpl_semi_sync_master_enabled", true);
+    } else if (mariadb && start.mode == START_CONFIGURED) {
+        start_put_switch(sql, "rpl_semi_sync_master_enabled",
+                         server_config_is_on(c->semi_sync_master, false));
+        start_put_switch(sql, "rpl_semi_sync_slave_enabled",
+                         server_config_is_on(c->semi_sync_slave, false));
+    } else if (!mariadb && start.mode == START_WRITABLE) {
+        /* Only the variable of the plugin that is installed exists. */
+        if (server_config_is_on(c->semi_sync_source, false)) {
+            start_put_switch(sql, "rpl_semi_sync_source_enabled", false);
+        }
+        if (server_config_is_on(c->semi_sync_master, false)) {
+            start_put_switch(sql, "rpl_semi_sync_master_enabled", false);
+        }
+    }
+}
+
+bool start_write(struct run *r, const struct local_server *s, struct start start)
+{
+    LOCAL_SECRET(sql, 2 * INIT_FILE_MAX);
+    bool mysql = s->kind != LOCAL_MARIADB;
+    buf_printf(&sql, "-- holdfast server gate writes this file before each start. This start: %s\n",
+               START_MODE_NAMES[start.mode]);
+    start_put_switch(&sql, "event_scheduler", false);
+    start_put_access(s, start.mode, &sql);
+    if (mysql) { /* the next statements write */
+        start_put_switch(&sql, "super_read_only", false);
+    }
+    start_put_local_account(s, &sql);
+    start_put_users_file(r, s, &sql);
+    start_put_access(s, start.mode, &sql); /* the user's statements may have changed it */
+    if (mysql) {
+        start_put_switch(&sql, "super_read_only",
+                         start.mode == START_CONFIGURED
+                             ? server_config_is_on(s->config.super_read_only, false)
+                             : start.mode != START_WRITABLE);
+    }
+    start_put_semi_sync(s, start, &sql);
+    start_put_switch(&sql, "event_scheduler",
+                     start.mode >= START_REPLICA && start_user_wants_events(s));
+    return local_server_write(r, s, GATE_INIT_FILE, &sql) && local_server_remember(r, s);
+}

@@ -1,0 +1,40 @@
+/* start.h: how a server starts behind the gate.
+ *
+ * Its options are always the same: closed to ordinary accounts, read-only, no scheduled events, and
+ * an init file. The gate writes that file anew before each start, and it carries the decision. Both
+ * are needed: MySQL's persisted variables beat options, and scheduled events run before the init
+ * file. No client gets in before the init file has ended. */
+#ifndef HOLDFAST_TOOLS_GATE_START_H
+#define HOLDFAST_TOOLS_GATE_START_H
+
+#include "tools/gate/local_server.h"
+
+enum start_mode {
+    START_CLOSED,     /* read-only, and closed to ordinary accounts */
+    START_READABLE,   /* read-only */
+    START_REPLICA,    /* read-only; scheduled events as the user has configured them */
+    START_WRITABLE,   /* by `server open --writable`: takes writes, and waits for no ACK */
+    START_CONFIGURED, /* all as the user has configured it */
+    START_MODES
+};
+extern const char *const START_MODE_NAMES[START_MODES];
+
+struct start {
+    enum start_mode mode;
+    /* On MariaDB, read_only does not stop administrators. So their commits have to wait for an ACK
+     * if the server is or may be a source. Never for a replica: its applier would wait, too. */
+    bool fenced;
+};
+
+/* Appends the options, a line each, in the form "name=value". */
+void start_put_options(const struct local_server *s, struct buf *lines);
+/* Appends the statements that make the local account, a line each, without a semicolon. */
+void start_put_account(const struct local_server *s, const char *password, struct buf *lines);
+/* Writes the init file, with s->password for the local account. Does local_server_remember. */
+bool start_write(struct run *r, const struct local_server *s, struct start start);
+
+/* The user's max_user_connections. 0: no limit. */
+unsigned long start_user_limit(const struct local_server *s);
+bool start_user_wants_events(const struct local_server *s);
+
+#endif

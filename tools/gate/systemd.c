@@ -1,0 +1,353 @@
+/* systemd.c: see systemd.h. */
+#include "tools/gate/systemd.h"
+
+#include "build.h"
+#include "protocol/base/mem.h"
+#include "tools/client/input.h"
+#include "tools/gate/start.h"
+
+#include <errno.h>
+#include <glob.h>
+#include <inttypes.h>
+#include <spawn.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
+
+#define SERVICE ".service"
+#define HEADING "# Written by holdfast server install. To remove it: holdfast server uninstall\n"
+
+#define FIELD(key, member) \
+    { \
+        key "=", offsetof(struct installation, member), sizeof(((struct installation *)0)->member) \
+    }
+
+/* The lines of the drop-in's section X-Holdfast, which systemd ignores. */
+static const struct field {
+    const char *key;
+    size_t offset, size;
+} FIELDS[] = {FIELD("Unit", unit),
+              FIELD("ServerId", server_id),
+              FIELD("ServerConfig", server_config),
+              FIELD("DataDir", data_dir),
+              FIELD("Credentials", credentials),
+              FIELD("OptionFile", option_file),
+              FIELD("IncludedFrom", included_from)};
+enum { N_FIELDS = sizeof FIELDS / sizeof *FIELDS };
+
+static char *directory_of(const char *path)
+{
+    return mem_printf("%.*s", (int)(strrchr(path, '/') - path), path);
+}
+
+static bool ends_with(const char *text, const char *ending)
+{
+    size_t n = strlen(text), m = strlen(ending);
+    return n >= m && !strcmp(text + n - m, ending);
+}
+
+static bool systemd_is_running(void)
+{
+    return !access("/run/systemd/system", F_OK);
+}
+
+/* ---- names ---- */
+
+char *systemd_unit_name(const char *name)
+{
+    return mem_printf("%s%s", name, ends_with(name, SERVICE) ? "" : SERVICE);
+}
+
+/* Returns the server's unit as a part of other names: mariadb@shop.service becomes mariadb-shop. */
+static char *systemd_stem(const struct installation *in)
+{
+    char *stem = mem_printf("%.*s", (int)(strlen(in->unit) - strlen(SERVICE)), in->unit);
+    for (char *at; (at = strchr(stem, '@'));) {
+        *at = '-';
+    }
+    return stem;
+}
+
+static char *systemd_guard_unit(const struct installation *in)
+{
+    LOCAL_STR(stem) = systemd_stem(in);
+    return mem_printf("holdfast-guard-%s" SERVICE, stem);
+}
+
+static char *systemd_drop_in_path(const struct installation *in)
+{
+    return mem_printf(SYSTEMD_DIR "/%s.d/" SYSTEMD_DROP_IN, in->unit);
+}
+
+/* The control group of a service ends with its name: "0::/system.slice/mariadb.service". */
+static char *systemd_unit_of(pid_t pid)
+{
+    LOCAL_STR(path) = mem_printf("/proc/%d/cgroup", (int)pid);
+    LOCAL_BUF(text, TEXT_MAX);
+    if (input_read_path(path, &text) || !buf_cstr(&text)[0]) {
+        return NULL;
+    }
+    for (char *rest = (char *)text.data, *line; (line = strsep(&rest, "\n"));) {
+        if (strstr(line, "/system.slice/") && ends_with(line, SERVICE)) {
+            return mem_str(strrchr(line, '/') + 1);
+        }
+    }
+    return NULL;
+}
+
+static bool systemd_check_word(struct run *r, const char *word)
+{
+    return !word[strcspn(word, " \t\n\"'\\$%;#")] ||
+           run_fail(r, "'%s' has a character that needs quoting in a unit; use a simpler name",
+                    word);
+}
+
+bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const char *unit,
+                  struct installation *in)
+{
+    LOCAL_STR(name) = unit ? systemd_unit_name(unit) : systemd_unit_of(pid);
+    LOCAL_STR(etc) = directory_of(HOLDFAST_CONFIG_FILE);
+    if (!systemd_is_running()) {
+        return run_fail(
+            r,
+            "systemd is not running here. Put the gate around the server's command instead: holdfast server gate -- mysqld ...");
+    }
+    if (!name || strchr(name, '/') || strlen(name) >= sizeof in->unit) {
+        return run_fail(r, "the server's systemd unit is unknown; name it with --unit NAME");
+    }
+    strcpy(in->unit, name);
+    LOCAL_STR(stem) = systemd_stem(in);
+    snprintf(in->server_id, sizeof in->server_id, "%" PRIu32, s->server_id);
+    snprintf(in->credentials, sizeof in->credentials, "%s/gate-%s.cnf", etc, stem);
+    strcpy(in->data_dir, s->dir);
+    if (s->options.server_config && !realpath(s->options.server_config, in->server_config)) {
+        run_fail(r, "cannot find %s: %s", s->options.server_config, strerror(errno));
+    }
+    return systemd_check_word(r, in->unit) && systemd_check_word(r, in->server_config) &&
+           systemd_check_word(r, in->data_dir) && run_ok(r);
+}
+
+bool systemd_read_drop_in(struct run *r, const char *path, struct installation *in)
+{
+    LOCAL_BUF(text, TEXT_MAX);
+    *in = (struct installation){0};
+    if (input_read_path(path, &text)) {
+        return run_fail(r, "cannot read %s: %s", path, strerror(errno));
+    }
+    char *rest = strstr(buf_cstr(&text), "[X-Holdfast]\n");
+    for (char *line; (line = strsep(&rest, "\n"));) {
+        for (const struct field *f = FIELDS; f < FIELDS + N_FIELDS; f++) {
+            if (!strncmp(line, f->key, strlen(f->key))) {
+                snprintf((char *)in + f->offset, f->size, "%s", line + strlen(f->key));
+            }
+        }
+    }
+    return (ends_with(in->unit, SERVICE) && in->option_file[0]) ||
+           run_fail(r, "%s was changed by hand: its section [X-Holdfast] is incomplete", path);
+}
+
+/* ---- files and commands ---- */
+
+bool systemd_write(struct run *r, const char *path, struct buf *content,
+                   const struct local_server *owner)
+{
+    LOCAL_STR(dir) = directory_of(path);
+    run_say(r, "  write %s", path);
+    if (!run_ok(r) || r->options.dry_run) {
+        return run_ok(r);
+    }
+    if (!mkdir(dir, 0755)) {
+        (void)chmod(dir, 0755); /* whatever the umask is, the server's user has to get in */
+    }
+    return owner ? local_file_write(r, path, content, owner->uid, owner->gid, 0400)
+                 : local_file_write(r, path, content, 0, 0, 0644);
+}
+
+bool systemd_remove(struct run *r, const char *path)
+{
+    if (run_ok(r) && !access(path, F_OK)) {
+        run_say(r, "  remove %s", path);
+        if (!r->options.dry_run && unlink(path)) {
+            run_fail(r, "cannot remove %s: %s", path, strerror(errno));
+        }
+    }
+    return run_ok(r);
+}
+
+/* `unit` may be NULL. Does nothing without systemd, as when a package is removed in a chroot. */
+static bool systemd_control(struct run *r, const char *verb, const char *unit)
+{
+    LOCAL_STR(verb_word) = mem_str(verb);
+    LOCAL_STR(unit_word) = mem_str(unit);
+    char program[] = "systemctl", *argv[] = {program, verb_word, unit_word, NULL};
+    pid_t pid;
+    int status;
+    if (!run_ok(r) || !systemd_is_running()) {
+        return run_ok(r);
+    }
+    run_say(r, "  systemctl %s%s%s", verb, unit ? " " : "", unit ? unit : "");
+    return r->options.dry_run ||
+           (!posix_spawnp(&pid, program, NULL, NULL, argv, environ) &&
+            waitpid(pid, &status, 0) == pid && !status) ||
+           run_fail(r, "systemctl %s has failed", verb);
+}
+
+/* ---- the server's options ---- */
+
+/* Removes the !include line from the user's file. wanted: appends it again, as the last line. */
+static bool systemd_set_include(struct run *r, const struct installation *in, bool wanted)
+{
+    LOCAL_STR(line) = mem_printf("\n!include %s\n", in->option_file);
+    LOCAL_SECRET(old, TEXT_MAX);
+    LOCAL_SECRET(new, TEXT_MAX);
+    struct stat st;
+    if (stat(in->included_from, &st) || input_read_path(in->included_from, &old)) {
+        return (!wanted && errno == ENOENT) ||
+               run_fail(r, "cannot read %s: %s", in->included_from, strerror(errno));
+    }
+    const char *text = buf_cstr(&old), *at = strstr(text, line);
+    const char *after = at ? at + strlen(line) : "";
+    buf_printf(&new, "%.*s%s%s%s", (int)(at ? (size_t)(at - text) : old.len), text,
+               after[0] ? "\n" : "", after, wanted ? line : "");
+    run_say(r, "  %s the line !include %s in %s", wanted ? "add" : "remove", in->option_file,
+            in->included_from);
+    return r->options.dry_run ||
+           local_file_write(r, in->included_from, &new, st.st_uid, st.st_gid, st.st_mode & 0777);
+}
+
+/* Reads the configuration as the server will. The gate's options have won if it changes nothing to
+ * give them once more. */
+static bool systemd_options_win(struct run *r, const struct local_server *s)
+{
+    struct server_config read = {.with_gate = true, .skips_unreadable = true};
+    LOCAL_BUF(options, TEXT_MAX);
+    server_config_read(r, s->options.server_config, &read);
+    struct server_config again = read;
+    start_put_options(s, &options);
+    LOCAL_STR(lines) = mem_str(buf_cstr(&options));
+    for (char *rest = lines, *line; (line = strsep(&rest, "\n"));) {
+        server_config_take_line(&again, line);
+    }
+    return r->options.dry_run || !memcmp(&read, &again, sizeof read);
+}
+
+static bool systemd_write_options(struct run *r, const struct local_server *s, const char *dir,
+                                  const char *name, struct installation *in)
+{
+    LOCAL_BUF(text, TEXT_MAX);
+    LOCAL_STR(path) = mem_printf("%s/%s", dir, name);
+    snprintf(in->option_file, sizeof in->option_file, "%s", path);
+    buf_str(&text, HEADING "# The gate opens the server again, in the init file.\n[mysqld]\n");
+    start_put_options(s, &text);
+    return systemd_check_word(r, path) && systemd_write(r, path, &text, NULL);
+}
+
+/* A file in the last !includedir leaves the user's files as they are, so that is tried first. */
+bool systemd_add_options(struct run *r, const struct local_server *s, struct installation *in)
+{
+    char dir[PATH_MAX];
+    if (realpath(s->config.last_include_dir, dir)) {
+        if (!systemd_write_options(r, s, dir, "zz-" GATE_NAME ".cnf", in) ||
+            systemd_options_win(r, s)) {
+            return run_ok(r);
+        }
+        systemd_remove(r, in->option_file);
+    }
+    if (!realpath(s->config.last_file, in->included_from)) {
+        return run_fail(r, "name the server's configuration file with --server-config FILE");
+    }
+    LOCAL_STR(beside) = directory_of(in->included_from);
+    LOCAL_STR(name) = mem_printf(GATE_NAME "-%s.cnf", in->server_id);
+    return systemd_write_options(r, s, beside, name, in) && systemd_set_include(r, in, true);
+}
+
+bool systemd_remove_options(struct run *r, const struct installation *in)
+{
+    return run_ok(r) && (!in->included_from[0] || systemd_set_include(r, in, false)) &&
+           systemd_remove(r, in->option_file);
+}
+
+/* ---- the units ---- */
+
+/* `key`: what comes before the program in the line. */
+static void systemd_put_command(struct run *r, const struct installation *in, const char *key,
+                                const char *verb, struct buf *text)
+{
+    char program[PATH_MAX] = "";
+    if (!realpath("/proc/self/exe", program)) {
+        run_fail(r, "cannot find the path of this program: %s", strerror(errno));
+    }
+    systemd_check_word(r, program);
+    buf_printf(text, "%s%s server %s --defaults-file %s --data-dir %s%s%s\n", key, program, verb,
+               in->credentials, in->data_dir, in->server_config[0] ? " --server-config " : "",
+               in->server_config);
+}
+
+/* A node on this machine has to start before the gate asks, and to stop after `leave`. */
+static void systemd_put_nodes(struct buf *text)
+{
+    LOCAL_STR(etc) = directory_of(HOLDFAST_CONFIG_FILE);
+    LOCAL_STR(pattern) = mem_printf("%s/*.conf", etc);
+    glob_t found = {0};
+    buf_str(text, " holdfast" SERVICE);
+    (void)glob(pattern, 0, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        const char *name = strrchr(found.gl_pathv[i], '/') + 1;
+        if (strcmp(found.gl_pathv[i], HOLDFAST_CONFIG_FILE) != 0) {
+            buf_printf(text, " holdfast@%.*s" SERVICE, (int)(strlen(name) - strlen(".conf")), name);
+        }
+    }
+    globfree(&found);
+}
+
+bool systemd_add_units(struct run *r, const struct local_server *s, const struct installation *in)
+{
+    LOCAL_STR(guard) = systemd_guard_unit(in);
+    LOCAL_STR(guard_path) = mem_printf(SYSTEMD_DIR "/%s", guard);
+    LOCAL_STR(drop_in_path) = systemd_drop_in_path(in);
+    LOCAL_BUF(text, TEXT_MAX);
+    buf_printf(&text,
+               HEADING "[Unit]\nDescription=Holdfast's guard of %s\nDocumentation=man:holdfast(1)\n"
+                       "PartOf=%s\nStartLimitIntervalSec=0\n\n"
+                       "[Service]\nUser=%u\nGroup=%u\nRestart=always\nRestartSec=1\n"
+                       "NoNewPrivileges=yes\nProtectSystem=full\n",
+               in->unit, in->unit, (unsigned)s->uid, (unsigned)s->gid);
+    systemd_put_command(r, in, "ExecStart=", "guard", &text);
+    systemd_write(r, guard_path, &text, NULL);
+
+    buf_reset(&text);
+    buf_printf(&text, HEADING "[Unit]\nWants=network-online.target %s\nAfter=network-online.target",
+               guard);
+    systemd_put_nodes(&text);
+    buf_str(&text, "\n\n[Service]\n# A crashed source waits for a majority of the nodes.\n"
+                   "TimeoutStartSec=infinity\n");
+    systemd_put_command(r, in, "ExecStartPre=", "gate", &text);
+    systemd_put_command(r, in, "ExecStop=-", "leave", &text);
+    buf_str(&text, "\n[X-Holdfast]\n");
+    for (const struct field *f = FIELDS; f < FIELDS + N_FIELDS; f++) {
+        buf_printf(&text, "%s%s\n", f->key, (const char *)in + f->offset);
+    }
+    systemd_write(r, drop_in_path, &text, NULL);
+    return systemd_control(r, "daemon-reload", NULL) && systemd_control(r, "restart", guard);
+}
+
+bool systemd_remove_units(struct run *r, const struct installation *in)
+{
+    LOCAL_STR(guard) = systemd_guard_unit(in);
+    LOCAL_STR(guard_path) = mem_printf(SYSTEMD_DIR "/%s", guard);
+    LOCAL_STR(drop_in_path) = systemd_drop_in_path(in);
+    LOCAL_STR(drop_in_dir) = directory_of(drop_in_path);
+    if (run_ok(r) && !systemd_control(r, "stop", guard)) {
+        run_recover(r, "cannot stop the guard");
+    }
+    systemd_remove(r, guard_path);
+    if (systemd_remove(r, drop_in_path) && !r->options.dry_run) {
+        (void)rmdir(drop_in_dir); /* fails if the user has drop-ins there */
+    }
+    return systemd_control(r, "daemon-reload", NULL);
+}

@@ -1,0 +1,166 @@
+/* wrapper.c: `holdfast server gate -- mysqld ...` runs the server itself, for containers and other
+ * supervisors than systemd.
+ *
+ * Happy path: pass the gate. Start the server with the gate's options, and the guard beside it.
+ * Then only wait for signals. SIGTERM starts `leave`, and goes to the server when that has ended.
+ * When the server ends, end in the same way, so that the supervisor sees what it would see without
+ * the gate.
+ *
+ * The guard and `leave` are child processes, so that a silent node never delays the wrapper.
+ *
+ * Failure modes: the guard dies: it is started again. The wrapper is killed: the server and the
+ * guard run on. */
+#include "tools/gate/gate.h"
+
+#include "protocol/base/mem.h"
+#include "tools/gate/start.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+
+enum {
+    CANNOT_RUN = 127, /* exit status if the server's program is missing, as in a shell */
+    BY_SIGNAL = 128,  /* a shell adds this to the number of a signal */
+    GUARD_PAUSE_S = 1 /* before a guard that has died is started again */
+};
+
+static const int STOP_SIGNALS[] = {SIGTERM, SIGINT, SIGQUIT};
+static const int OTHER_SIGNALS[] = {SIGCHLD, SIGHUP, SIGUSR1, SIGUSR2};
+
+struct wrapper {
+    struct run *r;
+    const struct local_server *s;
+    sigset_t handled, mask_before;
+    struct local_process server;
+    pid_t guard, leave; /* 0 or less: it does not run */
+};
+
+/* The first process of a container has no default action for signals. */
+static void wrapper_give_up(int number)
+{
+    _exit(BY_SIGNAL + number);
+}
+
+static void wrapper_exec_server(const struct wrapper *w)
+{
+    LOCAL_BUF(options, RUN_TEXT_MAX);
+    char **argv = NULL;
+    size_t n = 0;
+    for (char *const *word = w->s->options.command; *word; word++) {
+        argv = mem_grow(argv, n + 2, sizeof *argv);
+        argv[n++] = *word;
+    }
+    start_put_options(w->s, &options);
+    for (const char *line = buf_cstr(&options); *line; line = strchr(line, '\n') + 1) {
+        argv = mem_grow(argv, n + 2, sizeof *argv);
+        argv[n++] = mem_printf("--%.*s", (int)strcspn(line, "\n"), line);
+    }
+    argv[n] = NULL;
+    unsetenv("HOLDFAST_PASSWORD");
+    signal(SIGPIPE, SIG_DFL);
+    sigprocmask(SIG_SETMASK, &w->mask_before, NULL);
+    execvp(argv[0], argv);
+    report_error("cannot run %s: %s", argv[0], strerror(errno));
+    _exit(CANNOT_RUN);
+}
+
+/* The guard and `leave` keep the signals blocked, so a signal to the process group spares them. */
+static void wrapper_start_guard(struct wrapper *w, unsigned pause_s)
+{
+    w->guard = fork();
+    if (!w->guard) {
+        sleep(pause_s);
+        gate_guard(w->r, w->s, w->server.fd);
+        _exit(run_recover(w->r, "the guard has failed"));
+    }
+}
+
+static void wrapper_start_leave(struct wrapper *w)
+{
+    w->leave = fork();
+    if (!w->leave) {
+        gate_leave(w->r, w->s);
+        _exit(run_recover(w->r, "the server stops without leaving"));
+    }
+    if (w->leave < 0) {
+        kill(w->server.pid, SIGTERM);
+    }
+}
+
+static void wrapper_end_like(const struct wrapper *w, int status)
+{
+    if (w->guard > 0) {
+        kill(w->guard, SIGKILL);
+    }
+    if (w->leave > 0) {
+        kill(w->leave, SIGKILL);
+    }
+    if (WIFSIGNALED(status)) {
+        setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}); /* only the server's core is of use */
+        signal(WTERMSIG(status), SIG_DFL);
+        sigprocmask(SIG_UNBLOCK, &w->handled, NULL);
+        raise(WTERMSIG(status));
+    }
+    _exit(WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status));
+}
+
+static void wrapper_reap(struct wrapper *w)
+{
+    int status;
+    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
+        if (pid == w->server.pid) {
+            wrapper_end_like(w, status);
+        } else if (pid == w->guard) {
+            wrapper_start_guard(w, GUARD_PAUSE_S);
+        } else if (pid == w->leave) {
+            w->leave = 0;
+            kill(w->server.pid, SIGTERM);
+        }
+    }
+}
+
+void gate_wrap(struct run *r, struct local_server *s)
+{
+    struct wrapper w = {.r = r, .s = s};
+    bool stopping = false;
+    sigemptyset(&w.handled);
+    for (size_t i = 0; i < sizeof STOP_SIGNALS / sizeof *STOP_SIGNALS; i++) {
+        signal(STOP_SIGNALS[i], wrapper_give_up);
+        sigaddset(&w.handled, STOP_SIGNALS[i]);
+    }
+    sigset_t stop_signals = w.handled;
+    for (size_t i = 0; i < sizeof OTHER_SIGNALS / sizeof *OTHER_SIGNALS; i++) {
+        sigaddset(&w.handled, OTHER_SIGNALS[i]);
+    }
+    gate_pass(r, s);
+    if (!run_ok(r)) {
+        return;
+    }
+    signal(SIGCHLD, SIG_DFL); /* if it were ignored, the server's status would be lost */
+    sigprocmask(SIG_BLOCK, &w.handled, &w.mask_before);
+    pid_t pid = fork();
+    if (pid < 0) {
+        run_fail(r, "cannot start the server: %s", strerror(errno));
+        return;
+    }
+    if (!pid) {
+        wrapper_exec_server(&w);
+    }
+    w.server = local_process_open(pid);
+    wrapper_start_guard(&w, 0);
+    while (true) {
+        int number = sigwaitinfo(&w.handled, NULL);
+        if (number == SIGCHLD) {
+            wrapper_reap(&w);
+        } else if (number > 0 && sigismember(&stop_signals, number) != 1) {
+            kill(pid, number);
+        } else if (number > 0 && !stopping) {
+            stopping = true;
+            wrapper_start_leave(&w);
+        }
+    }
+}
