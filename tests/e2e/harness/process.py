@@ -1,5 +1,7 @@
 """Processes that a test starts. Each has its own process group, so that its children can be ended too."""
+import contextlib
 import os
+import re
 import signal
 import subprocess
 import threading
@@ -82,3 +84,37 @@ class Process:
             except ProcessLookupError:
                 pass
         self.wait()
+
+
+class Child:
+    """A process that one of ours has started."""
+
+    def __init__(self, pid):
+        self.pid = pid
+
+    def signal(self, number):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(self.pid, number)
+
+    def pause(self):
+        self.signal(signal.SIGSTOP)
+        wait_until(lambda: "State:\tT" in Path(f"/proc/{self.pid}/status").read_text(), 10)
+
+    def resume(self):
+        self.signal(signal.SIGCONT)
+
+
+def children_of(process):
+    """Returns the living members of the process's group, other than itself, as (name, Child)."""
+    children = []
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):  # it has just ended
+            pid, name, state, group = re.match(r"(\d+) \((.*)\) (\S) \d+ (\d+)", path.read_text(), re.S).groups()
+            if int(group) == process.pid != int(pid) and state != "Z":
+                children.append((name, Child(int(pid))))
+    return children
+
+
+def child_of(process, but_not):
+    """Returns a child whose program does not have the name `but_not`, or None."""
+    return next((child for name, child in children_of(process) if name != but_not), None)

@@ -2,12 +2,17 @@
 
 servers/server copies its data directory from a template and knows its options. The server's directory holds
 my.cnf, data/, binlog/, relay/, sock and error.log. Its server_id is its port.
+
+After use_gate(), `process` is `holdfast server gate`, which runs the server as its child.
 """
 import re
 import shutil
+import signal
+import threading
 
 from .network import LOOPBACK
-from .programs import E2E, need
+from .process import child_of
+from .programs import E2E, built, need
 from .sql import SqlEndpoint, SqlError
 from .timing import wait_until
 
@@ -39,6 +44,10 @@ class Server(SqlEndpoint):
                                  quiet=True).out.splitlines()
         self.options = [f"--bind-address={self.host}", *options]
         self.process = None
+        self.gate_file = None  # the nodes and the gate's account; see use_gate
+        self.dies_with_gate = True  # so that no server is left if pytest is killed
+        self.restarts_itself = False
+        self.starting = threading.RLock()
 
     def __repr__(self):
         return self.name
@@ -47,35 +56,88 @@ class Server(SqlEndpoint):
 
     def start(self, *options, wait=True):
         """`options` hold for this start only."""
-        assert not (self.process and self.process.running), f"{self} is running already"
-        self.world.note(f"{self} starts", *options)
-        for name in ("sock", "sock.lock"):
-            (self.dir / name).unlink(missing_ok=True)
-        self.process = self.world.start(*self.place.enter, *self.command, *self.options, *options, log=self.log)
+        with self.starting:
+            assert not (self.process and self.process.running), f"{self} is running already"
+            self.world.note(f"{self} starts", *options)
+            for name in ("sock", "sock.lock"):
+                (self.dir / name).unlink(missing_ok=True)
+            before = self.place.enter
+            if self.gate_file:
+                before = [*self.gate_command("gate"), "--", *["setpriv", "--pdeathsig", "KILL"] * self.dies_with_gate]
+            self.process = self.world.start(*before, *self.command, *self.options, *options, log=self.log)
         if wait:
             self.wait_up()
 
     def wait_up(self):
-        wait_until(lambda: not self.process.running or self.value("SELECT 1"), what=f"{self} answers")
-        assert self.process.running, f"{self} ended while starting"
+        def has_ended():
+            return not self.process.running and not (self.restarts_itself and self.process.wait() < 0)
+
+        wait_until(lambda: has_ended() or self.value("SELECT 1"), what=f"{self} answers")
+        assert not has_ended(), f"{self} ended while starting"
 
     def stop(self):
         self.world.note(f"{self} is shut down")
-        self.process.stop()
+        return self.process.stop()
+
+    def database(self):
+        """The database process itself. While a gate has not started it, the gate."""
+        process = self.process
+        return self.gate_file and child_of(process, but_not="holdfast") or process
 
     def kill(self):
         self.world.note(f"{self} gets SIGKILL")
-        self.process.kill()
+        process = self.process
+        self.database().signal(signal.SIGKILL)
+        process.wait()
 
     def restart(self):
         self.stop()
         self.start()
 
     def pause(self):
-        self.process.pause()
+        self.database().pause()
 
     def resume(self):
-        self.process.resume()
+        self.database().resume()
+
+    # ---- the gate
+
+    def use_gate(self, cluster, addresses=None):
+        """Later starts go through the gate. It asks `addresses`, by default those of all nodes."""
+        cluster.add_user(f"gate_{self.port}", "gate")
+        self.gate_file = self.world.file(f"{self}-gate.cnf", (
+            f"[client]\nhost = {','.join(addresses or [node.address for node in cluster])}\n"
+            f"user = gate_{self.port}\npassword = {PASSWORD}\n"))
+
+    def gate_command(self, verb, *words):
+        """The command line of `holdfast server VERB` on this server's machine."""
+        return [*self.place.enter, built("holdfast"), "--defaults-file", self.gate_file, "server", verb,
+                "--server-config", self.config, *words]
+
+    def restart_like_systemd(self, delay=0.1):
+        """From now on the server starts again `delay` seconds after a signal has ended it.
+
+        That is Restart=on-abnormal: neither an orderly stop nor a refusal of the gate is followed by a start.
+        `restarts_itself = False` suspends it.
+        """
+        def supervise():
+            while not self.world.closing.wait(0.02):
+                process = self.process
+                if self.restarts_itself and not process.running and process.wait() < 0:
+                    self.world.closing.wait(delay)
+                    with self.starting:
+                        if self.restarts_itself and self.process is process and not self.world.closing.is_set():
+                            self.start(wait=False)
+
+        self.restarts_itself = True
+        self.world.supervise(supervise)
+
+    @property
+    def closed(self):
+        """Does it refuse ordinary accounts?"""
+        return self.value("SELECT @@GLOBAL.max_user_connections < 0" if self.is_mariadb else "SELECT @@offline_mode") == 1
+
+    # ---- files
 
     def copy_data_from(self, other):
         """Replaces the data and binlogs by those of another server. Neither server may be running."""

@@ -1,27 +1,41 @@
 """All that a source change needs: three nodes, a protected source, and two prepared replicas below a node.
 
 `source`, `heir` and `third` are the servers by their present roles. After a change, update_roles() makes the
-old source `third`. All servers start read-only. The nodes have the account `ops`, and a hook.
+old source `third`. All servers start read-only, by their files or by the gate. The nodes have the account `ops`, and a hook.
 """
 import re
 import shlex
 
+from .network import LOOPBACK
 from .programs import SOURCES
 from .server import PASSWORD
 from .timing import wait_for
 
 
 class Topology:
-    def __init__(self, world, cables=False, flavours=(None, None, None)):
-        """With `cables`, nodes and commands reach each server through its cable: cables[server]."""
+    def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config=""):
+        """With `cables`, nodes and commands reach each server through its cable: cables[server].
+
+        With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
+        of its own. `config` is more lines for the my.cnf of all servers.
+        """
+        def place():
+            return network.place() if network else LOOPBACK
+
+        def start_servers(**options):
+            return [world.server(f"db{n}", flavour, wait=False, place=place(), **options)
+                    for n, flavour in enumerate(flavours, 1)]
+
         self.world, self.ledger = world, world.ledger
-        self.servers = [world.server(f"db{n}", flavour, config="read_only = ON", wait=False)
-                        for n, flavour in enumerate(flavours, 1)]
+        if not gates:
+            self.servers = start_servers(config=f"read_only = ON\n{config}")
+        self.hook = world.hook("announce")
+        self.cluster = world.cluster(http=True, places=[place() for _ in range(3)], config={"failover": {
+            "user": "ops", "password_file": world.file("password", PASSWORD), "command": self.hook.path}})
+        if gates:
+            self.servers = start_servers(config=config, gate=self.cluster)
         self.source, self.heir, self.third = self.servers
         self.cables = {server: world.cable(server) for server in self.servers if cables}
-        self.hook = world.hook("announce")
-        self.cluster = world.cluster(http=True, config={"failover": {
-            "user": "ops", "password_file": world.file("password", PASSWORD), "command": self.hook.path}})
         self.loads = []
         for server in self.servers:
             server.wait_up()

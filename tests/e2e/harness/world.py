@@ -34,13 +34,19 @@ class World:
         self.ledger = Ledger()
         self.servers, self.nodes, self.processes, self.command_faults = [], [], [], []
         self.cleanup = contextlib.ExitStack()
+        self.closing, self.supervisors = threading.Event(), []
 
     # ---- the parts of a story
 
-    def server(self, name, flavour=None, wait=True, **options):
-        """Starts a server, by default of the test's flavour. The options are those of Server."""
+    def server(self, name, flavour=None, wait=True, gate=None, **options):
+        """Starts a server, by default of the test's flavour. The options are those of Server.
+
+        `gate` is a cluster: the server starts through the gate, which asks that cluster.
+        """
         server = Server(self, name, flavour or self.flavour, **options)
         self.servers.append(server)
+        if gate:
+            server.use_gate(gate)
         server.start(wait=wait)
         return server
 
@@ -160,6 +166,11 @@ class World:
         threading.Thread(target=call, name="background", daemon=True).start()
         return future
 
+    def supervise(self, function):
+        """Calls a function in a thread that may start processes. It has to return when `closing` is set."""
+        self.supervisors.append(threading.Thread(target=function, daemon=True))
+        self.supervisors[-1].start()
+
     # ---- reports and the end
 
     def note(self, *words):
@@ -167,13 +178,18 @@ class World:
         print(time.strftime("%H:%M:%S", time.gmtime()) + f".{int(time.time() % 1 * 1000):03}", *words)
 
     def faults(self):
-        return self.command_faults + [fault for node in self.nodes for fault in node.faults()]
+        gates = [f"the gate of {server} reported: {fault}" for server in self.servers if server.gate_file
+                 for fault in FAULT.findall(server.log.read_text(errors="replace"))]
+        return self.command_faults + gates + [fault for node in self.nodes for fault in node.faults()]
 
     def ends_of_logs(self):
         logs = {process.log: process for process in self.processes if process.log}
         return [(f"the end of {log}", "\n".join(process.output.splitlines()[-15:])) for log, process in logs.items()]
 
     def close(self):
+        self.closing.set()
+        for thread in self.supervisors:
+            thread.join()
         with self.cleanup:
             for process in self.processes[::-1]:
                 process.kill_group()
