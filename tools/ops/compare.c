@@ -163,6 +163,13 @@ static void compare_check_table(struct comparison *c, const struct table_part *p
     }
 }
 
+static void compare_check_tables(struct comparison *c, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        compare_check_table(c, &c->parts[i]);
+    }
+}
+
 static void compare_open_source(struct comparison *c)
 {
     struct run *r = c->r;
@@ -191,11 +198,10 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
      * would be an errant transaction. */
     server_ask(c->r, s, "SET SESSION sql_log_bin = OFF");
     compare_add_tables(c, IS_UNSAFE);
-    for (size_t i = 0; i < c->n_parts; i++) {
-        compare_check_table(c, &c->parts[i]);
-    }
+    size_t n_unsafe = c->n_parts;
     /* A replica with a delay or with filters is meant to differ from the source. */
-    if (scope == COMPARE_AFTER_CRASH && (!c->n_parts || s->delay || s->filters)) {
+    if (scope == COMPARE_AFTER_CRASH && (!n_unsafe || s->delay || s->filters)) {
+        compare_check_tables(c, n_unsafe);
         return;
     }
     if (all_rows) {
@@ -208,6 +214,8 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
         compare_add_first_rows(c);
     }
     compare_open_source(c);
+    compare_ask_sizes(c);
+    compare_check_tables(c, n_unsafe);
     if (scope >= COMPARE_OLD_SOURCE) {
         compare_prepared_xa(c);
     }
@@ -233,7 +241,7 @@ static void compare_leave_replica(struct comparison *c)
 }
 
 bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
-                         const char *tables, bool *differs)
+                         const char *tables, bool *is_final)
 {
     struct comparison c = {.r = r, .replica = s};
     unsigned extra_time = s->extra_time;
@@ -256,6 +264,6 @@ bool compare_with_source(struct run *r, struct server *s, enum compare_scope sco
     }
     mem_free(c.parts);
     server_close(&c.source);
-    *differs = c.differs;
+    *is_final = c.differs || c.needs_person;
     return run_ok(r);
 }

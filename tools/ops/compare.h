@@ -21,13 +21,13 @@ enum compare_scope {
  * line "database<TAB>table" for each table of the cut tail, or "*" for all; may be NULL.
  *
  * True: the server equals the source, and replicates. Otherwise the run has failed:
- * - *differs: the server needs a rebuild. Its replication is stopped.
- * - not *differs: nothing is known, and a later try may succeed. With options.unattended, a table
- *   whose writers would wait for long fails each try, before any table is read.
+ * - *is_final: trying again will not help. Either the server differs and needs a rebuild; its
+ *   replication is stopped then. Or a person has to confirm that a large table is locked.
+ * - not *is_final: nothing is known, and a later try may succeed.
  *
  * Adds the list `equal_tables` to r->json. Leaves sql_log_bin off in the server's session. */
 bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
-                         const char *tables, bool *differs);
+                         const char *tables, bool *is_final);
 
 /* Does COMPARE_AFTER_CRASH have anything to do on this server? Opens no table. */
 bool compare_has_unsafe_tables(struct run *r, struct server *s);

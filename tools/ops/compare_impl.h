@@ -26,7 +26,7 @@ struct comparison {
     struct server *replica, source;
     struct table_part *parts;
     size_t n_parts;
-    bool differs;
+    bool differs, needs_person;
     bool stopped; /* the comparison has stopped the replication, or has given it an end */
 };
 
@@ -46,6 +46,8 @@ void compare_catalog(struct comparison *c);
 
 /* ---- compare_rows.c ---- */
 
-void compare_rows(struct comparison *c); /* of c->parts */
+/* Finds out what reading c->parts costs the source. Asks a person if writers would wait long. */
+void compare_ask_sizes(struct comparison *c);
+void compare_rows(struct comparison *c); /* of c->parts; needs compare_ask_sizes */
 
 #endif

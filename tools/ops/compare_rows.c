@@ -141,10 +141,21 @@ static void rows_ask_size(struct comparison *c, struct table_part *part)
     if (r->options.unattended ||
         !run_confirm(r, "Writes to %s on the source wait while its %llu rows are read. Continue?",
                      part->quoted, rows)) {
+        c->needs_person = true;
         run_fail(
             r,
             "%s is not InnoDB, so writes to it would wait while the source reads its %llu rows. At a quiet time, run: holdfast source rejoin %s --yes",
             part->quoted, rows, c->replica->name);
+    }
+}
+
+void compare_ask_sizes(struct comparison *c)
+{
+    if (c->source.persists) { /* otherwise MySQL tells sizes that are up to a day old */
+        server_ask(c->r, &c->source, "SET SESSION information_schema_stats_expiry = 0");
+    }
+    for (size_t i = 0; i < c->n_parts; i++) {
+        rows_ask_size(c, &c->parts[i]);
     }
 }
 
@@ -286,12 +297,6 @@ void compare_rows(struct comparison *c)
         return;
     }
     server_ask(r, &c->source, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ");
-    if (c->source.persists) { /* otherwise MySQL tells sizes that are up to a day old */
-        server_ask(r, &c->source, "SET SESSION information_schema_stats_expiry = 0");
-    }
-    for (struct table_part *part = c->parts; part < end; part++) {
-        rows_ask_size(c, part);
-    }
     /* The source comes first. Otherwise a row that only the replica has could be matched by the
      * client's second try on the source, which the replica has not applied yet. */
     for (struct table_part *part = c->parts; part < end; part++) {
