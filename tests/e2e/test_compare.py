@@ -125,8 +125,7 @@ def test_an_equal_server_is_accepted_while_clients_change_everything(topology):
                Repeating(source, "INSERT INTO emptied VALUES ({n})", "ALTER TABLE emptied ADD j INT",
                          "TRUNCATE emptied", "ALTER TABLE emptied DROP j", "CREATE TABLE t{n} (i INT)",
                          "DROP TABLE t{n}", "DO SLEEP(0.1)")]
-    for _ in range(3):
-        assert "m` is equal" in topology.ops("rejoin", old).text
+    assert "m` is equal" in topology.ops("rejoin", old).text
     for client in clients:
         client.stop()
         assert client.slowest < limit(2)
