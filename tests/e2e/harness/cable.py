@@ -23,7 +23,7 @@ class Fault:
 
     def __init__(self, kind, n=1, matching="", user=None, error=1105):
         self.kind, self.left, self.matching, self.user, self.error = kind, n, matching, user, error
-        self.statement = None  # the one that was struck
+        self.statement = self.server = None  # the one that was struck, and where
         self.released = threading.Event()
 
     def strikes(self, statement):
@@ -102,6 +102,7 @@ class Cable:
             self.statements.append(statement)
             struck = [fault for fault in self.faults if fault.strikes(statement)]
         if struck:
+            struck[0].server = self.server
             self.world.note(f"the cable to {self.server} strikes ({struck[0].kind}): {statement.text}")
         return struck[0] if struck else None
 

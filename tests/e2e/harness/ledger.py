@@ -73,6 +73,14 @@ class Ledger:
         return [(a, b) for a, b in itertools.combinations(first_end, 2)
                 if first_end[a] < last_begin[b] and first_end[b] < last_begin[a]]
 
+    def turns(self, since=0):
+        """The servers that took commits, in the order of their turns. A commit that was under way does not count."""
+        turns = []
+        for commit in self.commits(since):
+            if not turns or (commit.target is not turns[-1].target and commit.began > turns[-1].ended):
+                turns.append(commit)
+        return [commit.target for commit in turns]
+
 
 def ids_on(server):
     return {row[0] for row in server.sql("SELECT id FROM hf_load.commits")}

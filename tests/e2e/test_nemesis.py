@@ -1,0 +1,358 @@
+"""Random faults of servers, nodes and the network, while clients write and read on every server.
+
+A round has one to three faults that overlap. Then all of them end, and the cluster has to heal without a person.
+HOLDFAST_SEED repeats the choice of faults, but not their timing. HOLDFAST_MINUTES is the length of each long run.
+"""
+import contextlib
+import itertools
+import os
+import random
+import signal
+import threading
+import time
+
+import pytest
+
+from harness import (MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, PASSWORD, SqlError, Unattended, flavours, limit, now,
+                     wait_for, wait_until)
+
+MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 7.5))  # the eight long runs take an hour
+STEPS = ["begun", "closed", "following", "final", "writable", "done"]
+
+
+class Faults:
+    """Each fault is a generator. It yields seconds, or a condition, to wait for; the others go on meanwhile."""
+
+    def __init__(self, topology, network):
+        self.topology, self.world, self.network = topology, topology.world, network
+        self.nodes, self.servers = list(topology.cluster), topology.servers
+        self.busy = set()  # the processes that a fault is working on
+        self.partitions = 0
+        self.killed = {}  # the time of each server's first SIGKILL in this round
+
+    # ---- victims; the cluster may be unable to answer
+
+    def source(self):
+        return self.world.ledger.commits(now() - 120)[-1].target
+
+    def replica(self, dice):
+        return dice.choice([server for server in self.servers if server is not self.source()])
+
+    def own_status(self, node):
+        with contextlib.suppress(SqlError, OSError):
+            return dict(node.sql("SHOW STATUS", timeout=1)) if node.awake else {}
+        return {}
+
+    def leader(self):
+        return next((node for node in self.nodes if self.own_status(node).get("Holdfast_leads") == "yes"), self.nodes[0])
+
+    def any_server(self, dice):
+        return self.source() if dice.random() < 0.7 else self.replica(dice)
+
+    def any_node(self, dice):
+        return self.leader() if dice.random() < 0.6 else dice.choice(self.nodes)
+
+    def seconds(self, dice):
+        """Shorter than an election, about as long as failover_after, or longer."""
+        return dice.uniform(*dice.choice([(0.1, 1), (1, 7), (7, 12)]))
+
+    def alone(self, victim, steps):
+        """Leaves out a fault whose victim has another one."""
+        if victim not in self.busy:
+            self.busy.add(victim)
+            yield from steps
+            self.busy.remove(victim)
+
+    # ---- what happens to one process
+
+    def crash(self, victim, seconds):
+        if victim in self.nodes:
+            victim.kill()
+            yield seconds
+            victim.start(wait=False)
+        elif victim.process.running:
+            self.killed.setdefault(victim, now())
+            self.topology.switch_off(victim)
+            yield seconds
+            self.topology.switch_on(victim)
+
+    def freeze(self, victim, seconds):
+        process = victim.process if victim in self.nodes else victim.database()
+        self.world.note(f"{victim} is frozen for {seconds:.1f} s")
+        process.signal(signal.SIGSTOP)
+        yield seconds
+        process.signal(signal.SIGCONT)
+
+    def reboot(self, server, seconds):
+        self.world.note(f"{server} is shut down")
+        process = server.process
+        process.signal(signal.SIGTERM)
+        yield lambda: not process.running
+        yield seconds
+        self.topology.switch_on(server)
+
+    def partition(self, seconds, *pairs):
+        self.partitions += 1
+        for sender, receiver in pairs:
+            self.network.mute(sender, receiver)
+        yield seconds
+        self.partitions -= 1
+        if not self.partitions:
+            self.network.heal()
+
+    def cut(self, seconds, one, others):
+        others = [other for other in others if other is not one]
+        return self.partition(seconds, *((one, other) for other in others), *((other, one) for other in others))
+
+    def start_command(self, dice, *words, **options):
+        node = dice.choice([node for node in self.nodes if node.awake] or self.nodes)
+        self.world.note(f"{node} runs", *words)
+        return self.world.start(*node.command(*words), log="commands.log", **options)
+
+    # ---- the faults
+
+    def server_crashes(self, dice):
+        server = self.any_server(dice)
+        yield from self.alone(server, self.crash(server, dice.choice([0.1, 5])))  # MySQL's unit, and MariaDB's
+
+    def server_is_down(self, dice):
+        server = self.any_server(dice)
+        yield from self.alone(server, self.crash(server, self.seconds(dice)))
+
+    def server_freezes(self, dice):
+        server = self.any_server(dice)
+        yield from self.alone(server, self.freeze(server, self.seconds(dice)))
+
+    def server_reboots(self, dice):
+        server = self.any_server(dice)
+        yield from self.alone(server, self.reboot(server, self.seconds(dice)))
+
+    def node_crashes(self, dice):
+        node = self.any_node(dice)
+        yield from self.alone(node, self.crash(node, self.seconds(dice)))
+
+    def node_freezes(self, dice):
+        node = self.any_node(dice)
+        yield from self.alone(node, self.freeze(node, self.seconds(dice)))
+
+    def server_is_cut_off(self, dice):
+        yield from self.cut(self.seconds(dice), self.any_server(dice), self.nodes)
+
+    def node_is_cut_off(self, dice):
+        yield from self.cut(self.seconds(dice), self.any_node(dice),
+                            dice.choice([self.nodes, self.servers, self.nodes + self.servers]))
+
+    def site_is_cut_off(self, dice):
+        """The source and one node still reach each other."""
+        site = [self.source(), self.any_node(dice)]
+        pairs = list(itertools.product(site, [other for other in self.nodes + self.servers if other not in site]))
+        yield from self.partition(self.seconds(dice), *pairs, *(pair[::-1] for pair in pairs))
+
+    def packets_go_one_way(self, dice):
+        one, way = dice.choice([self.source(), self.leader()]), dice.choice([1, -1])
+        yield from self.partition(self.seconds(dice), *((one, node)[::way] for node in self.nodes if node is not one))
+
+    def leader_changes(self, dice):
+        command = self.start_command(dice, "member", "lead")
+        yield lambda: not command.running
+
+    def operator_switches(self, dice):
+        command = self.start_command(dice, *self.topology.ops_words("switch", self.replica(dice)))
+        yield lambda: not command.running
+
+    def switchover_is_hit_at_a_step(self, dice):
+        old, new = self.source(), self.replica(dice)
+        command = self.start_command(dice, *self.topology.ops_words("switch", new),
+                                     env={"HOLDFAST_PAUSE_AFTER": dice.choice(STEPS)})
+        yield lambda: not command.running or command.paused
+        victim = dice.choice([old, new, self.leader(), None])
+        if not victim:
+            command.kill()
+        steps = self.alone(victim, self.crash(victim, self.seconds(dice))) if victim else iter(())
+        wait = next(steps, 0)
+        command.resume()
+        yield wait
+        yield from steps
+        yield lambda: not command.running
+
+    def failover_is_hit_at_a_step(self, dice):
+        old, leader, later = self.source(), self.leader(), STEPS[dice.randrange(len(STEPS)):]
+        number, deadline, status = self.own_status(leader).get("Holdfast_change_number"), now() + 8, {}
+
+        def has_reached_step():
+            status.update(self.own_status(leader))
+            return status.get("Holdfast_change_number") != number and status.get("Holdfast_change_step") in later
+
+        down = self.alone(old, self.crash(old, 0))
+        next(down, 0)
+        yield lambda: has_reached_step() or now() > deadline
+        new = [server for server in self.servers if server.address == status.get("Holdfast_change_to")]
+        victim = dice.choice([*new, leader, None])
+        if victim:
+            yield from self.alone(victim, self.crash(victim, self.seconds(dice)))
+        else:
+            self.topology.kill_runners("promote", "resume")
+        yield from down
+
+    KINDS = [server_crashes, server_crashes, server_is_down, server_freezes, server_reboots, node_crashes,
+             node_freezes, server_is_cut_off, node_is_cut_off, site_is_cut_off, packets_go_one_way, leader_changes,
+             operator_switches, switchover_is_hit_at_a_step, failover_is_hit_at_a_step]
+
+    def play_round(self, dice):
+        """Each fault has dice of its own, so that the timing does not change what a seed means."""
+        kinds = dice.choices(self.KINDS, k=dice.randint(1, 3))
+        self.world.note("the faults:", ", ".join(kind.__name__ for kind in kinds))
+        self.killed, began = {}, now()
+        waits = {kind(self, random.Random(dice.random())): began + dice.uniform(0, 2 * n) for n, kind in enumerate(kinds)}
+        while waits:
+            assert now() < began + limit(120), f"these do not end: {[fault.__name__ for fault in waits]}"
+            for fault, wait in list(waits.items()):
+                if wait() if callable(wait) else now() >= wait:
+                    wait = next(fault, None)
+                    waits[fault] = wait if wait is None or callable(wait) else now() + wait
+            waits = {fault: wait for fault, wait in waits.items() if wait is not None}
+            time.sleep(0.005)
+        for node in self.nodes:
+            node.wait_up()
+
+
+class Clients:
+    """Threads that try one statement after the other on their server, as the application's account."""
+
+    def __init__(self, world):
+        self.stopping, self.sessions, self.world, self.done = threading.Event(), [], world, []
+        world.cleanup.callback(self.stopping.set)
+
+    def add(self, server, work):
+        self.done.append(self.world.background(self.run, server, work))
+
+    def run(self, server, work):
+        while not self.stopping.wait(0.2):
+            with contextlib.suppress(SqlError, OSError):
+                with server.connect("app", password=PASSWORD, database="hf_load", timeout=2) as session:
+                    while not self.stopping.wait(0.05):
+                        work(session)
+
+    def stop(self):
+        self.stopping.set()
+        for done in self.done:
+            done.result(30)
+
+
+class Nemesis:
+    def __init__(self, world, mixed):
+        """`mixed`: clients also write to a MyISAM table, and run DDL. Then a server may need a rebuild."""
+        self.world, self.mixed, self.network = world, mixed, world.network()
+        self.topology = Unattended(world, network=self.network)
+        self.faults = Faults(self.topology, self.network)
+        self.read = {}  # the id of each row that a client has read, and where
+        self.backup, self.rebuilds = None, 0
+
+    def start_clients(self):
+        def read(server):
+            return lambda session: self.read.update(
+                (row[0], server) for row in session.sql("SELECT id FROM commits ORDER BY id DESC LIMIT 20"))
+
+        def change_table(session):
+            session.sql("INSERT INTO altered (id) VALUES (1)")
+            has_column = session.sql("SHOW COLUMNS FROM altered LIKE 'j'")
+            session.sql("ALTER TABLE altered DROP j" if has_column else "ALTER TABLE altered ADD j INT")
+            if has_column:
+                session.sql("TRUNCATE altered")
+            time.sleep(0.2)
+
+        topology, clients = self.topology, Clients(self.world)
+        if self.mixed:
+            topology.source.sql("USE hf_load; DROP TABLE IF EXISTS unsafe, altered; CREATE TABLE altered (id INT);"
+                                "CREATE TABLE unsafe (id BIGINT PRIMARY KEY) ENGINE=MyISAM")
+        # Each writer begins at another server, and goes on to the next one after an error or two seconds.
+        for n, server in enumerate(topology.servers):
+            topology.load(*topology.servers[n:], *topology.servers[:n], clients=1, pause=0.04)
+            clients.add(server, read(server))
+            if self.mixed:
+                clients.add(server, change_table)
+                clients.add(server, lambda session: session.sql(
+                    f"INSERT INTO unsafe VALUES ({next(self.world.ledger.ids)})"))
+        return clients
+
+    def rebuild(self, server):
+        """The copy comes from a server that meets no fault. It runs only for this."""
+        topology = self.topology
+        if not self.backup:
+            topology.cluster.add_user("repl")
+            self.backup = self.world.server("backup", place=self.network.place())
+        else:
+            self.backup.start()
+        self.backup.replicate_from(topology.cluster[1])
+        self.backup.catch_up(topology.source, 600)
+        self.backup.sql("STOP REPLICA; RESET REPLICA ALL")
+        self.backup.stop()
+        topology.switch_off(server)
+        server.copy_data_from(self.backup)
+        topology.switch_on(server)
+        server.wait_up()
+        wait_until(lambda: topology.ops("rejoin", server, "--no-checksum"), limit(30))
+        topology.ops("prepare", server, "--yes")
+        self.rebuilds += 1
+
+    def check_replicas(self, refused):
+        """A crashed source that stays the source may have MyISAM rows that its binlog lacks. Nobody can help that."""
+        topology = self.topology
+        resumed = any(commit.began > self.faults.killed.get(commit.target, now())
+                      for commit in self.world.ledger.commits(topology.began))
+        if self.mixed and resumed:
+            topology.source.sql("DROP TABLE hf_load.unsafe")
+        for replica in {topology.heir, topology.third} - set(refused):
+            replica.catch_up(topology.source)
+            wait_for(replica.content, topology.source.content(), 10, f"{replica} equals {topology.source}")
+
+    def play_round(self, dice):
+        topology = self.topology
+        clients = self.start_clients()
+        self.faults.play_round(dice)
+        healed = now()
+        topology.wait_writes()
+        self.world.note(f"clients write again after {now() - healed:.1f} s")
+        refused = topology.wait_whole(may_refuse=self.mixed)
+        self.world.note(f"all is healed after {now() - healed:.1f} s; refused: {refused}")
+        topology.wait_writes()
+        clients.stop()
+        for load in topology.loads:
+            load.stop()
+
+        self.world.ledger.check(topology.source)
+        rows = {row[0] for row in topology.source.sql("SELECT id FROM hf_load.commits")}
+        assert not {row: server for row, server in self.read.items() if row not in rows}, "rows were read, and lost"
+        self.check_replicas(refused)
+        topology.check_one_source()
+        if refused:
+            topology.source.sql("DROP TABLE IF EXISTS hf_load.unsafe")
+        for server in refused:
+            self.rebuild(server)
+        topology.wait_whole()
+
+
+def play(world, mixed, seconds):
+    seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
+    print(f"HOLDFAST_SEED={seed}")
+    nemesis, dice, began = Nemesis(world, mixed), random.Random(seed), now()
+    for number in itertools.count(1):
+        world.note(f"==== round {number} of HOLDFAST_SEED={seed}")
+        nemesis.play_round(dice)
+        if now() > began + seconds:
+            break
+    print(f"HOLDFAST_SEED={seed}: {number} rounds, {nemesis.topology.number} source changes, "
+          f"{len(world.ledger.commits())} commits, {len(nemesis.read)} rows read, {nemesis.rebuilds} rebuilds")
+
+
+@pytest.mark.timeout(600)
+@flavours(full=MARIADB)
+def test_a_minute_of_random_faults(world):
+    play(world, mixed=False, seconds=60)
+
+
+@pytest.mark.timeout(MINUTES * 60 + 900)
+@pytest.mark.parametrize("tables", ["innodb", "mixed"])
+@flavours(soak=[MYSQL_8_4, MYSQL, MARIADB, MARIADB_11])
+def test_random_faults(world, tables):
+    play(world, tables == "mixed", MINUTES * 60)

@@ -1,0 +1,171 @@
+"""Each statement with which a procedure changes a server meets each kind of trouble.
+
+A run without trouble finds the statements. Then each case repeats the procedure on the same servers, while clients
+write. Afterwards exactly one source takes writes, no commit is lost, and no person has helped.
+"""
+import re
+
+import pytest
+
+from harness import BOTH, MARIADB, Unattended, flavours, limit, now, wait_until
+
+# The periodic checks of the nodes use the same account, but only read.
+CHANGES = r"^(?!SELECT|SHOW|DO |SET SESSION|SET STATEMENT|SET @|XA RECOVER|CHECK TABLE)"
+TROUBLES = ["fails", "answer_lost", "procedure_killed", "server_killed"]
+
+
+class Sweep:
+    """A subclass has the steps of one procedure."""
+
+    def __init__(self, topology):
+        self.topology, self.world, self.cluster = topology, topology.world, topology.cluster
+        self.command = None
+
+    def before(self):
+        """Brings about the state that the procedure starts from."""
+
+    def start_command(self, *words):
+        self.command = self.world.start(*self.cluster.any().command(*self.topology.ops_words(*words)),
+                                        log="procedure.log")
+
+    def has_ended(self):
+        return not self.command.running
+
+    def kill_procedure(self):
+        self.command.kill()
+
+    def after(self):
+        """Is called when clients write again. Brings back what before() and start() have taken away."""
+
+    def statements(self):
+        """Runs the procedure without trouble, and returns the statements that have changed a server."""
+        seen = []
+        self.run(lambda: seen.clear() or self.listen(seen), lambda: None, lambda: self.listen(None))
+        return [s.text for s in seen if s.user == "ops" and re.search(CHANGES, s.text)]
+
+    def listen(self, statements):
+        for cable in self.topology.cables.values():
+            cable.statements = [] if statements is None else statements
+
+    def case(self, n, trouble):
+        """Returns False if this run of the procedure had fewer than n statements."""
+        self.world.note(f"==== {type(self).__name__}, statement {n}: {trouble}")
+        first, *others = cables = list(self.topology.cables.values())
+        fault = None
+
+        def arm():
+            nonlocal fault
+            make = {"fails": first.fail, "answer_lost": first.lose_answer}.get(trouble, first.hold)
+            fault = make(n, matching=CHANGES, user="ops")
+            for cable in others:
+                cable.add(fault)
+
+        def strike():
+            wait_until(lambda: fault.statement or self.has_ended(), limit(60), "the statement comes")
+            if fault.statement and trouble == "procedure_killed":
+                self.kill_procedure()
+            if fault.statement and trouble == "server_killed":
+                fault.server.kill()
+            fault.release()
+
+        def disarm():
+            for cable in cables:
+                cable.faults.remove(fault)
+
+        self.run(arm, strike, disarm)
+        return fault.statement is not None
+
+    def run(self, arm, strike, disarm):
+        topology = self.topology
+        topology.load(pause=0.05)
+        self.before()
+        arm()
+        self.start()
+        strike()
+        wait_until(self.has_ended, limit(120), "the procedure ends")
+        disarm()
+        topology.wait_writes()
+        self.after()
+        topology.wait_whole()
+        topology.wait_writes()
+        topology.check_all_equal()
+        topology.check_one_source()
+
+
+class Protect(Sweep):
+    def before(self):
+        self.topology.ops("release", "--yes")
+
+    def start(self):
+        self.start_command("protect", self.topology.source, "--yes")
+
+    def after(self):
+        self.topology.update_roles()
+        wait_until(lambda: self.topology.ops("protect", self.topology.source, "--yes"), limit(30))
+        self.topology.ops("prepare", "--auto", self.topology.heir, self.topology.third, "--yes")
+
+
+class Release(Protect):
+    def before(self):
+        pass
+
+    def start(self):
+        self.start_command("release", self.topology.source, "--yes")
+
+
+class Switch(Sweep):
+    def start(self):
+        self.start_command("switch", self.topology.heir, "--wait", "30")
+
+
+class Promote(Sweep):
+    """The leader runs it. The old source stays down until clients write again."""
+
+    def start(self):
+        self.old, self.began = self.topology.source, now()
+        self.topology.switch_off(self.old)
+
+    def has_ended(self):
+        change = self.topology.change()
+        return change["step"] == "done" and int(change["number"]) > self.topology.number
+
+    def kill_procedure(self):
+        self.topology.kill_runners("promote", "resume", "rejoin", "reopen")
+
+    def after(self):
+        self.topology.switch_on(self.old)
+
+
+class Rejoin(Promote):
+    """The leader runs it, when the old source has passed its gate."""
+
+    def before(self):
+        Promote.start(self)
+        wait_until(lambda: Promote.has_ended(self), limit(60), "the source is replaced")
+
+    def start(self):
+        self.topology.switch_on(self.old)
+
+    def has_ended(self):
+        return self.topology.refusals() or not self.topology.what_is_missing(but=[])
+
+
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("trouble", TROUBLES)
+@pytest.mark.parametrize("procedure", [Protect, Release, Switch, Promote, Rejoin])
+@flavours(soak=BOTH)
+def test_trouble_at_each_statement(world, procedure, trouble):
+    sweep = procedure(Unattended(world, cables=True))
+    statements = sweep.statements()
+    struck = [sweep.case(n, trouble) for n in range(1, len(statements) + 1)]
+    # A run may have a statement less, for example if a replica has caught up already.
+    assert statements and all(struck[:-2] or struck[:1]), statements
+
+
+@flavours(default=MARIADB)
+def test_a_sample_of_the_sweep(world):
+    topology = Unattended(world, cables=True)
+    switch = Switch(topology)
+    statements = switch.statements()
+    assert switch.case(len(statements) // 2, "answer_lost")
+    assert Promote(topology).case(2, "fails")
