@@ -21,6 +21,7 @@ struct monitor_report {
     const struct checks *checks;
     uint64_t checked_wall;           /* when the last check ended, microseconds since 1970 */
     struct source_counters counters; /* `known` is false while there are no recent counters */
+    uint64_t unseen_s;               /* seconds since the source last answered the monitor */
     /* seconds until the link has caught up, estimated; 0: unknown */
     uint64_t catch_up_s;
     /* Seconds for which commits have been waiting at the source while no semi-sync replica is

@@ -49,6 +49,7 @@ static void check_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     m->answering = false;
+    m->answered_at = env_now(m->loop);
     checks_answer(&m->running, status, r);
     monitor_send_next_check(m);
 }

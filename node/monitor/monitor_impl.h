@@ -37,6 +37,7 @@ struct monitor {
     uint32_t variables_crc; /* of the last answer to SOURCE_VARIABLES_QUERY */
 
     struct source_counters counters;
+    uint64_t answered_at; /* when the last sample or check was answered, ns */
     struct loss loss;
     /* The GTIDs that we held at the last sample in which everything was protected. NULL: unknown,
      * or too large. */

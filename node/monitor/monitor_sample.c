@@ -97,6 +97,7 @@ static void counters_answered(void *owner, int status, const struct result *r)
         m->counters = (struct source_counters){0};
     } else {
         counters_read(&m->counters, r);
+        m->answered_at = env_now(m->loop);
     }
     if (m->counters.known) {
         source_register_semi_sync(m->source);

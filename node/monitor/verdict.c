@@ -11,7 +11,11 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { CANNOT_CONNECT = 2003 /* the error number that MySQL's clients use for a failed connect */ };
+enum {
+    CANNOT_CONNECT = 2003, /* the error number that MySQL's clients use for a failed connect */
+    UNSEEN_S =
+        10 /* results of the checks are void if the monitor has had no answer for this long */
+};
 
 /* Without its option the command would remove a semi-sync timeout that the operator has chosen. */
 void verdict_advise_protect(struct problem *p, const char *action, const char *address,
@@ -79,11 +83,13 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
                                  const struct monitor_report *report)
 {
     const struct checks *checks = report->checks;
-    bool reported = false; /* one unknown result stands for all */
-    if (!checks->n) {
-        struct problem *p = problem_add(list, PROBLEM_settings_unchecked, link->address,
-                                        "the source's settings were not checked yet%s%s",
-                                        report->error[0] ? ": " : "", report->error);
+    bool reported = !checks->n ||
+                    report->unseen_s >= UNSEEN_S; /* one such problem stands for all */
+    if (reported) {
+        struct problem *p = problem_add(
+            list, PROBLEM_settings_unchecked, link->address, "the source's settings %s%s%s",
+            checks->n ? "cannot be checked any more" : "were not checked yet",
+            report->error[0] ? ": " : "", report->error);
         if (report->error[0] && report->error_code == ER_ACCESS_DENIED) {
             advise_password(p);
         } else {

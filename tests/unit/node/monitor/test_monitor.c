@@ -450,6 +450,19 @@ static void status_off_is_a_window_too(void)
 /* A MariaDB source starts with semi-sync off, and it is switched on again before the next sample.
  * Its counters do not include the commits in between. So the node must notice them itself
  * (`unguarded`). */
+/* A new source may lose its semi-sync before the first sample. A read-only one commits nothing. */
+static void a_source_that_should_be_protected_is_watched_at_once(void)
+{
+    struct loss loss = {0};
+    struct loss_sample s = {
+        .counters = {.known = true}, .streaming = true, .streaming_s = LOSS_GRACE_S};
+    UNIT_INT(loss_take(&loss, &s), LOSS_NONE);
+    s.expected = s.read_only = true;
+    UNIT_INT(loss_take(&loss, &s), LOSS_NONE);
+    s.read_only = false;
+    UNIT_INT(loss_take(&loss, &s), LOSS_BEGIN);
+}
+
 static void what_came_while_semi_sync_was_off_is_a_window(void)
 {
     struct loss l = {0};
@@ -564,6 +577,10 @@ static void the_verdict_says_why(void)
     report.counters.on = true;
     checks.results[0].state = CHECK_WARN;
     UNIT_TRUE(verdict(&facts, reason, sizeof reason));
+    report.unseen_s = 10;
+    UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
+    UNIT_STR(reason, "the source's settings cannot be checked any more");
+    report.unseen_s = 0;
     checks.results[0].state = CHECK_UNKNOWN;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(advice_for(&facts, PROBLEM_settings_unchecked), "holdfast source check");
@@ -1048,6 +1065,7 @@ UNIT_MAIN("monitor", UNIT_TEST(a_replica_can_be_days_behind), UNIT_TEST(a_good_m
           UNIT_TEST(no_plugin_has_to_be_installed), UNIT_TEST(mariadb_is_asked_in_its_own_words),
           UNIT_TEST(what_describes_the_binlog_is_kept), UNIT_TEST(windows_begin_and_end),
           UNIT_TEST(status_off_is_a_window_too),
+          UNIT_TEST(a_source_that_should_be_protected_is_watched_at_once),
           UNIT_TEST(what_came_while_semi_sync_was_off_is_a_window),
           UNIT_TEST(an_alarm_names_what_was_not_protected),
           UNIT_TEST(a_restarted_source_counts_from_zero), UNIT_TEST(the_next_leader_goes_on),
