@@ -75,7 +75,10 @@ static enum failover_job choose_source_job(struct failover *f, const struct sour
     if (unfinished) {
         return JOB_RESUME;
     }
-    if (link->registered && link->since_wall != f->link_seen && source_needs_reopening(f)) {
+    struct record_server source = failover_source(f);
+    bool has_passed_gate = f->has_account && source.starts && !source.checked_start;
+    if (link->registered && (link->since_wall != f->link_seen || has_passed_gate) &&
+        source_needs_reopening(f)) {
         f->link_seen = link->since_wall;
         return JOB_REOPEN;
     }
