@@ -11,11 +11,13 @@
  * Failure modes: the start is recorded last, so a run that has failed is repeated. */
 #include "tools/ops/procedures.h"
 
+#include "protocol/base/mem.h"
 #include "tools/ops/events.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/semi_sync.h"
 #include "tools/ops/source_change.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* Needs no privilege on the server. */
@@ -33,17 +35,18 @@ static bool reopen_is_needed(struct run *r, struct server *s)
            server_start_time(r, s) != known_server_find(r, s->server_id).checked_start && run_ok(r);
 }
 
-/* A failover may rely on the timeout of a server that is protected or read-only. */
+/* A failover may rely on the timeout of a server that is protected or read-only, so that is never
+ * lowered. The server decides it in the statement itself, because it may change until then. */
 static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
 {
     struct semi_sync_settings settings =
         semi_sync_protecting(s, strtoull(run_setting(r, "give_up_after"), NULL, 10));
-    char *timeout = settings.variables[SEMI_SYNC_TIMEOUT].value;
-    bool read_only =
-        !value_is_yes(server_value(r, s, "SELECT CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF')"));
-    if ((read_only || s->semi_sync_on) && s->semi_sync_timeout_ms > strtoull(timeout, NULL, 10)) {
-        timeout[0] = 0;
-    }
+    LOCAL_STR(wanted) = mem_str(settings.variables[SEMI_SYNC_TIMEOUT].value);
+    snprintf(
+        settings.variables[SEMI_SYNC_TIMEOUT].value, sizeof settings.variables->value,
+        "CAST(GREATEST(%.20s, IF(CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF') AND NOT "
+        "@@GLOBAL.rpl_semi_sync_master_enabled, 0, @@GLOBAL.rpl_semi_sync_master_timeout)) AS UNSIGNED)",
+        wanted);
     if (!run_status_is_yes(r, STATUS_source_registered)) {
         run_fail(r, "the cluster does not acknowledge the commits of %s yet, so they would wait",
                  s->name);
