@@ -10,6 +10,8 @@ const struct condition CONDITION_ROWS[CONDITION_COUNT] = {
 #undef CONDITION_ROW
 };
 
+const char *const CONDITION_EFFECT_NAMES[CONDITION_BLOCKS + 1] = {"warns", "delays", "blocks"};
+
 const struct condition *condition_find(const char *name)
 {
     for (size_t i = 0; i < CONDITION_COUNT; i++) {

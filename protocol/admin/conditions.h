@@ -108,6 +108,7 @@ struct condition {
 };
 
 extern const struct condition CONDITION_ROWS[CONDITION_COUNT];
+extern const char *const CONDITION_EFFECT_NAMES[CONDITION_BLOCKS + 1];
 
 const struct condition *condition_find(const char *name); /* NULL: the name is unknown */
 /* Does the condition endanger one of `dangers`, with this effect or a stronger one? */

@@ -118,12 +118,12 @@ const struct command COMMANDS_TABLE[] = {
     {"source promote", TASK_CHANGE, "failover: a replica replaces a lost source",
      "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
      "failover: make a replica the source, after the source was lost",
-     "A majority of the nodes first agrees where the old source's binlog ends. From then on no node acknowledges it. "
-     "HOST gets what it lacks from a node, is protected, and becomes writable.\n"
+     "HOST first gets what it lacks from a node. Then a majority of the nodes agrees where the old source's binlog ends. From then on no node acknowledges it. "
+     "HOST is protected, and becomes writable.\n"
      "\n"
-     "--best compares the servers that are named, or else those of holdfast source prepare.\n"
+     "--best compares the servers that are named, or else those of holdfast source prepare. If one fails, the next is taken.\n"
      "\n"
-     "Do not start the old source before holdfast source rewind.\n",
+     "Unless the old source has the gate, do not start it before holdfast source rewind.\n",
      "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
      "", 0, 16, cmd_source_promote},
     {"source prepare", TASK_CHANGE, "name candidates; --auto for automatic failover",

@@ -17,8 +17,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *const EFFECT_NAMES[] = {"warns", "delays", "blocks"};
-
 static void check_note_unreachable(struct run *r, uint32_t server_id, struct inspection *in)
 {
     char why[FINDING_SIZE];
@@ -109,12 +107,12 @@ static unsigned check_say(struct run *r, const struct known_server *k, const str
         }
         n++;
         blocking += row->effect == CONDITION_BLOCKS;
-        run_say(r, "  %s (%s): %s", row->name, EFFECT_NAMES[row->effect], in->found[id]);
+        run_say(r, "  %s (%s): %s", row->name, CONDITION_EFFECT_NAMES[row->effect], in->found[id]);
         run_say(r, "    Why it matters: %s.", row->why);
         run_say(r, "    %s.", remedy);
         json_open(&r->json, NULL, '{');
         json_str(&r->json, "name", row->name);
-        json_str(&r->json, "effect", EFFECT_NAMES[row->effect]);
+        json_str(&r->json, "effect", CONDITION_EFFECT_NAMES[row->effect]);
         json_str(&r->json, "text", in->found[id]);
         json_str(&r->json, "remedy", remedy);
         json_close(&r->json, '}');

@@ -423,6 +423,9 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
             r,
             "OFF is correct: after a crash, MariaDB may write to its binlog before it accepts connections, and would wait for an ACK forever.");
         run_say(r, "The cluster switches semi-sync on when it follows again.");
+        run_say(
+            r,
+            "To let no commit through before that: holdfast server install, or holdfast source prepare --start-read-only");
     }
 }
 
