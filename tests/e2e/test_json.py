@@ -133,9 +133,13 @@ def check_lists(contract):
 
 def check_source_changes(contract, topology):
     source, heir, third = topology.servers
-    assert contract.ops("source prepare HOST", "--auto", heir, third, "--yes")["candidates"] == [
+    assert contract.ops("source prepare", "--auto", heir, third, "--yes")["candidates"] == [
         server.address for server in topology.servers]
-    assert contract.ops("source prepare")["best"] in (heir.address, third.address)
+    assert [server["role"] for server in contract.check("server list")] == ["source", "replica", "replica"]
+    third.sql("SET GLOBAL binlog_format = STATEMENT")
+    assert contract.ops("server check")["servers"][2]["conditions"][0]["name"] == "binlog_format"
+    third.sql("SET GLOBAL binlog_format = ROW")
+    assert not contract.ops("source reopen")["reopened"]
     topology.wait_failover_ready()
     assert contract.check("source drill", "--dry-run")["source"] == source.address
     topology.set("failover=off")

@@ -42,6 +42,7 @@ void resume_change(struct run *r)
     if (changes_unfinished(&r->changes)) {
         resume_unfinished(r);
     } else {
+        json_str(&r->json, "protected", NULL);
         json_str(&r->json, "change", NULL);
         run_done(r, "No source change is unfinished.");
     }

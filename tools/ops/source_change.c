@@ -279,7 +279,8 @@ static void change_say_result(struct source_change *c)
                 "For each replica that was connected to it directly: holdfast source rejoin HOST");
     }
     /* A node must be free for its next job. Its status shows the verdict. */
-    bool protected = !r->options.unattended && last_word_say(r) == LAST_WORD_PROTECTED;
+    c->judged = !r->options.unattended;
+    bool protected = c->judged && last_word_say(r) == LAST_WORD_PROTECTED;
     run_done(r, "%s is the source%s (change %" PRIu64 ").", c->to,
              protected ? ", and is protected" : "", r->change.number);
 }
@@ -477,6 +478,9 @@ bool source_change_take(struct source_change *c)
 void source_change_put_json(struct source_change *c)
 {
     struct run *r = c->r;
+    if (!c->judged) {
+        json_str(&r->json, "protected", NULL);
+    }
     json_open(&r->json, "change", '{');
     json_u64(&r->json, "number", r->change.number);
     json_str(&r->json, "old", c->from);

@@ -13,6 +13,7 @@ struct source_change {
     /* when the writes were stopped (clock_seconds; 0: not by this process), and for how long */
     double stopped_at, pause;
     bool demoted;    /* the old source is a replica now */
+    bool judged;     /* the verdict was printed */
     bool taken_back; /* the change has failed, and the cluster follows the old source again */
 };
 
