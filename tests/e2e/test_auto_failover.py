@@ -159,7 +159,7 @@ def test_a_second_writable_server_is_reported(topology):
     topology.enable_failover()
     topology.third.sql("SET GLOBAL read_only = OFF")
     wait_until(lambda: [problem for problem in topology.cluster.json("status")["problems"]
-                        if problem["kind"] == "candidate_problem" and topology.third.address in problem["text"]])
+                        if problem["kind"] == "server_condition" and topology.third.address in problem["text"]])
 
 
 @flavours(full=BOTH, soak=NEWEST)

@@ -308,7 +308,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
 
 
 @flavours(default=MARIADB, soak=MYSQL)
-@raises("failover_not_possible", "candidate_problem")
+@raises("failover_not_possible", "server_condition", "server_refused")
 def test_a_failover_that_would_not_work(world, outputs):
     cluster = outputs.new_cluster(config={"failover": {"user": "ops", "password_file": world.file("pw", PASSWORD)}})
     source = protect(world, cluster)
@@ -316,10 +316,11 @@ def test_a_failover_that_would_not_work(world, outputs):
     ops(cluster, "prepare", "--auto", candidate.address)
     cluster.wait_variable("failover", "^ready$")
 
-    cluster.holdfast("setting", "set", "protect=off")
-    candidate.sql("SET GLOBAL read_only = OFF")
-    outputs.expect("failover_not_possible", command="holdfast source protect")
-    assert candidate.address in outputs.expect("candidate_problem")["text"]
+    candidate.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'only here')")
+    cluster.refused("Rebuild it", "source", "rejoin", candidate.address, "--target-user", "ops")
+    outputs.expect("failover_not_possible", command="holdfast server check")
+    assert candidate.address in outputs.expect("server_condition")["text"]
+    outputs.expect("server_refused", command=f"holdfast source rejoin {candidate.address}")
 
 
 @flavours(full=MARIADB)
@@ -327,12 +328,8 @@ def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(w
     cluster, old = topology.cluster, topology.source
     topology.wait_rewindable()  # the monitor has seen the source protected, and goes on watching it
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
-    topology.heir.catch_up(old)
-    lock = world.cleanup.enter_context(topology.heir.connect())
-    lock.sql("LOCK TABLES d.t READ")  # the candidate lags, so the failover waits for it
-    old.sql("INSERT INTO d.t VALUES (1)")
     world.start(*cluster[1].command(*topology.ops_words("promote", topology.heir, "--force", "--yes")),
-                log="promote.log")
+                env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="promote.log")
     wait_for(lambda: topology.change()["step"], "closed")
     world.background(old.sql, "INSERT INTO d.t VALUES (2)")
     commands = wait_until(lambda: [row["Command"] for row in cluster.leader().rows("SHOW PROBLEMS LOCAL")

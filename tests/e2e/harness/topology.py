@@ -102,6 +102,11 @@ class Topology:
     def wait_failover_ready(self):
         self.cluster.wait_variable("failover", "^ready$")
 
+    def conditions(self, server):
+        """The names of the conditions that status reports for this server."""
+        return sorted(problem["subject"].split()[1] for problem in self.cluster.json("status")["problems"]
+                      if problem["kind"] == "server_condition" and problem["subject"].split()[0] == server.address)
+
     def wait_rewindable(self):
         self.cluster.wait_variable("source_rewindable", "^yes$")
 

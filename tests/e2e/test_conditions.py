@@ -1,0 +1,276 @@
+"""Set-ups in which a source change would lose commits, or leave two sources. Each is found beforehand."""
+import pytest
+
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
+                     flavours, holds_for, wait_for, wait_until)
+
+
+def insert(server, row, **options):
+    server.sql(f"INSERT INTO hf_load.commits VALUES ({row}, 0, '')", user="app", password=PASSWORD, **options)
+
+
+def count(server):
+    return server.value("SELECT COUNT(*) FROM hf_load.commits")
+
+
+def acknowledge_commits_of(replica, upstream):
+    if not replica.is_mariadb:
+        replica.locally("INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so'")
+        replica.sql("SET GLOBAL super_read_only = ON")
+    replica.sql(f"SET GLOBAL rpl_semi_sync_{'slave' if replica.is_mariadb else 'replica'}_enabled = ON")
+    replica.replicate_from(upstream, tls=False)
+    wait_until(replica.replicates)
+
+
+def wait_no_failover(topology, reason):
+    topology.cluster.wait_variable("failover_reason", reason, 20)
+    assert topology.cluster.variable("failover") == "not possible"
+
+
+# ---- durability
+
+@flavours(full=[MARIADB, MYSQL], soak=[*NEWEST, MYSQL_5_7])
+def test_a_candidate_that_has_lost_rows_in_a_crash_is_repaired_or_left_out(world):
+    topology = Topology(world)
+    source, heir = topology.source, topology.heir
+    heir.options.append("--innodb-flush-log-at-trx-commit=0")
+    heir.restart()
+    topology.ops("rejoin", heir)
+    heir.replicate_from(source, tls=False)
+    wait_until(heir.replicates)
+    topology.prepare()
+    for row in range(50):
+        insert(source, row)
+    wait_for(lambda: count(heir), 50)
+    heir.kill()
+    source.kill()
+    heir.start()
+
+    if not heir.is_mariadb:  # its GTIDs cannot show the loss
+        topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
+        topology.refused("may lack rows", "promote", heir)
+    topology.promote(heir if heir.is_mariadb else "--best")
+    assert count(topology.source) == 50
+    assert (topology.source is heir) == heir.is_mariadb
+
+
+@flavours(full=MYSQL, soak=MYSQL_8_4)
+def test_a_relaxed_candidate_is_one_again_when_it_was_compared(topology):
+    heir = topology.heir
+    heir.options.append("--innodb-flush-log-at-trx-commit=2")
+    heir.restart()
+    wait_for(lambda: topology.conditions(heir), ["durability", "restart"])
+    topology.ops("rejoin", heir)
+    wait_for(lambda: topology.conditions(heir), ["durability"])
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_source_whose_file_relaxes_durability_syncs_after_each_start(world, topology):
+    source = topology.source
+    topology.enable_failover()
+    topology.set("failover=off")
+    source.options.append("--innodb-flush-log-at-trx-commit=0")
+    source.restart()
+    wait_until(lambda: not source.read_only)
+    assert source.value("SELECT @@innodb_flush_log_at_trx_commit") == 1
+    topology.cluster.wait_protected()
+
+    source.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 0")
+    topology.cluster.wait_variable("protected_reason", "innodb_flush_log_at_trx_commit", 5)
+    assert topology.cluster.variable("protected") == "no"
+
+
+@flavours(full=MARIADB)
+def test_status_does_not_promise_a_rewind_of_statements(topology):
+    topology.wait_rewindable()
+    topology.source.sql("SET GLOBAL binlog_format = MIXED")
+    topology.cluster.wait_variable("source_rewindable_reason", "binlog_format", 5)
+    assert topology.cluster.variable("source_rewindable") == "no"
+
+
+# ---- an old source that could commit
+
+@flavours(full=[MARIADB, MYSQL_5_7], soak=MARIADB_11)
+def test_promote_asks_if_the_old_source_would_start_writable(world):
+    topology = Topology(world)
+    topology.ops("prepare", topology.heir, topology.third)
+    topology.wait_rewindable()
+    topology.source.kill()
+    topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
+    topology.refused("takes writes again if it restarts", "promote", "--best")
+
+    topology.promote("--best", "--yes")
+    topology.third.start("--read-only=OFF")
+    wait_until(lambda: "writable" in topology.conditions(topology.third), 20)
+
+
+@flavours(default=MARIADB, soak=MARIADB_11)
+def test_accounts_that_read_only_does_not_stop_are_named(topology):
+    source = topology.source
+    source.sql("CREATE ROLE strong, inherits; GRANT ALL ON *.* TO strong; GRANT strong TO inherits")
+    source.add_user("web", "ALL ON *.*")
+    source.add_user("shop", "USAGE ON *.*")
+    source.sql("GRANT inherits TO shop; CREATE USER locked ACCOUNT LOCK; GRANT ALL ON *.* TO locked")
+    topology.refused(r"accounts: shop@%, web@%\.", "prepare", "--auto", "--yes")
+    topology.refused("web@%", "switch", topology.heir, "--yes")
+
+    source.sql("REVOKE READ_ONLY ADMIN ON *.* FROM web")
+    topology.set("administrators=shop")
+    topology.heir.catch_up(source)
+    topology.third.catch_up(source)
+    topology.enable_failover()
+    source.sql("GRANT READ_ONLY ADMIN ON *.* TO web")
+    wait_no_failover(topology, "web@%")
+
+
+@flavours(full=MYSQL, soak=MYSQL_8_4)
+def test_a_server_that_ignores_its_persisted_variables_is_refused(topology):
+    topology.heir.options.append("--persisted-globals-load=OFF")
+    topology.heir.restart()
+    wait_until(topology.heir.replicates)
+    topology.refused("persisted_globals_load", "prepare", "--auto", "--yes")
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_lowered_timeout_is_noticed_within_seconds(topology):
+    topology.enable_failover()
+    topology.source.sql("SET GLOBAL rpl_semi_sync_source_timeout = 10000")
+    topology.cluster.wait_variable("failover_reason", "timeout is not endless", 4)
+
+
+# ---- other semi-sync replicas
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_candidate_with_a_semi_sync_replica_is_refused(topology):
+    acknowledge_commits_of(topology.third, topology.heir)
+    wait_for(lambda: topology.heir.semi_sync()["clients"], 1)
+    topology.refused("it has a semi-sync replica", "switch", topology.heir, "--yes")
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_paused_semi_sync_replica_prevents_a_failover(world):
+    topology = Topology(world, cables=True).prepare()
+    topology.enable_failover()
+    acknowledge_commits_of(topology.third, topology.source)
+    topology.third.sql("STOP REPLICA")
+    insert(topology.source, 1)
+    topology.cluster.wait_variable("failover_reason", "it is a semi-sync replica of")
+    topology.cables[topology.source].cut()
+    holds_for(lambda: topology.change()["number"] == "", 8)
+
+    topology.cables[topology.source].mend()
+    topology.ops("rejoin", topology.third)
+    topology.wait_failover_ready()
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_protect_does_not_claim_success_beside_another_semi_sync_replica(world):
+    source, cluster = world.server("source"), world.cluster()
+    source.add_admin("ops")
+    source.add_user("repl")
+    world.ledger.prepare(source)
+    source.enable_semi_sync(10000)
+    acknowledge_commits_of(world.server("replica"), source)
+    protect = ["source", "protect", source.address, "--target-user", "ops"]
+
+    assert "1 semi-sync replica" in cluster.holdfast(*protect, "--dry-run").err
+    with world.load(source):
+        assert "protected: yes" not in cluster.refused("protected: no.*another semi-sync replica", *protect).text
+        world.ledger.wait_commits()
+
+
+# ---- XA
+
+@flavours(full=BOTH, soak=[*NEWEST, MYSQL_5_7])
+def test_a_prepared_xa_transaction_prevents_a_switchover(world):
+    topology = Topology(world, cables=True).prepare()
+    source = topology.source
+    prepare = "XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'"
+    with source.connect(user="app", password=PASSWORD) as client:
+        client.sql(prepare)
+        topology.refused("prepared XA", "switch", topology.heir, "--yes")
+        client.sql("XA ROLLBACK 'x'")
+
+        # This time it is prepared after the checks.
+        held = topology.cables[source].hold(matching="read_only = ON", user="ops")
+        switch = world.background(topology.refused, "(?s)prepared XA.*was undone", "switch", topology.heir, "--yes")
+        wait_until(lambda: held.statement)
+        client.sql(prepare)
+        held.release()
+        switch.result(60)
+        client.sql("XA COMMIT 'x'")
+    topology.check_all_equal()
+
+
+# ---- the list of candidates
+
+@flavours(full=MARIADB)
+def test_prepare_adds_candidates_and_the_highest_priority_wins(world):
+    topology = Topology(world)
+    source, heir, third = topology.servers
+
+    def candidates():
+        return {row["address"]: row["priority"] for row in topology.cluster.json("server", "list") if row["candidate"]}
+
+    topology.ops("prepare", heir)
+    topology.ops("prepare", third, "--priority", "5")
+    assert candidates() == {source.address: 0, heir.address: 0, third.address: 5}
+    topology.cluster.refused("unknown server", "source", "prepare", "--remove", heir.address, "nowhere")
+    topology.cluster.holdfast("source", "prepare", "--remove", heir.address)
+    assert candidates() == {source.address: 0, third.address: 5}
+
+    topology.enable_failover()
+    source.kill()
+    wait_for(lambda: [topology.change()[part] for part in ("to", "step")], [third.address, "done"])
+
+
+@flavours(full=MYSQL_8_4)
+def test_a_newer_version_is_named_and_promoted_last(world):
+    topology = Topology(world)
+    newer = world.server("newer", MYSQL)
+    newer.replicate_from(topology.source, tls=False)
+    newer.catch_up(topology.source)
+    topology.ops("rejoin", newer)
+    assert "is newer than" in topology.ops("prepare", newer, "--priority", "9").err
+    topology.enable_failover()
+    topology.source.kill()
+    wait_for(lambda: topology.change()["step"], "done")
+    assert topology.change()["to"] != newer.address
+
+
+@flavours(full=MYSQL_5_7)
+def test_a_server_without_tls_1_2_replicates_from_a_node(topology):
+    heir = topology.heir
+    if "TLSv1.2" in heir.value("SELECT @@tls_version"):
+        heir.options.append("--tls-version=TLSv1,TLSv1.1")
+        heir.restart()
+    heir.replicate_from(topology.source, tls=False)
+    wait_until(lambda: "tls" in topology.conditions(heir), 20)
+    heir.sql("STOP REPLICA")
+    insert(topology.source, 1)
+    topology.source.kill()
+    topology.promote(heir, "--wait", "10")
+    assert count(heir) == 1
+
+
+# ---- what no setting of the server prevents; docs/limits.md lists it
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_only_mariadb_commits_after_kill_query_on_a_source_that_is_cut_off(world):
+    """The source has every setting that Holdfast asks for. max_statement_time is safe."""
+    topology = Topology(world, cables=True).prepare()
+    old = topology.source
+    topology.enable_failover()
+    topology.cables[old].cut()
+    if old.is_mariadb:
+        old.sql("SET GLOBAL max_statement_time = 1")
+    commit = world.background(insert, old, 1, timeout=8)
+    wait_for(lambda: old.semi_sync()["wait_sessions"], 1)
+    holds_for(lambda: not commit.done(), 3)
+
+    old.kill_sessions("INFO LIKE 'INSERT%'", "QUERY")
+    if old.is_mariadb:
+        commit.result(10)
+    else:
+        with pytest.raises(SqlError):
+            commit.result(10)

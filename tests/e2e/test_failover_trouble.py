@@ -1,0 +1,305 @@
+"""A failover in which more goes wrong than the loss of the source. It still ends with one source."""
+import signal
+import time
+
+import pytest
+
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, flavours,
+                     holds_for, limit, now, wait_for, wait_until)
+from test_conditions import acknowledge_commits_of, count, insert
+
+
+def start_until(world, topology, step, *words):
+    """Starts a procedure, which stops after it has recorded this step."""
+    command = world.start(*topology.cluster.followers()[0].command(*topology.ops_words(*words)),
+                          env={"HOLDFAST_PAUSE_AFTER": step}, log="command.log")
+    wait_until(lambda: command.paused, what=f"the command reaches the step {step}")
+    return command
+
+
+def stop_following(topology):
+    topology.wait_rewindable()
+    topology.cluster.holdfast("source", "stop", "--yes")
+
+
+# ---- candidates that are slow, or fail
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(world, topology):
+    source = topology.source
+    topology.enable_failover()
+    with topology.heir.connect() as dump, topology.third.connect() as other_dump:
+        for session in (dump, other_dump):
+            session.sql("LOCK TABLES hf_load.commits READ")
+        insert(source, 1)
+        topology.cluster.wait_variable("failover_reason", "no candidate is ready.*lags")
+        source.pause()
+        wait_until(lambda: "lacks 1 transactions" in topology.cluster.log_text(), 20)
+        source.resume()
+        insert(source, 2, timeout=limit(10))
+        wait_until(lambda: "is back, so it stays the source" in topology.cluster.log_text(), 20)
+        assert topology.change()["number"] == ""
+
+        # The second time, the candidate that is free first takes over.
+        source.kill()
+        time.sleep(6)
+        other_dump.sql("UNLOCK TABLES")
+        wait_for(lambda: [topology.change()[part] for part in ("to", "step")], [topology.third.address, "done"], 15)
+    assert count(topology.third) == 2
+
+
+@pytest.mark.parametrize("visible", [False, True], ids=["unseen", "seen"])
+@flavours(full=MYSQL, soak=MYSQL_8_4)
+def test_a_backup_on_the_best_candidate_does_not_delay_a_failover(world, topology, visible):
+    heir, third = topology.heir, topology.third
+    if visible:
+        heir.options.append("--performance-schema=ON")
+        heir.restart()
+        wait_until(heir.replicates)
+    topology.ops("prepare", heir, "--priority", "1")
+    topology.enable_failover()
+    with heir.connect() as backup:
+        backup.sql("LOCK INSTANCE FOR BACKUP")
+        if visible:
+            wait_for(lambda: topology.conditions(heir), ["backup_lock"], 20)
+        topology.source.kill()
+        wait_for(lambda: [topology.change()[part] for part in ("to", "step")], [third.address, "done"], limit(12))
+    assert topology.change()["number"] == ("1" if visible else "2")
+    insert(third, 1)
+    heir.catch_up(third)
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
+    topology = Topology(world, cables=True).prepare()
+    source, direct = topology.source, topology.third
+    acknowledge_commits_of(direct, source)
+    topology.cluster.wait_variable("source_fenced", "^no$")
+    with direct.connect() as dump:
+        dump.sql("LOCK TABLES hf_load.commits READ")
+        topology.cables[source].cut()
+        for row in range(20):  # only the direct replica acknowledges them
+            insert(source, row)
+        source.kill()
+        topology.cables[source].disconnect()
+        topology.cables[source].mend()
+        topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
+        promotion = world.background(topology.ops, "promote", "--best", "--yes")
+        holds_for(lambda: not promotion.done(), 3)
+    promotion.result(60)
+    assert topology.change()["to"] == direct.address
+    assert count(direct) == 20
+
+
+# ---- the source dies during a change, or just after it
+
+@pytest.mark.parametrize("victim, step", [("source", "begun"), ("source", "closed"), ("source", "following"),
+                                          ("heir", "following"), ("heir", "final"), ("heir", "writable")])
+@flavours(full=MARIADB, soak=NEWEST)
+def test_a_server_dies_for_good_during_a_switchover(world, topology, victim, step):
+    topology.enable_failover()
+    topology.load()
+    command, began = start_until(world, topology, step, "switch", topology.heir), now()
+    getattr(topology, victim).kill()
+    command.resume()
+    command.wait(60)
+
+    world.ledger.wait_commits(seconds=limit(30))
+    topology.update_roles()
+    world.ledger.check(topology.source)
+    assert world.ledger.committed_at_once(began) == []
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_new_source_that_dies_at_once_is_replaced_although_failover_pause_runs(world, topology):
+    first, second, third = topology.servers
+    topology.ops("prepare", second, "--priority", "1")
+    topology.enable_failover()
+    topology.load()
+    first.kill()
+    wait_until(lambda: not second.read_only)
+    second.kill()
+
+    wait_for(lambda: [topology.change()[part] for part in ("to", "step")], [third.address, "done"], limit(20))
+    world.ledger.wait_commits()
+    world.ledger.check(third)
+    topology.rewind(second)  # it has never committed without an ACK
+
+
+@flavours(full=MARIADB)
+def test_during_failover_pause_a_stall_has_to_last_longer(world, topology):
+    topology.enable_failover()
+    topology.set("failover_after=3")
+    topology.load()
+    topology.source.kill()
+    topology.wait_failover()
+    topology.wait_failover_ready()
+
+    topology.source.pause()
+    holds_for(lambda: topology.change()["number"] == "1", 12)
+    wait_for(lambda: [topology.change()[part] for part in ("number", "step")], ["2", "done"], 20)
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_restart_raises_no_alarm_and_a_second_crash_is_survived(world, topology):
+    source = topology.source
+    topology.enable_failover()
+    topology.load(clients=4, pause=0.005)
+    source.kill()
+    source.start()
+
+    def is_protected_whenever_writable():
+        read_only, enabled, timeout = source.sql(
+            "SELECT CONCAT(@@read_only), @@rpl_semi_sync_master_enabled, @@rpl_semi_sync_master_timeout")[0]
+        return read_only not in ("0", "OFF") or (enabled, timeout) == (1, 2**64 - 1)
+
+    holds_for(is_protected_whenever_writable, 3)
+    world.ledger.wait_commits()
+    assert topology.change()["number"] == ""
+    assert topology.cluster.any().rows("SHOW ALARMS") == []
+
+    source.kill()
+    source.start()
+    wait_until(lambda: not source.read_only)
+    source.kill()
+    topology.wait_failover()
+    topology.bring_back(source)
+    topology.check_all_equal()
+
+
+@flavours(full=MYSQL, soak=NEWEST)
+def test_an_undone_promotion_gives_the_source_back_its_waiting_commit(world, topology):
+    source, direct = topology.source, topology.heir
+    direct.replicate_from(source, tls=False)
+    direct.catch_up(source)
+    stop_following(topology)
+    waiting = world.background(insert, source, 1)
+    wait_for(lambda: count(direct), 1)
+
+    command = start_until(world, topology, "following", "promote", direct)
+    topology.cluster.wait_variable("era_server_id", f"^{direct.port}$")
+    wait_until(lambda: "ON" == direct.semi_sync()["status"] and topology.cluster.variable("source_lag") == "0")
+    command.signal(signal.SIGTERM)
+    command.resume()
+    command.wait()
+
+    assert topology.change()["step"] == "undone"
+    waiting.result(20)
+    insert(source, 2, timeout=20)
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_an_address_that_moves_with_the_role_does_not_demote_the_new_source(world):
+    topology = Topology(world, cables=True).prepare()
+    old, new = topology.source, topology.heir
+    command = start_until(world, topology, "writable", "switch", new, "--yes")
+    command.kill()
+    topology.cables[old].server = new  # as the failover hook would
+    topology.cables[old].disconnect()
+
+    topology.cluster.wait_variable("change_step", "^done$")
+    holds_for(lambda: not new.read_only and not new.replica_status(), 3)
+    insert(new, 1)
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_scheduled_events_run_after_a_failover_as_before(world, topology):
+    old = topology.source
+    topology.enable_failover()
+    old.sql("CREATE TABLE hf_load.ticks (id INT AUTO_INCREMENT PRIMARY KEY); SET GLOBAL event_scheduler = ON;"
+            "CREATE EVENT hf_load.runs ON SCHEDULE EVERY 1 SECOND DO INSERT INTO hf_load.ticks VALUES ();"
+            "CREATE EVENT hf_load.rests ON SCHEDULE EVERY 1 SECOND DISABLE DO DELETE FROM hf_load.ticks")
+    wait_until(lambda: topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"].count(",") == 1, 20)
+    topology.load()
+    old.kill()
+    topology.wait_failover()
+
+    new = topology.source
+    assert new.sql("SELECT EVENT_NAME, STATUS FROM information_schema.EVENTS ORDER BY 1") == [
+        ("rests", "DISABLED"), ("runs", "ENABLED")]
+    ticks = new.value("SELECT COUNT(*) FROM hf_load.ticks")
+    wait_until(lambda: new.value("SELECT COUNT(*) FROM hf_load.ticks") > ticks, 10)
+
+
+# ---- an old source, an old runner, a second operator
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_a_frozen_source_with_direct_replicas_is_replaced_and_does_not_commit_again(world, topology):
+    old = topology.source
+    topology.enable_failover()
+    for replica in (topology.heir, topology.third):
+        replica.replicate_from(old, tls=False)
+    insert(old, 1)
+    old.pause()
+    wait_for(lambda: topology.change()["step"], "done")
+    old.resume()
+    with pytest.raises(SqlError):
+        insert(old, 2, timeout=3)
+
+
+@flavours(full=MYSQL, soak=MYSQL_8_4)
+def test_a_source_that_is_set_back_to_an_old_disk_image_does_not_commit(world, topology):
+    source, image = topology.source, world.dir / "image"
+    topology.enable_failover()
+    topology.set("failover=off")
+    image.mkdir()
+    source.pause()
+    world.run("cp", "-r", "--sparse=always", source.dir / "data", source.dir / "binlog", image)
+    source.resume()
+    insert(source, 1)
+    source.kill()
+    world.run("rm", "-r", source.dir / "data", source.dir / "binlog")
+    world.run("mv", image / "data", image / "binlog", source.dir)
+    source.start()
+
+    topology.cluster.wait_variable("source_phase", "not following")
+    assert topology.cluster.variable("protected") == "no"
+    with pytest.raises(SqlError):
+        insert(source, 2, timeout=3)
+
+
+@flavours(full=MARIADB, soak=NEWEST)
+def test_a_promote_that_wakes_after_the_next_switchover_changes_nothing(world, topology):
+    for step in ("begun", "following", "final"):
+        old = topology.source
+        topology.wait_rewindable()
+        old.kill()
+        topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
+        command = start_until(world, topology, step, "promote", topology.heir)
+        topology.cluster.wait_variable("change_step", "^done$")
+        topology.update_roles()
+        topology.bring_back(old)
+        topology.switch(old)
+
+        command.resume()
+        assert command.wait() != 0
+        topology.load().stop()
+        topology.check_all_equal()
+
+
+@flavours(full=MYSQL, soak=NEWEST)
+def test_of_two_operators_who_promote_at_once_one_wins(world, topology):
+    replicas = topology.heir, topology.third
+    topology.wait_rewindable()
+    topology.source.kill()
+    topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
+    promotions = [world.background(topology.ops, "promote", replica, check=False) for replica in replicas]
+    assert sorted(promotion.result(60).status for promotion in promotions) == [0, 1]
+    assert sorted(replica.read_only for replica in replicas) == [False, True]
+
+
+@flavours(full=MYSQL, soak=NEWEST)
+def test_a_tail_in_sixty_tables_is_rewound(world, topology):
+    old = topology.source
+    tables = [f"hf_load.customer_order_line_items_tenant_{n}" for n in range(60)]
+    old.sql(";".join(f"CREATE TABLE {table} (id INT PRIMARY KEY)" for table in tables))
+    sessions = [old.connect(user="app", password=PASSWORD) for _ in tables]
+    stop_following(topology)
+    old.sql("SET GLOBAL binlog_group_commit_sync_delay = 1000000")  # so that all are in one group
+    for session, table in zip(sessions, tables):
+        world.background(session.sql, f"INSERT INTO {table} VALUES (1)")
+    wait_until(lambda: old.binlogs()[-1].read_bytes().count(b"tenant_") >= 120)
+    old.kill()
+    topology.promote(topology.heir)
+    topology.bring_back(old)
+    topology.check_all_equal()
