@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, NEWEST, PASSWORD, SqlError, Topology, check_times, flavours,
-                     holds_for, need_program, now, rounds, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, Unattended,
+                     check_times, flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
 
 # How long a living source is in trouble: three times failover_after.
 TROUBLE_SECONDS = 15 * len(rounds(1))
@@ -37,6 +37,29 @@ def test_a_dead_source_is_replaced(world, topology):
 @flavours(full=MYSQL, soak=NEWEST)
 def test_a_failover_takes_little_longer_than_failover_after(world, topology):
     check_times("from SIGKILL to the next commit, with failover_after=5", kill_sources(world, topology, 3), median=8)
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(1200)
+@flavours(full=BOTH, soak=[MYSQL_8_4, MARIADB_11])
+def test_with_the_gate_writes_are_back_within_a_second(world):
+    """The source restarts by itself at once, as MySQL's unit does it. HOLDFAST_ROUNDS=10 makes 30 kills."""
+    topology, pauses, returns = Unattended(world), [], []
+    topology.load(clients=2)
+    for _ in rounds(3):
+        old, began = topology.source, now()
+        old.kill()
+        world.ledger.wait_commits(10)
+        pauses.append(next(c.ended for c in world.ledger.commits(began) if c.began > began + 0.05) - began)
+        old.wait_up()
+        started = now()
+        topology.wait_whole()
+        wait_for(lambda: topology.conditions(old), [])
+        returns.append(now() - started)
+        assert topology.source is not old
+    check_times("from SIGKILL to the next commit", pauses, median=1, worst=3)
+    check_times("from the old source's first answer until it is a candidate", returns, median=10, worst=10)
+    topology.check_all_equal()
 
 
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
