@@ -223,7 +223,7 @@ def crash_and_recover_slowly(topology):
 def test_the_cluster_waits_for_the_recovery_of_its_source_but_not_for_ever(world):
     topology = gated(world, config="max_user_connections = 50")
     topology.enable_failover()
-    topology.set("failover_after=2")
+    topology.set("failover_after=3")
     source, before = topology.source, topology.change()
     topology.load()
     crash_and_recover_slowly(topology)
@@ -255,6 +255,9 @@ def test_no_setting_of_the_user_opens_a_crashed_source(world):
     assert source.is_mariadb or source.value("SELECT @@super_read_only")
     assert source.has_old_words and not source.is_mariadb or source.semi_sync()["status"] == "ON"
     assert source.gtids() == gtids
+    if source.is_mariadb:  # one flavour is enough
+        source.restart()
+        assert source.closed  # the cluster has still not opened it
 
     source.locally("ALTER USER ops ACCOUNT UNLOCK")
     wait_until(lambda: writes(source))

@@ -90,6 +90,7 @@ bool ask_state(struct asker *a, struct standing *state)
     *state = (struct standing){.role = (enum server_role)role,
                                .leaving = (enum leave_state)leaving,
                                .gate = value_is_yes(rows_cell(&answer, 0, "Gate")),
+                               .crashed = value_is_yes(rows_cell(&answer, 0, "Crashed")),
                                .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
     return true;
 }

@@ -16,6 +16,7 @@ struct standing {
     enum server_role role;
     enum leave_state leaving;
     bool gate;     /* the cluster knows that it has the gate */
+    bool crashed;  /* the cluster has not opened it since a crash */
     bool must_end; /* it was replaced as the source, and may still run as one */
 };
 

@@ -146,7 +146,9 @@ static bool gate_ask_cluster(struct gate *g)
     case SERVER_UNMANAGED: g->start = (struct start){START_CONFIGURED, false}; break;
     case SERVER_REPLICA: g->start = (struct start){START_REPLICA, false}; break;
     case SERVER_SOURCE:
-        g->start = (struct start){g->crashed ? START_CLOSED : START_READABLE, true};
+        /* An orderly restart of the closed server does not make its tail acknowledged. */
+        g->start = (struct start){g->crashed || state.crashed ? START_CLOSED : START_READABLE,
+                                  true};
         break;
     case SERVER_REPLACED:
         if (g->crashed && gate_ends_with_own(g) && !gate_try_rewind(g)) {
