@@ -250,7 +250,13 @@ static bool systemd_write_options(struct run *r, const struct local_server *s, c
 /* A file in the last !includedir leaves the user's files as they are, so that is tried first. */
 bool systemd_add_options(struct run *r, const struct local_server *s, struct installation *in)
 {
+    LOCAL_STR(drop_in) = systemd_drop_in_path(in);
+    struct installation earlier;
     char dir[PATH_MAX];
+    /* The file of an earlier install may be at the other place, where nobody would remove it. */
+    if (!access(drop_in, F_OK) && systemd_read_drop_in(r, drop_in, &earlier)) {
+        systemd_remove_options(r, &earlier);
+    }
     if (realpath(s->config.last_include_dir, dir)) {
         if (!systemd_write_options(r, s, dir, "zz-" GATE_NAME ".cnf", in) ||
             systemd_options_win(r, s)) {
