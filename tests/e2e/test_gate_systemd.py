@@ -1,0 +1,294 @@
+"""The gate under a real systemd, with Debian's package mariadb-server, and with a unit like that of MySQL's packages.
+
+The three nodes run on the same machine as the server.
+"""
+import json
+import shutil
+
+import pytest
+
+from harness import MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, flavours, holds_for, wait_for, wait_until
+from harness.machine import Machine
+from harness.server import Server
+from harness.sql import SqlEndpoint
+from test_json import differences, promised
+
+NODES = [f"127.0.0.1:330{n}" for n in (7, 8, 9)]
+NODE_UNITS = ["holdfast@1", "holdfast@2", "holdfast@3"]
+ADMIN = ["-h", ",".join(NODES), "-u", "admin", f"--password={PASSWORD}"]
+DB1 = "127.0.0.1:3306"
+GATE_FILES = ["/etc/systemd/system/mariadb.service.d", "/etc/systemd/system/holdfast-guard-mariadb.service",
+              "/etc/mysql/mariadb.conf.d/zz-holdfast-gate.cnf", "/etc/holdfast/gate-mariadb.cnf",
+              "/var/lib/mysql/holdfast-gate.sql"]
+
+
+MYSQL_UNIT = """[Service]
+User=mysql
+ExecStart={program} --defaults-file=/etc/my.cnf
+Restart=on-failure
+TimeoutSec=0
+RuntimeDirectory=mysqld
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+class Site(SqlEndpoint):
+    """The machine, with the nodes and db1; and two gated replicas beside it. SQL goes to db1."""
+
+    def __init__(self, world):
+        self.world, self.machine = world, Machine(world)
+        self.address, self.host, self.port = DB1, "127.0.0.1", 3306
+        self.unit = self.install_mysql() if world.flavour else self.install_mariadb()
+        self.machine.install_holdfast()
+        self.configure_nodes(with_account=False)
+        self.machine.boot()
+
+    def __repr__(self):
+        return "db1"
+
+    @property
+    def socket(self):
+        return self.machine.path("/run/mysqld/mysqld.sock")
+
+    def install_mariadb(self):
+        self.machine.install("mariadb-server")
+        self.machine.write("/etc/mysql/mariadb.conf.d/60-binlog.cnf", (
+            "[mysqld]\nserver-id = 1\nlog-bin\nlog-slave-updates\nbinlog-format = ROW\nsync-binlog = 1\n"
+            "skip-name-resolve\ninnodb-buffer-pool-size = 32M\n"))
+        return "mariadb"
+
+    def install_mysql(self):
+        """Debian has no MySQL, so a server of the harness moves in. Its file has no !includedir, as in the RPM."""
+        server = Server(self.world, "db1", self.world.flavour)
+        options = [word[2:].replace(str(server.dir), "/var/lib/db") for word in server.command[2:]
+                   if not word.startswith(("--user", "--log-error"))]
+        self.machine.write("/etc/my.cnf", "\n".join(
+            ["[mysqld]", *options, "port=3306", "server-id=1", "socket=/run/mysqld/mysqld.sock"]))
+        self.machine.write("/lib/systemd/system/mysqld.service", MYSQL_UNIT.format(program=server.command[0]))
+        shutil.copytree(server.dir, self.machine.root / "var/lib/db")
+        self.world.run(*self.machine.in_new_namespaces("sh", "-ec", (
+            "rm -rf /etc/mysql; id mysql || useradd --system mysql; chown -R mysql: /var/lib/db; "
+            f"chmod o+x {' '.join(map(str, server.bin.parents))}")), quiet=True)
+        return "mysqld"
+
+    def configure_nodes(self, with_account):
+        self.machine.write("/etc/holdfast/secret", "s" * 40, 0o600)
+        self.machine.write("/etc/holdfast/password", PASSWORD, 0o600)
+        for n, address in enumerate(NODES, 1):
+            self.machine.write(f"/etc/holdfast/{n}.conf", (
+                f"[node]\nid = {n}\ndata_dir = /var/lib/holdfast-{n}/data\n"
+                f"[mysql]\nlisten = {address}\nsocket = /run/holdfast-{n}/holdfast.sock\n"
+                f"[raft]\nlisten = 127.0.0.1:430{n}\nsecret_file = /etc/holdfast/secret\n"
+                "initial_cluster = 1@127.0.0.1:4301, 2@127.0.0.1:4302, 3@127.0.0.1:4303\n"
+                + "[failover]\nuser = ops\npassword_file = /etc/holdfast/password\n" * with_account))
+        self.world.run(*self.machine.in_new_namespaces(
+            "chown", "holdfast", "/etc/holdfast/secret", "/etc/holdfast/password"), quiet=True)
+
+    def holdfast(self, *words, **options):
+        __tracebackhide__ = True
+        return self.machine.run("holdfast", "-S", "/run/holdfast-1/holdfast.sock", *words, **options)
+
+    def ops(self, *words):
+        __tracebackhide__ = True
+        return self.holdfast("source", *words, "--target-user", "ops")
+
+    def add_user(self, name, grants):
+        self.sql(f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'; GRANT {grants} TO {name} WITH GRANT OPTION")
+
+    def add_replica(self, name):
+        replica = self.world.server(name, MARIADB, place=self.machine.place, config="read_only = ON")
+        self.holdfast("user", "add", f"gate_{replica.port}", "--role", "gate", input=PASSWORD)
+        replica.gate_file = self.world.file(f"{name}-gate.cnf", (
+            f"[client]\nhost = {','.join(NODES)}\nuser = gate_{replica.port}\npassword = {PASSWORD}\n"))
+        replica.replicate_from(self, user="ops", tls=False)
+        replica.catch_up(self)
+        self.ops("rejoin", replica.address)
+        replica.restart()
+        wait_until(replica.replicates)
+        return replica
+
+    def gtids(self):
+        return self.value("SELECT @@gtid_binlog_pos")
+
+    def rows_of_node(self, statement):
+        return json.loads(self.holdfast("--format", "json", "sql", statement, quiet=True).out)["rows"]
+
+    def variable(self, name):
+        return self.rows_of_node(f"SHOW CLUSTER STATUS LIKE 'Holdfast_{name}'")[0][1]
+
+    def role(self):
+        return self.rows_of_node("SHOW SERVERS 1")[0][2]
+
+    def wait_replica(self):
+        wait_for(self.role, "replica", 100)
+        wait_for(lambda: self.value("SELECT COUNT(*) > 0 FROM hf_load.commits", user="app", password=PASSWORD), 1)
+
+    def make_source(self):
+        wait_until(lambda: self.ops("switch", DB1, "--wait", "30"))
+        wait_for(lambda: self.variable("failover"), "ready")
+        wait_for(lambda: self.variable("source_rewindable"), "yes")
+
+    def write(self):
+        return self.sql(f"INSERT INTO hf_load.commits VALUES ({next(self.world.ledger.ids)}, 0, '')",
+                        user="app", password=PASSWORD, timeout=5) == []
+
+
+@pytest.fixture
+def site(world):
+    site = Site(world)
+    try:
+        site.machine.run("systemctl", "enable", "--now", site.unit, *NODE_UNITS)
+        yield site
+    finally:
+        print(site.machine.journal())
+
+
+def install(site):
+    machine = site.machine
+    command = ["holdfast", *ADMIN, "server", "install"]
+    wait_until(lambda: site.holdfast("user", "add", "admin", "--role", "admin", input=PASSWORD))
+    assert "[failover]" in machine.run(*command, check=False).err
+    site.configure_nodes(with_account=True)
+    machine.run("systemctl", "restart", *NODE_UNITS)
+
+    site.world.ledger.prepare(site)
+    site.add_user("ops", "ALL ON *.*")
+    wait_until(lambda: site.ops("protect", DB1))
+    site.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0")
+    refused = machine.run(*command, check=False)
+    assert refused.status == 1
+    site.sql(refused.err.splitlines()[-1])
+    machine.run(*command, "--dry-run")
+    assert not any(machine.path(path).exists() for path in GATE_FILES)
+
+    pid, gtids = machine.property("mariadb", "MainPID"), site.gtids()
+    machine.run(*command)
+    document = json.loads(machine.run(*command, "--format", "json").out)  # it can be run again
+    assert not list(differences(document, list(promised("server install"))))
+    assert all(machine.path(path).exists() for path in GATE_FILES)
+    assert machine.run("stat", "-c", "%U %a", "/etc/holdfast/gate-mariadb.cnf").out == "mysql 400\n"
+    assert (machine.property("mariadb", "MainPID"), site.gtids()) == (pid, gtids)
+    assert machine.property("holdfast-guard-mariadb", "ActiveState") == "active"
+
+
+def lose_and_restart_the_source(site, replicas):
+    world, machine = site.world, site.machine
+    with world.load(site, *replicas):
+        machine.run("kill", "-9", machine.property("mariadb", "MainPID"))
+        wait_until(lambda: site.variable("source") != DB1)
+        world.ledger.wait_commits()
+        site.wait_replica()
+
+        site.make_source()
+        machine.run("systemctl", "restart", "mariadb")
+        assert (site.variable("change_kind"), site.variable("change_from")) == ("switch", DB1)
+        world.ledger.wait_commits()
+        site.wait_replica()
+        site.make_source()
+    world.ledger.check(site)
+
+
+def boot_everything_at_once(site, replicas):
+    site.machine.cut_power()
+    for replica in replicas:
+        replica.kill()
+        replica.start(wait=False)
+    site.machine.boot()
+    with site.world.load(site, *replicas):
+        wait_for(lambda: site.variable("failover"), "ready", 100)
+    source = next(server for server in (site, *replicas) if server.address == site.variable("source"))
+    site.world.ledger.check(source)
+    if source is not site:
+        site.wait_replica()
+        site.make_source()
+
+
+def lose_the_nodes_for_good(site):
+    machine = site.machine
+    wait_until(site.write)
+    machine.run("systemctl", "disable", "--now", *NODE_UNITS)
+    machine.run("kill", "-9", machine.property("mariadb", "MainPID"))
+    wait_for(lambda: machine.property("mariadb", "SubState"), "start-pre")
+    holds_for(lambda: machine.property("mariadb", "SubState") == "start-pre", 5)
+    machine.run("holdfast", "server", "open", "--writable", "--yes")
+    wait_until(site.write)
+    machine.run("systemctl", "restart", "mariadb")
+    assert site.write()
+    site.world.ledger.check(site)
+
+
+def uninstall(site):
+    machine = site.machine
+    document = json.loads(machine.run("holdfast", "server", "uninstall", "--dry-run", "--format", "json").out)
+    assert not list(differences(document, list(promised("server uninstall"))))
+    machine.run("dpkg", "--remove", "holdfast")
+    assert not any(machine.path(path).exists() for path in GATE_FILES)
+    machine.run("systemctl", "restart", "mariadb")
+    assert site.write() and site.value("SELECT @@init_file") is None
+
+
+@pytest.mark.full
+@pytest.mark.timeout(900)
+def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(site):
+    install(site)
+    replicas = [site.add_replica(name) for name in ("db2", "db3")]
+    site.ops("prepare", "--auto", *(replica.address for replica in replicas), "--yes")
+    site.holdfast("setting", "set", "failover_pause=0")
+    wait_for(lambda: site.variable("failover"), "ready")
+    wait_for(lambda: site.variable("source_rewindable"), "yes")
+
+    lose_and_restart_the_source(site, replicas)
+    boot_everything_at_once(site, replicas)
+    lose_the_nodes_for_good(site)
+    uninstall(site)
+
+
+def give_nodes_accounts(site):
+    site.configure_nodes(with_account=True)
+    site.machine.run("systemctl", "restart", *NODE_UNITS)
+    wait_until(lambda: site.holdfast("user", "add", "admin", "--role", "admin", input=PASSWORD))
+
+
+@flavours(full=MYSQL_8_4, soak=[MYSQL, MYSQL_5_7])
+def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
+    machine, config = site.machine, site.machine.path("/etc/my.cnf")
+    before = config.read_text()
+    give_nodes_accounts(site)
+    wait_until(lambda: site.value("SELECT 1"))
+    site.world.ledger.prepare(site)
+    site.add_user("ops", "ALL ON *.*")
+    site.ops("protect", DB1)
+    right = "SUPER" if site.world.flavour == MYSQL_5_7 else "CONNECTION_ADMIN"
+    site.sql(f"GRANT {right} ON *.* TO holdfast@'127.0.0.1'; REVOKE {right} ON *.* FROM holdfast@'127.0.0.1'")
+    site.sql(machine.run("holdfast", *ADMIN, "server", "install", check=False).err.splitlines()[-1])
+
+    site.sql("SET GLOBAL super_read_only = ON")  # as on a replica
+    machine.run("holdfast", *ADMIN, "server", "install")
+    assert site.value("SELECT @@super_read_only")
+    for end in (["kill", "--signal=KILL"], ["restart"]):
+        machine.run("systemctl", *end, "mysqld")
+        wait_until(site.write)
+        assert site.value("SELECT @@init_file") == "/var/lib/db/data/holdfast-gate.sql"
+    machine.run("holdfast", "server", "uninstall", "--unit", "mysqld")
+    assert config.read_text() == before
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_the_gates_options_win_over_a_later_line_of_the_user(site):
+    """The option file cannot win from the last !includedir then, so the user's file gets an !include line."""
+    machine, config = site.machine, site.machine.path("/etc/mysql/mariadb.cnf")
+    config.write_text(config.read_text() + "[mysqld]\nread_only = OFF\ninit_file = /etc/mysql/own.sql\n")
+    machine.write("/etc/mysql/own.sql", "SET GLOBAL max_connections = 77;\n")
+    before = config.read_text()
+    give_nodes_accounts(site)
+    for _ in range(2):
+        machine.run("holdfast", *ADMIN, "server", "install")
+    assert config.read_text().count("holdfast-gate") == 1
+
+    machine.run("systemctl", "restart", "mariadb")
+    assert site.sql("SELECT @@init_file, @@max_connections") == [("/var/lib/mysql/holdfast-gate.sql", 77)]
+    machine.run("holdfast", "server", "uninstall")
+    assert config.read_text() == before
+    assert site.rows_of_node("SHOW SERVERS 1")[0][5] in ("no", False)
