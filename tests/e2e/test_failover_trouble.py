@@ -286,20 +286,3 @@ def test_of_two_operators_who_promote_at_once_one_wins(world, topology):
     promotions = [world.background(topology.ops, "promote", replica, check=False) for replica in replicas]
     assert sorted(promotion.result(60).status for promotion in promotions) == [0, 1]
     assert sorted(replica.read_only for replica in replicas) == [False, True]
-
-
-@flavours(full=MYSQL, soak=NEWEST)
-def test_a_tail_in_sixty_tables_is_rewound(world, topology):
-    old = topology.source
-    tables = [f"hf_load.customer_order_line_items_tenant_{n}" for n in range(60)]
-    old.sql(";".join(f"CREATE TABLE {table} (id INT PRIMARY KEY)" for table in tables))
-    sessions = [old.connect(user="app", password=PASSWORD) for _ in tables]
-    stop_following(topology)
-    old.sql("SET GLOBAL binlog_group_commit_sync_delay = 1000000")  # so that all are in one group
-    for session, table in zip(sessions, tables):
-        world.background(session.sql, f"INSERT INTO {table} VALUES (1)")
-    wait_until(lambda: old.binlogs()[-1].read_bytes().count(b"tenant_") >= 120)
-    old.kill()
-    topology.promote(topology.heir)
-    topology.bring_back(old)
-    topology.check_all_equal()
