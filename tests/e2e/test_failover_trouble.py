@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, flavours,
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, SqlError, Topology, flavours,
                      holds_for, limit, now, wait_for, wait_until)
 from test_conditions import acknowledge_commits_of, count, insert
 

@@ -261,8 +261,18 @@ static void put_record_entry(struct cur *in, struct buf *b)
         break;
     case RECORD_FENCE:
         r.fence.era = cur_u8(in);
-        fuzz_text(in, r.fence.why, sizeof r.fence.why);
+        fuzz_text(in, r.fence.no_failover, sizeof r.fence.no_failover);
         break;
+    case RECORD_SERVER:
+        r.server.server_id = cur_u8(in);
+        fuzz_text(in, r.server.address, sizeof r.server.address);
+        break;
+    case RECORD_CONDITION:
+        r.condition.server_id = cur_u8(in);
+        fuzz_text(in, r.condition.name, sizeof r.condition.name);
+        fuzz_text(in, r.condition.text, sizeof r.condition.text);
+        break;
+    case RECORD_EVENTS: fuzz_text(in, r.events.list, sizeof r.events.list); break;
     case RECORD_VARIABLE: fuzz_text(in, r.variable.name, sizeof r.variable.name); break;
     default: break;
     }

@@ -47,10 +47,9 @@ static void release_name_replicas(struct run *r)
  * account there. */
 static void release_open_source(struct run *r, struct server *s)
 {
-    run_read_settings(r);
     run_read_status(r);
     known_servers_read(r);
-    bool starts_read_only = run_setting_is_on(r, "start_read_only");
+    bool starts_read_only = s && run_read_settings(r) && run_setting_is_on(r, "start_read_only");
     struct known_server k =
         known_server_find(r, (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10));
     if (s && (starts_read_only || k.gate) && server_identify(r, s)) {

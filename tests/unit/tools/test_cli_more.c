@@ -230,6 +230,8 @@ static void release_names_the_replicas_that_get_nothing(void)
 {
     START(
         node, {"SHOW SOURCE", "OK"}, {"RELEASE", "OK"}, {"SET", "OK"}, {"STOP", "OK"},
+        {"SHOW SERVERS", "OK"},
+        {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_source_server_id\t1"},
         {"SHOW CLUSTER REPLICAS",
          "Node#\tServer_id#\tAddress\tState\n1\t7\t10.0.0.7:4711\tconnected\n2\t8\t10.0.0.8:4712\tgone\n3\t9\t10.0.0.9:4713\tconnected"});
     struct ran r = cli_run("", "-S", node.socket, "source", "release", NULL);
@@ -238,7 +240,7 @@ static void release_names_the_replicas_that_get_nothing(void)
         "2 replicas read from the nodes and get nothing from now on, until the cluster follows a source again: 10.0.0.7 (server_id 7), 10.0.0.9 (server_id 9)\n");
     cli_expect_log(
         &node,
-        "SHOW SOURCE\nSHOW SOURCE CHANGES\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER REPLICAS\nSHOW SETTINGS\nSET GLOBAL holdfast_protect = 'off'\nSTOP REPLICA\n");
+        "SHOW SOURCE\nSHOW SOURCE CHANGES\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSHOW SERVERS\nSHOW CLUSTER REPLICAS\nSET GLOBAL holdfast_protect = 'off'\nSTOP REPLICA\n");
     fake_node_stop(&node);
 }
 
@@ -247,8 +249,8 @@ static void release_names_the_replicas_that_get_nothing(void)
 static void what_the_node_does_not_report_is_an_error(void)
 {
 #define CHANGES \
-    "Number\tKind\tStep\tOld\tNew\tFile\tPosition\tCut\tServer_id\tChecksum\tFenced_until\tScheduler\tStops_old\tTables"
-#define ROW(step) "\n1\tswitch\t" step "\ta\tb\tf\t4\t\t1\t0\t0\tno\tno\t"
+    "Number\tKind\tStep\tOld\tNew\tFile\tPosition\tCut\tServer_id\tChecksum\tFenced_until\tOld_id\tNew_id\tStops_old\tTables"
+#define ROW(step) "\n1\tswitch\t" step "\ta\tb\tf\t4\t\t1\t0\t0\t1\t2\tno\t"
     static const struct {
         const char *command, *changes, *error;
     } cases[] = {{"stop", "OK", "Holdfast_source_status is missing"},
