@@ -343,6 +343,14 @@ def test_an_orderly_stop_never_answers_a_commit_that_waits(world):
     assert isinstance(hung.exception(10), SqlError)
 
 
+@flavours(full=MARIADB, soak=BOTH)
+def test_leave_kills_a_source_that_a_lock_keeps_writable(world):
+    _, source = lone_source(world)
+    with source.connect(**APP) as session:
+        session.sql("LOCK TABLES hf_load.commits WRITE")
+        assert source.stop() == -signal.SIGKILL
+
+
 @flavours(full=MARIADB)
 def test_leave_kills_a_source_that_it_cannot_ask_but_no_replica(world):
     topology = gated(world)
@@ -377,6 +385,8 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     source.kill()
     source.start(wait=False)
     holds_for(lambda: source.database() is source.process, 25)
+    assert source.stop() == 128 + signal.SIGTERM  # a waiting gate ends at once
+    source.start(wait=False)
     server_command(source, "open")
     source.wait_up()
     assert reads(source) and not writes(source)

@@ -116,6 +116,21 @@ static void a_replaced_source_that_has_replicated_is_not_rewound(void)
     fake_node_stop(&node);
 }
 
+/* The marker only ends the wait, which would be endless otherwise. */
+static void a_rewind_without_an_answer_is_not_a_refusal(void)
+{
+    START(node, ROLE("replaced"), {"SHOW SOURCE CHANGES", "ERR 50003 no majority"});
+    make_server("aria_log_control", "log-bin = b");
+    put_text("b.index", "./b.000001\n");
+    put_binlog("b.000001", 7, true);
+    put_text("holdfast-gate.open", "server 7 is readable\n");
+    struct ran r = pass_gate(&node);
+    EXPECT(r, 0, "stopped answering during the rewind", "");
+    LOCAL_STR(log) = fake_node_log(&node);
+    UNIT_TRUE(!strstr(log, "REFUSED"));
+    fake_node_stop(&node);
+}
+
 static void persisted_variables_beat_the_command_line_which_beats_the_file(void)
 {
     START(node, ROLE("unmanaged"));
@@ -187,6 +202,7 @@ static void a_marker_counts_only_for_its_server(void)
 
 UNIT_MAIN("cli_gate", UNIT_TEST(the_binlog_tells_the_server_id_and_a_crash),
           UNIT_TEST(a_replaced_source_that_has_replicated_is_not_rewound),
+          UNIT_TEST(a_rewind_without_an_answer_is_not_a_refusal),
           UNIT_TEST(persisted_variables_beat_the_command_line_which_beats_the_file),
           UNIT_TEST(the_users_init_file_is_kept), UNIT_TEST(a_directory_without_data_is_refused),
           UNIT_TEST(a_marker_counts_only_for_its_server))
