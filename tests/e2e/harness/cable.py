@@ -3,6 +3,7 @@
 Happy path: bytes pass in both directions, and each statement is noted. TLS ends at the cable, with a
 certificate of its own, so that encrypted statements are seen too. Compressed connections pass unseen.
 """
+import contextlib
 import re
 import select
 import socket
@@ -45,6 +46,8 @@ class Cable:
         self.address = f"{self.host}:{self.port}"
         self.statements = []
         self.delay = 0  # seconds, for all that passes in either direction
+        self.passes_refusals = False  # while the server's port is closed, close ours too
+        self.closed = False
         self.faults, self.sockets, self.lock = [], set(), threading.Lock()
         self.whole = threading.Event()
         self.whole.set()
@@ -107,16 +110,32 @@ class Cable:
         return struck[0] if struck else None
 
     def accept(self):
-        while True:
+        while not self.closed:
             try:
                 client, _ = self.listener.accept()
             except OSError:
+                self.listener.close()
+                self.listen_when_server_does()
+            else:
+                threading.Thread(target=Connection(self, client).run, daemon=True).start()
+
+    def stop_listening(self):
+        with contextlib.suppress(OSError):  # it has stopped already
+            self.listener.shutdown(socket.SHUT_RDWR)
+
+    def listen_when_server_does(self):
+        while not self.closed:
+            with contextlib.suppress(OSError), self.lock:
+                socket.create_connection((self.server.host, self.server.port)).close()
+                if not self.closed:
+                    self.listener = socket.create_server((self.host, self.port))
                 return
-            threading.Thread(target=Connection(self, client).run, daemon=True).start()
+            time.sleep(0.02)
 
     def close(self):
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
+        with self.lock:
+            self.closed = True
+        self.stop_listening()
         self.disconnect()
         self.mend()
         for fault in self.faults:
@@ -148,6 +167,9 @@ class Connection:
                     else:
                         self.from_client()
                         break  # the sockets may have been replaced
+        except ConnectionRefusedError:
+            if self.cable.passes_refusals:
+                self.cable.stop_listening()
         except OSError:
             self.cable.whole.wait()  # the end of a connection does not pass a cut either
         finally:

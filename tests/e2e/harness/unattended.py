@@ -13,6 +13,8 @@ class Unattended(Topology):
         """The options are those of Topology. All of Holdfast's timers keep their defaults."""
         super().__init__(world, gates=True, **options)
         self.ops("prepare", "--auto", self.heir, self.third, "--yes")
+        for cable in self.cables.values():
+            cable.passes_refusals = True  # so that the nodes can tell a dead server from a silent one
         for server in self.servers:
             server.restart_like_systemd()
         self.wait_whole()
