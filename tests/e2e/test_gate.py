@@ -24,6 +24,8 @@ def lone_source(world, **options):
     world.ledger.prepare(source)
     source.add_admin()
     cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    if source.flavour == MYSQL_5_7:  # nothing less gets into a closed server there
+        source.sql("GRANT SUPER ON *.* TO holdfast@'127.0.0.1'")
     return cluster, source
 
 
@@ -81,7 +83,7 @@ def wait_rejoined(topology, server):
 
 
 def keep_cluster_out(server):
-    """The nodes' own account cannot log in any more, so the server stays as the gate starts it."""
+    """The nodes' [failover] account cannot log in any more, so the server stays as the gate starts it."""
     server.locally("ALTER USER ops ACCOUNT LOCK")
 
 
@@ -189,7 +191,7 @@ def test_after_a_refused_rewind_the_server_starts_only_on_request(world):
 @flavours(full=MARIADB)
 def test_a_source_that_was_opened_for_writes_is_never_rewound(world):
     """Its commits have returned, and MariaDB's binlog would not show that."""
-    topology = Topology(world, gates=True).prepare()
+    topology = gated(world)
     old, good = topology.source, topology.source.gate_file.read_text()
     old.gate_file.write_text(good.replace(PASSWORD, "stale"))
     old.kill()
@@ -253,7 +255,7 @@ def test_no_setting_of_the_user_opens_a_crashed_source(world):
     assert source.closed and source.read_only and not reads(source)
     assert source.sql("SELECT @@max_connections, @@event_scheduler") == [(77, "OFF")]
     assert source.is_mariadb or source.value("SELECT @@super_read_only")
-    assert source.has_old_words and not source.is_mariadb or source.semi_sync()["status"] == "ON"
+    assert source.flavour == MYSQL_5_7 or source.semi_sync()["status"] == "ON"
     assert source.gtids() == gtids
     if source.is_mariadb:  # one flavour is enough
         source.restart()
@@ -380,7 +382,7 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     assert source.stop() == 0
     assert 15 < timed_start(source) < limit(30)
     assert reads(source) and not writes(source)
-    assert source.has_old_words and not source.is_mariadb or source.semi_sync()["status"] == "ON"
+    assert source.flavour == MYSQL_5_7 or source.semi_sync()["status"] == "ON"
 
     source.kill()
     source.start(wait=False)
