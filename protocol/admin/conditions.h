@@ -83,6 +83,7 @@ enum {
     C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Keep clients away from it, and see holdfast source check HOST") \
     C(privileges, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "a statement that is denied during a source change could leave clients without a source", "Grant what is missing") \
     C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Let it replicate the cluster's account, or create that account there") \
+    C(closed_login, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "the gate closes a source that has crashed, and it stays closed until the cluster has read its binlog", "Run that statement on the source") \
     C(backup_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its replication cannot be stopped meanwhile", "Wait until the backup has ended") \
     C(prepared_xa, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, DELAYS, "XA COMMIT succeeds on an old source although it is read-only", "Let the transaction manager commit them or roll them back; XA RECOVER lists them") \
     C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover takes it last", "Upgrade the other servers, or remove it with holdfast source prepare --remove HOST") \

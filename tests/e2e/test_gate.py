@@ -345,12 +345,24 @@ def test_an_orderly_stop_never_answers_a_commit_that_waits(world):
     assert isinstance(hung.exception(10), SqlError)
 
 
-@flavours(full=MARIADB, soak=BOTH)
-def test_leave_kills_a_source_that_a_lock_keeps_writable(world):
+@flavours(full=BOTH)
+def test_a_source_that_a_lock_keeps_writable_stops_in_order(world):
     _, source = lone_source(world)
     with source.connect(**APP) as session:
         session.sql("LOCK TABLES hf_load.commits WRITE")
-        assert source.stop() == -signal.SIGKILL
+        assert source.stop() == 0
+
+
+@flavours(full=MARIADB)
+def test_status_says_if_the_cluster_could_not_open_a_crashed_source(world):
+    cluster, source = lone_source(world)
+    source.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0")
+
+    def findings():
+        return [row["Text"] for row in cluster.any().rows("SHOW SERVER CONDITIONS") if row["Name"] == "closed_login"]
+
+    source.sql(wait_until(findings, 20)[0].split("It needs:")[1])
+    wait_for(findings, [], 20)
 
 
 @flavours(full=MARIADB)

@@ -15,6 +15,7 @@
 #include "tools/gate/ask.h"
 #include "tools/gate/start.h"
 #include "tools/gate/systemd.h"
+#include "tools/ops/read_only.h"
 
 #include <errno.h>
 #include <glob.h>
@@ -73,31 +74,10 @@ static bool install_log_in(struct run *r, const struct local_server *s, struct s
 }
 
 /* A crashed source starts closed, and the cluster has to read its binlog before it is opened. */
-static bool install_check_cluster_account(struct run *r, const struct local_server *s,
-                                          struct server *session)
+static bool install_check_cluster_account(struct run *r, struct server *session)
 {
-    static const char *const gets_in[] = {
-        [LOCAL_MARIADB] = "max_user_connections > 0",
-        [LOCAL_MYSQL_5] = "Super_priv = 'Y'",
-        [LOCAL_MYSQL_8] =
-            "Super_priv = 'Y' OR (User, Host) IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'CONNECTION_ADMIN')"};
-    LOCAL_BUF(user, RUN_TEXT_MAX);
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
-    run_sql(r, "SHOW REPLICA STATUS");
-    sql_literal(&user, "", rows_either(&r->rows, "Source_User", "Master_User"));
-    server_ask(r, session,
-               "SELECT Host FROM mysql.user WHERE User = %s AND User != '' AND NOT (%s)",
-               buf_cstr(&user), gets_in[s->kind]);
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (s->kind == LOCAL_MARIADB) {
-            buf_printf(&remedy, "\nALTER USER %s", buf_cstr(&user));
-        } else {
-            buf_printf(&remedy, "\nGRANT %s ON *.* TO %s",
-                       s->kind == LOCAL_MYSQL_5 ? "SUPER" : "CONNECTION_ADMIN", buf_cstr(&user));
-        }
-        sql_literal(&remedy, "@", rows_cell(&r->rows, i, "Host"));
-        buf_str(&remedy, s->kind == LOCAL_MARIADB ? " WITH MAX_USER_CONNECTIONS 1000;" : ";");
-    }
+    read_only_check_cluster_login(r, session, "\n", &remedy);
     if (remedy.len) {
         run_fail(r,
                  "the cluster's account could not log in to a closed server. Run on the source:%s",
@@ -209,7 +189,7 @@ void gate_install(struct run *r, struct local_server *s, const char *unit)
         run_fail(r, "no server is running on %s. Start it first", s->dir);
     }
     if (!run_ok(r) || !install_check_root(r) || !install_check_nodes(r) ||
-        !install_log_in(r, s, &session) || !install_check_cluster_account(r, s, &session) ||
+        !install_log_in(r, s, &session) || !install_check_cluster_account(r, &session) ||
         !systemd_plan(r, s, p.pid, unit, &in)) {
         return;
     }

@@ -9,6 +9,7 @@
 #include "tools/gate/gate.h"
 
 #include "tools/gate/ask.h"
+#include "tools/ops/read_only.h"
 #include "tools/ops/semi_sync.h"
 
 enum {
@@ -41,6 +42,13 @@ static bool leave_tell_cluster(struct run *r, const struct local_server *s, stru
     return known;
 }
 
+/* This waits for all commits that have begun, and for statements and locks that write. */
+static bool leave_set_read_only(struct run *r, struct server *session)
+{
+    return server_change(r, session, "SET GLOBAL %sread_only = ON",
+                         session->flavour == FLAVOUR_MYSQL ? "super_" : "");
+}
+
 /* Fails unless no commit waits for an ACK, and none can begin to. */
 static bool leave_stop_commits(struct run *r, const struct local_server *s)
 {
@@ -52,9 +60,15 @@ static bool leave_stop_commits(struct run *r, const struct local_server *s)
     if (!server_find_plugin(r, &session) || !session.semi_sync_on) {
         return run_ok(r);
     }
-    /* This waits for all commits that have begun. */
-    server_change(r, &session, "SET GLOBAL %sread_only = ON",
-                  session.flavour == FLAVOUR_MYSQL ? "super_" : "");
+    /* A long statement is no reason for a crash: the shutdown would end its session anyway. But a
+     * commit that waits for its ACK must not be killed, because it would take effect. */
+    if (!leave_set_read_only(r, &session) && session.conn && run_recover(r, NULL)) {
+        if (semi_sync_count(r, &session).waiting) {
+            return run_fail(r, "commits wait for an ACK");
+        }
+        read_only_end_sessions(r, &session, LOCAL_S - 1);
+        leave_set_read_only(r, &session);
+    }
     /* On MariaDB, administrators commit in spite of read_only. */
     struct waiting w = run_begin_wait(r, LOCAL_S);
     while (semi_sync_count(r, &session).waiting) {

@@ -56,9 +56,9 @@ void start_put_account(const struct local_server *s, const char *password, struc
 {
     static const char *const rights[] = {
         [LOCAL_MARIADB] =
-            "SUPER /*M!100502 , CONNECTION ADMIN, READ_ONLY ADMIN, REPLICATION MASTER ADMIN */",
-        [LOCAL_MYSQL_5] = "SUPER",
-        [LOCAL_MYSQL_8] = "CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN"};
+            "SUPER, PROCESS /*M!100502 , CONNECTION ADMIN, READ_ONLY ADMIN, REPLICATION MASTER ADMIN */",
+        [LOCAL_MYSQL_5] = "SUPER, PROCESS",
+        [LOCAL_MYSQL_8] = "PROCESS, CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN"};
     buf_printf(lines,
                "DROP USER IF EXISTS " ACCOUNT "\nCREATE USER " ACCOUNT " IDENTIFIED BY '%s' %s\n"
                "GRANT %s ON *.* TO " ACCOUNT "\n",

@@ -379,6 +379,15 @@ static void ask_cluster_account(struct question *q)
     }
 }
 
+static void ask_closed_login(struct question *q)
+{
+    LOCAL_BUF(remedy, RUN_TEXT_MAX);
+    if (q->known.gate && read_only_check_cluster_login(q->r, q->s, " ", &remedy) && remedy.len) {
+        found(q, "the cluster's account could not log in while the server is closed. It needs:%s",
+              buf_cstr(&remedy));
+    }
+}
+
 /* Without the performance schema the lock cannot be seen. A failover then finds out by trying. */
 static void ask_backup_lock(struct question *q)
 {

@@ -1,10 +1,14 @@
 /* read_only.c: stops and allows writes on a server. */
 #include "tools/ops/read_only.h"
 
+#include "protocol/base/mem.h"
 #include "tools/ops/known_servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
+
+enum { SESSIONS_TEXT_MAX = 16 << 20 }; /* max bytes of the ids of all sessions */
 
 bool read_only_set(struct run *r, struct server *s)
 {
@@ -24,6 +28,27 @@ bool read_only_stop_all_writes(struct run *r, struct server *s)
     /* MariaDB's read_only does not stop administrators. This lock does, until UNLOCK TABLES. */
     if (s->flavour == FLAVOUR_MARIADB && !s->locked) {
         s->locked = server_lock_quickly(r, s, "FLUSH TABLES WITH READ LOCK");
+    }
+    return run_ok(r);
+}
+
+bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)
+{
+    LOCAL_BUF(list, SESSIONS_TEXT_MAX);
+    server_ask(
+        r, s,
+        "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND TIME >= %u "
+        "AND USER <> 'system user' AND COMMAND <> 'Daemon' AND COMMAND NOT LIKE 'Binlog Dump%%'",
+        seconds);
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        buf_printf(&list, "%s,", rows_cell(&r->rows, i, "ID"));
+    }
+    LOCAL_STR(ids) = mem_str(buf_cstr(&list));
+    run_show(r, s->name, "KILL ..., for each client");
+    for (char *rest = ids, *id; !r->options.dry_run && run_ok(r) && (id = strsep(&rest, ","));) {
+        if (id[0] && !server_ask(r, s, "KILL %s", id) && s->conn) {
+            run_recover(r, NULL); /* that client has just left */
+        }
     }
     return run_ok(r);
 }
@@ -76,4 +101,30 @@ bool read_only_admit_clients(struct run *r, struct server *s)
     }
     return server_change(r, s, "SET GLOBAL max_user_connections = %" PRIu32,
                          known_server_find(r, s->server_id).max_user_connections);
+}
+
+bool read_only_check_cluster_login(struct run *r, struct server *s, const char *separator,
+                                   struct buf *remedy)
+{
+    bool mariadb = s->flavour == FLAVOUR_MARIADB, old = s->version < 80000;
+    const char *gets_in =
+        mariadb ? "max_user_connections > 0"
+        : old
+            ? "Super_priv = 'Y'"
+            : "Super_priv = 'Y' OR (User, Host) IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'CONNECTION_ADMIN')";
+    LOCAL_BUF(user, RUN_TEXT_MAX);
+    run_sql(r, "SHOW REPLICA STATUS");
+    sql_literal(&user, "", rows_either(&r->rows, "Source_User", "Master_User"));
+    server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = %s AND User != '' AND NOT (%s)",
+               buf_cstr(&user), gets_in);
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        buf_printf(remedy, "%s%s %s", separator,
+                   mariadb ? "ALTER USER"
+                   : old   ? "GRANT SUPER ON *.* TO"
+                           : "GRANT CONNECTION_ADMIN ON *.* TO",
+                   buf_cstr(&user));
+        sql_literal(remedy, "@", rows_cell(&r->rows, i, "Host"));
+        buf_str(remedy, mariadb ? " WITH MAX_USER_CONNECTIONS 1000;" : ";");
+    }
+    return run_ok(r);
 }

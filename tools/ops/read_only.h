@@ -9,6 +9,8 @@ bool read_only_set(struct run *r, struct server *s);
 /* read_only_set, and what that does not stop: scheduled events and, on MariaDB, administrators. The
  * latter wait for a lock, which lasts until read_only_unlock or the end of the connection. */
 bool read_only_stop_all_writes(struct run *r, struct server *s);
+/* Kills the client sessions that have been in their present state for at least `seconds`. */
+bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds);
 bool read_only_unlock(struct run *r, struct server *s);
 bool read_only_allow_writes(struct run *r, struct server *s);
 
@@ -18,5 +20,9 @@ bool read_only_at_start(struct run *r, struct server *s);
 /* Was it started so that only administrators can log in, by the gate or after a rewind? */
 bool read_only_is_closed(struct run *r, struct server *s);
 bool read_only_admit_clients(struct run *r, struct server *s);
+/* Appends the statements that would let the cluster's own account into the server while it is
+ * closed; nothing if it gets in. Each has a `separator` before it. */
+bool read_only_check_cluster_login(struct run *r, struct server *s, const char *separator,
+                                   struct buf *remedy);
 
 #endif

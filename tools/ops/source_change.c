@@ -184,22 +184,6 @@ static void change_open_replica(struct run *r, struct server *s)
     known_server_checked(r, s);
 }
 
-/* Kills the client sessions on a MariaDB server. read_only does not stop administrators: their
- * writes wait for our FLUSH TABLES WITH READ LOCK, and would run as soon as it is released. */
-static void change_end_sessions(struct run *r, struct server *s)
-{
-    LOCAL_STR(ids) = mem_str(server_value(
-        r, s,
-        "SELECT GROUP_CONCAT(ID) FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() "
-        "AND USER <> 'system user' AND COMMAND NOT IN ('Daemon', 'Binlog Dump')"));
-    run_show(r, s->name, "KILL ..., for each client");
-    for (char *rest = ids, *id; !r->options.dry_run && run_ok(r) && (id = strsep(&rest, ","));) {
-        if (id[0] && !server_ask(r, s, "KILL %s", id) && s->conn) {
-            run_recover(r, NULL); /* that client has just left */
-        }
-    }
-}
-
 static void change_demote_old(struct source_change *c)
 {
     struct run *r = c->r;
@@ -210,8 +194,10 @@ static void change_demote_old(struct source_change *c)
         gtid_brings_more(r->held, s->has)) {
         run_fail(r, "it has transactions of its own: holdfast source check %s", s->name);
     }
+    /* MariaDB's read_only does not stop administrators. Their writes wait for our lock, and would
+     * run as soon as it is released. */
     if (s->locked) {
-        change_end_sessions(r, s);
+        read_only_end_sessions(r, s, 0);
     }
     if (r->options.dry_run) {
         run_say(r, "  as holdfast source rejoin %s does", s->name);
