@@ -127,6 +127,11 @@ static void find_failover_problems(const struct control *control, struct problem
 {
     struct failover_report r;
     failover_get_report(control->failover, &r);
+    const char *check_error = failover_check_error(control->failover);
+    if (r.state == FAILOVER_OFF && check_error) {
+        problem_add(list, PROBLEM_server_condition, "cluster", "%s", check_error)->action =
+            FAILOVER_CHECK_ACTION;
+    }
     if (r.state == FAILOVER_OFF || handover_unfinished(cluster_state(control->cluster))) {
         return;
     }

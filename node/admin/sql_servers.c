@@ -56,9 +56,9 @@ static void put_server(struct table *table, const struct control *control,
               s->priority, yes_no(s->gate), s->refusal, s->version,
               yes_no(role == SERVER_REPLACED && s->must_end),
               LEAVE_STATE_NAMES[failover_leave_state(control->failover, s->server_id)]);
-    TABLE_9(table, s->replaced_by, yes_no(s->interrupted), s->starts, yes_no(s->crashed),
-            s->checked_start, yes_no(s->relaxed), yes_no(s->starts_read_only),
-            s->max_user_connections, s->accepted);
+    TABLE_10(table, s->replaced_by, yes_no(s->interrupted), s->starts, yes_no(s->crashed),
+             s->checked_start, yes_no(s->relaxed), yes_no(s->starts_read_only),
+             s->max_user_connections, s->accepted, s->uuid);
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -75,7 +75,7 @@ void sql_show_servers(struct sql_call *call)
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
-        "#Max_user_connections Accepted");
+        "#Max_user_connections Accepted Uuid");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -123,7 +123,7 @@ enum server_verb {
 static const struct field settable[] = {
 #define F(type, name) FIELD(type, struct record_server, name)
     F(text, address),  F(flag, candidate),        F(u32, priority), F(u32, version),
-    F(text, accepted), F(flag, starts_read_only), F(flag, relaxed),
+    F(text, accepted), F(flag, starts_read_only), F(flag, relaxed), F(text, uuid),
 #undef F
 };
 enum { N_SETTABLE = sizeof settable / sizeof *settable };

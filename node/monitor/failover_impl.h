@@ -46,7 +46,9 @@ struct failover {
      * link has reconnected, so the source may have restarted. */
     uint64_t link_seen;
     uint64_t checked_change; /* the newest handover when JOB_CHECK was last started */
-    uint32_t rejoined_last;  /* the server of the last JOB_REJOIN */
+    unsigned check_failures; /* runs of JOB_CHECK that have failed in a row */
+    char check_error[400];
+    uint32_t rejoined_last; /* the server of the last JOB_REJOIN */
     enum failover_job wanted_switch;
     enum drill_state drill_state;
     char drill_result[512];

@@ -155,6 +155,9 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
     lane->running = JOB_NONE;
     if (job == JOB_CHECK) {
         lane->next_at = now + CHECK_EVERY_S * ENV_S;
+        f->check_failures = ok ? 0 : f->check_failures + 1;
+        snprintf(f->check_error, sizeof f->check_error,
+                 "the leader cannot check the database servers: %s", result);
     } else if (job == JOB_REJOIN) {
         lane->next_at = now + REJOIN_RETRY_S * ENV_S;
     } else if (job == JOB_SWITCH || job == JOB_DRY_SWITCH) {
@@ -170,6 +173,14 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
     if (ok && job != JOB_CHECK) { /* status should show at once what the job has changed */
         f->lanes[LANE_CHECK].next_at = 0;
     }
+}
+
+/* One failure is normal: a source change may begin during a check. */
+const char *failover_check_error(const struct failover *f)
+{
+    return f->check_failures > 1 && failover_setting_is(f, SETTING_ID_protect, "on")
+               ? f->check_error
+               : NULL;
 }
 
 /* ---- requested switchovers ---- */
@@ -212,6 +223,7 @@ void job_queue_leading(struct failover *f)
 {
     f->runner_at = env_now(f->loop);
     f->link_seen = 0;
+    f->check_failures = 0;
     if (f->wanted_switch != f->lanes[LANE_SOURCE].running) {
         f->wanted_switch = JOB_NONE;
         f->drill_state = DRILL_NONE;

@@ -63,8 +63,9 @@ enum {
     C(retention, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "binlog files that the source purges before the cluster has copied them are lost to the cluster", "") \
     C(grants, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the cluster's account needs them to read the binlog, to check the source, and to switch semi-sync on after a restart of MariaDB", "") \
     C(filters, SETTING, OF_BOTH, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "filtered changes are not in the binlog, and so not in the cluster", "") \
-    C(reachable, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the server must answer at its address", "Start the server. If it is gone for good, remove it with holdfast source prepare --remove HOST") \
+    C(reachable, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the server must answer at its address, and let the account in", "Start the server, or correct the account. If it is gone for good, remove it with holdfast source prepare --remove HOST") \
     C(rejoined, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "an old source may differ from the new one", "Run holdfast source rejoin HOST; a server with the gate needs no person for that") \
+    C(server_uuid, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "two servers would give the same GTID to different transactions, and replicas would skip one of them", "Stop the server, delete auto.cnf in its data directory, and start it") \
     C(waiting_commits, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "their clients would hear OK for transactions that no other server has", "End the server with SIGKILL, and run holdfast source rewind on its machine") \
     C(replication, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "a candidate must apply everything, at once, over one channel", "Correct its replication, or remove it with holdfast source prepare --remove HOST") \
     C(replicates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Start its replication, or run holdfast source rejoin HOST") \
@@ -85,6 +86,7 @@ enum {
     C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Let it replicate the cluster's account, or create that account there") \
     C(closed_login, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "the gate closes a source that has crashed, and it stays closed until the cluster has read its binlog", "Run that statement on the source") \
     C(backup_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its replication cannot be stopped meanwhile", "Wait until the backup has ended") \
+    C(read_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "as the source it could not commit meanwhile", "Wait until the backup has ended") \
     C(prepared_xa, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, DELAYS, "XA COMMIT succeeds on an old source although it is read-only", "Let the transaction manager commit them or roll them back; XA RECOVER lists them") \
     C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover takes it last", "Upgrade the other servers, or remove it with holdfast source prepare --remove HOST") \
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \

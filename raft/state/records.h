@@ -44,10 +44,11 @@ struct record_counters {
 struct record_server {
     uint32_t server_id;
     char address[MEMBER_ADDRESS_SIZE]; /* "": only its gate knows it, or it was removed */
-    bool candidate;                    /* it may become the source */
-    uint32_t priority;                 /* a failover prefers the candidate with the highest */
-    uint32_t version;                  /* 80023 is 8.0.23; 0: unknown */
-    bool starts_read_only;             /* its configuration or its persisted variables say so */
+    char uuid[UUID_TEXT_SIZE]; /* MySQL's server_uuid; "": unknown, or another server has it */
+    bool candidate;            /* it may become the source */
+    uint32_t priority;         /* a failover prefers the candidate with the highest */
+    uint32_t version;          /* 80023 is 8.0.23; 0: unknown */
+    bool starts_read_only;     /* its configuration or its persisted variables say so */
     /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
     char accepted[256];
 

@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Topology, flavours,
-                     limit, now, wait_for, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Topology, Unattended,
+                     flavours, limit, now, wait_for, wait_until)
 
 TABLES = """USE hf_load;
     CREATE TABLE jobs (id INT PRIMARY KEY, place POINT, note TEXT, twice INT AS (id * 2) VIRTUAL);
@@ -222,3 +222,18 @@ def test_servers_of_different_versions_are_equal(world, older, newer):
     topology = Topology(world, flavours=[older, newer, newer])
     topology.prepare().source.sql(TABLES)
     topology.ops("rejoin", rewound(topology))
+
+
+@flavours(full=BOTH)
+def test_memory_tables_and_local_accounts_need_no_rebuild(world):
+    topology = Unattended(world)
+    old = topology.source
+    old.sql("CREATE TABLE hf_load.cache (id INT PRIMARY KEY) ENGINE=MEMORY; INSERT INTO hf_load.cache VALUES (1)")
+    for server in topology.servers:  # as MariaDB's container image makes it
+        server.locally(f"CREATE USER healthcheck@'127.0.0.1' IDENTIFIED BY 'random{server.port}'")
+    topology.switch_off(old)
+    wait_until(lambda: topology.change()["step"] == "done", 30)
+    topology.update_roles()
+    topology.source.sql("INSERT INTO hf_load.cache VALUES (2)")
+    topology.switch_on(old)
+    topology.wait_whole()

@@ -1,7 +1,9 @@
 """Set-ups in which a source change would lose commits, or leave two sources. Each is found beforehand."""
+import shutil
+
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
                      flavours, holds_for, wait_for, wait_until)
 
 
@@ -274,3 +276,71 @@ def test_only_mariadb_commits_after_kill_query_on_a_source_that_is_cut_off(world
     else:
         with pytest.raises(SqlError):
             commit.result(10)
+
+
+# ---- what is true at first, and then no more
+
+@flavours(full=MYSQL, soak=MYSQL_8_4)
+def test_reset_persist_is_noticed(world):
+    topology = Topology(world)
+    topology.enable_failover()
+    topology.source.sql("RESET PERSIST super_read_only")
+    wait_no_failover(topology, "persisted variables")
+    topology.ops("prepare", "--start-read-only", topology.heir, "--yes")
+    topology.wait_failover_ready()
+
+
+@flavours(full=MARIADB)
+def test_a_leader_that_cannot_check_the_servers_is_not_ready(world):
+    topology = Topology(world)
+    topology.enable_failover()
+    node = topology.cluster.followers()[0]
+    node.stop()
+    node.configure({"failover": {"password_file": world.dir / "typo"}})
+    node.start()
+    wait_until(lambda: node.holdfast("member", "lead"))
+    wait_no_failover(topology, "cannot check the database servers")
+
+
+@flavours(full=MYSQL)
+def test_a_copy_with_the_same_server_uuid_is_no_candidate(world):
+    topology = Topology(world)
+    topology.enable_failover()
+    heir, copy = topology.heir, topology.third
+    copy.stop()
+    shutil.copy(heir.dir / "data/auto.cnf", copy.dir / "data/auto.cnf")
+    copy.start()
+    for words in (["rejoin", copy], ["switch", copy], ["prepare", copy, "--yes"]):
+        assert f"same server_uuid as {heir.address}" in topology.ops(*words, check=False).err
+    copy.stop()
+    (copy.dir / "data/auto.cnf").unlink()
+    copy.start()
+    topology.ops("rejoin", copy)
+    topology.switch(copy)
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_a_candidate_under_a_global_read_lock_is_promoted_last(world):
+    topology = Topology(world)
+    topology.enable_failover()
+    source, locked, free = topology.source, topology.heir, topology.third
+    topology.ops("prepare", locked, "--priority", "10", "--yes")
+    locked.catch_up(source)
+    with locked.connect() as dump:
+        dump.sql("FLUSH LOCAL TABLES WITH READ LOCK")
+        assert "READ LOCK" in topology.ops("switch", locked, check=False).err
+        source.kill()
+        topology.cluster.wait_variable("source", free.address, 30)
+
+
+@flavours(full=MARIADB)
+def test_a_restarted_candidate_with_myisam_tables_has_to_be_compared(world):
+    topology = Topology(world)
+    topology.source.sql("CREATE TABLE hf_load.old (id INT) ENGINE=MyISAM")
+    topology.prepare()
+    topology.heir.catch_up(topology.source)
+    topology.heir.restart()
+    wait_until(topology.heir.replicates)
+    assert "not InnoDB" in topology.ops("switch", topology.heir, check=False).err
+    topology.ops("rejoin", topology.heir)
+    topology.switch(topology.heir)

@@ -85,7 +85,7 @@ def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
         return former.replicates()
 
     def check(served):
-        assert examine(topology, former)["may_rejoin"] == served
+        assert examine(topology, former)["served"] == served
         assert [is_served(source), is_served(cluster[2])] == [served, served]
 
     source.sql("CREATE DATABASE first_of_the_new_source")

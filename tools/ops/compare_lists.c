@@ -17,7 +17,7 @@
 enum { ROUNDS = 12, ROUND_PAUSE_US = 100000 };
 
 #define IS_REMOTE_GRANTEE \
-    "GRANTEE NOT LIKE '%@''localhost''' AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%'"
+    "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%'"
 
 /* `name` and `facts` are lists of SQL expressions. Servers of different versions describe the same
  * thing in different words, so `version_facts` count only between servers of one version. */
@@ -51,10 +51,10 @@ static const struct catalog_list {
     /* An event that runs only once is dropped by the server that has run it. */
     {"the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
      "information_schema.EVENTS WHERE EVENT_TYPE = 'RECURRING'"},
-    /* Each server has its own accounts at localhost. MariaDB's installer may also grant to PUBLIC,
-     * and make root and an anonymous account for the machine's own name and addresses. */
+    /* Each server has its own accounts for its own machine. MariaDB's installer may also grant to
+     * PUBLIC, and make root and an anonymous account for the machine's own name and addresses. */
     {"the account", "User, Host", "''", "plugin, authentication_string",
-     "mysql.user WHERE Host <> 'localhost' AND User NOT IN ('PUBLIC', 'root', '')"},
+     "mysql.user WHERE Host NOT IN ('localhost', '127.0.0.1', '::1') AND User NOT IN ('PUBLIC', 'root', '')"},
     /* A new version has more global privileges, and gives them to its administrators. */
     {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE",
      "information_schema.USER_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},

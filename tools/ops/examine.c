@@ -286,8 +286,9 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     struct server *s = d->server;
     bool harmless = own_transactions_classify(r, s, d->errant, NULL, NULL) == OWN_HARMLESS,
          refused = d->n_errant && examine_is_refused(r, d);
+    bool may_rejoin = !refused && (harmless || !examine_has_tail(r, d));
     run_say(r, "%s", "");
-    if (refused || (!harmless && examine_has_tail(r, d))) {
+    if (!may_rejoin) {
         examine_say_cannot_rejoin(r, refused);
     } else {
         examine_put_rejoin(r, s, &sql);
@@ -307,7 +308,8 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
         run_say(r, "It is writable. Before clients connect to it: SET GLOBAL read_only = ON");
     }
     json_bool(&r->json, "harmless", harmless);
-    json_bool(&r->json, "may_rejoin", !refused);
+    json_bool(&r->json, "served", !refused);
+    json_bool(&r->json, "may_rejoin", may_rejoin);
     advice_put_json(r, "rejoin_statements", &sql);
 }
 

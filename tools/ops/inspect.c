@@ -65,6 +65,14 @@ static void ask_rejoined(struct question *q)
     }
 }
 
+static void ask_server_uuid(struct question *q)
+{
+    const struct known_server *twin = known_server_with_same_uuid(q->r, q->s);
+    if (twin) {
+        found(q, "it has the same server_uuid as %s", twin->address);
+    }
+}
+
 static void ask_waiting_commits(struct question *q)
 {
     if (semi_sync_count(q->r, q->s).waiting) {
@@ -239,11 +247,16 @@ static void ask_durability(struct question *q)
 }
 
 /* Without the gate, a restart in order cannot be told from a crash. */
+static bool may_have_crashed(struct run *r, struct server *s, const struct known_server *k)
+{
+    return k->crashed || (k->checked_start && k->checked_start != server_start_time(r, s));
+}
+
 bool inspect_may_lack_rows(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     return s->flavour == FLAVOUR_MYSQL && (k.relaxed || server_is_relaxed(r, s)) &&
-           (k.crashed || (k.checked_start && k.checked_start != server_start_time(r, s)));
+           may_have_crashed(r, s, &k);
 }
 
 static void ask_restart(struct question *q)
@@ -253,8 +266,11 @@ static void ask_restart(struct question *q)
             q,
             "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast source rejoin %s compares it)",
             q->s->name);
-    } else if (q->known.crashed && compare_has_unsafe_tables(q->r, q->s)) {
-        found(q, "it has crashed, and its tables that are not InnoDB have not been compared since");
+    } else if (may_have_crashed(q->r, q->s, &q->known) && compare_has_unsafe_tables(q->r, q->s)) {
+        found(
+            q,
+            "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast source rejoin %s compares them)",
+            q->s->name);
     }
 }
 
@@ -400,6 +416,22 @@ static void ask_backup_lock(struct question *q)
     }
 }
 
+/* FLUSH TABLES WITH READ LOCK shows nowhere without the performance schema. But it makes a locking
+ * read wait, even one that reads no row. */
+static void ask_read_lock(struct question *q)
+{
+    enum { MYSQL_TIMEOUT = 3024, MARIADB_TIMEOUT = 1969 }; /* error numbers */
+    struct run *r = q->r;
+    server_ask(r, q->s, "%s 1 FROM mysql.innodb_table_stats WHERE 0 FOR UPDATE",
+               q->s->flavour == FLAVOUR_MYSQL
+                   ? "SELECT /*+ MAX_EXECUTION_TIME(300) */"
+                   : "SET STATEMENT max_statement_time = 0.3 FOR SELECT");
+    if (!run_ok(r) &&
+        (r->failure.number == MYSQL_TIMEOUT || r->failure.number == MARIADB_TIMEOUT)) {
+        found(q, "a session holds FLUSH TABLES WITH READ LOCK");
+    }
+}
+
 static void ask_version(struct question *q)
 {
     unsigned ours = q->s->version / 100;
@@ -437,9 +469,21 @@ static void ask_semi_sync_replica(struct question *q)
 
 static void ask_starts_read_only(struct question *q)
 {
-    if (run_setting_is_on(q->r, "start_read_only") && !q->in->will_start_read_only &&
-        !q->known.gate && !q->known.starts_read_only) {
+    if (!run_setting_is_on(q->r, "start_read_only") || q->in->will_start_read_only ||
+        q->known.gate) {
+        return;
+    }
+    if (!q->known.starts_read_only) {
         found(q, "it has no gate, and is not known to start read-only");
+    } else if (
+        q->s->persists &&
+        !server_value(
+            q->r, q->s,
+            "SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME = 'super_read_only' AND VARIABLE_VALUE IN ('ON', '1')")
+            [0]) {
+        found(
+            q,
+            "it has no gate, and super_read_only = ON is not among its persisted variables any more");
     }
 }
 

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static bool known_server_parse(struct run *r, size_t row, struct known_server *k)
 {
@@ -33,6 +34,7 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     snprintf(k->address, sizeof k->address, "%s", row_text(&in, "Address"));
     snprintf(k->refusal, sizeof k->refusal, "%s", row_text(&in, "Refusal"));
     snprintf(k->accepted, sizeof k->accepted, "%s", row_text(&in, "Accepted"));
+    snprintf(k->uuid, sizeof k->uuid, "%s", row_text(&in, "Uuid"));
     return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
 }
 
@@ -64,6 +66,18 @@ struct known_server known_server_find(const struct run *r, uint32_t server_id)
     return (struct known_server){.server_id = server_id, .role = SERVER_UNMANAGED};
 }
 
+const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s)
+{
+    for (size_t i = 0; s->uuid[0] && i < r->n_servers; i++) {
+        const struct known_server *k = &r->servers[i];
+        if (k->server_id != s->server_id && k->address[0] && strcmp(k->address, s->name) != 0 &&
+            !strcmp(k->uuid, s->uuid)) {
+            return k;
+        }
+    }
+    return NULL;
+}
+
 bool known_server_is_source(struct run *r, const struct known_server *k)
 {
     return k->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
@@ -92,6 +106,10 @@ bool known_server_checked(struct run *r, struct server *s)
     bool relaxed = server_is_relaxed(r, s);
     if (!k.address[0]) {
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
+    }
+    /* The server that had the UUID first keeps it, so only the copy is refused. */
+    if (strcmp(k.uuid, s->uuid) != 0 && !known_server_with_same_uuid(r, s)) {
+        known_server_alter_text(r, s->server_id, "SET uuid =", s->uuid);
     }
     if (k.relaxed != relaxed || k.version != s->version) {
         known_server_alter(r, s->server_id, "SET relaxed = %d, version = %u", relaxed, s->version);

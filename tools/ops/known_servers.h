@@ -13,7 +13,7 @@ struct known_server {
     enum leave_state leaving;
     uint32_t priority, version, max_user_connections;
     uint64_t replaced_by, starts, checked_start;
-    char refusal[400], accepted[256];
+    char refusal[400], accepted[256], uuid[UUID_TEXT_SIZE];
 };
 
 /* Reads all servers into r->servers. run_look does that, too. */
@@ -22,6 +22,9 @@ bool known_servers_read(struct run *r);
 bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k);
 /* Returns a server of r->servers. If it is not known, only its server_id and its role are set. */
 struct known_server known_server_find(const struct run *r, uint32_t server_id);
+/* Returns another server of r->servers that has the server_uuid of `s`, as a copy of its data
+ * directory does. NULL: none has. */
+const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s);
 /* Needs the status. The role does not tell this during a source change, or without protection. */
 bool known_server_is_source(struct run *r, const struct known_server *k);
 

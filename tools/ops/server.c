@@ -233,7 +233,11 @@ bool server_find_plugin(struct run *r, struct server *s)
 
 bool server_identify(struct run *r, struct server *s)
 {
-    s->server_id = (uint32_t)strtoul(server_value(r, s, "SELECT @@GLOBAL.server_id"), NULL, 10);
+    if (server_ask(r, s, "SELECT @@GLOBAL.server_id AS id, %s AS uuid",
+                   s->flavour == FLAVOUR_MYSQL ? "@@GLOBAL.server_uuid" : "''")) {
+        s->server_id = (uint32_t)strtoul(rows_cell(&r->rows, 0, "id"), NULL, 10);
+        snprintf(s->uuid, sizeof s->uuid, "%s", rows_cell(&r->rows, 0, "uuid"));
+    }
     return run_ok(r);
 }
 

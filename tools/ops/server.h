@@ -22,12 +22,13 @@ struct server {
     unsigned lock_wait_s; /* lock_wait_timeout of the connection; 0: the server's default */
     unsigned extra_time;  /* seconds that are added to --timeout, for slow statements */
     enum flavour flavour;
-    unsigned version;   /* the server's version as a number: 80023 is 8.0.23 */
-    bool replica_words; /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
-    bool persists;      /* knows SET PERSIST (MySQL since 8.0) */
-    uint32_t server_id; /* set by server_open and server_identify */
-    bool lacks_tls;     /* set by server_open: it cannot speak a version of TLS that nodes accept */
-    bool locked;        /* this connection holds FLUSH TABLES WITH READ LOCK */
+    unsigned version;          /* the server's version as a number: 80023 is 8.0.23 */
+    bool replica_words;        /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
+    bool persists;             /* knows SET PERSIST (MySQL since 8.0) */
+    uint32_t server_id;        /* set by server_open and server_identify */
+    char uuid[UUID_TEXT_SIZE]; /* set with server_id; MariaDB: "" */
+    bool lacks_tls; /* set by server_open: it cannot speak a version of TLS that nodes accept */
+    bool locked;    /* this connection holds FLUSH TABLES WITH READ LOCK */
 
     /* set by server_find_plugin */
     const char *plugin; /* rpl_semi_sync_source or rpl_semi_sync_master; NULL: not installed */
