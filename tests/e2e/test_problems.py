@@ -316,7 +316,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     ops(cluster, "prepare", "--auto", candidate.address)
     cluster.wait_variable("failover", "^ready$")
 
-    candidate.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'only here')")
+    candidate.sql("CREATE DATABASE only_here")
     cluster.refused("Rebuild it", "source", "rejoin", candidate.address, "--target-user", "ops")
     outputs.expect("failover_not_possible", command="holdfast server check")
     assert candidate.address in outputs.expect("server_condition")["text"]

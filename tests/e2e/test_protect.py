@@ -203,7 +203,7 @@ def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     replica.sql("STOP REPLICA; START REPLICA")
     wait_for(lambda: source.semi_sync()["clients"], 1, 30)
 
-    assert "1 other semi-sync replica" in site.protect().text
+    site.node.refused("another semi-sync replica", *site.protect_words())
     wait_until(lambda: "other_clients" in (site.problem("unsafe_setting") or {}).get("subject", ""), 20)
     assert not site.node.status()["protected"]
     site.commit(5)

@@ -128,7 +128,7 @@ def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
 
     topology.load(topology.source, clients=1, pause=0.001).stop()
     heir.catch_up(topology.source)
-    topology.refused("transactions of its own", "promote", heir, "--unattended", "--dry-run")
+    topology.refused("transactions of its own", "promote", heir, "--force", "--dry-run")
     if heir.is_mariadb:
         topology.ops("prepare", heir, topology.third, "--accept-own")
         topology.ops("switch", heir, "--dry-run")
