@@ -209,14 +209,17 @@ def test_scheduled_events_run_after_a_failover_as_before(world, topology):
     old.sql("CREATE TABLE hf_load.ticks (id INT AUTO_INCREMENT PRIMARY KEY); SET GLOBAL event_scheduler = ON;"
             "CREATE EVENT hf_load.runs ON SCHEDULE EVERY 1 SECOND DO INSERT INTO hf_load.ticks VALUES ();"
             "CREATE EVENT hf_load.rests ON SCHEDULE EVERY 1 SECOND DISABLE DO DELETE FROM hf_load.ticks")
-    wait_until(lambda: topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"].count(",") == 1, 20)
+    with old.connect(charset="latin1") as session:
+        session.sql("CREATE EVENT hf_load.latin ON SCHEDULE EVERY 1 DAY DO DO 'M\xfcller'")
+    facts = "SELECT EVENT_NAME, STATUS, CHARACTER_SET_CLIENT, COLLATION_CONNECTION FROM information_schema.EVENTS"
+    before = sorted(old.sql(facts))
+    wait_until(lambda: topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"].count(",") == 2, 20)
     topology.load()
     old.kill()
     topology.wait_failover()
 
     new = topology.source
-    assert new.sql("SELECT EVENT_NAME, STATUS FROM information_schema.EVENTS ORDER BY 1") == [
-        ("rests", "DISABLED"), ("runs", "ENABLED")]
+    assert sorted(new.sql(facts)) == before
     ticks = new.value("SELECT COUNT(*) FROM hf_load.ticks")
     wait_until(lambda: new.value("SELECT COUNT(*) FROM hf_load.ticks") > ticks, 10)
 

@@ -56,13 +56,14 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
     LOCAL_BUF(literal, RUN_TEXT_MAX);
     LOCAL_BUF(all, RUN_TEXT_MAX);
     sql_literal(&literal, "", list);
-    server_ask(r, source,
-               "SELECT EVENT_SCHEMA, EVENT_NAME, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
-               "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User, "
-               "CASE WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) THEN ' ENABLE' "
-               "WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN ' DISABLE' END AS Wanted "
-               "FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED'",
-               buf_cstr(&literal), buf_cstr(&literal));
+    server_ask(
+        r, source,
+        "SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
+        "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User, "
+        "CASE WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) THEN ' ENABLE' "
+        "WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN ' DISABLE' END AS Wanted "
+        "FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED'",
+        buf_cstr(&literal), buf_cstr(&literal));
     for (size_t i = 0; i < r->rows.nrows; i++) {
         const char *wanted = rows_cell(&r->rows, i, "Wanted");
         LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -72,6 +73,12 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
         sql_name(&sql, " EVENT ", rows_cell(&r->rows, i, "EVENT_SCHEMA"));
         sql_name(&sql, ".", rows_cell(&r->rows, i, "EVENT_NAME"));
         if (wanted[0]) {
+            /* ALTER EVENT stores these two, and would read the event's text differently. */
+            sql_literal(&all, "SET character_set_client = ",
+                        rows_cell(&r->rows, i, "CHARACTER_SET_CLIENT"));
+            sql_literal(
+                &all, ", collation_connection = ", rows_cell(&r->rows, i, "COLLATION_CONNECTION"));
+            buf_u8(&all, 0);
             buf_str(&all, buf_cstr(&sql));
             buf_str_nul(&all, strcmp(wanted, " ENABLE") == 0 ? " ENABLE" : " DISABLE");
         } else {
@@ -87,6 +94,9 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
             run_recover(r, "cannot change an event");
             report_warn("run on %s: %s", source->name, sql);
         }
+    }
+    if (all.len) {
+        server_ask(r, source, "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci");
     }
     return events_start_scheduler(r, source);
 }
