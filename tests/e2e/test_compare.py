@@ -237,3 +237,16 @@ def test_memory_tables_and_local_accounts_need_no_rebuild(world):
     topology.source.sql("INSERT INTO hf_load.cache VALUES (2)")
     topology.switch_on(old)
     topology.wait_whole()
+
+
+@flavours(full=MARIADB)
+def test_a_comparison_outlasts_a_short_wait_timeout(world):
+    topology = Topology(world, cables=True, config="wait_timeout = 2")
+    source, replica = topology.source, topology.heir
+    source.sql("CREATE TABLE hf_load.plain (id INT) ENGINE=MyISAM; INSERT INTO hf_load.plain VALUES (1)")
+    scan = topology.cables[source].hold(1, matching="rows, checksum", user="ops")
+    rejoin = world.background(topology.ops, "rejoin", replica)
+    wait_until(lambda: scan.statement)
+    time.sleep(4)
+    scan.release()
+    rejoin.result(30)

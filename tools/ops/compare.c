@@ -214,6 +214,9 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
         compare_add_first_rows(c);
     }
     compare_open_source(c);
+    /* Each session is idle while the other server reads a table. */
+    server_ask(c->r, s, "SET SESSION wait_timeout = %d", COMPARE_SCAN_S);
+    server_ask(c->r, &c->source, "SET SESSION wait_timeout = %d", COMPARE_SCAN_S);
     compare_ask_sizes(c);
     compare_check_tables(c, n_unsafe);
     if (scope >= COMPARE_OLD_SOURCE) {
