@@ -76,7 +76,8 @@ void fence_renew(struct failover *f)
         handover_owns_source(state) || f->proposing || !report.checks->n) {
         return;
     }
-    bool known = fence_from_checks(report.checks, &now);
+    /* The record also vouches that a commit without an ACK would be noticed. */
+    bool known = fence_from_checks(report.checks, &now) && report.counts_losses;
     /* A source that has just restarted read-only commits nothing, whatever its other settings are.
      * A procedure corrects them before it makes the source writable. */
     if (report.checks->read_only &&

@@ -263,6 +263,7 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
         .checks = &m->last, .checked_wall = m->checked_wall, .counters = m->counters};
     uint64_t hanging = m->hanging_since ? (env_now(m->loop) - m->hanging_since) / ENV_S : 0;
     report->unseen_s = (env_now(m->loop) - m->answered_at) / ENV_S;
+    report->counts_losses = m->loss.protected_once;
     report->hanging_s = hanging >= HANGING_S ? hanging : 0;
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);

@@ -22,6 +22,8 @@ struct monitor_report {
     uint64_t checked_wall;           /* when the last check ended, microseconds since 1970 */
     struct source_counters counters; /* `known` is false while there are no recent counters */
     uint64_t unseen_s;               /* seconds since the source last answered the monitor */
+    bool counts_losses; /* it has a count of the commits without an ACK, to compare later ones with
+                         */
     /* seconds until the link has caught up, estimated; 0: unknown */
     uint64_t catch_up_s;
     /* Seconds for which commits have been waiting at the source while no semi-sync replica is
