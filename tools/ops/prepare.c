@@ -227,13 +227,12 @@ static void prepare_run(struct run *r, struct preparation *p)
         }
     }
     prepare_list_operator(r, &p->all[0].server);
-    /* Set start_read_only before the servers are configured to start read-only. Without this
-     * setting the leader would not make a restarted source writable again. */
-    if (p->read_only) {
-        run_set(r, "start_read_only", "on");
-    }
     for (size_t i = 0; i < p->n && run_ok(r); i++) {
         prepare_store(r, p, &p->all[i]);
+    }
+    /* This comes last, because the leader's checks demand it of each server from then on. */
+    if (p->read_only) {
+        run_set(r, "start_read_only", "on");
     }
     if (options->automatic) {
         run_set(r, "failover", "auto");

@@ -63,9 +63,10 @@ bool read_only_unlock(struct run *r, struct server *s)
 
 bool read_only_at_start(struct run *r, struct server *s)
 {
-    if (s->persists) {
-        server_change(r, s, "SET PERSIST_ONLY read_only = ON, super_read_only = ON");
+    if (s->persists) { /* the cluster has to know it first, or it would not open a restarted source
+                        */
         known_server_alter(r, s->server_id, "SET starts_read_only = 1");
+        server_change(r, s, "SET PERSIST_ONLY read_only = ON, super_read_only = ON");
     }
     return run_ok(r);
 }

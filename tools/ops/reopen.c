@@ -59,7 +59,8 @@ static bool reopen_restarted(struct run *r, struct server *s)
     struct known_server k = known_server_find(r, s->server_id);
     bool gate = server_has_passed_gate(r, s);
     /* Without an earlier start, the server has become the source by other means than ours. */
-    bool waits = gate || (run_setting_is_on(r, "start_read_only") && k.checked_start);
+    bool waits = gate || ((k.starts_read_only || run_setting_is_on(r, "start_read_only")) &&
+                          k.checked_start);
     bool may_open = !r->options.unattended || run_status_is_yes(r, STATUS_failover_account);
     if (k.gate && !gate && k.checked_start) {
         known_server_alter(r, s->server_id, "GATE OFF");

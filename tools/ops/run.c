@@ -408,8 +408,9 @@ bool run_look(struct run *r)
     /* Ask this first: it waits until the node is up to date, so the next answers are current
      * too. */
     run_read_changes(r);
-    known_servers_read(r);
+    /* The settings before the servers: `source prepare` stores them in the opposite order. */
     run_read_settings(r);
+    known_servers_read(r);
     return run_look_at_status(r);
 }
 
