@@ -111,6 +111,7 @@ void sql_show_conditions(struct sql_call *call)
 /* The verbs from VERB_SET on are not for a gate. */
 enum server_verb {
     VERB_STARTS,
+    VERB_STARTED, /* it runs already: no majority answered its gate */
     VERB_GATE,
     VERB_REFUSED,
     VERB_CUT,
@@ -132,12 +133,45 @@ struct server_change {
     enum server_verb verb;
     struct record_server with; /* the server_id, and the fields that the verb sets */
     unsigned set;              /* VERB_SET: a bit for each row of `settable` */
+    bool new_data; /* a start: no gate of this server has seen its data directory before */
     struct record_condition condition;
     struct entry_handover cut;
 };
 
+/* A start voids the last check of a server. */
+static void note_start(const struct state *state, const struct server_change *change,
+                       struct record_server *s)
+{
+    s->gate = true;
+    s->starts++;
+    s->checked_start = 0;
+    s->crashed = s->crashed || change->with.crashed;
+    s->max_user_connections = change->with.max_user_connections;
+    /* The leader must not make a copy a replica by itself. Until a person has set its position, it
+     * would apply transactions twice. */
+    if (change->new_data && s->server_id != servers_source_id(state) &&
+        (s->replaced_by || s->interrupted || s->crashed)) {
+        snprintf(s->refusal, sizeof s->refusal,
+                 "it has a new data directory, so a person has to finish its rebuild");
+        s->not_started = false;
+    }
+}
+
+/* Has a check found a restart that no gate has told of, and that may have cost rows? */
+static bool restart_is_in_doubt(const struct state *state, uint32_t server_id)
+{
+    struct unmet_condition unmet;
+    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
+        if (unmet.server.server_id == server_id &&
+            unmet.row == &CONDITION_ROWS[CONDITION_restart]) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* False: the gate has to ask again. */
-static bool admit_start(struct control *control, const struct record_server *told,
+static bool admit_start(struct control *control, const struct server_change *change,
                         struct record_server *s, struct reply *reply)
 {
     const struct state *state = cluster_state(control->cluster);
@@ -152,13 +186,12 @@ static bool admit_start(struct control *control, const struct record_server *tol
         s->recovery_until = env_wall(control->loop) +
                             setting_number(state, SETTING_ID_recovery_wait) * 1000000;
     }
-    s->gate = true;
-    s->starts++;
-    s->checked_start = 0;
-    s->crashed = s->crashed || told->crashed;
-    s->max_user_connections = told->max_user_connections;
     s->must_end = false;
-    s->refusal[0] = 0; /* it may have been rebuilt */
+    s->crashed = s->crashed || (s->checked_start && restart_is_in_doubt(state, s->server_id));
+    if (s->not_started) {
+        s->refusal[0] = 0;
+    }
+    note_start(state, change, s);
     return true;
 }
 
@@ -166,8 +199,14 @@ static bool build_cut(const struct state *state, const struct server_change *cha
                       struct reply *reply, struct buf *entry)
 {
     struct entry_handover e = change->cut;
-    e.with.number = servers_get(state, change->with.server_id).replaced_by;
-    if (!e.with.number || handover_obstacle(state, &e)) {
+    for (size_t i = 0; i < state->n_handovers; i++) {
+        const struct handover *h = &state->handovers[i];
+        if (handover_is_final(h) && h->from_id == change->with.server_id) {
+            e.with.number = h->number;
+        }
+    }
+    if (!e.with.number || change->with.server_id == servers_source_id(state) ||
+        handover_obstacle(state, &e)) {
         return reply_fail_as(reply, ADMIN_STEP_REFUSED,
                              "no other server has become the source in place of this one");
     }
@@ -201,12 +240,22 @@ static bool build_server(struct control *control, const void *what, struct reply
     }
     switch (change->verb) {
     case VERB_STARTS:
-        if (!admit_start(control, &change->with, s, reply)) {
+        if (!admit_start(control, change, s, reply)) {
             return false;
         }
         break;
+    case VERB_STARTED:
+        if (s->server_id == servers_source_id(state)) { /* `source reopen` notices its start */
+            s->max_user_connections = change->with.max_user_connections;
+        } else {
+            note_start(state, change, s);
+        }
+        break;
     case VERB_GATE: s->gate = change->with.gate; break;
-    case VERB_REFUSED: memcpy(s->refusal, change->with.refusal, sizeof s->refusal); break;
+    case VERB_REFUSED:
+        memcpy(s->refusal, change->with.refusal, sizeof s->refusal);
+        s->not_started = change->with.not_started;
+        break;
     case VERB_CUT: return build_cut(state, change, reply, entry);
     case VERB_SET:
         for (size_t i = 0; i < N_SETTABLE; i++) {
@@ -273,9 +322,11 @@ static void read_condition(struct sql_call *call, struct server_change *change)
 static void read_server_change(struct sql_call *call, struct server_change *change)
 {
     struct record_server *with = &change->with;
-    if (sql_take_word(call, "STARTS")) {
-        change->verb = VERB_STARTS;
+    bool starts = sql_take_word(call, "STARTS");
+    if (starts || sql_take_word(call, "STARTED")) {
+        change->verb = starts ? VERB_STARTS : VERB_STARTED;
         with->crashed = sql_match(call, "AFTER CRASH");
+        change->new_data = sql_match(call, "WITH NEW DATA");
         if (sql_take_word(call, "MAX_USER_CONNECTIONS")) {
             read_u32(call, &with->max_user_connections);
         }
@@ -283,6 +334,7 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         change->verb = VERB_GATE;
         with->gate = !sql_take_word(call, "OFF") && sql_need_word(call, "ON");
     } else if (sql_take_word(call, "REFUSED")) {
+        with->not_started = sql_match(call, "TO START");
         const char *why = sql_take_string(call); /* a long reason is cut, and not lost */
         change->verb = VERB_REFUSED;
         snprintf(with->refusal, sizeof with->refusal, "%s", why ? why : "");

@@ -210,7 +210,7 @@ static const struct sql_row rows[] = {
      "list the conditions that database servers did not meet when they were last checked",
      "SHOW SERVER CONDITIONS"},
     {"ALTER SERVER",
-     "server_id {STARTS [AFTER CRASH] [MAX_USER_CONNECTIONS n] | LEAVES | GATE ON|OFF | REFUSED 'why' | CUT 'gtids' TABLES 'tables' | "
+     "server_id {STARTS|STARTED [AFTER CRASH] [WITH NEW DATA] [MAX_USER_CONNECTIONS n] | LEAVES | GATE ON|OFF | REFUSED [TO START] 'why' | CUT 'gtids' TABLES 'tables' | "
      "SET name = value, ... | CHECKED started AFTER starts | REJOINED | CONDITION 'name' 'text'}",
      SQL_ADMIN | ROLE_GATE, ON_LEADER, sql_alter_server,
      "record a fact about a database server; only for holdfast's own commands. The account gate_N may use the first five forms, for server N",

@@ -70,6 +70,7 @@ struct record_server {
         replaced_by;   /* the change that replaced it as the source; 0: none, or it has rejoined */
     bool must_end;     /* a failover has replaced it, and it has not passed its gate since */
     bool interrupted;  /* a change that was undone may have stopped its replication */
+    bool not_started;  /* `refusal` comes from its gate, which decides again at the next start */
     char refusal[400]; /* why it was not started, or did not rejoin; "": it was not refused */
 };
 

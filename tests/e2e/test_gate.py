@@ -378,6 +378,49 @@ def test_leave_kills_a_source_that_it_cannot_ask_but_no_replica(world):
 
 # ---- no majority
 
+@flavours(full=MARIADB)
+@pytest.mark.parametrize("starts", [1, 2])
+def test_the_cluster_hears_of_a_crash_that_it_has_missed(world, starts):
+    topology = gated(world)
+    source, replica = topology.source, topology.heir
+    source.sql("CREATE TABLE hf_load.plain (id INT) ENGINE=MyISAM; INSERT INTO hf_load.plain VALUES (1)")
+    replica.catch_up(source)
+    replica.sql("FLUSH LOCAL TABLES")
+    synced = {file: file.read_bytes() for file in replica.dir.glob("data/hf_load/plain.MY?")}
+    source.sql("INSERT INTO hf_load.plain VALUES (2)")
+    replica.catch_up(source)
+
+    kill_nodes(topology.cluster)
+    replica.kill()
+    for file, content in synced.items():  # as after a power cut: MyISAM never syncs
+        file.write_bytes(content)
+    replica.start()
+    if starts == 2:
+        replica.restart()
+    topology.cluster.start()
+    wait_until(lambda: "plain" in standing(topology.cluster, replica)["Refusal"], 30)
+
+
+@flavours(full=MARIADB)
+def test_the_leader_leaves_a_server_alone_that_is_being_rebuilt(world):
+    topology = gated(world)
+    old, donor = topology.source, topology.third
+    old.kill()
+    topology.promote(topology.heir)
+    donor.catch_up(topology.source)
+    donor.sql("STOP REPLICA; RESET REPLICA ALL")
+    donor.stop()
+    old.copy_data_from(donor)
+    for _ in range(2):
+        old.start()
+        holds_for(lambda: not old.sql("SHOW REPLICA STATUS"), 4)
+        assert "new data directory" in standing(topology.cluster, old)["Refusal"]
+        old.stop()
+    old.start()
+    topology.ops("rejoin", old)
+    assert reads(old)
+
+
 @flavours(full=BOTH, soak=ALL)
 def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(world):
     topology = gated(world)

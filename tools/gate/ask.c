@@ -1,6 +1,7 @@
 /* ask.c: see ask.h. */
 #include "tools/gate/ask.h"
 
+#include "tools/gate/start.h"
 #include "protocol/admin/errors.h"
 
 #include <inttypes.h>
@@ -104,4 +105,15 @@ bool ask_state_of_any(struct asker *a, struct standing *state)
         }
     }
     return true;
+}
+
+bool ask_tell_start(struct asker *a, const char *verb, const struct local_server *s,
+                    struct start_news news)
+{
+    LOCAL_BUF(words, RUN_TEXT_MAX);
+    local_news_put(news, &words);
+    if (s->kind == LOCAL_MARIADB && start_user_limit(s)) {
+        buf_printf(&words, " MAX_USER_CONNECTIONS %lu", start_user_limit(s));
+    }
+    return ask_alter(a, "%s%s", verb, buf_cstr(&words));
 }

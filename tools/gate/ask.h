@@ -9,7 +9,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_ASK_H
 #define HOLDFAST_TOOLS_GATE_ASK_H
 
-#include "tools/ops/run.h"
+#include "tools/gate/local_server.h"
 
 /* What a majority says about the server: its row of SHOW SERVERS. */
 struct standing {
@@ -42,5 +42,8 @@ bool ask_alter(struct asker *a, const char *fmt, ...) PRINTF_LIKE(2);
 bool ask_state(struct asker *a, struct standing *state);
 /* ask_state with each node, until one answers. */
 bool ask_state_of_any(struct asker *a, struct standing *state);
+/* Sends ALTER SERVER with the verb STARTS or STARTED. */
+bool ask_tell_start(struct asker *a, const char *verb, const struct local_server *s,
+                    struct start_news news);
 
 #endif

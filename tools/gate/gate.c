@@ -14,7 +14,7 @@
  * - The rewind is refused. The server does not start, because a start would commit its tail.
  * - No majority answers. Only a crashed server whose binlog ends with its own transactions can need
  *   a rewind, so only that one waits. Any other starts read-only after a few seconds: the gate must
- *   never be why a healthy database stays down. */
+ *   never be why a healthy database stays down. The guard tells the cluster of that start later. */
 #include "tools/gate/gate.h"
 
 #include "protocol/base/mem.h"
@@ -43,6 +43,7 @@ struct gate {
     struct asker *asker;
     double began, next_line_at; /* clock_seconds */
     bool crashed;
+    struct start_news news; /* of this start, and of earlier ones that the cluster has missed */
     bool own_is_known, own; /* see gate_ends_with_own */
     const char *role;       /* NULL: no majority has answered */
     bool rewound;
@@ -115,7 +116,7 @@ static void gate_report_refusal(struct gate *g)
     run_recover(r, NULL);
     bool told = false;
     for (size_t i = 0; !told && i <= g->asker->n; i++) {
-        told = ask_alter(g->asker, "REFUSED %s", buf_cstr(&literal));
+        told = ask_alter(g->asker, "REFUSED TO START %s", buf_cstr(&literal));
     }
     if (local_marker_read(g->s) != MARKER_NONE) {
         report_warn("%s", reason);
@@ -134,12 +135,7 @@ static void gate_report_refusal(struct gate *g)
 static bool gate_ask_cluster(struct gate *g)
 {
     struct standing state;
-    LOCAL_BUF(limit, RUN_TEXT_MAX);
-    if (g->s->kind == LOCAL_MARIADB && start_user_limit(g->s)) {
-        buf_printf(&limit, " MAX_USER_CONNECTIONS %lu", start_user_limit(g->s));
-    }
-    if (!ask_alter(g->asker, "STARTS%s%s", g->crashed ? " AFTER CRASH" : "", buf_cstr(&limit)) ||
-        !ask_state(g->asker, &state)) {
+    if (!ask_tell_start(g->asker, "STARTS", g->s, g->news) || !ask_state(g->asker, &state)) {
         return false;
     }
     switch (state.role) {
@@ -212,12 +208,15 @@ void gate_pass(struct run *r, struct local_server *s)
     }
     g.began = clock_seconds();
     g.crashed = local_binlog_has_crashed(s);
+    g.news = local_news_read(s);
+    g.news.crashed = g.news.crashed || g.crashed;
     while (!gate_ask_cluster(&g) && !gate_decide_alone(&g)) {
         usleep(clock_seconds() < g.began + EAGER_S && !asker.denied ? EAGER_US : PATIENT_US);
     }
     if (password_make(s->password)) {
         run_fail(r, "cannot make a password: no random numbers are available");
     }
+    local_news_keep(r, s, g.role ? NULL : &g.news);
     start_write(r, s, g.start);
     json_u64(&r->json, "server_id", s->server_id);
     json_str(&r->json, "role", g.role);

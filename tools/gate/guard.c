@@ -34,6 +34,10 @@ static void guard_obey(struct asker *a, const struct local_server *s, const stru
         local_process_kill(a->r, p);
         return;
     }
+    struct start_news news = local_news_read(s);
+    if (news.untold && ask_tell_start(a, "STARTED", s, news)) {
+        local_news_keep(a->r, s, NULL);
+    }
     if (!state->gate) {
         ask_alter(a, "GATE ON");
     }

@@ -245,7 +245,8 @@ static void uninstall_tell_cluster(struct run *r, const struct installation *in)
 
 static void uninstall_remove(struct run *r, const struct installation *in)
 {
-    static const char *const files[] = {GATE_INIT_FILE, GATE_LAST_FILE, GATE_MARKER_FILE};
+    static const char *const files[] = {GATE_INIT_FILE, GATE_LAST_FILE, GATE_MARKER_FILE,
+                                        GATE_NEWS_FILE};
     run_say(r, "Take the gate out of %s:", in->unit);
     systemd_remove_options(r, in);
     systemd_remove_units(r, in);

@@ -75,6 +75,15 @@ bool local_server_write(struct run *r, const struct local_server *s, const char 
     return local_file_write(r, path, content, s->uid, s->gid, 0600);
 }
 
+static bool local_remove(struct run *r, const struct local_server *s, const char *name)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, name, "");
+    if (run_ok(r) && (unlink(path) ? errno != ENOENT : !local_sync_directory(path))) {
+        run_fail(r, "cannot remove %s: %s", path, strerror(errno));
+    }
+    return run_ok(r);
+}
+
 /* The marker names the server, so that it means nothing in a copy of the data directory. */
 static char *local_marker_text(const struct local_server *s, enum marker marker)
 {
@@ -97,17 +106,43 @@ enum marker local_marker_read(const struct local_server *s)
 
 bool local_marker_set(struct run *r, const struct local_server *s, enum marker marker)
 {
-    LOCAL_STR(path) = server_config_path(s->dir, GATE_MARKER_FILE, "");
     LOCAL_STR(text) = local_marker_text(s, marker);
     LOCAL_BUF(content, TEXT_MAX);
-    if (marker != MARKER_NONE) {
-        buf_str(&content, text);
-        return local_server_write(r, s, GATE_MARKER_FILE, &content);
+    buf_str(&content, text);
+    return marker == MARKER_NONE ? local_remove(r, s, GATE_MARKER_FILE)
+                                 : local_server_write(r, s, GATE_MARKER_FILE, &content);
+}
+
+#define CRASHED " AFTER CRASH"
+#define NEW_DATA " WITH NEW DATA"
+
+void local_news_put(struct start_news news, struct buf *words)
+{
+    buf_printf(words, "%s%s", news.crashed ? CRASHED : "", news.new_data ? NEW_DATA : "");
+}
+
+struct start_news local_news_read(const struct local_server *s)
+{
+    LOCAL_BUF(text, TEXT_MAX);
+    LOCAL_SECRET(last, TEXT_MAX);
+    LOCAL_STR(own) = mem_printf("\nserver_id=%" PRIu32 "\n", s->server_id);
+    const char *words = local_read(s, GATE_NEWS_FILE, &text);
+    return (struct start_news){.untold = words[0],
+                               .crashed = strstr(words, CRASHED),
+                               .new_data = strstr(words, NEW_DATA) ||
+                                           !strstr(local_read(s, GATE_LAST_FILE, &last), own)};
+}
+
+bool local_news_keep(struct run *r, const struct local_server *s, const struct start_news *news)
+{
+    LOCAL_BUF(content, TEXT_MAX);
+    if (!news) {
+        return local_remove(r, s, GATE_NEWS_FILE);
     }
-    if (run_ok(r) && (unlink(path) ? errno != ENOENT : !local_sync_directory(path))) {
-        run_fail(r, "cannot remove %s: %s", path, strerror(errno));
-    }
-    return run_ok(r);
+    buf_str(&content, "STARTED");
+    local_news_put(*news, &content);
+    buf_str(&content, "\n");
+    return local_server_write(r, s, GATE_NEWS_FILE, &content);
 }
 
 /* ---- what the server is ---- */

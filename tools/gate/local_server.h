@@ -6,6 +6,7 @@
  *     holdfast-gate.sql    the init file (start.h)
  *     holdfast-gate.last   what the last gate knew, for the commands that come after it
  *     holdfast-gate.open   the marker of `holdfast server open`
+ *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
  *
  * Errors are those of the run. The caller owns the struct, which needs no freeing. */
 #ifndef HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
@@ -19,6 +20,7 @@
 #define GATE_INIT_FILE GATE_NAME ".sql"
 #define GATE_LAST_FILE GATE_NAME ".last"
 #define GATE_MARKER_FILE GATE_NAME ".open"
+#define GATE_NEWS_FILE GATE_NAME ".news"
 #define GATE_LOCAL_USER "holdfast_gate"
 
 /* NULL: not given. */
@@ -88,6 +90,20 @@ enum marker { MARKER_NONE, MARKER_READABLE, MARKER_WRITABLE };
 
 enum marker local_marker_read(const struct local_server *s);
 bool local_marker_set(struct run *r, const struct local_server *s, enum marker marker);
+
+/* What the cluster has to know of a start. */
+struct start_news {
+    bool untold; /* the news file exists */
+    bool crashed;
+    bool new_data; /* no gate of this server has seen the data directory before */
+};
+
+/* Returns the news that are kept in the data directory. */
+struct start_news local_news_read(const struct local_server *s);
+/* Keeps the news. NULL: they were told. */
+bool local_news_keep(struct run *r, const struct local_server *s, const struct start_news *news);
+/* Appends the words of ALTER SERVER for the news. */
+void local_news_put(struct start_news news, struct buf *words);
 
 /* ---- local_binlog.c ---- */
 

@@ -77,6 +77,9 @@ static void check_remember(struct run *r, struct server *s, struct inspection *i
     if (restarted && k.gate && k.checked_start && !server_has_passed_gate(r, s)) {
         known_server_alter(r, s->server_id, "GATE OFF");
     }
+    if (restarted && k.checked_start && k.starts_read_only && !s->read_only) {
+        known_server_alter(r, s->server_id, "SET starts_read_only = 0");
+    }
     if (in->as == OF_CANDIDATE && !k.replaced_by && !in->found[CONDITION_rejoined][0] &&
         !in->found[CONDITION_restart][0]) {
         known_server_checked(r, s);

@@ -246,17 +246,17 @@ static void ask_durability(struct question *q)
     }
 }
 
-/* Without the gate, a restart in order cannot be told from a crash. */
-static bool may_have_crashed(struct run *r, struct server *s, const struct known_server *k)
+bool inspect_may_have_crashed(struct run *r, struct server *s)
 {
-    return k->crashed || (k->checked_start && k->checked_start != server_start_time(r, s));
+    struct known_server k = known_server_find(r, s->server_id);
+    return k.crashed || (k.checked_start && k.checked_start != server_start_time(r, s));
 }
 
 bool inspect_may_lack_rows(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     return s->flavour == FLAVOUR_MYSQL && (k.relaxed || server_is_relaxed(r, s)) &&
-           may_have_crashed(r, s, &k);
+           inspect_may_have_crashed(r, s);
 }
 
 static void ask_restart(struct question *q)
@@ -266,7 +266,7 @@ static void ask_restart(struct question *q)
             q,
             "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast source rejoin %s compares it)",
             q->s->name);
-    } else if (may_have_crashed(q->r, q->s, &q->known) && compare_has_unsafe_tables(q->r, q->s)) {
+    } else if (inspect_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
         found(
             q,
             "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast source rejoin %s compares them)",

@@ -170,8 +170,9 @@ static void rejoin_choose_scope(struct rejoining *j)
     } else if (j->known.replaced_by) { /* the cluster may have forgotten so old a change */
         j->scope = change ? compare_scope_after(change) : COMPARE_ALL;
     }
-    /* Only a gate tells the cluster of a crash. */
-    bool may_have_crashed = j->known.crashed || (!j->known.gate && !r->options.unattended);
+    /* Without a gate, a crash may be older than the cluster's first check of the server. */
+    bool may_have_crashed = inspect_may_have_crashed(r, j->s) ||
+                            (!j->known.gate && !r->options.unattended);
     if (!j->options->no_checksum && j->scope == COMPARE_NOTHING &&
         (may_have_crashed || j->known.refusal[0]) && compare_has_unsafe_tables(r, j->s)) {
         j->scope = COMPARE_AFTER_CRASH;

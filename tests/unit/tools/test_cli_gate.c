@@ -93,9 +93,10 @@ static void the_binlog_tells_the_server_id_and_a_crash(void)
     r = pass_gate(&node);
     EXPECT(r, 0, "starts read-only.", "");
     UNIT_TRUE(init_file_has("max_user_connections = 50;") && init_file_has("enabled = ON;"));
-    cli_expect_log(&node,
-                   "ALTER SERVER 7 STARTS AFTER CRASH MAX_USER_CONNECTIONS 50\nSHOW SERVERS 7\n"
-                   "ALTER SERVER 7 STARTS MAX_USER_CONNECTIONS 50\nSHOW SERVERS 7\n");
+    cli_expect_log(
+        &node,
+        "ALTER SERVER 7 STARTS AFTER CRASH WITH NEW DATA MAX_USER_CONNECTIONS 50\nSHOW SERVERS 7\n"
+        "ALTER SERVER 7 STARTS MAX_USER_CONNECTIONS 50\nSHOW SERVERS 7\n");
     fake_node_stop(&node);
 }
 
