@@ -127,10 +127,14 @@ static void find_failover_problems(const struct control *control, struct problem
 {
     struct failover_report r;
     failover_get_report(control->failover, &r);
-    const char *check_error = failover_check_error(control->failover);
-    if (r.state == FAILOVER_OFF && check_error) {
-        problem_add(list, PROBLEM_server_condition, "cluster", "%s", check_error)->action =
-            FAILOVER_CHECK_ACTION;
+    for (int lane = 0; lane < JOB_LANES; lane++) {
+        static const char *const subjects[JOB_LANES] = {
+            [LANE_SOURCE] = "reopen", [LANE_CHECK] = "check", [LANE_REJOIN] = "rejoin"};
+        const char *error = failover_job_error(control->failover, (enum job_lane)lane);
+        if (error) {
+            problem_add(list, PROBLEM_procedure_fails, subjects[lane], "%s", error)->action =
+                FAILOVER_JOB_ACTION;
+        }
     }
     if (r.state == FAILOVER_OFF || handover_unfinished(cluster_state(control->cluster))) {
         return;
@@ -152,10 +156,10 @@ static void find_server_problems(const struct state *state, struct problem_list 
     for (size_t at = 0; (s = servers_next(state, &at));) {
         if (s->refusal[0] && s->address[0]) {
             problem_advise(
-                problem_add(list, PROBLEM_server_refused, s->address,
-                            "%s stays closed to clients: %s", s->address, s->refusal),
+                problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s",
+                            s->address, s->refusal),
                 "Remove the cause, or rebuild the server from a copy of another one. Then "
-                "start it again; if it has no gate, run",
+                "start it, and run",
                 "holdfast source rejoin %s --target-user USER", s->address);
         }
     }

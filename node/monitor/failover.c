@@ -100,8 +100,9 @@ struct failover_obstacle failover_unready(struct failover *f)
     if (obstacle.text) {
         return obstacle;
     }
-    if (failover_check_error(f)) {
-        return (struct failover_obstacle){failover_check_error(f), FAILOVER_CHECK_ACTION, NULL};
+    if (failover_job_error(f, LANE_CHECK)) { /* the stored conditions may be stale */
+        return (struct failover_obstacle){failover_job_error(f, LANE_CHECK), FAILOVER_JOB_ACTION,
+                                          NULL};
     }
     for (size_t at = 0; (s = servers_next(state, &at));) {
         if (s->candidate && s->server_id != servers_source_id(state)) {

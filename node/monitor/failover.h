@@ -95,9 +95,10 @@ bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane);
 /* `result`: the error or the final message of the job, which is only shown. */
 void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const char *result);
 
-/* Why does JOB_CHECK keep failing? Then the stored conditions may be stale. NULL: it works. */
-const char *failover_check_error(const struct failover *f);
-#define FAILOVER_CHECK_ACTION "Correct the section [failover] on the leader, or its password file"
+/* Why do the jobs of this lane keep failing? NULL: they do not. */
+const char *failover_job_error(const struct failover *f, enum job_lane lane);
+#define FAILOVER_JOB_ACTION \
+    "Remove the cause that the text names. The leader uses the account in its section [failover], and tries again by itself"
 
 /* Call these when the runner of the unfinished handover gives a sign of life, or gives up. */
 void failover_runner_lives(struct failover *f);

@@ -38,17 +38,16 @@ struct failover {
     /* job_queue.c */
     struct lane {
         enum failover_job running;
-        uint64_t next_at; /* no job starts earlier */
+        uint64_t began_at, next_at; /* no job starts before next_at */
+        unsigned failures;          /* in a row */
+        char error[500];            /* of the last one; "": it has a problem of its own */
     } lanes[JOB_LANES];
-    unsigned failures;  /* jobs of LANE_SOURCE that have failed in a row */
     uint64_t runner_at; /* when the handover's runner last gave a sign of life; 0: it gave up */
     /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the
      * link has reconnected, so the source may have restarted. */
     uint64_t link_seen;
     uint64_t checked_change; /* the newest handover when JOB_CHECK was last started */
-    unsigned check_failures; /* runs of JOB_CHECK that have failed in a row */
-    char check_error[400];
-    uint32_t rejoined_last; /* the server of the last JOB_REJOIN */
+    uint32_t rejoined_last;  /* the server of the last JOB_REJOIN */
     enum failover_job wanted_switch;
     enum drill_state drill_state;
     char drill_result[512];

@@ -14,7 +14,9 @@ enum {
     RETRY_FIRST_MS = 250, /* pause after a job that failed; it doubles with each failure in a row */
     RETRY_DOUBLINGS = 4,
     CHECK_EVERY_S = 5,
-    REJOIN_RETRY_S = 1
+    REJOIN_RETRY_S = 1, /* it doubles, too, if the rejoin had run for long: that loads the source */
+    REJOIN_DOUBLINGS = 10,
+    LONG_REJOIN_S = 15
 };
 
 /* ---- the runner of a handover ---- */
@@ -55,7 +57,7 @@ static bool source_needs_reopening(const struct failover *f)
     const struct state_era *era = state_era(failover_state(f));
     return era && failover_setting_is(f, SETTING_ID_protect, "on") &&
            (era->origin.flavour == FLAVOUR_MARIADB ||
-            (f->has_account && (failover_source(f).gate ||
+            (f->has_account && (failover_source(f).gate || failover_source(f).starts_read_only ||
                                 failover_setting_is(f, SETTING_ID_start_read_only, "on"))));
 }
 
@@ -131,10 +133,12 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
         lane->running = choose_source_job(f, &link);
     } else if (which == LANE_REJOIN && calm) {
         lane->running = choose_rejoin(f, address);
+        lane->failures = lane->running ? lane->failures : 0;
     } else if (calm) {
         f->checked_change = change;
         lane->running = JOB_CHECK;
     }
+    lane->began_at = env_now(f->loop);
     return lane->running;
 }
 
@@ -147,28 +151,44 @@ bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane)
            ((job == JOB_REJOIN || job == JOB_CHECK) && !cluster_leading(f->cluster));
 }
 
+/* Returns the pause after this failure, if it doubles each time. */
+static uint64_t lane_failed(struct lane *lane, const char *what, const char *result, uint64_t first,
+                            unsigned doublings)
+{
+    uint64_t pause = first << (lane->failures < doublings ? lane->failures : doublings);
+    lane->failures++;
+    lane->error[0] = 0;
+    if (what) {
+        snprintf(lane->error, sizeof lane->error, "the leader cannot %s: %s", what, result);
+    }
+    return pause;
+}
+
 void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const char *result)
 {
     struct lane *lane = &f->lanes[which];
     uint64_t now = env_now(f->loop);
     enum failover_job job = lane->running;
     lane->running = JOB_NONE;
-    if (job == JOB_CHECK) {
-        lane->next_at = now + CHECK_EVERY_S * ENV_S;
-        f->check_failures = ok ? 0 : f->check_failures + 1;
-        snprintf(f->check_error, sizeof f->check_error,
-                 "the leader cannot check the database servers: %s", result);
-    } else if (job == JOB_REJOIN) {
-        lane->next_at = now + REJOIN_RETRY_S * ENV_S;
-    } else if (job == JOB_SWITCH || job == JOB_DRY_SWITCH) {
+    lane->next_at = now + (job == JOB_CHECK    ? CHECK_EVERY_S
+                           : job == JOB_REJOIN ? REJOIN_RETRY_S
+                                               : 0) *
+                              ENV_S;
+    if (job == JOB_SWITCH || job == JOB_DRY_SWITCH) {
         switch_ended(f, ok, result);
     } else if (ok) {
-        f->failures = 0;
-    } else {
+        lane->failures = 0;
+    } else if (job == JOB_CHECK) {
+        (void)lane_failed(lane, "check the database servers", result, 0, 0);
+    } else if (job != JOB_REJOIN) {
         snprintf(f->refusal, sizeof f->refusal, "%s", job == JOB_PROMOTE ? result : "");
-        lane->next_at = now + (RETRY_FIRST_MS * ENV_MS << f->failures);
-        f->failures += f->failures < RETRY_DOUBLINGS;
+        lane->next_at =
+            now + lane_failed(lane, job == JOB_REOPEN ? "open the source after its restart" : NULL,
+                              result, RETRY_FIRST_MS * ENV_MS, RETRY_DOUBLINGS);
         f->link_seen = 0;
+    } else if (now - lane->began_at >= LONG_REJOIN_S * ENV_S) {
+        lane->next_at = now + lane_failed(lane, "make a server a replica again", result,
+                                          REJOIN_RETRY_S * ENV_S, REJOIN_DOUBLINGS);
     }
     if (ok && job != JOB_CHECK) { /* status should show at once what the job has changed */
         f->lanes[LANE_CHECK].next_at = 0;
@@ -176,10 +196,11 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
 }
 
 /* One failure is normal: a source change may begin during a check. */
-const char *failover_check_error(const struct failover *f)
+const char *failover_job_error(const struct failover *f, enum job_lane which)
 {
-    return f->check_failures > 1 && failover_setting_is(f, SETTING_ID_protect, "on")
-               ? f->check_error
+    const struct lane *lane = &f->lanes[which];
+    return lane->failures > 1 && lane->error[0] && failover_setting_is(f, SETTING_ID_protect, "on")
+               ? lane->error
                : NULL;
 }
 
@@ -223,7 +244,9 @@ void job_queue_leading(struct failover *f)
 {
     f->runner_at = env_now(f->loop);
     f->link_seen = 0;
-    f->check_failures = 0;
+    for (size_t i = 0; i < JOB_LANES; i++) {
+        f->lanes[i].failures = 0;
+    }
     if (f->wanted_switch != f->lanes[LANE_SOURCE].running) {
         f->wanted_switch = JOB_NONE;
         f->drill_state = DRILL_NONE;

@@ -58,7 +58,8 @@ enum problem_scope {
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
-    K(server_refused, OTHER, CLUSTER, 0, "an old source was not started or not opened, because its rewind was refused or it differs from the source") \
+    K(server_refused, OTHER, CLUSTER, 0, "a server was not started or has not rejoined: its rewind was refused, it differs from the source, or it is being rebuilt") \
+    K(procedure_fails, OTHER, CLUSTER, 15, "the leader keeps failing to check the database servers, to open the source, or to rejoin a server") \
     K(server_condition, OTHER, CLUSTER, 15, "a database server does not meet a condition for a safe failover") \
     K(risky_setting, OTHER, SOURCE, 15, "a setting of the source is risky, although commits are protected") \
     K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; stays until it is acknowledged") \

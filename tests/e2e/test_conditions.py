@@ -290,18 +290,6 @@ def test_reset_persist_is_noticed(world):
     topology.wait_failover_ready()
 
 
-@flavours(full=MARIADB)
-def test_a_leader_that_cannot_check_the_servers_is_not_ready(world):
-    topology = Topology(world)
-    topology.enable_failover()
-    node = topology.cluster.followers()[0]
-    node.stop()
-    node.configure({"failover": {"password_file": world.dir / "typo"}})
-    node.start()
-    wait_until(lambda: node.holdfast("member", "lead"))
-    wait_no_failover(topology, "cannot check the database servers")
-
-
 @flavours(full=MYSQL)
 def test_a_copy_with_the_same_server_uuid_is_no_candidate(world):
     topology = Topology(world)

@@ -8,8 +8,8 @@ import secrets
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SmallDisk, flavours, holds_for, wait_for,
-                     wait_until)
+from harness import (BOTH, BUILD, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SmallDisk, flavours, holds_for,
+                     wait_for, wait_until)
 
 raises = pytest.mark.raises_problems
 
@@ -178,10 +178,10 @@ def test_a_member_that_fetches_files(world, outputs):
 def test_a_source_with_wrong_settings(world, outputs):
     cluster = outputs.new_cluster()
     source = world.protected_source(cluster)
-    source.sql("SET GLOBAL sync_binlog = 0; SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
+    source.sql("SET GLOBAL binlog_format = MIXED; SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
     cluster.holdfast("source", "check", check=False)
     outputs.expect("unsafe_setting", "wait_point", "holdfast source check")
-    outputs.expect("risky_setting", "sync_binlog", "holdfast source check")
+    outputs.expect("risky_setting", "binlog_format", "holdfast source check")
 
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE unprotected")
     outputs.expect("semi_sync_off", source.address)
@@ -324,10 +324,28 @@ def test_a_failover_that_would_not_work(world, outputs):
 
 
 @flavours(full=MARIADB)
+@raises("procedure_fails")
+def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
+    password = world.file("pw", PASSWORD)
+    cluster = outputs.new_cluster(config={"failover": {"user": "ops", "password_file": password}})
+    ops(cluster, "prepare", "--auto", candidate_of(world, cluster, protect(world, cluster)).address)
+    cluster.wait_variable("failover", "^ready$")
+
+    password.unlink()
+    outputs.expect("procedure_fails", "check")
+    assert cluster.variable("failover") == "not possible"
+    assert "password_file" in world.run(BUILD / "holdfastd", "--config", cluster[1].dir / "holdfast.conf",
+                                        "--check-config", check=False).err
+    world.file("pw", PASSWORD)
+    outputs.expect_end("procedure_fails")
+
+
+@flavours(full=MARIADB)
 def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(world, topology):
     cluster, old = topology.cluster, topology.source
     topology.wait_rewindable()  # the monitor has seen the source protected, and goes on watching it
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
+    (world.dir / "password").unlink()  # so the leader cannot finish the change
     world.start(*cluster[1].command(*topology.ops_words("promote", topology.heir, "--force", "--yes")),
                 env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="promote.log")
     wait_for(lambda: topology.change()["step"], "closed")

@@ -61,7 +61,8 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology.refused("is the (master|source) already", "switch", source)
     topology.refused("is the (master|source)", "rejoin", source)
     topology.refused("still answers", "promote", heir)
-    topology.cluster.refused("start read-only", "setting", "set", "failover=auto")
+    if not source.is_mariadb:  # prepare() has arranged that there
+        topology.cluster.refused("start read-only", "setting", "set", "failover=auto")
 
     heir.sql("STOP REPLICA")
     topology.refused("does not replicate", "switch", heir)
@@ -128,8 +129,10 @@ def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
 
     topology.load(topology.source, clients=1, pause=0.001).stop()
     heir.catch_up(topology.source)
-    topology.refused("transactions of its own", "promote", heir, "--force", "--dry-run")
-    if heir.is_mariadb:
+    topology.refused("it was refused", "promote", heir, "--force", "--dry-run")
+    if heir.is_mariadb:  # now it looks like the load of a dump
+        topology.ops("rejoin", heir)
+        topology.refused("transactions of its own", "promote", heir, "--force", "--dry-run")
         topology.ops("prepare", heir, topology.third, "--accept-own")
         topology.ops("switch", heir, "--dry-run")
     topology.rebuild(heir, topology.third)
