@@ -63,6 +63,10 @@ void monitor_send_next_check(struct monitor *m)
     } else {
         finish_check(m);
         monitor_next_step(m);
+        /* Do not wait for the next tick: a failover is not allowed until losses are counted. */
+        if (m->last.counters.on && !m->loss.protected_once && m->client && client_idle(m->client)) {
+            monitor_begin_sample(m);
+        }
     }
 }
 

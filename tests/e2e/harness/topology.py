@@ -9,7 +9,7 @@ import shlex
 from .network import LOOPBACK
 from .programs import SOURCES
 from .server import PASSWORD
-from .timing import wait_for
+from .timing import wait_for, wait_until
 
 
 class Topology:
@@ -93,6 +93,8 @@ class Topology:
         """MariaDB and MySQL 5.7 would forget their protection in a restart, so `promote` would ask."""
         read_only = ["--start-read-only", "--yes"] if self.source.has_old_words else []
         self.ops("prepare", self.heir, self.third, *read_only)
+        # The leader stores the settings that protect has made a moment after that command has ended.
+        wait_until(lambda: "not endless" not in self.cluster.variable("source_fenced_reason"))
         return self
 
     def enable_failover(self):
