@@ -376,6 +376,15 @@ def test_leave_kills_a_source_that_it_cannot_ask_but_no_replica(world):
     assert not server_json(topology.source, "leave")["killed"]  # no server runs
 
 
+@flavours(full=MARIADB)
+def test_the_leader_warns_if_a_source_with_myisam_tables_has_crashed(world):
+    cluster, source = lone_source(world)
+    source.sql("CREATE TABLE hf_load.plain (id INT) ENGINE=MyISAM")
+    source.kill()
+    source.start()
+    wait_until(lambda: "has tables that are not InnoDB" in cluster.leader().log_text())
+
+
 # ---- no majority
 
 @flavours(full=MARIADB)

@@ -85,9 +85,11 @@ class Faults:
 
     def reboot(self, server, seconds):
         self.world.note(f"{server} is shut down")
-        process = server.process
+        process, began = server.process, now()
         process.signal(signal.SIGTERM)
         yield lambda: not process.running
+        if process.wait() == -signal.SIGKILL:  # by the gate, because commits waited
+            self.killed.setdefault(server, began)
         yield seconds
         self.topology.switch_on(server)
 
@@ -283,7 +285,7 @@ class Nemesis:
             self.backup = self.world.server("backup", place=self.network.place())
         else:
             self.backup.start()
-        self.backup.replicate_from(topology.cluster[1])
+        self.backup.replicate_from(topology.cluster[1], tls=False)
         self.backup.catch_up(topology.source, 600)
         self.backup.sql("STOP REPLICA; RESET REPLICA ALL")
         self.backup.stop()

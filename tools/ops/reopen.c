@@ -12,6 +12,7 @@
 #include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/compare.h"
 #include "tools/ops/events.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/semi_sync.h"
@@ -76,6 +77,14 @@ static bool reopen_restarted(struct run *r, struct server *s)
     }
     if (may_open || !waits) { /* otherwise a leader with an account has to finish it */
         known_server_checked(r, s);
+    }
+    if (run_ok(r) && k.crashed && may_open) {
+        if (compare_has_unsafe_tables(r, s)) {
+            report_warn(
+                "%s has crashed, and has tables that are not InnoDB. Check them: they may be corrupt, or differ from those of the replicas",
+                s->name);
+        }
+        run_recover(r, "cannot list the source's tables");
     }
     return waits && may_open;
 }
