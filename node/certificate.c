@@ -18,6 +18,8 @@
 /* ---- for clients ---- */
 
 static const char RSA_FILE[] = "rsa-key.pem";
+/* the end of the subject of a certificate that a node has made itself */
+static const char OWN_SUFFIX[] = ".self-signed.holdfast";
 
 void certificate_find_paths(const struct config *config, struct certificate_paths *p)
 {
@@ -32,12 +34,17 @@ void certificate_find_paths(const struct config *config, struct certificate_path
 static int make_self_signed(struct env *loop, const struct config *config, struct buf *cert,
                             struct buf *key, struct errmsg *em)
 {
-    static const char *const names[] = {"holdfast", "localhost", "127.0.0.1"};
+    char subject[65];
+    const char *const names[] = {subject, "holdfast", "localhost", "127.0.0.1"};
     uint64_t serial;
     env_random(loop, &serial, sizeof serial);
+    /* Of several trusted certificates with one subject, OpenSSL tries only the first. The random
+     * part keeps a replaced member, and the nodes of another cluster, apart too. */
+    snprintf(subject, sizeof subject, "node%llu-%08x%s", (unsigned long long)config->id,
+             (unsigned)(serial >> 32), OWN_SUFFIX);
     buf_reset(cert);
     buf_reset(key);
-    int rv = tls_self_signed(names, 3, (int64_t)(env_wall(loop) / 1000000), serial >> 1, cert, key,
+    int rv = tls_self_signed(names, 4, (int64_t)(env_wall(loop) / 1000000), serial >> 1, cert, key,
                              em);
     rv = rv ? rv
             : env_replace_file(loop, config->data_dir, "server-key.pem", key->data, key->len, em);
@@ -50,6 +57,17 @@ static int make_self_signed(struct env *loop, const struct config *config, struc
                 config->data_dir);
     }
     return rv;
+}
+
+bool certificate_any_is_own(const char *pem)
+{
+    struct tls_cert_names names;
+    for (size_t i = 0; tls_cert_describe(pem, i, &names); i++) {
+        if (strstr(names.subject, OWN_SUFFIX)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static int open_certificate(struct env *loop, const struct config *config, struct certificate *c,

@@ -23,6 +23,9 @@ struct certificate_paths {
 
 void certificate_find_paths(const struct config *config, struct certificate_paths *paths);
 
+/* Does this PEM text contain a certificate that a node has made itself? */
+bool certificate_any_is_own(const char *pem);
+
 /* Call it at the start: it blocks. Reads the certificate files that the configuration names. If it
  * names none, uses a self-signed certificate in the data directory, and makes it if it does not
  * exist. The RSA key is always in the data directory, and is made in the same way. */

@@ -330,6 +330,7 @@ static void certificate_was_read(void *arg, int code, const char *why,
     }
     tls_ctx_free(d->certificate.tls);
     d->certificate.tls = tls;
+    d->control.tls = tls;
     d->control.certificate_expires = tls_ctx_expires(d->certificate.tls);
     env_log(d->loop, ENV_INFO, "tls: reloaded the certificate for clients; new connections use it");
     renew_view_later(d);
@@ -428,6 +429,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                   .started_wall = env_wall(d->loop),
                                   .server_uuid = d->identity.server_uuid,
                                   .server_id = d->identity.server_id,
+                                  .tls = d->certificate.tls,
                                   .certificate_expires = tls_ctx_expires(d->certificate.tls),
                                   .member_certificate_expires = member_certificate_expires};
     d->control.failover = failover_new(d->loop, d->cluster, d->source, d->monitor,

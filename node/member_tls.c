@@ -4,6 +4,7 @@
  * names the file. A secret that other users can read causes a warning. */
 #include "node/member_tls.h"
 
+#include "node/certificate.h"
 #include "node/source/pem.h"
 
 #include "protocol/base/buf.h"
@@ -99,6 +100,14 @@ static int open_member_certificates(struct env *env, const struct config *config
                                           config->raft_ssl_key};
     struct buf texts[PEM_FILES];
     int rv = pem_read_now(env, paths, texts, em);
+    /* Such a certificate has the name holdfast, and its key is in every backup of a data directory.
+     * Whoever has one could join as a member. */
+    if (!rv && certificate_any_is_own(buf_cstr(&texts[PEM_CA]))) {
+        rv = err_set(
+            em, E_INVALID,
+            "[raft] ssl_ca = %s contains a certificate that a node has made for its clients. Members must not trust it; use a CA of your own, or only a secret_file",
+            paths[PEM_CA]);
+    }
     if (!rv) {
         struct tls_files files = pem_files(texts);
         tls->server = tls_server_ctx(&files, em);

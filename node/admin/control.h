@@ -40,6 +40,7 @@ struct control {
     /* when the certificates for clients and for the other members expire, in seconds since 1970; 0:
      * there is no such certificate */
     uint64_t certificate_expires, member_certificate_expires;
+    const struct tls_ctx *tls; /* has the certificate for clients; NULL: there is no TLS */
 
     struct serve_counters counters;
 

@@ -165,7 +165,8 @@ struct table *sql_status_table(struct sql_call *call);
     X(check_source) X(release_source) X(check_logs) X(show_all_logs) X(show_events) \
     X(show_problems) X(show_alarms) X(acknowledge_alarm) X(transfer_leader) X(flush_status) \
     X(change_member) X(show_handovers) X(show_source) X(alter_handover) X(check_login) X(start_drill) \
-    X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events)
+    X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events) \
+    X(show_certificates)
 /* clang-format on */
 
 #define SQL_HANDLER(name) void sql_##name(struct sql_call *call);

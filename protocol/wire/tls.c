@@ -153,24 +153,13 @@ static bool is_given(const char *text)
     return text && text[0];
 }
 
-static BIO *text_bio(const char *pem)
-{
-    size_t n = strlen(pem);
-    return n > INT_MAX ? NULL : BIO_new_mem_buf(pem, (int)n);
-}
-
-static X509 *next_cert(BIO *bio)
-{
-    return bio ? PEM_read_bio_X509(bio, NULL, bio_no_passphrase, NULL) : NULL;
-}
-
 static int use_cert(SSL_CTX *ssl, const char *pem, struct errmsg *em)
 {
-    BIO *bio = text_bio(pem);
-    X509 *cert = next_cert(bio);
+    BIO *bio = bio_of_text(pem);
+    X509 *cert = bio_next_cert(bio);
     bool ok = cert && SSL_CTX_use_certificate(ssl, cert) == 1;
     X509_free(cert);
-    while (ok && (cert = next_cert(bio)) != NULL) {
+    while (ok && (cert = bio_next_cert(bio)) != NULL) {
         ok = SSL_CTX_add1_chain_cert(ssl, cert) == 1;
         X509_free(cert);
     }
@@ -183,7 +172,7 @@ static int use_cert(SSL_CTX *ssl, const char *pem, struct errmsg *em)
 
 static int use_key(SSL_CTX *ssl, const char *pem, struct errmsg *em)
 {
-    BIO *bio = text_bio(pem);
+    BIO *bio = bio_of_text(pem);
     EVP_PKEY *key = bio ? PEM_read_bio_PrivateKey(bio, NULL, bio_no_passphrase, NULL) : NULL;
     bool ok = key && SSL_CTX_use_PrivateKey(ssl, key) == 1 && SSL_CTX_check_private_key(ssl) == 1;
     EVP_PKEY_free(key);
@@ -193,12 +182,12 @@ static int use_key(SSL_CTX *ssl, const char *pem, struct errmsg *em)
 
 static int use_ca(SSL_CTX *ssl, const char *pem, bool show, struct errmsg *em)
 {
-    BIO *bio = text_bio(pem);
+    BIO *bio = bio_of_text(pem);
     X509_STORE *store = SSL_CTX_get_cert_store(ssl);
     size_t count = 0;
     X509 *cert;
     bool ok = true;
-    while (ok && (cert = next_cert(bio)) != NULL) {
+    while (ok && (cert = bio_next_cert(bio)) != NULL) {
         ok = X509_STORE_add_cert(store, cert) == 1 &&
              (!show || SSL_CTX_add_client_CA(ssl, cert) == 1);
         X509_free(cert);
@@ -384,6 +373,13 @@ uint64_t tls_ctx_expires(const struct tls_ctx *ctx)
     }
     ASN1_TIME_free(epoch);
     return days > 0 ? (uint64_t)days * 86400 + (uint64_t)seconds : 0;
+}
+
+bool tls_ctx_certificate(const struct tls_ctx *ctx, struct buf *pem)
+{
+    X509 *cert = ctx ? SSL_CTX_get0_certificate(ctx->ssl) : NULL;
+    BIO *bio = cert ? BIO_new(BIO_s_mem()) : NULL;
+    return bio_drain(bio, bio && PEM_write_bio_X509(bio, cert) == 1, pem);
 }
 
 void tls_ctx_free(struct tls_ctx *ctx)

@@ -64,6 +64,8 @@ struct tls_ctx *tls_ctx_ref(struct tls_ctx *ctx); /* may be called on any thread
 void tls_ctx_free(struct tls_ctx *ctx);           /* drops one reference; NULL is allowed */
 /* When our own certificate expires, in seconds since 1970. 0: there is no certificate. */
 uint64_t tls_ctx_expires(const struct tls_ctx *ctx);
+/* Appends our own certificate to `pem`. False: there is none. */
+bool tls_ctx_certificate(const struct tls_ctx *ctx, struct buf *pem);
 
 /* server_name is the name or address that the server's certificate must have in the mode
  * VERIFY_IDENTITY. In the other modes it may be NULL. If it is a name, the server is told (SNI). */
@@ -92,5 +94,16 @@ const char *tls_cipher(const struct tls *tls);
  * addresses. The first one is its subject. */
 int tls_self_signed(const char *const *names, size_t nnames, int64_t now, uint64_t serial,
                     struct buf *cert, struct buf *key, struct errmsg *em);
+
+struct tls_cert_names {
+    char subject[256], issuer[256]; /* such as "CN=db1" */
+    bool self_signed;
+};
+
+/* Describes certificate number `index` (from 0) of a PEM text. False: there is no such one. */
+bool tls_cert_describe(const char *pem, size_t index, struct tls_cert_names *names);
+/* Would a client that trusts the certificates `trusted` accept `pem`? 0, or E_TLS and the reason.
+ */
+int tls_cert_verify(const char *pem, const char *trusted, struct errmsg *em);
 
 #endif

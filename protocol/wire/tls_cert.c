@@ -1,11 +1,12 @@
-/* tls_cert.c: makes the self-signed certificate that a server uses if it has no other, and explains
- * why a peer's certificate was refused.
+/* tls_cert.c: makes the self-signed certificate that a server uses if it has no other, looks
+ * into certificates, and explains why a peer's certificate was refused.
  *
  * Happy path: make a new EC key and a certificate with the names of the host, both as PEM text that
- * the caller writes to files. The certificate makes encryption possible, like the ones that MySQL
- * makes automatically. Clients that verify the server need a certificate from their own CA. Failure
- * modes: E_TLS if OpenSSL has no random numbers or memory, E_INVALID if a name is not valid.
- * Nothing is left to free. */
+ * the caller writes to files. A client that verifies the server trusts this very certificate. It is
+ * not a CA, so its key cannot sign a certificate for another server that the client would accept.
+ *
+ * Failure modes: E_TLS if OpenSSL has no random numbers or memory, E_INVALID if a name is not
+ * valid. Nothing is left to free. */
 #include "protocol/base/check.h"
 #include "protocol/base/cursor.h"
 #include "protocol/wire/tls.h"
@@ -74,7 +75,7 @@ static bool fill_certificate(X509 *cert, EVP_PKEY *pkey, const char *const *name
            X509_time_adj_ex(X509_getm_notAfter(cert), DAYS_VALID, 0, &from) != NULL &&
            X509_set_pubkey(cert, pkey) == 1 && set_subject(cert, names[0]) &&
            add_names(cert, names, n) &&
-           add_extension(cert, NID_basic_constraints, "critical,CA:TRUE") &&
+           add_extension(cert, NID_basic_constraints, "critical,CA:FALSE") &&
            X509_sign(cert, pkey, EVP_sha256()) > 0;
 }
 
@@ -116,6 +117,17 @@ bool bio_drain(BIO *bio, bool written, struct buf *to)
     }
     BIO_free(bio);
     return n > 0 && !to->err;
+}
+
+BIO *bio_of_text(const char *pem)
+{
+    size_t n = strlen(pem);
+    return n > INT_MAX ? NULL : BIO_new_mem_buf(pem, (int)n);
+}
+
+X509 *bio_next_cert(BIO *bio)
+{
+    return bio ? PEM_read_bio_X509(bio, NULL, bio_no_passphrase, NULL) : NULL;
 }
 
 int bio_no_passphrase(char *to, int size, int writing, void *arg)
@@ -220,4 +232,56 @@ void tls_explain(X509_STORE_CTX *store, const char *name, char *text, size_t siz
                  X509_verify_cert_error_string(error));
         break;
     }
+}
+
+/* ---- files of certificates ---- */
+
+static X509 *read_cert_at(const char *pem, size_t index)
+{
+    BIO *bio = bio_of_text(pem);
+    X509 *cert = bio_next_cert(bio);
+    for (; cert && index; index--) {
+        X509_free(cert);
+        cert = bio_next_cert(bio);
+    }
+    BIO_free(bio);
+    ERR_clear_error(); /* OpenSSL notes the end of the text as an error */
+    return cert;
+}
+
+bool tls_cert_describe(const char *pem, size_t index, struct tls_cert_names *names)
+{
+    X509 *cert = read_cert_at(pem, index);
+    if (!cert) {
+        return false;
+    }
+    print_name(X509_get_subject_name(cert), names->subject, sizeof names->subject);
+    print_name(X509_get_issuer_name(cert), names->issuer, sizeof names->issuer);
+    names->self_signed = X509_self_signed(cert, 1) == 1;
+    X509_free(cert);
+    ERR_clear_error();
+    return true;
+}
+
+int tls_cert_verify(const char *pem, const char *trusted, struct errmsg *em)
+{
+    char why[1024] = "invalid certificate";
+    X509_STORE *store = X509_STORE_new();
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    BIO *bio = store ? bio_of_text(trusted) : NULL;
+    for (X509 *one; (one = bio_next_cert(bio)); X509_free(one)) {
+        (void)X509_STORE_add_cert(store, one);
+    }
+    BIO_free(bio);
+    X509 *cert = read_cert_at(pem, 0);
+    bool ok = store && check && cert && X509_STORE_CTX_init(check, store, cert, NULL) == 1;
+    if (ok && X509_verify_cert(check) != 1) {
+        tls_explain(check, NULL, why, sizeof why);
+        ok = false;
+    }
+    X509_STORE_CTX_free(check);
+    X509_STORE_free(store);
+    X509_free(cert);
+    ERR_clear_error();
+    return ok ? 0 : err_set(em, E_TLS, "%s", why);
 }

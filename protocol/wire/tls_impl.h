@@ -18,6 +18,10 @@ void tls_explain(X509_STORE_CTX *store, const char *name, char *text, size_t siz
  * it does not fit. */
 bool bio_drain(BIO *bio, bool written, struct buf *to);
 
+/* A BIO that reads `pem`, and the next certificate in it. NULL: there is none. */
+BIO *bio_of_text(const char *pem);
+X509 *bio_next_cert(BIO *bio);
+
 /* A passphrase callback for OpenSSL's functions that read keys; it never gives one. Without it,
  * OpenSSL would ask on the terminal if a text from a peer or a file claims to be encrypted. */
 int bio_no_passphrase(char *to, int size, int writing, void *arg);

@@ -190,6 +190,7 @@ def check_alarms_and_the_end(contract, topology, source):
 
 
 def check_members(contract, world, cluster):
+    assert contract.check("member certificates")["pem"].count("BEGIN CERTIFICATE") == 3
     assert contract.check("member lead")["leader_id"] == cluster.leader().id
     assert contract.check_as("member --dry-run", "member", "demote", "3", "--dry-run")
     assert contract.check("member demote", "3")["complete"]

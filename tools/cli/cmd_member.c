@@ -35,6 +35,7 @@ struct member_change {
     const char *verb;
     const char *role; /* the role to wait for; NULL: wait until the node is removed */
     const char *done; /* what the node is then */
+    bool fresh;       /* the node begins with an empty data directory, so with a new certificate */
 };
 
 enum progress {
@@ -195,6 +196,12 @@ static int member_change(struct cli *cli, struct member_change change)
     if (rv) {
         return rv;
     }
+    if (change.fresh && !cli->json) {
+        fprintf(
+            stderr,
+            "Clients that verify the nodes' own certificates need a new file when node %s runs: holdfast member certificates\n",
+            id);
+    }
     if (!cli->options.member.no_wait) {
         return member_watch(cli, id, &change);
     }
@@ -206,30 +213,30 @@ static int member_change(struct cli *cli, struct member_change change)
 int cmd_member_add(struct cli *cli)
 {
     if (cli->options.member.standby) {
-        return member_change(cli, (struct member_change){"ADD", "standby", "a standby"});
+        return member_change(cli, (struct member_change){"ADD", "standby", "a standby", true});
     }
-    return member_change(cli, (struct member_change){"ADD", "voter", "a voter"});
+    return member_change(cli, (struct member_change){"ADD", "voter", "a voter", true});
 }
 
 int cmd_member_replace(struct cli *cli)
 {
-    return member_change(cli, (struct member_change){"REPLACE", "voter", "a voter again"});
+    return member_change(cli, (struct member_change){"REPLACE", "voter", "a voter again", true});
 }
 
 int cmd_member_remove(struct cli *cli)
 {
     return member_change(
-        cli, (struct member_change){"REMOVE", NULL, "removed; its id is never used again"});
+        cli, (struct member_change){"REMOVE", NULL, "removed; its id is never used again", false});
 }
 
 int cmd_member_promote(struct cli *cli)
 {
-    return member_change(cli, (struct member_change){"PROMOTE", "voter", "a voter"});
+    return member_change(cli, (struct member_change){"PROMOTE", "voter", "a voter", false});
 }
 
 int cmd_member_demote(struct cli *cli)
 {
-    return member_change(cli, (struct member_change){"DEMOTE", "standby", "a standby"});
+    return member_change(cli, (struct member_change){"DEMOTE", "standby", "a standby", false});
 }
 
 /* ---- leader transfer ---- */

@@ -319,6 +319,15 @@ const struct command COMMANDS_TABLE[] = {
      "Transfers the leadership of the cluster to the given voter, or to the best one, and waits until it leads. "
      "Commits on the source wait for that moment.\n",
      "holdfast member lead\nholdfast member lead 2\n", "", 0, 1, cmd_member_lead},
+    {"member certificates", TASK_MEMBERS, "print the file with which clients verify the nodes", "",
+     "print the file with which clients verify the nodes",
+     "The file has the certificates that the members have made for themselves, in PEM format. "
+     "Give it to HAProxy, Prometheus, replicas and --ssl-ca. "
+     "Make it again after a member was added, replaced or removed.\n"
+     "\n"
+     "Run the command on a node. From another machine it needs --ssl-ca, for example with the previous file. "
+     "It ends with status 1 if the file does not verify every member: one is down, or has a certificate from a CA.\n",
+     "holdfast member certificates >holdfast-ca.pem\n", "", 0, 0, cmd_member_certificates},
     {"recover", TASK_MEMBERS, "start anew from one node, without a majority",
      "--data-dir DIR --force-new-cluster [--yes]",
      "make one node a new cluster, after a majority was lost for good",

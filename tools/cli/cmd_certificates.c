@@ -1,0 +1,102 @@
+/* cmd_certificates.c: `holdfast member certificates` prints the one file with which clients verify
+ * the certificates that the nodes have made for themselves.
+ *
+ * Happy path: one node collects the certificates of all members. The command joins them, and then
+ * verifies each member with the result, as a client would.
+ *
+ * Failure modes:
+ * - The connection to the node is not verified: nothing is asked. Anybody on the way could put a
+ *   certificate of their own into the file.
+ * - The file does not verify some member. It is printed for the others, and the command fails. A
+ *   client with that file would work until the others are down. */
+#include "tools/cli/cli.h"
+
+#include <stdlib.h>
+
+enum { FILE_MAX = 1 << 20 /* bytes */ };
+
+static bool certificates_connection_is_trusted(const struct node *node)
+{
+    bool local = true;
+    for (size_t i = 0; i < node->naddrs; i++) {
+        local = local && node->addrs[i].is_path;
+    }
+    return local || tls_choice_mode(&node->tls) >= TLS_VERIFY_CA;
+}
+
+/* Returns the row with the lowest id above `*id`, and updates `*id`. r->nrows: there is none.
+ * With the members in this order, each node prints the same file. */
+static size_t certificates_next_row(const struct result *r, unsigned long long *id)
+{
+    unsigned long long after = *id;
+    size_t next = r->nrows;
+    for (size_t row = 0; row < r->nrows; row++) {
+        unsigned long long node = strtoull(rows_cell(r, row, "Node"), NULL, 10);
+        if (node > after && (next == r->nrows || node < *id)) {
+            next = row;
+            *id = node;
+        }
+    }
+    return next;
+}
+
+static void certificates_join(const struct result *r, struct buf *file)
+{
+    unsigned long long id = 0;
+    for (size_t row; (row = certificates_next_row(r, &id)) < r->nrows;) {
+        const char *pem = rows_cell(r, row, "Certificate");
+        struct tls_cert_names names;
+        if (tls_cert_describe(pem, 0, &names) && names.self_signed) {
+            buf_printf(file, "# node %llu: %s\n%s", id, names.subject, pem);
+        }
+    }
+}
+
+static int certificates_check_member(const struct result *r, size_t row, const char *file)
+{
+    const char *id = rows_cell(r, row, "Node"), *pem = rows_cell(r, row, "Certificate");
+    struct tls_cert_names names;
+    struct errmsg em;
+    if (!tls_cert_describe(pem, 0, &names)) {
+        return report_error(
+            "node %s is missing in the file: %s.\nRun this command again when the node is back; see holdfast member list",
+            id, rows_cell(r, row, "Note"));
+    }
+    if (!tls_cert_verify(pem, file, &em)) {
+        return OUTCOME_OK;
+    }
+    if (!names.self_signed) {
+        return report_error(
+            "node %s is missing in the file: its certificate is from the CA '%s'.\nGive clients the certificate of that CA",
+            id, names.issuer);
+    }
+    return report_error(
+        "the file does not verify node %s: %s.\nEach certificate needs a subject of its own, and must not have expired. "
+        "If the node has made it, remove server-cert.pem from its data directory, and restart the node",
+        id, em.text);
+}
+
+int cmd_member_certificates(struct cli *cli)
+{
+    LOCAL_RESULT(r);
+    LOCAL_BUF(file, FILE_MAX);
+    if (!certificates_connection_is_trusted(&cli->node)) {
+        return report_usage(
+            "member certificates: over a connection that is not verified, the certificates could be forged.\n"
+            "Run this command on a node, without --host; or give --ssl-ca, for example with the previous file");
+    }
+    int rv = node_query(&cli->node, "SHOW CLUSTER CERTIFICATES", &r);
+    certificates_join(&r, &file);
+    for (size_t row = 0; row < r.nrows; row++) {
+        rv = certificates_check_member(&r, row, buf_cstr(&file)) ? OUTCOME_FAILED : rv;
+    }
+    if (!cli->json) {
+        buf_str(&cli->out, buf_cstr(&file));
+        return rv;
+    }
+    struct json j = json_begin(&cli->out, '{');
+    json_bool(&j, "ok", true);
+    json_str(&j, "pem", buf_cstr(&file));
+    json_end(&j, '}');
+    return rv;
+}
