@@ -12,7 +12,7 @@
 #include <string.h>
 #include <time.h>
 
-enum { HTTP_OK = 200, HTTP_UNAVAILABLE = 503 };
+enum { HTTP_OK = 200, HTTP_NOT_FOUND = 404, HTTP_UNAVAILABLE = 503 };
 
 /* Seconds after which a write to the log's disk counts as hanging. */
 enum { DISK_HANGS_S = 30 };
@@ -70,6 +70,8 @@ static int answer_leader(struct watch *watch, struct buf *text)
     return value_is_yes(status_value(&status, STATUS_leads)) ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
+/* A load balancer must tell "no" (404) from "unknown" (503). Only a majority can say no. While the
+ * source is unknown, the load balancer asks other nodes, and keeps the last source. */
 static int answer_source(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(r);
@@ -85,7 +87,7 @@ static int answer_source(struct watch *watch, struct buf *text)
         return HTTP_UNAVAILABLE;
     }
     buf_printf(text, "%s\n", r.nrows ? rows_cell(&r, 0, "Address") : "no server is the source now");
-    return r.nrows ? HTTP_OK : HTTP_UNAVAILABLE;
+    return r.nrows ? HTTP_OK : HTTP_NOT_FOUND;
 }
 
 bool watch_names_source(const struct buf *source, const char *name)

@@ -177,7 +177,7 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
         *n_body = 0;
         return MHD_YES;
     }
-    /* /source/NAME is for load balancers, so it needs no login. It only says yes or no. */
+    /* /source/NAME is for load balancers, so it needs no login. It never names a server. */
     const char *name = strncmp(url, "/source/", 8) ? NULL : url + 8;
     url = name ? "/source" : url;
     const struct path *path = NULL;
@@ -216,9 +216,12 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
             buf_str(&a->text, "the node does not answer\n");
         }
     }
+    if (name && a->code == MHD_HTTP_SERVICE_UNAVAILABLE) {
+        return send_line(c, a->code, "unknown\n");
+    }
     if (name) {
         bool is = a->code == MHD_HTTP_OK && watch_names_source(&a->text, name);
-        return send_line(c, is ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, is ? "yes\n" : "no\n");
+        return send_line(c, is ? MHD_HTTP_OK : MHD_HTTP_NOT_FOUND, is ? "yes\n" : "no\n");
     }
     const char *accept = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Accept");
     if (a->code == MHD_HTTP_OK && !strcmp(url, "/metrics") && accept &&
