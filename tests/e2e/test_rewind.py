@@ -120,6 +120,7 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     topology.rewind_refused("differs from the cluster's copy", old)
     binlog.write_bytes(events)
 
+    assert cluster[1].get("/source").text.strip() == topology.source.address
     cluster[2].pause()
     cluster[3].pause()
     topology.rewind_refused("no majority", old)

@@ -1,29 +1,14 @@
 """holdfast source switch: the planned source change, its refusals, and switchovers that are interrupted."""
-import re
-
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, SOURCES, Topology,
-                     check_times, flavours, limit, need, now, rounds, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, Haproxy, Topology,
+                     check_times, flavours, limit, now, rounds, wait_until)
 
 
-def start_haproxy(world, topology):
-    """Runs the configuration that we ship, without TLS. Returns the port for clients."""
-    front = world.port()
-    text = (SOURCES / "packaging/monitoring/haproxy.cfg").read_text()
-    text = re.sub(" ssl ca-file.*", "", text).replace("8300", str(world.port()))
-    text = text.replace("127.0.0.1:3306", f"127.0.0.1:{front}")
-    for server, node in zip(topology.servers, topology.cluster):
-        text = text.replace(f"{server}:3306", server.address).replace(f"{node}:8307", node.http_address)
-    world.start(need("haproxy") / "bin/haproxy", "-db", "-n", "200", "-f", world.file("haproxy.cfg", text),
-                log="haproxy.log")
-    return front
-
-
-def switch_under_load(world, topology, count):
+def switch_under_load(world, count):
     """Returns the longest pause of a client in each switchover."""
-    pauses = []
-    topology.load(start_haproxy(world, topology), clients=4)
+    pauses, topology = [], Topology(world, http="tls").prepare()
+    topology.load(Haproxy(world, topology).writers.target, clients=4)
     for _ in rounds(count):
         began = now()
         assert "warning" not in topology.switch(topology.heir).text
@@ -31,20 +16,21 @@ def switch_under_load(world, topology, count):
         pauses.append(world.ledger.longest_pause(began))
         assert world.ledger.committed_at_once(began) == []
         topology.wait_announced()
-    assert topology.cluster[2].get("/source").text.strip() == topology.source.address
+    assert [topology.cluster[2].get(f"/source/{server.address}").status
+            for server in (topology.source, topology.third)] == [200, 404]
     topology.check_all_equal()
     return pauses
 
 
 @flavours(quick=MARIADB, default=MYSQL, full=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
-def test_clients_follow_a_switchover_through_haproxy(world, topology):
-    check_times("longest pause of a client", switch_under_load(world, topology, 2), median=5)
+def test_clients_follow_a_switchover_through_haproxy(world):
+    check_times("longest pause of a client", switch_under_load(world, 2), median=5)
 
 
 @pytest.mark.alone
 @flavours(full=MYSQL, soak=NEWEST)
-def test_a_switchover_stops_clients_for_a_fraction_of_a_second(world, topology):
-    check_times("longest pause of a client", switch_under_load(world, topology, 10), median=0.5, worst=2)
+def test_a_switchover_stops_clients_for_a_fraction_of_a_second(world):
+    check_times("longest pause of a client", switch_under_load(world, 10), median=0.5, worst=2)
 
 
 @flavours(default=MYSQL, full=MARIADB, soak=NEWEST)

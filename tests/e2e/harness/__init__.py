@@ -2,6 +2,7 @@
 from .browser import Browser
 from .busy_source import BusySource
 from .disk import SmallDisk
+from .haproxy import Clients, Haproxy
 from .process import CommandFailed
 from .programs import BUILD, SOURCES, need, need_program
 from .server import PASSWORD
@@ -17,5 +18,5 @@ __all__ = [
     "ALL", "BOTH", "BUILD", "Browser", "BusySource", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL",
     "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "SOURCES", "SmallDisk", "SqlError",
     "TIERS", "Topology", "Unattended", "World", "check_times", "flavours", "holds_for", "limit", "need",
-    "need_program", "now", "rounds", "wait_for", "wait_until", "with_slack",
+    "Clients", "Haproxy", "need_program", "now", "rounds", "wait_for", "wait_until", "with_slack",
 ]

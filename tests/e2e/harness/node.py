@@ -3,6 +3,7 @@ import http.client
 import json
 import os
 import re
+import ssl
 from collections import namedtuple
 
 from .network import LOOPBACK
@@ -23,13 +24,15 @@ class Node(SqlEndpoint):
         self.socket, self.log = self.dir / "sock", self.dir / "holdfastd.log"
         self.host, self.port = place.host, world.port()
         self.address, self.raft_address = f"{self.host}:{self.port}", f"{self.host}:{world.port()}"
-        self.http_address = f"127.0.0.1:{world.port()}" if http else None
+        self.https = http == "tls"  # a node uses TLS unless it listens at a loopback address
+        self.http_address = f"{self.host if self.https else '127.0.0.1'}:{world.port()}" if http else None
+        http_listen = self.http_address.replace("127.0.0.1", "0.0.0.0") if self.https else self.http_address
         self.config = {  # written to holdfast.conf at each start
             "node": {"id": number, "data_dir": self.dir / "data"},
             "mysql": {"listen": self.address, "socket": self.socket},
             "raft": {"listen": self.raft_address},
             "log": {"level": os.environ.get("HOLDFAST_LOG", "info")},
-            **({"http": {"listen": self.http_address}} if http else {}),
+            **({"http": {"listen": http_listen}} if http else {}),
         }
         self.wrapper = []  # a command that starts the daemon, such as unshare
         self.process = None
@@ -135,7 +138,11 @@ class Node(SqlEndpoint):
                 for name, value in self.sql("SHOW CLUSTER STATUS", timeout=10)}
 
     def get(self, path, headers=None):
-        connection = http.client.HTTPConnection(self.http_address, timeout=10)
+        if self.https:
+            trusting = ssl.create_default_context(cafile=self.dir / "data/server-cert.pem")
+            connection = http.client.HTTPSConnection(self.http_address, timeout=10, context=trusting)
+        else:
+            connection = http.client.HTTPConnection(self.http_address, timeout=10)
         try:
             connection.request("GET", path, headers=headers or {})
             answer = connection.getresponse()

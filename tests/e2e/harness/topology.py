@@ -13,11 +13,12 @@ from .timing import wait_for, wait_until
 
 
 class Topology:
-    def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config=""):
+    def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
+                 http=True):
         """With `cables`, nodes and commands reach each server through its cable: cables[server].
 
         With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
-        of its own. `config` is more lines for the my.cnf of all servers.
+        of its own. `config` is more lines for the my.cnf of all servers. With http="tls", the nodes answer HTTPS.
         """
         def place():
             return network.place() if network else LOOPBACK
@@ -30,7 +31,7 @@ class Topology:
         if not gates:
             self.servers = start_servers(config=f"read_only = ON\n{config}")
         self.hook = world.hook("announce")
-        self.cluster = world.cluster(http=True, places=[place() for _ in range(3)], config={"failover": {
+        self.cluster = world.cluster(http=http, places=[place() for _ in range(3)], config={"failover": {
             "user": "ops", "password_file": world.file("password", PASSWORD), "command": self.hook.path}})
         if gates:
             self.servers = start_servers(config=config, gate=self.cluster)

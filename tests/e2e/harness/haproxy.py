@@ -1,0 +1,103 @@
+"""HAProxy with packaging/monitoring/haproxy.cfg as it is printed. Only addresses and paths are replaced."""
+import csv
+import re
+import socket
+import threading
+
+from .network import LOOPBACK
+from .programs import SOURCES, need
+from .server import PASSWORD
+from .sql import Session, SqlError
+from .timing import wait_for, wait_until
+
+
+class Port:
+    """Where clients connect. In a namespace it is a Unix socket, which the test can reach from outside."""
+
+    def __init__(self, world, name, place):
+        self.socket = None if place is LOOPBACK else world.dir / f"{name}.sock"
+        self.number = None if self.socket else world.port()
+        self.bind = self.socket or f"127.0.0.1:{self.number}"
+        self.target = self.number or self  # for world.load()
+
+    def connect(self):
+        where = {"unix_socket": str(self.socket)} if self.socket else {"host": "127.0.0.1", "port": self.number}
+        return Session(user="app", password=PASSWORD, timeout=30, **where)
+
+    def reaches(self):
+        """The port of the server that a new client gets. None: the client is refused."""
+        try:
+            with self.connect() as session:
+                return session.value("SELECT @@port")
+        except SqlError:
+            return None
+
+
+class Haproxy:
+    def __init__(self, world, topology, place=LOOPBACK):
+        """The nodes need TLS: Topology(world, http="tls")."""
+        self.world, self.topology, self.place = world, topology, place
+        self.socket = world.dir / "haproxy.sock"
+        self.writers = Port(world, "writers", place)
+        self.names = {
+            "127.0.0.1:3306": self.writers.bind, "8300": world.port(), "8301": world.port(),
+            "/run/haproxy/admin.sock": self.socket,
+            "/etc/haproxy/holdfast-ca.pem": world.file(
+                "holdfast-ca.pem", topology.cluster.holdfast("member", "certificates", quiet=True).out),
+            **{f"{server}:3306": server.address for server in topology.servers},
+            **{f"{node}:8307": node.http_address for node in topology.cluster}}
+        self.config = world.file("haproxy.cfg", self.adapt((SOURCES / "packaging/monitoring/haproxy.cfg").read_text()))
+        if place is not LOOPBACK:
+            # A client on a Unix socket sends its password in clear. MySQL refuses that over TCP, unless it is cached.
+            for server in topology.servers:
+                server.sql("DO 1", user="app", password=PASSWORD)
+        self.start()
+        wait_for(self.writers.reaches, topology.source.port)
+
+    def adapt(self, text):
+        return re.sub("|".join(map(re.escape, self.names)), lambda found: str(self.names[found[0]]), text)
+
+    def start(self):
+        self.world.note("HAProxy starts")
+        self.process = self.world.start(*self.place.enter, need("haproxy") / "bin/haproxy", "-db", "-n", "200",
+                                        "-f", self.config, log="haproxy.log")
+        wait_until(lambda: self.up("holdfast") is not None, 10, "HAProxy runs")
+
+    def up(self, proxy):
+        """The names of the servers that this part of the configuration uses now."""
+        with socket.socket(socket.AF_UNIX) as admin:
+            admin.connect(str(self.socket))
+            admin.sendall(b"show stat -1 4 -1\n")
+            return [row["svname"] for row in csv.DictReader(admin.makefile())
+                    if row["# pxname"] == proxy and row["status"].startswith("UP")]
+
+
+class Clients:
+    """Clients that tolerate no error. One keeps its connection, and one connects anew for each statement."""
+
+    def __init__(self, world, port, statement):
+        """statement() returns the next SQL text."""
+        self.errors, self.done, self.stopping = [], [0, 0], threading.Event()
+        world.cleanup.callback(self.stopping.set)
+        for index, each in enumerate((1, 1 << 60)):
+            world.background(self.run, port, statement, index, each)
+        self.check()
+
+    def run(self, port, statement, index, each):
+        try:
+            while not self.stopping.is_set():
+                with port.connect() as session:
+                    for _ in range(each):
+                        if self.stopping.wait(0.02):
+                            return
+                        session.sql(statement())
+                        self.done[index] += 1
+        except (SqlError, OSError) as error:
+            self.errors.append(error)
+
+    def check(self):
+        """Both clients get further, and neither has ever seen an error."""
+        __tracebackhide__ = True
+        before = self.done[:]
+        wait_until(lambda: self.errors or all(now > then + 5 for now, then in zip(self.done, before)))
+        assert self.errors == []

@@ -1,0 +1,157 @@
+"""Applications behind packaging/monitoring/haproxy.cfg, with TLS, while nodes die, hang or are cut off."""
+import re
+import time
+
+import pytest
+
+from harness import (BOTH, MARIADB, MYSQL, SOURCES, Clients, Haproxy, SqlError, Topology, flavours, holds_for,
+                     need_program, wait_for, wait_until)
+from harness.process import children_of
+
+
+@pytest.fixture
+def topology(world):
+    return Topology(world, http="tls").prepare()
+
+
+def writing(world, port):
+    return Clients(world, port, lambda: f"INSERT INTO hf_load.commits VALUES ({next(world.ledger.ids)}, 0, '')")
+
+
+def reading(world, port):
+    return Clients(world, port, lambda: "SELECT MAX(id) FROM hf_load.commits")
+
+
+def kill(node):
+    node.kill()
+    return node.start
+
+
+def freeze_daemon(node):
+    """Its holdfast-watch still accepts requests, and waits for the node."""
+    node.pause()
+    return node.resume
+
+
+def freeze_machine(node):
+    frozen = [node, *(child for _, child in children_of(node.process))]
+    for each in frozen:
+        each.pause()
+    return lambda: [each.resume() for each in frozen]
+
+
+def wait_nodes_up(haproxy, nodes):
+    wait_for(lambda: haproxy.up("holdfast"), [str(node) for node in nodes])
+
+
+@pytest.mark.parametrize("fault", [kill, freeze_daemon, freeze_machine])
+@flavours(full=BOTH)
+def test_no_client_sees_an_error_when_any_one_node_is_lost(world, topology, fault):
+    cluster, haproxy = topology.cluster, Haproxy(world, topology)
+    clients = [writing(world, haproxy.writers), reading(world, haproxy.writers)]
+    for node, leads in zip(cluster, (True, False, True)):
+        if (cluster.leader() is node) != leads:
+            cluster.holdfast("member", "lead", str(node.id if leads else cluster.followers()[0].id))
+        mend = fault(node)
+        wait_nodes_up(haproxy, [other for other in cluster if other is not node])
+        time.sleep(5)  # longer than any wait in holdfast-watch, and than the tries of one check
+        for each in clients:
+            each.check()
+        mend()
+        wait_nodes_up(haproxy, cluster)
+        cluster.wait_protected()
+    for each in clients:
+        each.check()
+
+
+def name_the_source_by_hand(world, haproxy, server):
+    """Runs the command of the runbook, which names db1."""
+    command = re.search(r".*\| socat .*", (SOURCES / "docs/operations.md").read_text())[0]
+    world.run("sh", "-c", haproxy.adapt(command.replace("db1", str(server))))
+
+
+@pytest.mark.parametrize("fault", [kill, freeze_machine])
+@flavours(full=MARIADB, soak=MYSQL)
+def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, fault):
+    need_program("socat")
+    cluster, source, haproxy = topology.cluster, topology.source, Haproxy(world, topology)
+    writers, readers = writing(world, haproxy.writers), reading(world, haproxy.writers)
+
+    mends = [fault(cluster[2]), fault(cluster[3])]
+    wait_nodes_up(haproxy, [cluster[1]])
+    wait_for(lambda: cluster[1].get(f"/source/{source.address}").status, 503)
+    holds_for(lambda: haproxy.up("mysql") == [source.address], 5)
+    readers.check()
+    cluster[1].holdfast("source", "release", "--target-user", "ops", "--yes")
+    writers.check()
+
+    mends.append(fault(cluster[1]))
+    wait_nodes_up(haproxy, [])
+    writers.check()
+    readers.check()
+
+    haproxy.process.kill()
+    haproxy.start()
+    assert [haproxy.writers.reaches() for _ in range(3)] == [None] * 3
+    name_the_source_by_hand(world, haproxy, source)
+    wait_for(haproxy.writers.reaches, source.port)
+    writing(world, haproxy.writers)
+
+    name_the_source_by_hand(world, haproxy, topology.heir)  # a mistake lasts only until a majority is back
+    wait_for(haproxy.writers.reaches, topology.heir.port)
+    for mend in mends:
+        mend()
+    wait_for(lambda: haproxy.up("mysql"), [source.address])
+    assert haproxy.writers.reaches() == source.port
+
+
+@flavours(full=MARIADB)
+def test_the_first_clients_after_a_start_reach_only_the_source(world, topology):
+    topology.switch(topology.heir)
+    haproxy = Haproxy(world, topology)
+    for _ in range(5):
+        haproxy.process.kill()
+        haproxy.start()
+        assert [haproxy.writers.reaches() for _ in range(3)] == [topology.source.port] * 3
+
+
+@flavours(full=MARIADB)
+def test_between_two_sources_there_is_no_last_source_to_keep(world, topology):
+    cluster, haproxy = topology.cluster, Haproxy(world, topology)
+    command = world.start(*cluster[1].command(*topology.ops_words("switch", topology.heir, "--wait", "30")),
+                          env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="switch.log")
+    wait_until(lambda: command.paused)
+    wait_for(lambda: haproxy.up("mysql"), [])
+    assert cluster[1].get(f"/source/{topology.source.address}").status == 404
+
+    cluster[2].kill()
+    cluster[3].kill()
+    holds_for(lambda: haproxy.writers.reaches() is None, 3)
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_a_node_that_is_cut_off_does_not_keep_clients_at_the_old_source(world):
+    network = world.network()
+    topology, place = Topology(world, network=network, http="tls").prepare(), network.place()
+    cluster, old, new = topology.cluster, topology.source, topology.heir
+    haproxy = Haproxy(world, topology, place)
+
+    # The balancer hears only node 3, which does not learn of the switchover.
+    network.cut(cluster[3], cluster[1], cluster[2])
+    network.cut(place, cluster[1], cluster[2])
+    wait_until(lambda: cluster[1].status()["protected"])
+    topology.switch(new)
+    session = haproxy.writers.connect()
+    holds_for(lambda: session.value("SELECT @@port") == haproxy.writers.reaches() == old.port, 3)
+
+    network.heal()
+    network.cut(cluster[3], cluster[1], cluster[2])
+    wait_for(haproxy.writers.reaches, new.port)
+    assert {haproxy.writers.reaches() for _ in range(20)} == {new.port}
+    wait_for(lambda: haproxy.up("mysql"), [new.address])
+    with pytest.raises(SqlError):
+        session.sql("DO 1")
+
+    cluster[1].kill()
+    cluster[2].kill()
+    holds_for(lambda: haproxy.writers.reaches() == new.port, 3)
