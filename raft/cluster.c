@@ -451,6 +451,7 @@ int cluster_open(const struct cluster_options *o, const struct cluster_handler *
     struct cluster *c = *out = MEM_NEW(struct cluster, .loop = o->loop, .id = o->id,
                                        .level = o->level ? o->level : MESSAGE_LEVEL,
                                        .version = o->version ? o->version : "", .handler = handler,
+                                       .serves_at = o->serves_at ? o->serves_at : "",
                                        .owner = owner, .state = state_new(), .core = core_new());
     char dir[PATH_BYTES];
     snprintf(dir, sizeof dir, "%s/raft", o->data_dir);

@@ -68,6 +68,7 @@ struct cluster_member_info {
     bool reported;
     uint64_t age; /* how old the report is, in ns */
     char version[64];
+    char serves_at[300]; /* host:port at which replicas reach it; "": none */
     uint32_t level;
     uint64_t term, applied, stored, leader_id;
     /* bytes of missing binlog files that the member has fetched, and has to fetch in all; 0: it
@@ -100,6 +101,8 @@ struct cluster_options {
      * `initial`. */
     struct env_addr listen;
     const char *advertise; /* where the others reach this node; NULL or "": where it listens */
+    /* Where replicas reach this node, for the reports; NULL: nowhere. It outlives the cluster. */
+    const char *serves_at;
     struct peers_tls tls;
     /* Encrypts passwords in the replicated state. Without a key (id 0) they are not encrypted. */
     struct seal_key seal_key;

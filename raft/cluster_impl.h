@@ -14,7 +14,7 @@ struct cluster {
     struct env *loop;
     uint64_t id;
     uint32_t level; /* feature level of this program */
-    const char *version;
+    const char *version, *serves_at;
     struct seal_key seal_key;
     const struct cluster_handler *handler;
     void *owner;
@@ -213,6 +213,8 @@ uint64_t cluster_reported_leader(const struct cluster *c);
 /* The index up to which all members have applied the log. None of them needs these entries any
  * more. */
 uint64_t cluster_applied_by_all(const struct cluster *c);
+/* Checks the waiting calls of cluster_poll. Call it when a report came or a member has died. */
+void cluster_poll_wake(struct cluster *c);
 /* Checks the waiting calls of cluster_read. Call it when a report came or an entry was applied. */
 void cluster_read_look(struct cluster *c);
 

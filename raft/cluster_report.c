@@ -67,6 +67,7 @@ static const struct field report_fields[] = {
     F(u64, fetched), F(u64, to_fetch),
     F(u64, need.era), F(text, need.name), F(u8, need.cause), F(text, need.who), F(u32, need.up_s),
     F(u8, reach), F(u64, round), F(u64, answered), F(text, address)};
+static const struct field serving_fields[] = {F(text, serves_at)};
 #undef F
 /* clang-format on */
 
@@ -80,6 +81,7 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
                                       .stored = core_stored(c->core),
                                       .leader_id = cluster_leader(c)};
     snprintf(r->version, sizeof r->version, "%s", c->version);
+    snprintf(r->serves_at, sizeof r->serves_at, "%s", c->serves_at);
     cluster_fetch_report(c, r);
     if (c->handler->reach) {
         r->reach = c->handler->reach(c->owner);
@@ -103,6 +105,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
         cluster_address_own(c, &self, r.address, sizeof r.address);
     }
     fields_put(b, &r, FIELDS(report_fields));
+    fields_put(b, &r, FIELDS(serving_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -116,6 +119,13 @@ static bool poll_all_answered(const struct cluster *c)
     return all;
 }
 
+void cluster_poll_wake(struct cluster *c)
+{
+    if (c->reports->polls.first && poll_all_answered(c)) {
+        env_timer_start(&c->reports->polls.timer, 0);
+    }
+}
+
 /* Takes a member's report. A newer member may append fields that this program does not know: they
  * are ignored. To add a field, give it a list of its own, and read that only if bytes are left: an
  * older member does not send it. */
@@ -125,6 +135,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     struct formation_member known;
     uint64_t before = 0;
     fields_get(body, &r, FIELDS(report_fields));
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(serving_fields));
+    }
     r.incarnation = cluster_incarnation(c, id);
     r.at = env_now(c->loop);
     if (cur_ok(body) && cluster_find_member(c, id, &known)) {
@@ -143,9 +156,7 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
         if (r.round != before) {
             net_report(c, id);
         }
-        if (c->reports->polls.first && poll_all_answered(c)) {
-            env_timer_start(&c->reports->polls.timer, 0);
-        }
+        cluster_poll_wake(c);
         cluster_read_look(c);
     }
 }

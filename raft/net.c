@@ -378,6 +378,7 @@ static void net_on_peer_gone(void *owner, uint64_t id)
     struct cluster *c = owner;
     if (!c->net->ended) {
         cluster_election_process_gone(c, id);
+        cluster_poll_wake(c);
     }
 }
 

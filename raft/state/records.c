@@ -38,6 +38,9 @@ static const struct field record_events_fields[] = {F(flag, scheduler), F(text, 
 #define F(type, name) FIELD(type, struct record_variable, name)
 static const struct field record_variable_fields[] = {F(text, name), F(flag, exists), F(text, value)};
 #undef F
+#define F(type, name) FIELD(type, struct record_node, name)
+static const struct field record_node_fields[] = {F(u64, id), F(text, address), F(text, former)};
+#undef F
 /* clang-format on */
 
 static const struct record_format {

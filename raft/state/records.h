@@ -94,6 +94,13 @@ struct record_variable {
     char value[256];
 };
 
+/* Where replicas reach a node: see node/admin/sql_nodes.c. */
+struct record_node {
+    uint64_t id;
+    char address[MEMBER_ADDRESS_SIZE];
+    char former[MEMBER_ADDRESS_SIZE]; /* the address before that; "": it has not moved */
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -104,7 +111,8 @@ struct record_variable {
     X(SERVER, server, record_server, 1) \
     X(CONDITION, condition, record_condition, 2) \
     X(EVENTS, events, record_events, 0) \
-    X(VARIABLE, variable, record_variable, 1)
+    X(VARIABLE, variable, record_variable, 1) \
+    X(NODE, node, record_node, 1)
 
 /* clang-format off */
 enum record_kind {
