@@ -47,6 +47,7 @@ struct daemon {
     struct env *loop;
     const struct config *config;
     struct identity identity;
+    char serves_at[MEMBER_ADDRESS_SIZE];
     struct certificate certificate;
     struct pem_request *reloading;
     struct cluster *cluster;
@@ -379,12 +380,17 @@ static struct env_addr address_for_replicas(const struct config *config)
 static int open_parts(struct daemon *d, struct errmsg *em)
 {
     const struct config *config = d->config;
+    struct env_addr own = address_for_replicas(config);
+    if (own.host[0]) {
+        env_addr_format(&own, d->serves_at, sizeof d->serves_at);
+    }
     struct cluster_options options = {.loop = d->loop,
                                       .data_dir = config->data_dir,
                                       .id = config->id,
                                       .version = HOLDFAST_VERSION,
                                       .listen = config->raft_listen,
                                       .advertise = config->raft_advertise,
+                                      .serves_at = d->serves_at,
                                       .n_initial = config->n_initial,
                                       .snapshot_bytes = config->snapshot_bytes,
                                       .keep_bytes = config->keep_bytes,
@@ -416,7 +422,6 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     if (rv) {
         return rv;
     }
-    struct env_addr own = address_for_replicas(config);
     d->source = source_new(d->loop, d->cluster);
     d->monitor = monitor_new(d->loop, d->cluster, d->source, &own);
     d->control = (struct control){.loop = d->loop,

@@ -20,7 +20,7 @@ int daemon_start(struct env *env, const struct config *config, struct daemon **d
 void daemon_on_refusal(struct daemon *daemon, void (*refused)(void *arg), void *arg);
 /* for node/jobs.c, and for the simulator */
 struct failover *daemon_failover(struct daemon *daemon);
-struct control *daemon_control(struct daemon *daemon); /* for tests */
+struct control *daemon_control(struct daemon *daemon); /* for main.c, and for tests */
 struct cluster *daemon_cluster(struct daemon *daemon);
 /* Writes one line: whether commits are protected, or which other node leads. Only the leader knows
  * whether they are protected. */

@@ -5,6 +5,8 @@
  * operator's hook ([failover] command), and records in the cluster that it has succeeded. The
  * output of both programs goes to the node's log.
  *
+ * Every node with that account, leader or not, also keeps `holdfast replica watch` running.
+ *
  * A node without a [failover] account has one job only, with the account by which it follows the
  * source: it switches semi-sync on after a restart of MariaDB.
  *
@@ -31,6 +33,7 @@ enum {
     HURRIED_LOOK_MS = 10,    /* the same, while clients may be waiting for a new source */
     HOOK_TIMEOUT_S = 30,     /* timeout of the hook */
     HOOK_RETRY_S = 10,       /* pause after the hook has failed */
+    WATCH_RETRY_S = 2,       /* least time between two starts of `replica watch` */
     PIPE_BYTES_MAX = 1 << 20 /* the most that a pipe holds, with Linux's default limits */
 };
 
@@ -61,7 +64,7 @@ static struct {
     const struct config *config;
     struct daemon *daemon;
     struct env_timer timer;
-    struct child runners[JOB_LANES], hook;
+    struct child runners[JOB_LANES], hook, replica_watch;
     char last_error[1024]; /* a job that fails again in the same way is not logged again */
     uint64_t hook_change;  /* number of the source change for which the hook was last started */
     uint64_t hook_at;      /* earliest time to start the hook again for that change, ns */
@@ -208,7 +211,8 @@ static bool start_runner(struct child *runner, enum failover_job job, const char
                                     [JOB_SWITCH] = {"source", "switch", "--best"},
                                     [JOB_DRY_SWITCH] = {"source", "switch", "--best", "--dry-run"},
                                     [JOB_CHECK] = {"server", "check"},
-                                    [JOB_REJOIN] = {"source", "rejoin", address}};
+                                    [JOB_REJOIN] = {"source", "rejoin", address},
+                                    [JOB_WATCH_REPLICAS] = {"replica", "watch"}};
     const struct config *config = jobs.config;
     char program[1024] = "holdfast";
     LOCAL_SECRET(password, 2 * SOURCE_PASSWORD_SIZE);
@@ -246,6 +250,18 @@ static void tend_runner(struct failover *failover, enum job_lane lane)
     enum failover_job job = failover_take_job(failover, lane, address);
     if (job && !start_runner(runner, job, address)) {
         failover_job_ended(failover, lane, false, runner->result);
+    }
+}
+
+static void tend_replica_watch(void)
+{
+    struct child *watch = &jobs.replica_watch;
+    bool ok;
+    if (watch->pid) {
+        (void)child_has_ended(watch, &ok);
+    } else if (cluster_state(daemon_cluster(jobs.daemon))->has_source &&
+               (!watch->since || env_now(jobs.loop) - watch->since >= WATCH_RETRY_S * ENV_S)) {
+        (void)start_runner(watch, JOB_WATCH_REPLICAS, NULL);
     }
 }
 
@@ -293,6 +309,9 @@ static void jobs_timer_fired(struct env_timer *timer)
     for (int lane = 0; lane < JOB_LANES; lane++) {
         tend_runner(failover, (enum job_lane)lane);
     }
+    if (jobs.config->failover_user[0]) {
+        tend_replica_watch();
+    }
     if (jobs.config->failover_command[0]) {
         tend_hook();
     }
@@ -323,5 +342,9 @@ void jobs_stop(void)
     }
     if (jobs.hook.pid) {
         (void)kill(-jobs.hook.pid, SIGKILL);
+    }
+    /* Not SIGKILL: a replica that is being moved would stay stopped. */
+    if (jobs.replica_watch.pid) {
+        (void)kill(-jobs.replica_watch.pid, SIGTERM);
     }
 }

@@ -4,6 +4,7 @@
  * Exit status: 0: ended in order. 1: a failure while running. 2: an option, the configuration, the
  * data directory or an address cannot be used, or the cluster refuses this node. */
 #include "build.h"
+#include "node/admin/roster.h"
 #include "node/admin/config.h"
 #include "node/data_dir.h"
 #include "node/jobs.h"
@@ -158,6 +159,7 @@ static int run_node(struct program *p)
     daemon_on_refusal(p->daemon, handle_refusal, p);
     notify_begin(p->env, p->daemon);
     watcher_begin(p->env, &p->config);
+    roster_begin(daemon_control(p->daemon));
     jobs_begin(p->env, &p->config, p->daemon);
     env_uv_signal(p->env, SIGTERM, handle_end_signal, p);
     env_uv_signal(p->env, SIGINT, handle_end_signal, p);

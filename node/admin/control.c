@@ -24,6 +24,7 @@ void control_submit(struct control *control, struct sql_request *request)
 
 void control_close(struct control *control)
 {
+    roster_close(control);
     control->closing = true;
     sql_verify_stop(control);
     sql_purge_stop(control);

@@ -7,6 +7,7 @@
 #define HOLDFAST_NODE_ADMIN_CONTROL_H
 
 #include "node/admin/config.h"
+#include "node/admin/roster.h"
 #include "node/admin/sql.h"
 #include "node/serve/serve.h"
 
@@ -64,6 +65,7 @@ struct control {
      * them */
     struct errant *errant;
     struct forward *forward; /* forward.c: statements that the leader runs for this node */
+    struct roster roster;
 };
 
 /* Opens the serving part, which runs its clients' statements with this control. *serve comes from

@@ -253,4 +253,5 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_failover_problems(control, list);
     find_change_problems(control, list);
     find_server_problems(state, list);
+    problems_find_of_replicas(control, list);
 }

@@ -89,6 +89,25 @@ void sql_show_all_logs(struct sql_call *call)
     reply_rows(call->reply, table);
 }
 
+void sql_show_purged(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    struct errmsg em;
+    LOCAL_GTIDS(before) = NULL;
+    LOCAL_BUF(text, ENTRY_MAX);
+    if (state_file(state) && filelist_before(state->files, 0, &before, &em)) {
+        sql_fail(call, "%s", em.text);
+        return;
+    }
+    if (before) {
+        gtid_set_free(gtid_unlogged_take(before));
+        gtid_set_print(before, &text);
+    }
+    struct table *table = table_of("Gtids");
+    TABLE_ROW(table, buf_cstr(&text));
+    reply_rows(call->reply, table);
+}
+
 /* ---- events ---- */
 
 struct event_listing {

@@ -192,22 +192,44 @@ static void put_replica(void *arg, const struct serve_replica *replica)
                                               replica->file, replica->position)
                                   : UINT64_MAX;
     if (replica->registered && bytes != UINT64_MAX && r->n < REPLICAS_MAX) {
-        bool seconds = !strcmp(r->metric->name, "holdfast_replica_lag_seconds");
+        bool seconds = !strcmp(r->metric->name, "holdfast_replica_unsent_seconds");
         begin_sample(r, NULL, "{replica=\"%lu\"}", (unsigned long)replica->server_id);
         table_number(r->table, seconds ? lag_seconds(r->control->lag, bytes) : bytes);
         r->n++;
     }
 }
 
-static void put_replica_lag_bytes(struct metric_rows *r)
+static void put_replica_unsent_bytes(struct metric_rows *r)
 {
     r->n = 0;
     serve_each_replica(r->control->serve, put_replica, r);
 }
 
+static void put_replica_unsent_seconds(struct metric_rows *r)
+{
+    put_replica_unsent_bytes(r);
+}
+
+static void put_sightings(struct metric_rows *r, bool delay)
+{
+    const struct record_server *s;
+    for (size_t at = 0; (s = roster_next_replica(r->control, &at));) {
+        const struct sighting *seen = roster_sighting(r->control, s->server_id);
+        if (seen->has_lag) {
+            begin_sample(r, NULL, "{replica=\"%lu\"}", (unsigned long)s->server_id);
+            table_number(r->table, delay ? seen->delay : seen->lag);
+        }
+    }
+}
+
 static void put_replica_lag_seconds(struct metric_rows *r)
 {
-    put_replica_lag_bytes(r);
+    put_sightings(r, false);
+}
+
+static void put_replica_delay_seconds(struct metric_rows *r)
+{
+    put_sightings(r, true);
 }
 
 /* The limits of the buckets are 128 ns times powers of two: from 66 microseconds to 17 seconds. */

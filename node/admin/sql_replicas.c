@@ -3,9 +3,10 @@
  * Happy path: this node lists its own replicas, and asks each other member for its list (the same
  * statement with LOCAL). When all have answered, the rows are put together.
  *
- * Failure modes: a member that does not answer in time causes a warning. If a replica has left one
- * node and reads from another one now, only its row at the new node is shown. The same holds for a
- * client that was refused at one node and logged in at another. */
+ * Failure modes: a member that does not answer in time causes a warning. Its replicas are taken
+ * from the last list (roster.h), and are shown as stranded. If a replica has left one node and
+ * reads from another one now, only its row at the new node is shown. The same holds for a client
+ * that was refused at one node and logged in at another. */
 #include "node/admin/gather.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
@@ -14,18 +15,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char COLUMNS[] = "#Node ~Server_id Address Account State File #Position #Lag_bytes "
-                              "#Lag_seconds Since Host UUID";
-
-enum {
-    COLUMN_NODE,
-    COLUMN_SERVER_ID,
-    COLUMN_ADDRESS,
-    COLUMN_ACCOUNT,
-    COLUMN_STATE,
-    COLUMN_SINCE = 9,
-    COLUMN_UUID = 11
-};
+/* A node knows only what it has sent. The list of all nodes also has the lag of what is applied. */
+#define COLUMNS \
+    "#Node ~Server_id Address Account State File #Position #Unsent_bytes #Unsent_seconds Since " \
+    "Host UUID"
 
 /* ---- the replicas of this node ---- */
 
@@ -84,54 +77,126 @@ static struct table *list_local_replicas(const struct control *control)
 
 /* ---- the replicas of all nodes ---- */
 
-static bool has_state(const struct table *t, size_t row, enum replica_status status)
-{
-    return !strcmp(table_cell_text(t, row, COLUMN_STATE), REPLICA_STATUS_NAMES[status]);
-}
-
 static bool is_connected(const struct table *t, size_t row)
 {
-    return replica_status_is_connected(table_cell_text(t, row, COLUMN_STATE));
+    return replica_status_is_connected(table_cell_text(t, row, CONNECTION_STATE));
 }
 
 /* Has the refused client of this row logged in at another node since? The address in that node's
  * row has a port, and the address in this row has none. */
 static bool has_logged_in_elsewhere(const struct table *t, size_t row)
 {
-    const char *host = table_cell_text(t, row, COLUMN_ADDRESS),
-               *since = table_cell_text(t, row, COLUMN_SINCE);
+    const char *host = table_cell_text(t, row, CONNECTION_ADDRESS),
+               *since = table_cell_text(t, row, CONNECTION_SINCE);
     for (size_t i = 0; i < table_rows(t); i++) {
         /* an IPv6 address has brackets: [::1]:3306 */
-        const char *address = table_cell_text(t, i, COLUMN_ADDRESS) +
-                              (table_cell_text(t, i, COLUMN_ADDRESS)[0] == '[');
+        const char *address = table_cell_text(t, i, CONNECTION_ADDRESS) +
+                              (table_cell_text(t, i, CONNECTION_ADDRESS)[0] == '[');
         bool same = !strncmp(address, host, strlen(host)) && strchr("]:", address[strlen(host)]);
         if (is_connected(t, i) && same &&
-            !strcmp(table_cell_text(t, i, COLUMN_ACCOUNT),
-                    table_cell_text(t, row, COLUMN_ACCOUNT)) &&
-            strcmp(table_cell_text(t, i, COLUMN_SINCE), since) >= 0) {
+            !strcmp(table_cell_text(t, i, CONNECTION_ACCOUNT),
+                    table_cell_text(t, row, CONNECTION_ACCOUNT)) &&
+            strcmp(table_cell_text(t, i, CONNECTION_SINCE), since) >= 0) {
             return true;
         }
     }
     return false;
 }
 
-static bool is_connected_elsewhere(const struct table *t, size_t row)
+static bool is_same_replica(const struct table *a, size_t i, const struct table *b, size_t k)
 {
-    bool has_uuid = table_cell_text(t, row, COLUMN_UUID)[0];
-    size_t by = has_uuid ? COLUMN_UUID : COLUMN_SERVER_ID;
+    size_t by = table_cell_text(a, i, CONNECTION_UUID)[0] ? CONNECTION_UUID : CONNECTION_SERVER_ID;
+    return !strcmp(table_cell_text(a, i, by), table_cell_text(b, k, by));
+}
+
+/* A replica has one row: where it is connected, else where it is stranded, else where it was last.
+ */
+static bool has_better_row(const struct table *t, size_t row)
+{
+    bool stranded = connection_is(t, row, REPLICA_IS_STRANDED);
     for (size_t i = 0; i < table_rows(t); i++) {
-        if (is_connected(t, i) && !strcmp(table_cell_text(t, i, by), table_cell_text(t, row, by))) {
+        if (i == row || !is_same_replica(t, row, t, i)) {
+            continue;
+        }
+        int order = strcmp(table_cell_text(t, i, CONNECTION_SINCE),
+                           table_cell_text(t, row, CONNECTION_SINCE));
+        bool later = order > 0 || (!order && i > row);
+        if (is_connected(t, i) ||
+            (connection_is(t, i, REPLICA_IS_STRANDED) == stranded ? later : !stranded)) {
             return true;
         }
     }
     return false;
 }
 
-static bool is_superseded(const struct table *t, size_t row)
+static bool is_superseded(const struct control *control, const struct table *t, size_t row)
 {
-    return has_state(t, row, REPLICA_IS_REFUSED)
-               ? has_logged_in_elsewhere(t, row)
-               : has_state(t, row, REPLICA_IS_GONE) && is_connected_elsewhere(t, row);
+    uint32_t id = (uint32_t)connection_number(t, row, CONNECTION_SERVER_ID);
+    if (connection_is(t, row, REPLICA_IS_REFUSED)) {
+        return has_logged_in_elsewhere(t, row);
+    }
+    return !is_connected(t, row) &&
+           (id == servers_source_id(cluster_state(control->cluster)) || has_better_row(t, row));
+}
+
+/* Has a login on this replica shown that it reads from a server that is not its dead node? */
+static bool has_other_source(const struct control *control, const struct cluster_member_info *node,
+                             uint32_t server_id)
+{
+    const struct sighting *seen = roster_sighting(control, server_id);
+    return seen->state == REPLICATION_RUNS && strcmp(seen->upstream, nodes_address(control, node));
+}
+
+/* Adds the replicas that the last list has for a node that is not there now. One that is merely
+ * slow to answer keeps its rows as they were. A removed member has no rows: the operator has given
+ * it up. */
+static void add_remembered(const struct control *control, const struct cluster_member_info *node,
+                           struct table *t)
+{
+    const struct table *last = control->roster.connections;
+    for (size_t row = 0; row < roster_connections(control); row++) {
+        bool reads = is_connected(last, row) || connection_is(last, row, REPLICA_IS_STRANDED);
+        if (!reads || connection_number(last, row, CONNECTION_NODE) != node->id ||
+            has_other_source(control, node,
+                             (uint32_t)connection_number(last, row, CONNECTION_SERVER_ID))) {
+            continue;
+        }
+        if (node->up || !is_connected(last, row)) {
+            table_copy_row(t, last, row);
+            continue;
+        }
+        char now[SQL_TIME_SIZE];
+        sql_time_text(env_wall(control->loop), now);
+        table_begin_row(t);
+        for (size_t i = 0; i < CONNECTION_COLUMNS; i++) {
+            bool unknown = i >= CONNECTION_UNSENT_BYTES && i < CONNECTION_SINCE;
+            table_text(t, i == CONNECTION_STATE   ? REPLICA_STATUS_NAMES[REPLICA_IS_STRANDED]
+                          : i == CONNECTION_SINCE ? now
+                          : unknown               ? NULL
+                                                  : table_cell(last, row, i, NULL));
+        }
+    }
+}
+
+static void remember_replicas(struct control *control, const struct gathered *all)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    struct table *list = table_of(COLUMNS);
+    for (size_t i = 0; i < n; i++) {
+        for (size_t k = 0; k < all->n_silent; k++) {
+            if (all->silent[k].id == infos[i].id) {
+                add_remembered(control, &infos[i], all->rows);
+            }
+        }
+    }
+    for (size_t row = 0; row < table_rows(all->rows); row++) {
+        if (!is_superseded(control, all->rows, row)) {
+            table_copy_row(list, all->rows, row);
+        }
+    }
+    table_free(control->roster.connections);
+    control->roster.connections = list;
 }
 
 static const char ASK_LOCAL[] = "SHOW CLUSTER REPLICAS LOCAL";
@@ -139,11 +204,22 @@ static const char ASK_LOCAL[] = "SHOW CLUSTER REPLICAS LOCAL";
 static void replicas_gathered(void *arg, const struct gathered *all)
 {
     struct sql_request *request = arg;
-    struct table *shown = table_of(COLUMNS);
-    for (size_t row = 0; row < table_rows(all->rows); row++) {
-        if (!is_superseded(all->rows, row)) {
-            table_copy_row(shown, all->rows, row);
+    struct control *control = request->control;
+    if (control->closing) {
+        control_reply_closing(request, false);
+        return;
+    }
+    remember_replicas(control, all);
+    const struct table *list = control->roster.connections;
+    struct table *shown = table_of(COLUMNS " #Lag_seconds");
+    for (size_t row = 0; row < table_rows(list); row++) {
+        const struct sighting *seen =
+            roster_sighting(control, (uint32_t)connection_number(list, row, CONNECTION_SERVER_ID));
+        table_begin_row(shown);
+        for (size_t i = 0; i < CONNECTION_COLUMNS; i++) {
+            table_text(shown, table_cell(list, row, i, NULL));
         }
+        table_number_if(shown, seen->has_lag, seen->lag);
     }
     gather_warn(all, "replicas", &request->reply);
     reply_rows(&request->reply, shown);
@@ -165,6 +241,25 @@ void sql_show_cluster_replicas(struct sql_call *call)
     gather_rows(call->control, call->session, ASK_LOCAL, own, replicas_gathered, call->request);
 }
 
+static void replicas_gathered_to_renew(void *arg, const struct gathered *all)
+{
+    struct control *control = arg;
+    control->roster.gathering = false;
+    if (!control->closing) {
+        remember_replicas(control, all);
+    }
+}
+
+void replicas_renew(struct control *control)
+{
+    const struct sql_session node = {.by_socket = true, .roles = ROLE_MONITOR};
+    if (!control->roster.gathering && cluster_state(control->cluster)->has_source) {
+        control->roster.gathering = true;
+        gather_rows(control, &node, ASK_LOCAL, list_local_replicas(control),
+                    replicas_gathered_to_renew, control);
+    }
+}
+
 /* ---- refused clients that have gone to another node ---- */
 
 static void replicas_gathered_to_forget(void *arg, const struct gathered *all)
@@ -172,11 +267,11 @@ static void replicas_gathered_to_forget(void *arg, const struct gathered *all)
     const struct control *control = arg;
     const struct table *t = all->rows;
     for (size_t row = 0; !control->closing && row < table_rows(t); row++) {
-        bool own = strtoull(table_cell_text(t, row, COLUMN_NODE), NULL, 10) ==
+        bool own = strtoull(table_cell_text(t, row, CONNECTION_NODE), NULL, 10) ==
                    cluster_id(control->cluster);
-        if (own && has_state(t, row, REPLICA_IS_REFUSED) && has_logged_in_elsewhere(t, row)) {
-            serve_forget_refused(control->serve, table_cell_text(t, row, COLUMN_ACCOUNT),
-                                 table_cell_text(t, row, COLUMN_ADDRESS));
+        if (own && connection_is(t, row, REPLICA_IS_REFUSED) && has_logged_in_elsewhere(t, row)) {
+            serve_forget_refused(control->serve, table_cell_text(t, row, CONNECTION_ACCOUNT),
+                                 table_cell_text(t, row, CONNECTION_ADDRESS));
         }
     }
 }

@@ -79,7 +79,8 @@ enum failover_job {
     JOB_SWITCH, /* to the best candidate: for a drill, or before the source is shut down */
     JOB_DRY_SWITCH,
     JOB_CHECK, /* check the conditions of all known servers, and store what was found */
-    JOB_REJOIN
+    JOB_REJOIN,
+    JOB_WATCH_REPLICAS /* never queued: it runs all the time, on every node */
 };
 
 /* Each lane runs one job at a time. So neither a check that hangs nor a long rejoin delays a

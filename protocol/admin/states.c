@@ -28,10 +28,16 @@ const char *const SERVER_ROLE_NAMES[SERVER_ROLES] = {"unmanaged", "source", "rep
 const char *const LEAVE_STATE_NAMES[LEAVE_STATES] = {"none", "running", "done", "failed"};
 
 const char *const MEMBER_STATUS_NAMES[MEMBER_STATUSES] = {"leader", "follower", "unreachable",
-                                                          "awaited"};
+                                                          "awaited", "former"};
 
 const char *const REPLICA_STATUS_NAMES[REPLICA_STATUSES] = {
-    "connected", "waits for a later position", "gone", "refused"};
+    "connected", "waits for a later position", "gone", "refused", "stranded"};
+
+const char *const REPLICATION_STATE_NAMES[REPLICATION_STATES] = {
+    "unknown",         "replicating", "reconnecting",    "disconnected", "receiver stopped",
+    "applier stopped", "closed",      "not replicating", "unreachable"};
+
+const char *const TOPOLOGY_KIND_NAMES[TOPOLOGY_KINDS] = {"source", "node", "replica"};
 
 const char *const FILE_STATUS_NAMES[FILE_STATUSES] = {"sound", "damaged", "index damaged",
                                                       "index rebuilt", "unreadable"};
@@ -49,5 +55,6 @@ int state_name_find(const char *const *names, size_t n, const char *name)
 bool replica_status_is_connected(const char *name)
 {
     int status = state_name_find(REPLICA_STATUS_NAMES, REPLICA_STATUSES, name);
-    return status != REPLICA_IS_GONE && status != REPLICA_IS_REFUSED;
+    return status != REPLICA_IS_GONE && status != REPLICA_IS_REFUSED &&
+           status != REPLICA_IS_STRANDED;
 }

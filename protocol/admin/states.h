@@ -71,24 +71,44 @@ enum server_role {
 /* The switchover that a source has asked for before its shutdown: Leaving in SHOW SERVERS. */
 enum leave_state { LEAVE_NONE, LEAVE_RUNNING, LEAVE_DONE, LEAVE_FAILED, LEAVE_STATES };
 
-/* The column State of SHOW CLUSTER MEMBERS. AWAITED: the member was added, and has not joined. */
+/* The column State of SHOW CLUSTER MEMBERS. AWAITED: the member was added, and has not joined.
+ * FORMER is only in SHOW CLUSTER NODES: the address of a member that was removed or has moved. */
 enum member_status {
     MEMBER_IS_LEADER,
     MEMBER_IS_FOLLOWER,
     MEMBER_IS_UNREACHABLE,
     MEMBER_IS_AWAITED,
+    MEMBER_IS_FORMER,
     MEMBER_STATUSES
 };
 
 /* The column State of SHOW CLUSTER REPLICAS. AHEAD: connected, and waits for a position that the
- * node does not have yet. */
+ * node does not have yet. STRANDED: its node is gone, and it has not come to another one. */
 enum replica_status {
     REPLICA_IS_CONNECTED,
     REPLICA_IS_AHEAD,
     REPLICA_IS_GONE,
     REPLICA_IS_REFUSED,
+    REPLICA_IS_STRANDED,
     REPLICA_STATUSES
 };
+
+/* What a login on a known server has shown: the column Replication of SHOW TOPOLOGY. */
+enum replication_state {
+    REPLICATION_UNKNOWN, /* this node has no account there, or no recent answer */
+    REPLICATION_RUNS,
+    REPLICATION_RECONNECTING, /* it was connected some seconds ago, and goes on applying */
+    REPLICATION_DISCONNECTED, /* it has tried to connect for longer than that */
+    REPLICATION_RECEIVER_STOPPED,
+    REPLICATION_APPLIER_STOPPED,
+    REPLICATION_CLOSED, /* it replicates, but only administrators can log in */
+    REPLICATION_NONE,
+    REPLICATION_UNREACHABLE,
+    REPLICATION_STATES
+};
+
+/* The column Kind of SHOW TOPOLOGY. */
+enum topology_kind { TOPOLOGY_SOURCE, TOPOLOGY_NODE, TOPOLOGY_REPLICA, TOPOLOGY_KINDS };
 
 /* The column State of CHECK BINARY LOGS. */
 enum file_status {
@@ -109,6 +129,8 @@ extern const char *const SERVER_ROLE_NAMES[SERVER_ROLES];
 extern const char *const LEAVE_STATE_NAMES[LEAVE_STATES];
 extern const char *const MEMBER_STATUS_NAMES[MEMBER_STATUSES];
 extern const char *const REPLICA_STATUS_NAMES[REPLICA_STATUSES];
+extern const char *const REPLICATION_STATE_NAMES[REPLICATION_STATES];
+extern const char *const TOPOLOGY_KIND_NAMES[TOPOLOGY_KINDS];
 extern const char *const FILE_STATUS_NAMES[FILE_STATUSES];
 
 /* Returns the index of `name` in one of the lists above. -1: it is unknown or NULL, which the

@@ -106,8 +106,10 @@
     M(problems, "number of problems that this node reports, by severity") \
     M(member_up, "does this node reach the member?") \
     M(member_lag_entries, "log entries that the member has not applied yet") \
-    M(replica_lag_bytes, "binlog that a replica of this node has not received yet; the label is its server_id") \
-    M(replica_lag_seconds, "time since the first transaction was committed that this replica has not received yet") \
+    M(replica_lag_seconds, "age of the oldest transaction that a known replica has not applied; the label is its server_id; there is no sample while that is unknown") \
+    M(replica_delay_seconds, "the part of that lag that is wanted (SOURCE_DELAY)") \
+    M(replica_unsent_bytes, "binlog that this node has not sent to one of its replicas yet; the label is its server_id") \
+    M(replica_unsent_seconds, "age of the oldest transaction in that binlog") \
     M(ack_duration_seconds, "time from reading a transaction until it is acknowledged, and its parts") \
     M(log_write_duration_seconds, "time of each write to the log's disk") \
     M(oldest_file_timestamp_seconds, "start of the retention: when the oldest binlog file of the current source on this node was created")

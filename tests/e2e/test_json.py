@@ -8,7 +8,7 @@ import pytest
 from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, wait_for, wait_until
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
-ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard"}
+ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard", "replica watch"}
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
 
@@ -122,6 +122,7 @@ def check_lists(contract):
     for title in ("source show", "source check", "member list", "log list", "log events", "setting list", "user list"):
         assert contract.check(title)
     assert contract.check("replica list")["replicas"]
+    wait_until(lambda: contract.check("topology")["replicas"])
     assert contract.check("log verify")["files"]
     assert contract.check("sql", "SHOW BINARY LOGS")["rows"]
     assert contract.check("sql", "SET GLOBAL holdfast_max_connections = 0")["ok"]

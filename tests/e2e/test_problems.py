@@ -324,6 +324,24 @@ def test_a_failover_that_would_not_work(world, outputs):
 
 
 @flavours(full=MARIADB)
+@raises("replica_stopped", "replica_stranded")
+def test_replicas_that_get_or_apply_nothing(world, outputs):
+    cluster = outputs.new_cluster(config={"failover": {"user": "ops", "password_file": world.file("pw", PASSWORD)}})
+    known = candidate_of(world, cluster, protect(world, cluster))
+    ops(cluster, "prepare", known.address)
+    unknown = world.replica(cluster[3])
+    wait_for(lambda: len(cluster.leader().json("topology")["replicas"]), 2)
+
+    known.sql("STOP REPLICA SQL_THREAD")
+    outputs.expect("replica_stopped", known.address)
+    wait_until(lambda: all(len(node.json("topology")["replicas"]) == 2 for node in cluster))
+    cluster[3].kill()
+    assert f"server_id {unknown.port}" in outputs.expect("replica_stranded", "node 3")["text"]
+    unknown.replicate_from(cluster[2])
+    outputs.expect_end("replica_stranded")
+
+
+@flavours(full=MARIADB)
 @raises("procedure_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     password = world.file("pw", PASSWORD)

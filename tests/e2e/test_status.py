@@ -29,7 +29,8 @@ def test_every_node_lists_the_replicas_of_all_nodes(world):
     replica = world.replica(cluster[3])
     replica.catch_up(source)
     wait_for(lambda: replicas_at(cluster[1]), [(3, replica.port, "repl", "connected")])
-    wait_for(lambda: [(row["lag_bytes"], row["lag_seconds"]) for row in cluster[1].status()["replicas"]], [(0, 0)])
+    wait_for(lambda: [(row["unsent_bytes"], row["lag_seconds"]) for row in cluster[1].status()["replicas"]],
+             [(0, None)])  # without an account there, nobody knows what it has applied
 
     replica.sql("STOP REPLICA")
     wait_for(lambda: replicas_at(cluster[2]), [(3, replica.port, "repl", "gone")])

@@ -135,6 +135,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(server_leave) \
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
+    X(replica_watch) X(topology) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
     X(user_list) X(user_add) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)

@@ -123,6 +123,13 @@ int cmd_server_check(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+int cmd_replica_watch(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    watch_replicas(r);
+    return procedure_end(cli, r);
+}
+
 int cmd_source_drill(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);

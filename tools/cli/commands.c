@@ -17,10 +17,15 @@ const struct command COMMANDS_TABLE[] = {
      "Exit status: 0 no problem, 1 a warning, 2 a critical problem (such as commits that are not protected), 3 unknown.\n",
      "holdfast status\nholdfast -h node1,node2 -u monitor -p --format json status\nholdfast -h node1,node2 -u monitor status --check\n",
      "--check", 0, 0, cmd_status},
-    {"source show", TASK_WATCH, "the source, and how far it is followed", "",
+    {"topology", TASK_WATCH, "the tree of source, nodes and replicas", "",
+     "draw the source, the nodes and the replicas as a tree",
+     "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the node has a [failover] account.\n",
+     "holdfast topology\nholdfast -h node1 -u monitor -p --format json topology\n", "", 0, 0,
+     cmd_topology},
+    {"source show", TASK_WATCH, "show the source; check it, or an old one", "",
      "show the source, and how far the cluster has followed it", "", "holdfast source show\n", "",
      0, 0, cmd_source_show},
-    {"source check", TASK_WATCH, "check the source, or whether HOST can rejoin", "[HOST[:P]]",
+    {"source check", TASK_WATCH, NULL, "[HOST[:P]]",
      "check the settings of the source, or whether HOST can rejoin as a replica",
      "Asks the source now, even if it is not followed yet. "
      "Each setting is ok, warn, critical (commits are not protected) or unknown. "
@@ -350,9 +355,15 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast debug /var/lib/holdfast/raft/snapshot\n", "", 1, 1, cmd_debug},
     {"replica list", TASK_WATCH, "the replicas of all nodes, and their lag", "",
      "list the replicas of all nodes, and their lag",
-     "Replicas that disconnected within the last hour are listed as gone, unless they read from another node now.\n",
+     "Replicas that disconnected within the last hour are listed as gone, unless they read from another node now. "
+     "Those of a dead node are listed as stranded. UNSENT is what the node has not sent yet. LAG SECONDS is the lag of what the replica has applied; see holdfast topology.\n",
      "holdfast replica list\nholdfast -h node1 -u monitor -p replica list --format json\n", "", 0,
      0, cmd_replica_list},
+    {"replica watch", TASK_WATCH, NULL, "",
+     "measure the lag of the known replicas, and move those of a dead node",
+     "Every node that has a [failover] account runs this command by itself. It tells its node every second what each replica has applied. "
+     "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
+     "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch},
     {"log list", TASK_BINLOG, "list, read, purge and verify binlog files", "",
      "list the binlog files of all eras",
      "The oldest file comes first. "

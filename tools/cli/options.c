@@ -155,9 +155,9 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define PREPARE "source prepare"
 #define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin"
 #define LOGS_IN_TO_SERVER \
-    "compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, " CHANGES_ROLES
+    "compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
 #define RUN_BY_NODES \
-    "source resume, source reopen, source rejoin, server check, " SWITCH ", " PROMOTE
+    "source resume, source reopen, source rejoin, server check, replica watch, " SWITCH ", " PROMOTE
 #define INSTALLS "server install, server uninstall"
 #define ON_SERVER_MACHINE INSTALLS ", server open, server gate, server guard, server leave"
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
@@ -286,7 +286,7 @@ const struct option_row OPTIONS[] = {
     {0, "yes", NULL, "do not ask for confirmation", "recover", "", FLAG(options.recover.yes)},
     {0, "via", "HOST[:P]", "address of a member as the server reaches it (that of -h)",
      "compensate, source check, source protect, source release", "", TEXT(options.run.via)},
-    {0, "via", "HOST[:P]", "address of a member as the servers reach it (the leader's)",
+    {0, "via", "HOST[:P]", "address of a member as the servers reach it (spread over all)",
      "source resume, server check, " CHANGES_ROLES, "", TEXT(options.run.via)},
     {0, "target-user", "USER", "account on the server (root)", LOGS_IN_TO_SERVER, "",
      TEXT(options.run.user)},

@@ -172,8 +172,10 @@ static void examine_put_rejoin(struct run *r, struct server *s, struct buf *sql)
     if (s->semi_sync_on || s->persists) { /* a restart might switch it on again */
         semi_sync_put_off(s, sql);
     }
-    replica_put_point(s, &node, s->channels == 1 ? NULL : &(struct replica_account){"...", "..."},
-                      sql);
+    replica_put_point(
+        s, &node,
+        s->channels == 1 ? NULL : &(struct replica_account){"...", "...", SOURCE_LIST_UNTOUCHED},
+        sql);
 }
 
 /* Does the server have errant transactions with the server_uuid of the source? */

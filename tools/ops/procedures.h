@@ -70,6 +70,7 @@ struct rejoin_options {
 /* Returns false if the cluster did not answer: then the failure of the run is not a refusal. */
 bool rewind_server(struct run *r, const struct rewind_options *options);
 void rejoin_server(struct run *r, const struct rejoin_options *options);
+void watch_replicas(struct run *r); /* runs until a signal ends the process */
 void examine_server(struct run *r, char *address);
 void fill_source(struct run *r, struct server_list named);
 void compensate_servers(struct run *r, struct server_list named);

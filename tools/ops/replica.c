@@ -101,7 +101,8 @@ void replica_put_point(const struct server *s, const struct env_addr *node,
     }
     if (account) {
         if (!mariadb) {
-            buf_printf(sql, ", %s_RETRY_COUNT=1000000", p);
+            buf_str(sql, ", ");
+            source_list_put_options(s, account->list, sql);
         }
         if (s->lacks_tls) {
             buf_printf(sql, ", %s_SSL=0", p);
@@ -119,7 +120,8 @@ bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
 {
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
-    struct replica_account hidden = {account ? account->user : NULL, "..."};
+    struct replica_account hidden = {account ? account->user : NULL, "...",
+                                     account ? account->list : SOURCE_LIST_UNTOUCHED};
     /* With an account, replica_follow_node has asked before it changed anything. */
     if (!run_ok(r) || (!account && !replica_confirm_relay_log(r, s))) {
         return false;
@@ -163,16 +165,25 @@ static bool replica_make_account(struct run *r, const char *user, char password[
     return run_change(r, "GRANT REPLICATION SLAVE ON *.* TO '%s'", user);
 }
 
+void replica_account_name(const struct server *s, char user[32])
+{
+    snprintf(user, 32, "replica_%" PRIu32, s->server_id);
+}
+
 bool replica_follow_node(struct run *r, struct server *s)
 {
     char user[32], password[64] = "";
     struct env_addr node;
-    snprintf(user, sizeof user, "replica_%" PRIu32, s->server_id);
+    struct nodes nodes = {.n = 0};
+    replica_account_name(s, user);
     if (!difference_check_own_id(r, s) || !replica_confirm_relay_log(r, s)) {
         return false;
     }
     replica_find_node(r, s, NULL, &node);
     replica_make_account(r, user, password);
+    if (!r->options.via) {
+        nodes_choose(r, s, &nodes, &node);
+    }
     read_only_set(r, s);
     semi_sync_check_no_waiting(r, s);
     semi_sync_switch_off(r, s);
@@ -183,7 +194,8 @@ bool replica_follow_node(struct run *r, struct server *s)
     if (s->persists) {
         server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
     }
-    replica_point(r, s, &node, &(struct replica_account){user, password});
+    enum source_list_use list = source_list_set(r, s, &nodes);
+    replica_point(r, s, &node, &(struct replica_account){user, password, list});
     explicit_bzero(password, sizeof password);
     return run_ok(r);
 }

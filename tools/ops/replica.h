@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_OPS_REPLICA_H
 #define HOLDFAST_TOOLS_OPS_REPLICA_H
 
-#include "tools/ops/server.h"
+#include "tools/ops/source_list.h"
 
 bool replica_start(struct run *r, struct server *s);
 bool replica_stop(struct run *r, struct server *s);
@@ -15,7 +15,11 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
 
 struct replica_account {
     const char *user, *password;
+    enum source_list_use list; /* what becomes of its list of sources */
 };
+
+/* The name of the account on the nodes that replica_follow_node makes for a server. */
+void replica_account_name(const struct server *s, char user[32]);
 
 /* Points the server at a node, and starts its replication, always by GTID. `account` NULL: the
  * server keeps the account and the other options that it has. Switch semi-sync off before: nobody
@@ -30,7 +34,8 @@ void replica_put_point(const struct server *s, const struct env_addr *node,
 void replica_put_detach(const struct server *s, struct buf *sql);
 
 /* Makes any server, also an old source, a read-only replica of a node. Creates an account for it in
- * the cluster. Needs server_open. */
+ * the cluster, chooses the node (nodes.h), and gives MySQL the list of all nodes (source_list.h).
+ * Needs server_open and run_look. */
 bool replica_follow_node(struct run *r, struct server *s);
 /* Waits until the server has all transactions in r->held. may_point: if the server gets nothing
  * from its present source, does replica_follow_node. */

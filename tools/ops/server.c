@@ -183,6 +183,10 @@ static void server_read_replica(struct server *s, const struct result *r)
              rows_either(r, "Source_UUID", "Master_UUID"));
     s->has_ca = rows_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
                 rows_either(r, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
+    s->has_until = strcasecmp(rows_cell(r, 0, "Until_Condition"), "None") != 0;
+    s->behind = strtoul(rows_either(r, "Seconds_Behind_Source", "Seconds_Behind_Master"), NULL, 10);
+    snprintf(s->source_user, sizeof s->source_user, "%s",
+             rows_either(r, "Source_User", "Master_User"));
     s->filters = false;
     for (size_t i = 0; i < r->ncols; i++) {
         const char *name = result_column_name(r, i);
@@ -442,4 +446,14 @@ bool server_claim(struct run *r, struct server *s, bool by_force)
     }
     r->change.recorded_at = 0;
     return run_show_life(r);
+}
+
+bool server_is_claimed(struct run *r, struct server *s)
+{
+    return server_value(r, s, "SELECT IS_USED_LOCK('holdfast_role')")[0];
+}
+
+bool server_release(struct run *r, struct server *s)
+{
+    return server_ask(r, s, "DO RELEASE_LOCK('holdfast_role')");
 }

@@ -56,6 +56,9 @@ struct server {
     bool receives, applies; /* its two replication threads run, connected or not */
     bool apply_failed;      /* stop_error is about a transaction that it cannot apply */
     bool filters;           /* it leaves out some databases or tables */
+    bool has_until;         /* it was started with UNTIL */
+    unsigned long behind;   /* its own Seconds_Behind_Source; 0 if that is NULL */
+    char source_user[100];  /* its account on its source */
     bool has_ca;            /* it has a CA with which it can verify its source */
 };
 
@@ -98,6 +101,8 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql);
 /* Takes a named lock on the server, so that no other holdfast process changes the server's role.
  * by_force: if another process holds the lock, kills its connection. */
 bool server_claim(struct run *r, struct server *s, bool by_force);
+bool server_is_claimed(struct run *r, struct server *s); /* does any process hold that lock? */
+bool server_release(struct run *r, struct server *s);
 
 /* ---- what the server is ---- */
 

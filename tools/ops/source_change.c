@@ -222,6 +222,10 @@ static void change_tidy_up(struct source_change *c)
     run_recover(r, "the old source is not a replica");
     events_restore(r, &c->new, has_old ? &c->old : NULL);
     run_recover(r, "check the scheduled events on the new source");
+    if (c->new.conn) {
+        source_list_clear(r, &c->new);
+        run_recover(r, "the new source still has the nodes on its list of sources");
+    }
     if (has_old) {
         change_demote_old(c);
         c->demoted = !run_recover(r, "the old source is not a replica");

@@ -1,0 +1,117 @@
+/* sql_nodes.c: SHOW CLUSTER NODES: the addresses at which replicas reach the nodes. Procedures
+ * choose a node for a replica from it (tools/ops/nodes.h).
+ *
+ * Each member tells its address in its reports. The leader also stores it as a record, so that a
+ * replica of a dead, removed or moved node is recognized after all nodes were restarted. */
+#include "node/admin/handler.h"
+
+#include <stdio.h>
+
+static struct record stored_node(const struct control *control, uint64_t id)
+{
+    struct record key = {.kind = RECORD_NODE, .node.id = id};
+    const struct record *found = records_find(&cluster_state(control->cluster)->records, &key);
+    return found ? *found : key;
+}
+
+const char *nodes_address(const struct control *control, const struct cluster_member_info *m)
+{
+    const struct record *found =
+        records_find(&cluster_state(control->cluster)->records,
+                     &(struct record){.kind = RECORD_NODE, .node.id = m->id});
+    return m->reported ? m->serves_at : found ? found->node.address : "";
+}
+
+enum member_status nodes_status(const struct cluster_member_info *m)
+{
+    return m->role == CLUSTER_INVITED ? MEMBER_IS_AWAITED
+           : m->leader && m->up       ? MEMBER_IS_LEADER
+           : m->up                    ? MEMBER_IS_FOLLOWER
+                                      : MEMBER_IS_UNREACHABLE;
+}
+
+static void node_address_was_stored(void *arg, int status)
+{
+    struct control *control = arg;
+    (void)status; /* after a failure the address still differs, so it is proposed again */
+    control->roster.proposing = false;
+}
+
+void nodes_store_addresses(struct control *control)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    bool may = cluster_leading(control->cluster) && !control->roster.proposing &&
+               cluster_state(control->cluster)->has_source;
+    for (size_t i = 0; may && i < n; i++) {
+        struct record r = stored_node(control, infos[i].id);
+        if (infos[i].up && infos[i].serves_at[0] && strcmp(infos[i].serves_at, r.node.address)) {
+            memcpy(r.node.former, r.node.address, sizeof r.node.former);
+            snprintf(r.node.address, sizeof r.node.address, "%s", infos[i].serves_at);
+            control->roster.proposing = true;
+            cluster_propose_record(control->cluster, &r, node_address_was_stored, control);
+        }
+    }
+}
+
+/* Adds the stored addresses that no member has now. */
+static void put_former_nodes(const struct control *control, const struct cluster_member_info *infos,
+                             size_t n, struct table *table)
+{
+    const struct records *records = &cluster_state(control->cluster)->records;
+    for (size_t at = 0; at < records->n; at++) {
+        const struct record_node *node = &records->all[at].node;
+        for (int which = 0; records->all[at].kind == RECORD_NODE && which < 2; which++) {
+            const char *address = which ? node->former : node->address;
+            size_t i = 0;
+            while (i < n && strcmp(nodes_address(control, &infos[i]), address) != 0) {
+                i++;
+            }
+            if (address[0] && i == n) {
+                TABLE_ROW(table, node->id, address, MEMBER_STATUS_NAMES[MEMBER_IS_FORMER], "no",
+                          "no", 0u);
+            }
+        }
+    }
+}
+
+static struct table *list_nodes(const struct control *control)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    struct table *table = table_of("#Id Address State Self Serves #Applied");
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_member_info *m = &infos[i];
+        bool serves = m->up && m->reported && !m->to_fetch && m->goal != MEMBER_GONE &&
+                      (m->role == CLUSTER_VOTER || m->role == CLUSTER_STANDBY);
+        TABLE_ROW(table, m->id, nodes_address(control, m), MEMBER_STATUS_NAMES[nodes_status(m)],
+                  m->self ? "yes" : "no", serves ? "yes" : "no", m->applied);
+    }
+    put_former_nodes(control, infos, n, table);
+    return table;
+}
+
+static void nodes_were_polled(void *arg)
+{
+    struct sql_request *request = arg;
+    if (request->control->closing) {
+        control_reply_closing(request, false);
+        return;
+    }
+    reply_rows(&request->reply, list_nodes(request->control));
+    control_reply(request);
+}
+
+void sql_show_nodes(struct sql_call *call)
+{
+    bool fresh = sql_take_word(call, "FRESH");
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    if (fresh) {
+        call->later = true;
+        cluster_poll(call->control->cluster, nodes_were_polled, call->request);
+    } else {
+        reply_rows(call->reply, list_nodes(call->control));
+    }
+}

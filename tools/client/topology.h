@@ -1,0 +1,39 @@
+/* topology.h: the source, the nodes and the replicas, as one node knows them (SHOW TOPOLOGY). This
+ * is the data. Its forms for people are elsewhere: tools/cli/cmd_topology.c, and the status page.
+ *
+ * The caller owns the struct, which is zero at first. */
+#ifndef HOLDFAST_TOOLS_CLIENT_TOPOLOGY_H
+#define HOLDFAST_TOOLS_CLIENT_TOPOLOGY_H
+
+#include "protocol/admin/states.h"
+#include "tools/client/node.h"
+#include "tools/client/out.h"
+
+/* docs/json.md explains the fields. A text is "" if it is unknown. */
+struct topology_item {
+    enum topology_kind kind;
+    uint64_t id; /* the id of a node, or a server_id */
+    const char *address, *role, *state, *version;
+
+    /* only for a replica */
+    uint64_t node; /* 0: it reads from no node */
+    const char *upstream, *unsent_bytes, *error;
+    bool known, candidate, has_lag, lag_is_exact;
+    enum replication_state replication;
+    uint64_t lag, delay; /* seconds */
+};
+
+struct topology {
+    struct result rows;          /* has the texts */
+    struct topology_item *items; /* the source if one is set, the nodes, the replicas */
+    size_t n;
+};
+
+/* Replaces the topology. Returns an enum outcome, and has reported a failure; then it is empty. */
+int topology_read(struct node *node, struct topology *t);
+void topology_free(struct topology *t);
+#define LOCAL_TOPOLOGY(name) __attribute__((cleanup(topology_free))) struct topology name = {.n = 0}
+
+void topology_put_json(const struct topology *t, struct buf *out); /* a whole document */
+
+#endif

@@ -1,0 +1,242 @@
+/* watch_replicas.c: `holdfast replica watch` tells its node what each known replica has applied.
+ * Every node with a [failover] account runs it. On the leader it also moves replicas
+ * (move_replica.h).
+ *
+ * Happy path: this process keeps one child for each known server but the source, so that a server
+ * that hangs delays no other. Once a second, the child asks the leader what the cluster holds,
+ * looks at its server, and reports (node/admin/roster.h).
+ *
+ * Failure modes: without a leader nothing is reported, because this node may not know the newest
+ * transactions. A child that cannot log in reports that and ends. The next one reads the password
+ * file again. */
+#include "tools/ops/procedures.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/binlog/applied_lag.h"
+#include "tools/ops/known_servers.h"
+#include "tools/ops/move_replica.h"
+#include "tools/ops/read_only.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+enum {
+    LOOK_MS = 1000,
+    HURRIED_LOOK_MS = 250, /* while a replica has no node */
+    SERVERS_S = 2,         /* between two looks at the list of known servers */
+    ANSWER_S = 4,          /* a node may wait 3 s for a leader before it answers */
+    RECONNECT_S = 10,      /* for so long a replica counts as reconnecting */
+    MOVE_S = 3,            /* wait so long for the end of a move by another node */
+    MOVE_POLL_US = 50000,
+    WATCHED_MAX = 256
+};
+
+/* ---- one server ---- */
+
+struct watched {
+    struct run *r;
+    const struct known_server *known;
+    struct server server;
+    struct applied_lag lag;
+    double connected_at;  /* when it was last seen connected (clock_seconds); 0: never */
+    bool had_threads;     /* both ran at the last look */
+    char last_error[512]; /* of a move; it is logged once */
+};
+
+static bool watched_open(struct watched *w)
+{
+    struct server *s = &w->server;
+    if (server_open(w->r, s, w->known->address) && s->server_id != w->known->server_id) {
+        run_fail(w->r, "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
+                 s->server_id, w->known->server_id);
+    }
+    return run_ok(w->r);
+}
+
+/* The leader stops the threads for a moment when it moves a replica. Readers must not be sent away
+ * for that. */
+static void watched_await_move(struct watched *w)
+{
+    struct server *s = &w->server;
+    if (w->had_threads && !(s->receives && s->applies)) {
+        for (double end = clock_seconds() + MOVE_S;
+             server_is_claimed(w->r, s) && clock_seconds() < end;) {
+            usleep(MOVE_POLL_US);
+        }
+        server_look(w->r, s);
+    }
+    w->had_threads = s->receives && s->applies;
+}
+
+static enum replication_state watched_look(struct watched *w)
+{
+    struct run *r = w->r;
+    struct server *s = &w->server;
+    /* Somebody may have killed the connection, while the server is well. */
+    if (!s->conn || !server_look(r, s)) {
+        run_recover(r, NULL);
+        watched_open(w);
+    }
+    watched_await_move(w);
+    bool closed = read_only_is_closed(r, s);
+    if (!run_ok(r)) {
+        return REPLICATION_UNREACHABLE;
+    }
+    w->connected_at = s->running ? clock_seconds() : w->connected_at;
+    bool reconnects = w->connected_at > 0 && clock_seconds() - w->connected_at < RECONNECT_S;
+    return !s->channels   ? REPLICATION_NONE
+           : !s->applies  ? REPLICATION_APPLIER_STOPPED
+           : !s->receives ? REPLICATION_RECEIVER_STOPPED
+           : closed       ? REPLICATION_CLOSED
+           : s->running   ? REPLICATION_RUNS
+           : reconnects   ? REPLICATION_RECONNECTING
+                          : REPLICATION_DISCONNECTED;
+}
+
+static void watched_report(struct watched *w, enum replication_state state)
+{
+    struct run *r = w->r;
+    const struct server *s = &w->server;
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    buf_printf(&sql, "REPORT REPLICA %" PRIu32 " '%s'", w->known->server_id,
+               REPLICATION_STATE_NAMES[state]);
+    if (state == REPLICATION_UNREACHABLE) {
+        sql_literal(&sql, " ERROR ", r->failure.text);
+    } else if (state != REPLICATION_NONE) {
+        struct lag_reading lag = applied_lag_read(&w->lag, s->has, s->applied, clock_seconds());
+        buf_printf(&sql, " LAG %s%" PRIu64 " DELAY %lu VERSION %u", lag.is_exact ? "" : "AT LEAST ",
+                   !lag.is_exact && s->behind > lag.seconds ? (uint64_t)s->behind : lag.seconds,
+                   s->delay, s->version);
+        sql_literal(&sql, " FROM ", s->source);
+        sql_literal(&sql, " ERROR ",
+                    state == REPLICATION_DISCONNECTED ? s->io_error : s->stop_error);
+    }
+    run_recover(r, NULL);
+    run_try(r, buf_cstr(&sql));
+}
+
+static void watched_move(struct watched *w)
+{
+    struct run *r = w->r;
+    struct nodes nodes;
+    if (nodes_read(r, &w->server, &nodes)) {
+        move_replica_if_needed(r, &w->server, &nodes);
+    }
+    if (!run_ok(r) && strncmp(r->failure.text, w->last_error, sizeof w->last_error - 1) != 0) {
+        report_warn("cannot keep %s below a node: %s", w->known->address, r->failure.text);
+    }
+    snprintf(w->last_error, sizeof w->last_error, "%.511s", run_ok(r) ? "" : r->failure.text);
+}
+
+static void watch_one_server(struct run *r, const struct known_server *known)
+{
+    struct watched w = {.r = r, .known = known};
+    enum replication_state state = REPLICATION_UNKNOWN;
+    while (state != REPLICATION_UNREACHABLE) {
+        if (run_look_at_status(r)) {
+            if (known_server_is_source(r, known)) {
+                break;
+            }
+            applied_lag_note(&w.lag, r->held, clock_seconds());
+            state = watched_look(&w);
+            watched_report(&w, state);
+        }
+        if (run_ok(r) && state != REPLICATION_UNREACHABLE) {
+            watched_move(&w);
+        }
+        run_recover(r, NULL);
+        buf_reset(&r->statements);
+        usleep(1000 * (state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
+    }
+    applied_lag_free(&w.lag);
+    server_close(&w.server);
+}
+
+/* ---- all servers ---- */
+
+struct watcher {
+    pid_t pid; /* 0: this slot is free */
+    uint32_t server_id;
+    char address[SERVER_NAME_SIZE];
+};
+
+static void end_with_parent(pid_t parent)
+{
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    if (getppid() != parent) { /* it died before the call */
+        _exit(OUTCOME_OK);
+    }
+}
+
+static void watcher_start(struct run *r, const struct known_server *k, struct watcher *slot)
+{
+    pid_t parent = getpid();
+    node_close(r->node); /* two processes cannot share a connection */
+    pid_t pid = fork();
+    if (!pid) {
+        struct known_server known = *k; /* the child reads r->servers again */
+        end_with_parent(parent);
+        if (r->options.password_file) {
+            buf_reset(&r->ca);
+            buf_reset(&r->cert);
+            buf_reset(&r->key);
+            server_prepare_login(r, (struct server_list){.n = 0});
+        }
+        watch_one_server(r, &known);
+        node_close(r->node);
+        _exit(OUTCOME_OK);
+    }
+    *slot = (struct watcher){.pid = pid > 0 ? pid : 0, .server_id = k->server_id};
+    memcpy(slot->address, k->address, sizeof slot->address);
+}
+
+static void watchers_renew(struct run *r, struct watcher *watchers)
+{
+    for (struct watcher *w = watchers; w < watchers + WATCHED_MAX; w++) {
+        if (w->pid && waitpid(w->pid, NULL, WNOHANG) == w->pid) {
+            w->pid = 0;
+        }
+        if (w->pid && strcmp(known_server_find(r, w->server_id).address, w->address) != 0) {
+            (void)kill(w->pid, SIGTERM);
+        }
+    }
+    for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
+        struct watcher *free_slot = NULL;
+        bool needed = k->address[0] && !known_server_is_source(r, k);
+        for (struct watcher *w = watchers; w < watchers + WATCHED_MAX; w++) {
+            needed = needed && !(w->pid && w->server_id == k->server_id);
+            free_slot = w->pid ? free_slot : w;
+        }
+        if (needed && free_slot) {
+            watcher_start(r, k, free_slot);
+        }
+    }
+}
+
+void watch_replicas(struct run *r)
+{
+    static struct watcher watchers[WATCHED_MAX];
+    if (r->options.json) {
+        run_fail_usage(r, "replica watch has no JSON output; see holdfast topology");
+    }
+    if (!server_prepare_login(r, (struct server_list){.n = 0})) {
+        return;
+    }
+    if (r->options.unattended) {
+        end_with_parent(getppid());
+    }
+    r->connect_quickly = true;
+    r->node->timeout = ANSWER_S;
+    /* This also notices a node that died before end_with_parent. */
+    while (run_connect(r)) {
+        if (known_servers_read(r) && run_read_status(r)) {
+            watchers_renew(r, watchers);
+        }
+        run_recover(r, NULL);
+        sleep(SERVERS_S);
+    }
+}
