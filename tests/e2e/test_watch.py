@@ -81,7 +81,7 @@ def test_the_metrics_follow_the_cluster_and_the_rules_of_prometheus(world):
 
     wait_for(lambda: metric(leader, "holdfast_protected"), 1)
     assert metric(other, "holdfast_protected") is None  # only the leader knows it
-    wait_for(lambda: metric(other, f'holdfast_replica_lag_bytes{{replica="{replica.port}"}}'), 0)
+    wait_for(lambda: metric(other, f'holdfast_replica_unsent_bytes{{replica="{replica.port}"}}'), 0)
     assert metric(other, "holdfast_oldest_file_timestamp_seconds") > time.time() - 600
     assert metric(leader, 'holdfast_source_commits_total{acknowledged="no"}') == 0
     assert metric(leader, 'holdfast_ack_duration_seconds_count{stage="total"}') >= 3
@@ -178,7 +178,7 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
         wait_until(lambda: has_ack_sample(other))
         scene(browser, "healthy", other, r"\|Protected\|Every commit is on the disks.*nothing to do",
               r"acknowledged\|[0-9.,]+ ms", rf"\|{other.id} \(this one\) follower", rf"\|{leader.id} leader",
-              rf"Replicas \(1\).*\|{replica.port} connected", absent="What to do")
+              rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected lag unknown", absent="What to do")
 
         third.kill()
         scene(browser, "dead-node", other, r"\|Protected, with a warning\|.*the next failure stops commits",
@@ -197,6 +197,29 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
           r"What to do\|Source unreachable.*Start the source again.*holdfast source promote HOST")
 
 
+@flavours(full=MARIADB)
+def test_the_page_draws_the_tree_and_the_last_change(world, topology):
+    browser = Browser(world)
+    topology.enable_failover()
+    topology.switch(topology.heir)
+    source, stopped, delayed, node = topology.source, topology.heir, topology.third, topology.cluster[1]
+    topology.ops("prepare", "--remove", delayed)
+    topology.ops("rejoin", delayed)
+    wait_answer(node, f"/replica/{delayed.address}", 200)
+    delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
+    stopped.sql("STOP REPLICA SQL_THREAD")
+    topology.load(source)
+    text = scene(browser, "tree", node, "Topology: 2 replicas", rf"\|{source.address} source 1",
+                 rf"\|{stopped.address} replica, candidate [0-9.]+ applier stopped lag [1-9]",
+                 rf"\|{delayed.address} replica [0-9.]+ replicating lag [1-9].*delayed by 10 min on purpose",
+                 r"Automatic failover\W*(ready|not possible)", rf"Candidates\W*{stopped.address}\|",
+                 rf"Last change\W*switchover from {delayed.address} to {source.address}, ", absent=" gone ")
+    assert f"|{source.address} replica" not in text
+
+    node.http_address = f"someone:{PASSWORD}@{node.http_address}"
+    assert "Topology: 2 replicas" in browser.text(node)
+
+
 @flavours(full=MYSQL)
 def test_the_page_counts_200_replicas_and_lists_20(world):
     browser = Browser(world)
@@ -206,6 +229,6 @@ def test_the_page_counts_200_replicas_and_lists_20(world):
     readers = world.start(BUILD / "tests/bench/stream_reader", "hold", cluster[2].port, "repl", PASSWORD, 199,
                           log="readers.log", stdin=subprocess.PIPE)
     wait_until(lambda: "held" in readers.output, 120)
-    text = scene(browser, "200-replicas", cluster[1], r"\|Protected\|", r"Replicas \(200\)",
+    text = scene(browser, "200-replicas", cluster[1], r"\|Protected\|", "Topology: 200 replicas",
                  "200 of 200 are connected", "Show all 200", absent="What to do")
-    assert len(re.findall(r"\|[0-9]+ connected", text)) == 20
+    assert len(re.findall(r"\) replica +connected", text)) == 20

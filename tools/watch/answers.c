@@ -98,6 +98,16 @@ bool watch_names_source(const struct buf *source, const char *name)
            !memcmp(source->data, name, n);
 }
 
+static int answer_topology(struct watch *watch, struct buf *text)
+{
+    LOCAL_TOPOLOGY(topology);
+    if (topology_read(&watch->node, &topology)) {
+        return HTTP_UNAVAILABLE;
+    }
+    topology_put_json(&topology, text);
+    return HTTP_OK;
+}
+
 static int answer_protected(struct watch *watch, struct buf *text)
 {
     bool is_protected;
@@ -187,6 +197,7 @@ static int answer_page(struct watch *watch, struct buf *text)
 const struct path PATHS[] = {
     {"/", "text/html; charset=utf-8", answer_page, false},
     {"/status.json", "application/json", answer_status, false},
+    {"/topology.json", "application/json", answer_topology, false},
     {"/history.json", "application/json", history_answer, false},
     {"/metrics", "text/plain; version=0.0.4; charset=utf-8", answer_metrics, false},
     {"/protected", TYPE_PLAIN, answer_protected, false},

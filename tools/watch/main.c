@@ -188,6 +188,13 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
         return send_line(c, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET is possible\n");
     }
+    if (!strncmp(url, "/replica/", 9)) { /* for load balancers, too */
+        LOCAL_BUF(text, TEXT_MAX);
+        int code = readers_answer(&server.watch, url + 9,
+                                  MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "lag"),
+                                  &text);
+        return send_line(c, code, buf_cstr(&text));
+    }
     int admitted =
         server.needs_login && !name && !(path && path->is_open)
             ? check_login(MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Authorization"))
@@ -201,7 +208,7 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
     if (!path) {
         return send_line(
             c, MHD_HTTP_NOT_FOUND,
-            "there are: / /status.json /metrics /protected /livez /readyz /leader /source\n");
+            "there are: / /status.json /topology.json /metrics /protected /livez /readyz /leader /source /source/NAME /replica/NAME\n");
     }
     struct answer *a = &server.answers[path - PATHS];
     /* Seconds for which an answer is cached. Very short for /source: after a handover, clients
@@ -387,6 +394,7 @@ int main(int argc, char **argv)
     if (daemon) {
         MHD_stop_daemon(daemon);
     }
+    topology_free(&server.watch.topology);
     hook_free(&server.watch.hook);
     node_close(node);
     return listen && !daemon ? OUTCOME_FAILED : OUTCOME_OK;

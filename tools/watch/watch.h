@@ -10,6 +10,7 @@
 #include "tools/client/clock.h"
 #include "tools/client/input.h"
 #include "tools/client/status.h"
+#include "tools/client/topology.h"
 
 #include <sys/types.h>
 
@@ -56,6 +57,8 @@ struct watch {
     struct sample history[HISTORY_SAMPLES]; /* a ring of the newest samples */
     size_t next;                            /* index in `history` for the next sample */
     struct hook hook;
+    struct topology topology; /* for /replica/NAME */
+    double topology_at;       /* when the node was asked for it (clock_seconds); 0: never */
 };
 
 /* ---- answers.c ---- */
@@ -82,6 +85,11 @@ extern const size_t PATHS_COUNT;
 /* May this account see the status of the node? UNKNOWN: the node did not answer. */
 enum admission { ADMISSION_NO, ADMISSION_YES, ADMISSION_UNKNOWN };
 enum admission watch_admits(const struct watch *watch, const char *user, const char *password);
+
+/* ---- readers.c ---- */
+
+/* Answers /replica/NAME?lag=SECONDS, and returns the HTTP status. `lag` NULL: it was not given. */
+int readers_answer(struct watch *watch, const char *name, const char *lag, struct buf *text);
 
 /* ---- history.c ---- */
 

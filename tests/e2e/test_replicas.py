@@ -1,0 +1,250 @@
+"""Replicas do not depend on one node, and the cluster knows what they have applied."""
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, Topology, check_times,
+                     flavours, holds_for, limit, now, wait_for, wait_until)
+
+LIST = "SELECT Port FROM mysql.replication_asynchronous_connection_failover ORDER BY Port"
+
+
+def node_of(cluster, replica):
+    status = replica.replica_status()
+    return next((node for node in cluster if (node.host, node.port) == (status["Source_Host"], status["Source_Port"])),
+                None)
+
+
+def seen(node, replica):
+    """The replica in `holdfast topology`."""
+    return next((row for row in node.json("topology")["replicas"] if row["server_id"] == replica.port), {})
+
+
+def ask(node, replica, query="?lag=5"):
+    return node.get(f"/replica/{replica.address}{query}")
+
+
+def problems(cluster, kind):
+    return [problem for problem in cluster.json("status")["problems"] if problem["kind"] == kind]
+
+
+def listed(replica):
+    return [port for (port,) in replica.sql(LIST)]
+
+
+def seconds_until_each_reads(topology, since):
+    """Until each replica has applied a commit that began after `since`."""
+    topology.ledger.wait_commits()
+    gtids = topology.source.gtids()
+    wait = "MASTER_GTID_WAIT" if topology.source.is_mariadb else "WAIT_FOR_EXECUTED_GTID_SET"
+    for replica in (topology.heir, topology.third):
+        assert replica.value(f"SELECT {wait}('{gtids}', 30)", timeout=40) == 0, replica.replica_status()
+    return now() - since
+
+
+def wait_readable(topology):
+    wait_until(lambda: all(ask(node, replica).status == 200
+                           for node in topology.cluster for replica in (topology.heir, topology.third)))
+
+
+def without_account(cluster):
+    """Restarts the nodes without their [failover] section."""
+    for node in cluster:
+        node.stop()
+        del node.config["failover"]
+    cluster.start()
+
+
+# ---- a node is lost
+
+@flavours(full=BOTH, soak=OLDER)
+def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, topology):
+    cluster, replicas = topology.cluster, (topology.heir, topology.third)
+    assert node_of(cluster, replicas[0]) is not node_of(cluster, replicas[1])
+    topology.load(topology.source)
+    times = []
+    for replica, leads in ((replicas[0], True), (replicas[1], False), (replicas[1], True), (replicas[0], False)):
+        wait_readable(topology)
+        victim = node_of(cluster, replica)
+        if (cluster.leader() is victim) != leads:
+            cluster.holdfast("member", "lead", victim.id if leads else cluster.followers()[0].id)
+        victim.kill()
+        began, answers = now(), []
+
+        def poll():
+            answers.extend(ask(node, each, f"?lag={limit(5):.0f}")[:2]
+                           for node in cluster if node.awake for each in replicas)
+            return now() > began + 4
+
+        poller = world.background(wait_until, poll)
+        times.append(seconds_until_each_reads(topology, began))
+        poller.result()
+        assert [answer for answer in answers if answer[0] != 200] == []  # a load balancer keeps its readers
+        wait_for(lambda: problems(cluster, "replica_stranded"), [])
+        victim.start()
+    check_times("each replica reads again", times, median=5, worst=5)
+    topology.check_all_equal()
+
+
+@flavours(full=BOTH)
+def test_replicas_leave_a_machine_that_goes_silent(world):
+    network = world.network()
+    topology = Topology(world, network=network)
+    cluster = topology.cluster
+    topology.load(topology.source)
+    victim = node_of(cluster, topology.heir)
+    wait_for(lambda: [seen(node, topology.heir)["replication"] for node in cluster], ["replicating"] * 3)
+    network.cut(victim, *topology.servers, *(node for node in cluster if node is not victim))
+    check_times("each replica reads again", [seconds_until_each_reads(topology, now())], median=10)
+    # The node that is cut off does not know what the cluster holds, so it must not call a replica fresh.
+    wait_for(lambda: seen(victim, topology.heir)["lag_seconds"], None)
+
+
+@flavours(full=MYSQL, soak=[MYSQL_8_0, MYSQL_8_4])
+def test_mysql_changes_its_node_by_itself_and_never_gives_up(topology):
+    cluster, replica = topology.cluster, topology.heir
+    assert listed(replica) == sorted(node.port for node in cluster)
+    for node in cluster:
+        node.kill()
+        del node.config["failover"]
+    holds_for(lambda: replica.replica_status()["Replica_IO_Running"] == "Connecting", 20)  # thrice round the list
+    cluster.start()
+    topology.load(topology.source)
+    times = []
+    for _ in range(4):
+        wait_until(lambda: replica.replicates() and topology.third.replicates())
+        victim = node_of(cluster, replica)
+        victim.kill()
+        times.append(seconds_until_each_reads(topology, now()))
+        victim.start()
+    check_times("each replica reads again", times, median=5, worst=5)
+    topology.check_all_equal()
+
+
+@flavours(full=MARIADB)
+def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_named(topology):
+    cluster, replica = topology.cluster, topology.heir
+    without_account(cluster)
+    victim = node_of(cluster, replica)
+    others = [node for node in cluster if node is not victim]
+    wait_for(lambda: [seen(node, replica).get("state") for node in others], ["connected"] * 2)
+    assert (seen(others[0], replica)["lag_seconds"], ask(others[0], replica).status) == (None, 503)
+    if cluster.leader() is not victim:
+        cluster.holdfast("member", "lead", victim.id)
+    victim.kill()
+
+    assert replica.address in wait_until(lambda: problems(cluster, "replica_stranded"))[0]["text"]
+    assert [(row["node"], row["state"]) for row in cluster.json("replica", "list")["replicas"]
+            if row["server_id"] == replica.port] == [(victim.id, "stranded")]
+    topology.ops("rejoin", replica)
+    wait_for(lambda: problems(cluster, "replica_stranded"), [])
+
+
+# ---- what a move must not do
+
+@flavours(full=BOTH, soak=[MYSQL_5_7, MARIADB_11])
+def test_a_move_keeps_delay_and_filters_and_starts_no_stopped_thread(topology):
+    cluster, delayed, stopped = topology.cluster, topology.heir, topology.third
+    victim = node_of(cluster, delayed)
+    ignore = ("SET GLOBAL replicate_ignore_db = 'other'" if delayed.is_mariadb
+              else "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (other)")
+    delayed.sql(f"STOP REPLICA; {ignore}; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
+    stopped.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_PORT = {victim.port}"
+                + ", MASTER_USE_GTID = slave_pos" * stopped.is_mariadb + "; START REPLICA IO_THREAD")
+    topology.load(topology.source)
+    victim.kill()
+
+    wait_until(lambda: node_of(cluster, delayed) is not victim and delayed.replicates())
+    status = delayed.replica_status()
+    assert (status["SQL_Delay"], status["Replicate_Ignore_DB"]) == (600, "other")
+    holds_for(lambda: stopped.replica_status()["Replica_SQL_Running"] == "No", 4)
+
+
+@flavours(full=MARIADB)
+def test_a_relay_log_with_the_last_copy_is_not_dropped(topology):
+    cluster, delayed, source = topology.cluster, topology.heir, topology.source
+    delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
+    source.sql("CREATE DATABASE only_in_the_relay_log; FLUSH BINARY LOGS; CREATE DATABASE later")
+    wait_for(lambda: delayed.replica_status()["Gtid_IO_Pos"], source.gtids())
+    topology.third.catch_up(source)
+    cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
+    victim = node_of(cluster, delayed)
+    victim.kill()
+
+    wait_until(lambda: "relay log would be deleted" in cluster.log_text())
+    assert node_of(cluster, delayed) is victim and delayed.replica_status()["Gtid_IO_Pos"] == source.gtids()
+    assert delayed.address in wait_until(lambda: problems(cluster, "replica_stranded"))[0]["text"]
+
+
+@flavours(full=MARIADB)
+def test_a_replica_is_not_moved_while_another_command_works_on_it(topology):
+    cluster, replica = topology.cluster, topology.heir
+    victim = node_of(cluster, replica)
+    with replica.connect() as command:
+        command.sql("DO GET_LOCK('holdfast_role', 10)")
+        victim.kill()
+        holds_for(lambda: node_of(cluster, replica) is victim, 5)
+    wait_until(lambda: node_of(cluster, replica) is not victim and replica.replicates())
+
+
+@flavours(full=MYSQL, soak=[MYSQL_8_0])
+def test_the_list_of_nodes_follows_the_members_and_the_role(world, topology):
+    cluster, replica, other = topology.cluster, topology.heir, topology.third
+    moved = node_of(cluster, replica)
+    moved.stop()
+    moved.port = world.port()
+    moved.address = f"{moved.host}:{moved.port}"
+    moved.configure({"mysql": {"listen": moved.address}})
+    moved.start()
+    wait_for(lambda: [listed(replica), listed(other)], [sorted(node.port for node in cluster)] * 2)
+
+    topology.prepare().switch(replica)
+    old_source = topology.third
+    assert listed(replica) == [] and listed(old_source) == sorted(node.port for node in cluster)
+
+    other.replicate_from(replica)  # a DBA points it at the source
+    wait_for(lambda: listed(other), [])
+    wait_until(other.replicates)
+    assert other.value("SELECT SOURCE_CONNECTION_AUTO_FAILOVER "
+                       "FROM performance_schema.replication_connection_configuration") == "0"
+
+    other.sql(f"SELECT asynchronous_connection_failover_add_source('', '127.0.0.1', {replica.port}, '', 90)")
+    topology.ops("rejoin", other)
+    assert listed(other) == [replica.port]  # a list of the DBA's is not touched
+
+    removed = cluster[3]
+    cluster.holdfast("member", "remove", removed.id)
+    removed.wait_exit()
+    wait_for(lambda: listed(old_source), sorted(node.port for node in cluster if node is not removed))
+    assert old_source.gtids() == replica.gtids()  # none of this has written to a binlog
+
+
+# ---- what is applied
+
+@flavours(full=BOTH)
+def test_the_lag_is_that_of_what_is_applied(world, topology):
+    cluster, replica, other = topology.prepare().cluster, topology.heir, topology.third
+    node = cluster.followers()[0]
+    topology.load(topology.source)
+    wait_readable(topology)
+    assert [ask(node, topology.source).status, node.get("/replica/nobody:3306").status] == [503, 503]
+    assert ask(node, replica, "?lag=soon").status == 400
+    row = seen(node, replica)
+    assert (row["candidate"], row["node"], row["role"]) == (True, node_of(cluster, replica).id, "replica")
+    assert replica.value("SELECT VERSION()").startswith(row["version"])
+
+    other.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
+    replica.sql("STOP REPLICA SQL_THREAD")
+    wait_for(lambda: ask(node, replica, "?lag=1000")[:2], (503, "no: its state is applier stopped\n"))
+    wait_until(lambda: min(seen(node, each)["lag_seconds"] for each in (replica, other)) > 6)
+    assert (ask(node, other).status, ask(node, other, "?lag=1000").status) == (503, 200)
+    assert [problem["subject"] for problem in problems(cluster, "replica_stopped")] == [replica.address]
+    assert f'holdfast_replica_delay_seconds{{replica="{other.port}"}} 600' in node.get("/metrics").text
+    assert min(row["lag_seconds"] for row in node.json("replica", "list")["replicas"]) > 6
+    tree = node.holdfast("topology").out
+    assert "delayed by 600 s" in tree and "applier stopped" in tree
+
+    replica.sql("START REPLICA SQL_THREAD")
+    wait_for(lambda: ask(node, replica).status, 200)
+    assert problems(cluster, "replica_stopped") == []
+    if not replica.is_mariadb:  # MariaDB can be closed only at its start
+        replica.sql("SET GLOBAL offline_mode = ON")
+        wait_for(lambda: ask(node, replica)[:2], (503, "no: its state is closed\n"))
+    replica.kill()
+    wait_for(lambda: ask(node, replica)[:2], (503, "no: its state is unreachable\n"))
