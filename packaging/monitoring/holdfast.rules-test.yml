@@ -10,6 +10,9 @@ tests:
       - {series: 'holdfast_disk_size_bytes{instance="a"}', values: '100x40'}
       - {series: 'holdfast_disk_free_bytes{instance="a"}', values: '50x40'}
       - {series: 'holdfast_replica_lag_seconds{instance="a",replica="7"}', values: '2x40'}
+      - {series: 'holdfast_replica_delay_seconds{instance="a",replica="7"}', values: '0x40'}
+      - {series: 'holdfast_replica_lag_seconds{instance="a",replica="8"}', values: '601x40'}
+      - {series: 'holdfast_replica_delay_seconds{instance="a",replica="8"}', values: '600x40'}
       - {series: 'holdfast_leader{instance="a"}', values: '1x40'}
       - {series: 'holdfast_leader{instance="b"}', values: '0x40'}
       - {series: 'up{job="holdfast",instance="a"}', values: '1x40'}
@@ -53,12 +56,15 @@ tests:
       - {series: 'holdfast_disk_free_bytes{instance="b"}', values: '40x90'}
       - {series: 'holdfast_disk_size_bytes{instance="b"}', values: '1000x90'}
       - {series: 'holdfast_replica_lag_seconds{instance="a",replica="7"}', values: '400x90'}
+      - {series: 'holdfast_replica_delay_seconds{instance="a",replica="7"}', values: '0x90'}
+      - {series: 'holdfast_replica_unsent_seconds{instance="a",replica="9"}', values: '400x90'}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing",alertname!="HoldfastNotProtected"})'
         eval_time: 85m
         exp_samples:
           - {labels: '{alertname="HoldfastDiskFullSoon"}', value: 2}
           - {labels: '{alertname="HoldfastReplicaLag"}', value: 1}
+          - {labels: '{alertname="HoldfastReplicaReadsSlowly"}', value: 1}
   - name: when the disk will be full
     interval: 1m
     input_series:

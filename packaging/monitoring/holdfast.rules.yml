@@ -36,11 +36,19 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within four hours, or has less than 5 % left.
           action: Set a limit with holdfast setting set max_binlog_total_size=SIZE, or enlarge the disk.
-      # A node knows what it has sent, not what the replica has applied. Watch the SQL thread on the replica itself.
+      # The lag of what is applied, without a delay that is wanted. It is known only for the servers in holdfast server list.
       - alert: HoldfastReplicaLag
-        expr: holdfast_replica_lag_seconds > 300
+        expr: max by (cluster, replica) (holdfast_replica_lag_seconds - holdfast_replica_delay_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The replica with server_id {{ $labels.replica }} lags by {{ $value }} s.
-          action: It reads the binlog too slowly. Look at its I/O thread, its disk and its network.
+          action: "It applies too slowly, or not at all. Run: holdfast topology"
+      # Of any other client a node knows only what it has sent. Watch the SQL thread on such a replica itself.
+      - alert: HoldfastReplicaReadsSlowly
+        expr: holdfast_replica_unsent_seconds > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The replica with server_id {{ $labels.replica }} has not read the binlog of the last {{ $value }} s.
+          action: Look at its I/O thread, its disk and its network.
