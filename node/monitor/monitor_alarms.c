@@ -156,6 +156,25 @@ static void watch_other_clients(struct monitor *m, bool ours)
     } else if (!bad && m->alone_for >= SUSTAINED) {
         a = *open;
         monitor_propose_alarm(m, ALARM_END, &a, held);
+        if (m->moving_in) {
+            LOCAL_BUF(b, ENTRY_MAX);
+            entry_put_alarm(&b, &(struct entry_alarm){.verb = ALARM_ACKNOWLEDGE, .alarm = a});
+            monitor_propose(m, &b);
+            m->moving_in = false;
+        }
+    }
+}
+
+/* A source often has semi-sync replicas before Holdfast comes, and the operator moves them below
+ * the nodes afterwards. No promise was broken then, so that alarm needs no acknowledgement. Call
+ * this before the counters are stored. */
+static void note_moving_in(struct monitor *m, bool ours)
+{
+    const struct state *state = cluster_state(m->cluster);
+    if (ours && m->counters.clients == 1 && !state_alarm_open(state, ALARM_OTHER_CLIENT)) {
+        m->moving_in = false;
+    } else if (!records_get(&state->records, RECORD_COUNTERS)->counters.source[0]) {
+        m->moving_in = true;
     }
 }
 
@@ -224,6 +243,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
         }
         break;
     }
+    note_moving_in(m, s.streaming);
     replicate_counters(m);
     if (m->counters.known) {
         watch_other_clients(m, s.streaming);

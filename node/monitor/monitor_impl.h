@@ -56,6 +56,8 @@ struct monitor {
     uint64_t hanging_since;
     /* number of samples in a row with other semi-sync clients, and without */
     unsigned others_for, alone_for;
+    /* The cluster has met its first source, and has not been its only semi-sync client yet. */
+    bool moving_in;
     /* number of entries that were proposed and are not applied yet */
     unsigned proposals;
 

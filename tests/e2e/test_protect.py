@@ -209,6 +209,33 @@ def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     site.commit(5)
 
 
+@flavours(full=MARIADB)
+def test_the_alarm_about_replicas_from_before_holdfast_needs_no_acknowledgement(world):
+    site = Site(world, 3)
+    site.source.add_user("repl")
+    site.source.enable_semi_sync()
+    replica = world.replica(site.source, options=["--rpl-semi-sync-slave-enabled"])
+    site.node.refused("another semi-sync replica", *site.protect_words())
+
+    def switch_semi_sync(to):
+        replica.sql(f"STOP REPLICA; SET GLOBAL rpl_semi_sync_slave_enabled = {to}; START REPLICA")
+        wait_until(lambda: site.commit() or alarms()[-1][0] == ("open" if to == "ON" else "ended"))
+
+    def alarms():
+        return [(alarm["state"], alarm["acknowledged"])
+                for alarm in sorted(site.node.json("alarm", "list"), key=lambda alarm: alarm["id"])
+                if alarm["kind"] == "other_client"]
+
+    wait_for(alarms, [("open", False)])
+    switch_semi_sync("OFF")
+    wait_for(alarms, [("ended", True)])
+
+    wait_until(lambda: site.node.status()["protected"])  # from now on such a replica breaks the promise
+    switch_semi_sync("ON")
+    switch_semi_sync("OFF")
+    holds_for(lambda: alarms() == [("ended", True), ("ended", False)], 2)
+
+
 @flavours(full=MYSQL, soak=MYSQL_8_0)  # MariaDB has semi-sync built in
 def test_the_cluster_registers_when_the_plugin_is_installed_later(world):
     site = Site(world)
