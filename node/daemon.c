@@ -388,6 +388,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                       .data_dir = config->data_dir,
                                       .id = config->id,
                                       .version = HOLDFAST_VERSION,
+                                      .site = config->site,
                                       .listen = config->raft_listen,
                                       .advertise = config->raft_advertise,
                                       .serves_at = d->serves_at,

@@ -448,11 +448,11 @@ static int cluster_open_net(struct cluster *c, const struct cluster_options *o, 
 int cluster_open(const struct cluster_options *o, const struct cluster_handler *handler,
                  void *owner, struct cluster **out, struct errmsg *em)
 {
-    struct cluster *c = *out = MEM_NEW(struct cluster, .loop = o->loop, .id = o->id,
-                                       .level = o->level ? o->level : MESSAGE_LEVEL,
-                                       .version = o->version ? o->version : "", .handler = handler,
-                                       .serves_at = o->serves_at ? o->serves_at : "",
-                                       .owner = owner, .state = state_new(), .core = core_new());
+    struct cluster *c = *out = MEM_NEW(
+        struct cluster, .loop = o->loop, .id = o->id, .level = o->level ? o->level : MESSAGE_LEVEL,
+        .version = o->version ? o->version : "", .handler = handler,
+        .serves_at = o->serves_at ? o->serves_at : "", .site = o->site ? o->site : "",
+        .owner = owner, .state = state_new(), .core = core_new());
     char dir[PATH_BYTES];
     snprintf(dir, sizeof dir, "%s/raft", o->data_dir);
     /* not in the initializer above: that would leave a copy of the key on the stack */

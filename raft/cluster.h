@@ -17,7 +17,7 @@
 
 struct cluster;
 
-enum { CLUSTER_MEMBERS_MAX = 16 };
+enum { CLUSTER_MEMBERS_MAX = 16, CLUSTER_SITE_SIZE = 64 };
 
 enum cluster_role {
     CLUSTER_VOTER,
@@ -68,7 +68,8 @@ struct cluster_member_info {
     bool reported;
     uint64_t age; /* how old the report is, in ns */
     char version[64];
-    char serves_at[300]; /* host:port at which replicas reach it; "": none */
+    char serves_at[300];          /* host:port at which replicas reach it; "": none */
+    char site[CLUSTER_SITE_SIZE]; /* the data centre or zone that it is in; "": not configured */
     uint32_t level;
     uint64_t term, applied, stored, leader_id;
     /* bytes of missing binlog files that the member has fetched, and has to fetch in all; 0: it
@@ -96,6 +97,7 @@ struct cluster_options {
      * tests */
     uint64_t incarnation;
     const char *version; /* version of this program, for the reports to the other members */
+    const char *site;    /* where this node is, for the same reports; may be NULL */
     uint32_t level;      /* feature level of this program; 0: use MESSAGE_LEVEL */
     /* Where this node listens for the other members. With port 0, it listens at its own address in
      * `initial`. */

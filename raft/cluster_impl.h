@@ -14,7 +14,7 @@ struct cluster {
     struct env *loop;
     uint64_t id;
     uint32_t level; /* feature level of this program */
-    const char *version, *serves_at;
+    const char *version, *serves_at, *site;
     struct seal_key seal_key;
     const struct cluster_handler *handler;
     void *owner;

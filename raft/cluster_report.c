@@ -68,6 +68,7 @@ static const struct field report_fields[] = {
     F(u64, need.era), F(text, need.name), F(u8, need.cause), F(text, need.who), F(u32, need.up_s),
     F(u8, reach), F(u64, round), F(u64, answered), F(text, address)};
 static const struct field serving_fields[] = {F(text, serves_at)};
+static const struct field site_fields[] = {F(text, site)};
 #undef F
 /* clang-format on */
 
@@ -82,6 +83,7 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
                                       .leader_id = cluster_leader(c)};
     snprintf(r->version, sizeof r->version, "%s", c->version);
     snprintf(r->serves_at, sizeof r->serves_at, "%s", c->serves_at);
+    snprintf(r->site, sizeof r->site, "%s", c->site);
     cluster_fetch_report(c, r);
     if (c->handler->reach) {
         r->reach = c->handler->reach(c->owner);
@@ -106,6 +108,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     }
     fields_put(b, &r, FIELDS(report_fields));
     fields_put(b, &r, FIELDS(serving_fields));
+    fields_put(b, &r, FIELDS(site_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -137,6 +140,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     fields_get(body, &r, FIELDS(report_fields));
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(serving_fields));
+    }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(site_fields));
     }
     r.incarnation = cluster_incarnation(c, id);
     r.at = env_now(c->loop);

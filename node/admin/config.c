@@ -45,6 +45,18 @@ static int set_id(struct config *c, const char *v, struct errmsg *em)
     return config_put_number(v, 1, UINT32_MAX, &c->id, em);
 }
 
+/* Only lower case: "East" and "east" would count as two sites, and one fire would take both. */
+static int set_site(struct config *c, const char *v, struct errmsg *em)
+{
+    if (v[strspn(v, "abcdefghijklmnopqrstuvwxyz0123456789.-_")] || strlen(v) >= sizeof c->site) {
+        return err_set(em, E_INVALID,
+                       "invalid site '%s'; use up to %zu lower-case letters, digits and . - _", v,
+                       sizeof c->site - 1);
+    }
+    snprintf(c->site, sizeof c->site, "%s", v);
+    return 0;
+}
+
 static int set_workers(struct config *c, const char *v, struct errmsg *em)
 {
     uint64_t n = 0;
@@ -145,6 +157,7 @@ struct config_key {
 static const struct config_key keys[] = {
     {"node", "id", CALL(set_id)},
     {"node", "data_dir", PATH(data_dir)},
+    {"node", "site", CALL(set_site)},
     {"node", "workers", CALL(set_workers)},
     {"mysql", "listen", ADDRESS(mysql_listen, DEFAULT_MYSQL_PORT)},
     {"mysql", "advertise", ADDRESS(mysql_advertise, DEFAULT_MYSQL_PORT)},

@@ -9,6 +9,7 @@
 struct config {
     uint64_t id;
     char data_dir[1024];
+    char site[CLUSTER_SITE_SIZE];
     struct env_addr mysql_listen;
     bool has_mysql_listen;
     struct env_addr mysql_advertise; /* address that replicas are told; port 0: not configured */

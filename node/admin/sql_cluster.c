@@ -35,6 +35,7 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
         table_text(table, m->wait[0] ? m->wait : m->up ? "" : m->trouble);
     }
     table_text(table, goals[m->goal]);
+    table_text(table, m->site[0] ? m->site : NULL);
 }
 
 void sql_show_members(struct sql_call *call)
@@ -43,7 +44,7 @@ void sql_show_members(struct sql_call *call)
     uint64_t leader_applied = 0;
     size_t n = cluster_infos(call->control->cluster, infos, CLUSTER_MEMBERS_MAX);
     struct table *table =
-        table_of("#Id Address Role State Version #Applied Self #Lag =Seen Note Goal");
+        table_of("#Id Address Role State Version #Applied Self #Lag =Seen Note Goal Site");
     for (size_t i = 0; i < n; i++) {
         leader_applied = infos[i].leader && infos[i].reported ? infos[i].applied : leader_applied;
     }

@@ -8,6 +8,7 @@
 #include "node/monitor/failover.h"
 #include "raft/state/servers.h"
 #include "node/monitor/monitor.h"
+#include "node/monitor/survival.h"
 #include "node/source/source.h"
 
 #include <stdio.h>
@@ -84,6 +85,18 @@ static void put_protection(const struct status_facts *f, struct table *t)
 
 /* ---- the cluster ---- */
 
+static void put_survival(const struct cluster_member_info *infos, size_t n, struct table *t)
+{
+    struct survival s = survival_of(infos, n);
+    TABLE_ROW(t, NAME(survives), s.text);
+    TABLE_ROW(t, NAME(survives_nodes), s.nodes);
+    TABLE_ROW(t, NAME(site_loss_keeps_commits),
+              !s.sites_known         ? ""
+              : s.site_keeps_commits ? "yes"
+                                     : "no");
+    TABLE_ROW(t, NAME(site_loss_goes_on), !s.sites_known ? "" : s.site_goes_on ? "yes" : "no");
+}
+
 static void put_cluster(const struct status_facts *f, struct table *t)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
@@ -102,6 +115,7 @@ static void put_cluster(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(feature_level), cluster_level(cluster));
     TABLE_ROW(t, NAME(voters), voters);
     TABLE_ROW(t, NAME(voters_up), up);
+    put_survival(infos, n, t);
     TABLE_ROW(t, NAME(applied_index), f->state->index);
     TABLE_ROW(t, NAME(log_bytes_raw), cluster_log_bytes(cluster).raw);
     TABLE_ROW(t, NAME(log_bytes_stored), cluster_log_bytes(cluster).stored);

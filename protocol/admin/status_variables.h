@@ -25,6 +25,10 @@
     V(feature_level, "", false, "grows with an upgrade, when all members have the new version") \
     V(voters, "holdfast_voters", false, "members that count for the majority") \
     V(voters_up, "holdfast_voters_up", false, "voters that this node reaches") \
+    V(survives, "", false, "which losses of nodes and sites the cluster survives now, in words") \
+    V(survives_nodes, "holdfast_survives_nodes", false, "how many more voters may be lost without stopping commits") \
+    V(site_loss_keeps_commits, "holdfast_site_loss_keeps_commits", false, "does the loss of any one site leave every acknowledged commit on a node? Unknown unless each voter has a site") \
+    V(site_loss_goes_on, "holdfast_site_loss_goes_on", false, "does a majority of the voters still run after the loss of any one site? Unknown unless each voter has a site") \
     V(applied_index, "holdfast_raft_applied_index", false, "newest log entry that is applied") \
     V(log_bytes_raw, "holdfast_log_raw_bytes_total", false, "bytes of the log entries before compression") \
     V(log_bytes_stored, "holdfast_log_stored_bytes_total", false, "bytes of the log entries as they are stored") \

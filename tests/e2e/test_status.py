@@ -2,6 +2,8 @@
 import re
 import time
 
+import pytest
+
 from harness import MARIADB, MARIADB_11, MYSQL, SOURCES, flavours, wait_for, wait_until
 
 
@@ -87,3 +89,35 @@ def test_a_node_has_the_status_variables_of_the_manual(world):
     node = world.cluster(1)[1]
     manual = re.findall(r"Cm (Holdfast_\w+)", (SOURCES / "docs/man/holdfastd.8").read_text())
     assert sorted(name for name, _ in node.sql("SHOW STATUS LIKE 'Holdfast_%'")) == sorted(set(manual))
+
+
+@pytest.mark.full
+def test_status_says_whether_the_loss_of_a_site_is_survived(world):
+    cluster = world.cluster(config={"node": {"site": "east"}}, http=True)
+
+    def survives():
+        facts = cluster[1].status()["survives"]
+        return facts["nodes"], facts["site_loss_keeps_commits"], facts["site_loss_goes_on"]
+
+    def move(node, site):
+        node.stop()
+        node.configure({"node": {"site": site}})
+        node.start()
+
+    move(cluster[3], "")
+    wait_for(survives, (1, None, None))
+    move(cluster[3], "west")
+    wait_for(survives, (1, False, False))
+    assert "site east can lose" in cluster[1].holdfast("status").out
+    assert [problem["kind"] for problem in cluster[1].status()["problems"]] == ["no_source"]
+
+    move(cluster[2], "north")
+    wait_for(survives, (1, True, True))
+    cluster[3].kill()
+    wait_for(survives, (0, True, False))
+    assert [member["site"] for member in cluster[1].json("member", "list")] == ["east", "north", "west"]
+    wait_until(lambda: "\nholdfast_site_loss_keeps_commits 1\n" in cluster[1].get("/metrics").text)
+
+    cluster[3].configure({"node": {"site": "East"}})
+    cluster[3].start(wait=False)
+    assert cluster[3].wait_exit() and "invalid site" in cluster[3].log_text()

@@ -103,6 +103,7 @@ static void status_print_text(struct buf *b, const struct report *r)
     status_verdict(b, r->status);
     buf_str(b, "\n");
     status_put_node(b, &r->own);
+    out_pair(b, 0, STATUS_TITLE_WIDTH, "survives", status_shown(r->status, STATUS_survives));
     if (status_begin_part(b, "Members", &r->members)) {
         out_table(b, &r->members.rows, TITLES_HUMAN, 2);
     }
@@ -133,6 +134,16 @@ static void status_json_part(struct json *j, const char *key, const char *error_
     }
 }
 
+static void status_json_survival(struct json *j, const struct result *status)
+{
+    json_open(j, "survives", '{');
+    status_json_str(j, "text", status, STATUS_survives);
+    json_number(j, "nodes", status_value(status, STATUS_survives_nodes));
+    status_json_bool(j, "site_loss_keeps_commits", status, STATUS_site_loss_keeps_commits);
+    status_json_bool(j, "site_loss_goes_on", status, STATUS_site_loss_goes_on);
+    json_close(j, '}');
+}
+
 static void status_print_json(struct buf *b, const struct report *r)
 {
     const struct result *own = &r->own, *status = r->status;
@@ -148,6 +159,7 @@ static void status_print_json(struct buf *b, const struct report *r)
     json_number(&j, "term", status_value(own, STATUS_term));
     json_number(&j, "applied_index", status_value(own, STATUS_applied_index));
     json_str(&j, "gtid_executed", status_value(own, STATUS_gtid_executed));
+    status_json_survival(&j, status);
     status_json_part(&j, "members", "members_error", &r->members);
     if (status_shown(status, STATUS_source)[0]) {
         json_open(&j, "source", '{');

@@ -39,5 +39,8 @@ const char *status_shown(const struct result *status, enum status_variable varia
 /* Writes a variable as a string; null if it is empty or missing. */
 void status_json_str(struct json *j, const char *key, const struct result *status,
                      enum status_variable variable);
+/* The same for a variable that is yes or no. */
+void status_json_bool(struct json *j, const char *key, const struct result *status,
+                      enum status_variable variable);
 
 #endif

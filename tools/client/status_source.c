@@ -130,7 +130,7 @@ void status_source_text(struct buf *b, unsigned indent, const struct result *sta
 
 #define STRING(key, name) status_json_str(j, key, status, STATUS_##name)
 #define NUMBER(key, name) json_number(j, key, status_value(status, STATUS_##name))
-#define BOOLEAN(key, name) source_json_bool(j, key, status_shown(status, STATUS_##name))
+#define BOOLEAN(key, name) status_json_bool(j, key, status, STATUS_##name)
 
 /* null: unknown */
 static void source_json_bool(struct json *j, const char *key, const char *value)
@@ -140,6 +140,12 @@ static void source_json_bool(struct json *j, const char *key, const char *value)
     } else {
         json_str(j, key, NULL);
     }
+}
+
+void status_json_bool(struct json *j, const char *key, const struct result *status,
+                      enum status_variable variable)
+{
+    source_json_bool(j, key, status_shown(status, variable));
 }
 
 static void source_json_settings(struct json *j, const struct result *status)
