@@ -48,13 +48,16 @@ def wait_nodes_up(haproxy, nodes):
 @flavours(full=BOTH)
 def test_no_client_sees_an_error_when_any_one_node_is_lost(world, topology, fault):
     cluster, haproxy = topology.cluster, Haproxy(world, topology)
-    clients = [writing(world, haproxy.writers), reading(world, haproxy.writers)]
+    replicas = [topology.heir.address, topology.third.address]
+    wait_for(lambda: haproxy.up("readers"), replicas)
+    clients = [writing(world, haproxy.writers), reading(world, haproxy.writers), reading(world, haproxy.readers)]
     for node, leads in zip(cluster, (True, False, True)):
         if (cluster.leader() is node) != leads:
             cluster.holdfast("member", "lead", str(node.id if leads else cluster.followers()[0].id))
         mend = fault(node)
         wait_nodes_up(haproxy, [other for other in cluster if other is not node])
         time.sleep(5)  # longer than any wait in holdfast-watch, and than the tries of one check
+        wait_for(lambda: haproxy.up("readers"), replicas)
         for each in clients:
             each.check()
         mend()
@@ -62,6 +65,30 @@ def test_no_client_sees_an_error_when_any_one_node_is_lost(world, topology, faul
         cluster.wait_protected()
     for each in clients:
         each.check()
+
+
+@flavours(full=BOTH)
+def test_readers_get_the_replicas_that_are_current_or_else_the_source(world, topology):
+    source, first, second = topology.servers
+    haproxy = Haproxy(world, topology)
+    writing(world, haproxy.writers)
+
+    def reached():
+        return {haproxy.readers.reaches() for _ in range(6)}
+
+    wait_for(reached, {first.port, second.port})
+    readers = reading(world, haproxy.readers)
+    with first.connect() as blocker:
+        blocker.sql("FLUSH TABLES WITH READ LOCK")  # it lags, but can be read
+        wait_for(reached, {second.port})
+        second.sql("STOP REPLICA SQL_THREAD")
+        wait_for(reached, {source.port})
+    wait_for(reached, {first.port})
+    readers.check()
+
+    haproxy.process.kill()
+    haproxy.start()
+    assert reached() == {first.port}
 
 
 def name_the_source_by_hand(world, haproxy, server):
@@ -76,6 +103,7 @@ def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, f
     need_program("socat")
     cluster, source, haproxy = topology.cluster, topology.source, Haproxy(world, topology)
     writers, readers = writing(world, haproxy.writers), reading(world, haproxy.writers)
+    others = reading(world, haproxy.readers)
 
     mends = [fault(cluster[2]), fault(cluster[3])]
     wait_nodes_up(haproxy, [cluster[1]])
@@ -87,8 +115,9 @@ def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, f
 
     mends.append(fault(cluster[1]))
     wait_nodes_up(haproxy, [])
-    writers.check()
-    readers.check()
+    wait_for(haproxy.readers.reaches, source.port)  # the replicas get nothing any more
+    for each in (writers, readers, others):
+        each.check()
 
     haproxy.process.kill()
     haproxy.start()
@@ -106,9 +135,13 @@ def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, f
 
 
 @flavours(full=MARIADB)
-def test_the_first_clients_after_a_start_reach_only_the_source(world, topology):
+def test_new_clients_reach_only_the_source_while_other_servers_still_count_as_up(world, topology):
+    haproxy, old = Haproxy(world, topology), topology.source
+    haproxy.command(f"disable health mysql/{old.address}")  # as if its check waited for a node that hangs
     topology.switch(topology.heir)
-    haproxy = Haproxy(world, topology)
+    wait_until(lambda: topology.source.address in haproxy.up("mysql"))
+    assert {haproxy.writers.reaches() for _ in range(6)} == {topology.source.port}
+
     for _ in range(5):
         haproxy.process.kill()
         haproxy.start()

@@ -38,10 +38,10 @@ class Haproxy:
         """The nodes need TLS: Topology(world, http="tls")."""
         self.world, self.topology, self.place = world, topology, place
         self.socket = world.dir / "haproxy.sock"
-        self.writers = Port(world, "writers", place)
+        self.writers, self.readers = Port(world, "writers", place), Port(world, "readers", place)
         self.names = {
-            "127.0.0.1:3306": self.writers.bind, "8300": world.port(), "8301": world.port(),
-            "/run/haproxy/admin.sock": self.socket,
+            "127.0.0.1:3306": self.writers.bind, "127.0.0.1:3308": self.readers.bind,
+            "8300": world.port(), "8301": world.port(), "/run/haproxy/admin.sock": self.socket,
             "/etc/haproxy/holdfast-ca.pem": world.file(
                 "holdfast-ca.pem", topology.cluster.holdfast("member", "certificates", quiet=True).out),
             **{f"{server}:3306": server.address for server in topology.servers},
@@ -63,13 +63,16 @@ class Haproxy:
                                         "-f", self.config, log="haproxy.log")
         wait_until(lambda: self.up("holdfast") is not None, 10, "HAProxy runs")
 
-    def up(self, proxy):
-        """The names of the servers that this part of the configuration uses now."""
+    def command(self, line):
         with socket.socket(socket.AF_UNIX) as admin:
             admin.connect(str(self.socket))
-            admin.sendall(b"show stat -1 4 -1\n")
-            return [row["svname"] for row in csv.DictReader(admin.makefile())
-                    if row["# pxname"] == proxy and row["status"].startswith("UP")]
+            admin.sendall(f"{line}\n".encode())
+            return admin.makefile().readlines()
+
+    def up(self, proxy):
+        """The names of the servers that this part of the configuration uses now."""
+        return [row["svname"] for row in csv.DictReader(self.command("show stat -1 4 -1"))
+                if row["# pxname"] == proxy and row["status"].startswith("UP")]
 
 
 class Clients:
