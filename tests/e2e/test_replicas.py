@@ -1,6 +1,6 @@
 """Replicas do not depend on one node, and the cluster knows what they have applied."""
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, Topology, check_times,
-                     flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, PASSWORD, Topology,
+                     check_times, flavours, holds_for, limit, now, wait_for, wait_until)
 
 LIST = "SELECT Port FROM mysql.replication_asynchronous_connection_failover ORDER BY Port"
 
@@ -165,6 +165,7 @@ def test_a_relay_log_with_the_last_copy_is_not_dropped(topology):
     topology.third.catch_up(source)
     cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
     victim = node_of(cluster, delayed)
+    wait_for(lambda: [seen(node, delayed)["state"] for node in cluster], ["connected"] * 3)
     victim.kill()
 
     wait_until(lambda: "relay log would be deleted" in cluster.log_text())
@@ -198,11 +199,11 @@ def test_the_list_of_nodes_follows_the_members_and_the_role(world, topology):
     old_source = topology.third
     assert listed(replica) == [] and listed(old_source) == sorted(node.port for node in cluster)
 
-    other.replicate_from(replica)  # a DBA points it at the source
-    wait_for(lambda: listed(other), [])
+    other.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_PORT = {replica.port}, SOURCE_USER = 'repl', "
+              f"SOURCE_PASSWORD = '{PASSWORD}'; START REPLICA")  # a DBA points it at the source
+    wait_for(lambda: (listed(other), other.replica_status()["Source_Retry_Count"]), ([], 1000000))
     wait_until(other.replicates)
-    assert other.value("SELECT SOURCE_CONNECTION_AUTO_FAILOVER "
-                       "FROM performance_schema.replication_connection_configuration") == "0"
+    assert other.replica_status()["Source_Port"] == replica.port
 
     other.sql(f"SELECT asynchronous_connection_failover_add_source('', '127.0.0.1', {replica.port}, '', 90)")
     topology.ops("rejoin", other)

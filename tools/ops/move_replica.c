@@ -40,16 +40,20 @@ static bool move_source_is_calm(struct run *r)
                FAILOVER_PROMOTING;
 }
 
+static bool move_may_restart(const struct server *s)
+{
+    return s->receives && s->applies && s->by_gtid && !s->has_until;
+}
+
 static enum move_task move_choose_task(struct run *r, struct server *s, const struct nodes *nodes)
 {
     if (!nodes->self_leads || !nodes->n || s->channels != 1 || !move_source_is_calm(r)) {
         return MOVE_NOTHING;
     }
     const struct node_place *node = nodes_find(nodes, s->source);
-    bool may_restart = s->receives && s->applies && s->by_gtid && !s->has_until;
     /* A connection to a silent machine looks good for a minute. But a connection to a former
      * address that works leads to something else. */
-    if (may_restart && node &&
+    if (move_may_restart(s) && node &&
         (node->status == MEMBER_IS_UNREACHABLE ||
          (node->status == MEMBER_IS_FORMER && !s->running))) {
         return MOVE_TO_OTHER_NODE;
@@ -58,7 +62,7 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
     char user[32];
     replica_account_name(s, user);
     if (list.is_ours && !node && !list.has_source && strcmp(user, s->source_user) != 0) {
-        return may_restart ? MOVE_END_LIST : MOVE_NOTHING;
+        return s->receives ? MOVE_END_LIST : MOVE_NOTHING;
     }
     return list.is_ours && !list.is_current ? MOVE_RENEW_LIST : MOVE_NOTHING;
 }
@@ -124,13 +128,18 @@ static void move_to_node(struct run *r, struct server *s, const struct env_addr 
     move_change_receiver(r, s, buf_cstr(&options));
 }
 
+/* Without a list, our small retry count would stop the replica at the first outage. MySQL switches
+ * the option for the list off only if both threads are stopped, which deletes the relay log. So
+ * that option stays on. With an empty list it does nothing. */
 static void move_end_list(struct run *r, struct server *s)
 {
     LOCAL_BUF(options, RUN_TEXT_MAX);
     run_say(r, "%s reads from %s now, which is not a node:", s->name, s->source);
-    source_list_put_options(s, SOURCE_LIST_OFF, &options);
-    move_change_receiver(r, s, buf_cstr(&options));
     source_list_clear(r, s);
+    if (s->retry_count == SOURCE_LIST_RETRY_COUNT && move_may_restart(s)) {
+        source_list_put_options(s, SOURCE_LIST_UNTOUCHED, &options);
+        move_change_receiver(r, s, buf_cstr(&options));
+    }
 }
 
 void move_replica_if_needed(struct run *r, struct server *s, struct nodes *nodes)

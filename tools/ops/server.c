@@ -183,6 +183,7 @@ static void server_read_replica(struct server *s, const struct result *r)
              rows_either(r, "Source_UUID", "Master_UUID"));
     s->has_ca = rows_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
                 rows_either(r, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
+    s->retry_count = strtoul(rows_either(r, "Source_Retry_Count", "Master_Retry_Count"), NULL, 10);
     s->has_until = strcasecmp(rows_cell(r, 0, "Until_Condition"), "None") != 0;
     s->behind = strtoul(rows_either(r, "Seconds_Behind_Source", "Seconds_Behind_Master"), NULL, 10);
     snprintf(s->source_user, sizeof s->source_user, "%s",

@@ -1,8 +1,11 @@
 /* source_list.c: see source_list.h.
  *
- * The replica tries an address RETRY_COUNT times, a second apart, and then the next one. It goes
+ * The replica tries an address twice, a second apart, and then the next one. It goes
  * round the list for ever, so a small count does not make it give up while all nodes are down.
  * Without a list that count is the end, so there it is large.
+ *
+ * All entries have the same weight. Otherwise MySQL would connect to the better ones every five
+ * seconds, and STOP REPLICA would wait for that.
  *
  * MySQL does not write changes of the list to its binlog, and accepts them with super_read_only. */
 #include "tools/ops/source_list.h"
@@ -14,7 +17,6 @@
 enum {
     FIRST_VERSION = 80022,
     OUR_WEIGHT = 47, /* any number that a person is unlikely to choose */
-    RETRY_COUNT = 2,
     RETRY_FOR_EVER = 1000000
 };
 
@@ -129,7 +131,7 @@ void source_list_clear(struct run *r, struct server *s)
 void source_list_put_options(const struct server *s, enum source_list_use use, struct buf *sql)
 {
     buf_printf(sql, "%s_RETRY_COUNT=%d", s->replica_words ? "SOURCE" : "MASTER",
-               use == SOURCE_LIST_ON ? RETRY_COUNT : RETRY_FOR_EVER);
+               use == SOURCE_LIST_ON ? SOURCE_LIST_RETRY_COUNT : RETRY_FOR_EVER);
     if (use != SOURCE_LIST_UNTOUCHED) {
         buf_printf(sql, ", SOURCE_CONNECTION_AUTO_FAILOVER=%d", use == SOURCE_LIST_ON);
     }

@@ -8,6 +8,8 @@
 
 #include "tools/ops/nodes.h"
 
+enum { SOURCE_LIST_RETRY_COUNT = 2 }; /* attempts at one address, while the list is in use */
+
 enum source_list_use { SOURCE_LIST_UNTOUCHED, SOURCE_LIST_ON, SOURCE_LIST_OFF };
 
 /* Makes the list name the members in `nodes`, and no others. Returns how the options of the

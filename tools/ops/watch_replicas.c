@@ -31,6 +31,7 @@ enum {
     ANSWER_S = 4,          /* a node may wait 3 s for a leader before it answers */
     RECONNECT_S = 10,      /* for so long a replica counts as reconnecting */
     MOVE_S = 3,            /* wait so long for the end of a move by another node */
+    MOVE_RETRY_S = 3,      /* pause after a move has failed: it may have stopped the receiver */
     MOVE_POLL_US = 50000,
     WATCHED_MAX = 256
 };
@@ -42,8 +43,9 @@ struct watched {
     const struct known_server *known;
     struct server server;
     struct applied_lag lag;
-    double connected_at;  /* when it was last seen connected (clock_seconds); 0: never */
-    bool had_threads;     /* both ran at the last look */
+    double connected_at; /* when it was last seen connected (clock_seconds); 0: never */
+    bool had_threads;    /* both ran at the last look */
+    double next_move_at;
     char last_error[512]; /* of a move; it is logged once */
 };
 
@@ -123,12 +125,16 @@ static void watched_move(struct watched *w)
 {
     struct run *r = w->r;
     struct nodes nodes;
+    if (clock_seconds() < w->next_move_at) {
+        return;
+    }
     if (nodes_read(r, &w->server, &nodes)) {
         move_replica_if_needed(r, &w->server, &nodes);
     }
     if (!run_ok(r) && strncmp(r->failure.text, w->last_error, sizeof w->last_error - 1) != 0) {
         report_warn("cannot keep %s below a node: %s", w->known->address, r->failure.text);
     }
+    w->next_move_at = run_ok(r) ? 0 : clock_seconds() + MOVE_RETRY_S;
     snprintf(w->last_error, sizeof w->last_error, "%.511s", run_ok(r) ? "" : r->failure.text);
 }
 
