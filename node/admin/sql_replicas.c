@@ -139,12 +139,18 @@ static bool is_superseded(const struct control *control, const struct table *t, 
            (id == servers_source_id(cluster_state(control->cluster)) || has_better_row(t, row));
 }
 
-/* Has a login on this replica shown that it reads from a server that is not its dead node? */
-static bool has_other_source(const struct control *control, const struct cluster_member_info *node,
-                             uint32_t server_id)
+/* Has a login on this replica shown that it reads from a database server now? */
+static bool reads_from_a_server(const struct control *control, uint32_t server_id)
 {
     const struct sighting *seen = roster_sighting(control, server_id);
-    return seen->state == REPLICATION_RUNS && strcmp(seen->upstream, nodes_address(control, node));
+    const struct record_server *s;
+    for (size_t at = 0;
+         seen->upstream[0] && (s = servers_next(cluster_state(control->cluster), &at));) {
+        if (!strcmp(s->address, seen->upstream)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Adds the replicas that the last list has for a node that is not there now. One that is merely
@@ -157,8 +163,8 @@ static void add_remembered(const struct control *control, const struct cluster_m
     for (size_t row = 0; row < roster_connections(control); row++) {
         bool reads = is_connected(last, row) || connection_is(last, row, REPLICA_IS_STRANDED);
         if (!reads || connection_number(last, row, CONNECTION_NODE) != node->id ||
-            has_other_source(control, node,
-                             (uint32_t)connection_number(last, row, CONNECTION_SERVER_ID))) {
+            reads_from_a_server(control,
+                                (uint32_t)connection_number(last, row, CONNECTION_SERVER_ID))) {
             continue;
         }
         if (node->up || !is_connected(last, row)) {

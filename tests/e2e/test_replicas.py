@@ -174,14 +174,27 @@ def test_a_relay_log_with_the_last_copy_is_not_dropped(topology):
 
 
 @flavours(full=MARIADB)
-def test_a_replica_is_not_moved_while_another_command_works_on_it(topology):
-    cluster, replica = topology.cluster, topology.heir
+def test_a_replica_is_not_moved_while_somebody_else_works_on_it(topology):
+    cluster, replica = topology.prepare().cluster, topology.heir
     victim = node_of(cluster, replica)
-    with replica.connect() as command:
+    change = "ALTER SOURCE CHANGE 1 RUNNER 7"
+
+    def stays():
+        return node_of(cluster, replica) is victim
+
+    with replica.connect() as command:  # as every holdfast command does
         command.sql("DO GET_LOCK('holdfast_role', 10)")
         victim.kill()
-        holds_for(lambda: node_of(cluster, replica) is victim, 5)
-    wait_until(lambda: node_of(cluster, replica) is not victim and replica.replicates())
+        holds_for(stays, 4)
+        cluster.leader().sql(f"{change} BEGIN switch '{topology.third.address}' {topology.third.port}")
+    holds_for(lambda: cluster.leader().sql(f"{change} STEP begun") is not None and stays(), 4)
+
+    replica.sql(f"STOP REPLICA; START REPLICA UNTIL master_gtid_pos = '0-{topology.source.port}-1000000'")
+    wait_for(lambda: topology.change()["step"], "undone")  # by the leader, because the runner is silent
+    holds_for(stays, 4)
+
+    replica.sql("STOP REPLICA; START REPLICA")
+    wait_until(lambda: not stays() and replica.replicates())
 
 
 @flavours(full=MYSQL, soak=[MYSQL_8_0])
@@ -249,3 +262,16 @@ def test_the_lag_is_that_of_what_is_applied(world, topology):
         wait_for(lambda: ask(node, replica)[:2], (503, "no: its state is closed\n"))
     replica.kill()
     wait_for(lambda: ask(node, replica)[:2], (503, "no: its state is unreachable\n"))
+
+
+@flavours(full=MARIADB)
+def test_readers_stay_while_the_source_is_dead_but_not_once_it_commits_alone(topology):
+    node, replica = topology.cluster.followers()[0], topology.prepare().heir
+    wait_readable(topology)
+    topology.source.kill()
+    holds_for(lambda: ask(node, replica).status == 200, 13)
+
+    topology.source.start()
+    topology.cluster.wait_protected()
+    topology.ops("release", "--yes")
+    wait_for(lambda: ask(node, replica)[:2], (503, "no: its lag is unknown\n"))

@@ -30,6 +30,7 @@ enum {
     SERVERS_S = 2,         /* between two looks at the list of known servers */
     ANSWER_S = 4,          /* a node may wait 3 s for a leader before it answers */
     RECONNECT_S = 10,      /* for so long a replica counts as reconnecting */
+    COMPLETE_S = 10,       /* for so long the lag counts after the cluster has lost the source */
     MOVE_S = 3,            /* wait so long for the end of a move by another node */
     MOVE_RETRY_S = 3,      /* pause after a move has failed: it may have stopped the receiver */
     MOVE_POLL_US = 50000,
@@ -44,6 +45,7 @@ struct watched {
     struct server server;
     struct applied_lag lag;
     double connected_at; /* when it was last seen connected (clock_seconds); 0: never */
+    double complete_at;  /* when the cluster last had all commits of the source */
     bool had_threads;    /* both ran at the last look */
     double next_move_at;
     char last_error[512]; /* of a move; it is logged once */
@@ -99,6 +101,17 @@ static enum replication_state watched_look(struct watched *w)
                           : REPLICATION_DISCONNECTED;
 }
 
+/* The lag is measured against the cluster. That says nothing once the source commits without it, as
+ * after `source release`. A protected source that does not answer commits nothing. */
+static bool cluster_has_all_commits(struct run *r)
+{
+    enum source_phase phase = run_source_phase(r);
+    if (phase == SOURCE_STREAMING) {
+        return !strcmp(run_status(r, STATUS_source_lag), "0");
+    }
+    return phase != SOURCE_REFUSED && run_read_settings(r) && run_setting_is_on(r, "protect");
+}
+
 static void watched_report(struct watched *w, enum replication_state state)
 {
     struct run *r = w->r;
@@ -110,6 +123,7 @@ static void watched_report(struct watched *w, enum replication_state state)
         sql_literal(&sql, " ERROR ", r->failure.text);
     } else if (state != REPLICATION_NONE) {
         struct lag_reading lag = applied_lag_read(&w->lag, s->has, s->applied, clock_seconds());
+        lag.is_exact &= w->complete_at > 0 && clock_seconds() - w->complete_at < COMPLETE_S;
         buf_printf(&sql, " LAG %s%" PRIu64 " DELAY %lu VERSION %u", lag.is_exact ? "" : "AT LEAST ",
                    !lag.is_exact && s->behind > lag.seconds ? (uint64_t)s->behind : lag.seconds,
                    s->delay, s->version);
@@ -148,6 +162,8 @@ static void watch_one_server(struct run *r, const struct known_server *known)
                 break;
             }
             applied_lag_note(&w.lag, r->held, clock_seconds());
+            w.complete_at = cluster_has_all_commits(r) ? clock_seconds() : w.complete_at;
+            run_recover(r, NULL);
             state = watched_look(&w);
             watched_report(&w, state);
         }
