@@ -75,12 +75,14 @@ static const struct field site_fields[] = {F(text, site)};
 /* What this node would report now, without the fields that only the other members use. */
 static void cluster_own_report(const struct cluster *c, struct cluster_member_info *r)
 {
-    *r = (struct cluster_member_info){.at = env_now(c->loop),
-                                      .level = c->level,
-                                      .term = core_term(c->core),
-                                      .applied = c->state->index,
-                                      .stored = core_stored(c->core),
-                                      .leader_id = cluster_leader(c)};
+    *r = (struct cluster_member_info){
+        .at = env_now(c->loop),
+        .level = c->level,
+        /* the others refuse this node if it ever comes back with a lower term */
+        .term = rio_term(c->rio),
+        .applied = c->state->index,
+        .stored = core_stored(c->core),
+        .leader_id = cluster_leader(c)};
     snprintf(r->version, sizeof r->version, "%s", c->version);
     snprintf(r->serves_at, sizeof r->serves_at, "%s", c->serves_at);
     snprintf(r->site, sizeof r->site, "%s", c->site);

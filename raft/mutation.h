@@ -12,6 +12,7 @@
 /* Columns: name, and what is left out or goes wrong. */
 #define MUTATIONS(X) \
     X(VOTE_NO_SYNC, "term and vote are written without being synced") \
+    X(VOTE_FIRST, "messages leave before term and vote are stored") \
     X(WAL_NO_SYNC, "log writes are not synced") \
     X(ACK_AT_PROPOSAL, "a proposal succeeds when it is made") \
     X(SERVE_TAIL, "what is stored but not committed is applied") \

@@ -1,7 +1,7 @@
 /* io.c: our `struct raft_io` for libraft.
  *
  * Happy path: libraft's calls go to the parts that do the work: appends and truncations to
- * io_write.c, snapshots to io_snapshot.c. Term and vote are stored here, before the call returns.
+ * io_write.c, term and vote to io_vote.c, snapshots to io_snapshot.c.
  * Messages from and to other members pass the guard. A TimeoutNow, the last message of a
  * leader transfer, waits until this node has stored all entries.
  *
@@ -20,24 +20,11 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ---- term and vote: libraft wants them stored on return ---- */
-
-static int io_set_term(struct raft_io *io, raft_term term)
+/* Call this after each call of libraft that may have set term or vote. */
+static void rio_turned(struct rio *rio)
 {
-    struct errmsg em;
-    if (vote_set_term(rio_of(io)->vote, term, &em)) {
-        env_fatal(rio_of(io)->loop, "%s; this node stops", em.text);
-    }
-    return 0;
-}
-
-static int io_set_vote(struct raft_io *io, raft_id id)
-{
-    struct errmsg em;
-    if (vote_set(rio_of(io)->vote, id, &em)) {
-        env_fatal(rio_of(io)->loop, "%s; this node stops", em.text);
-    }
-    return 0;
+    rio_start_batch(rio);
+    rio->handler->turned(rio->owner);
 }
 
 /* ---- other members ---- */
@@ -132,7 +119,7 @@ static int io_send(struct raft_io *io, struct raft_io_send *req, const struct ra
     struct finished_send *sent = MEM_NEW(struct finished_send, .rio = rio, .req = req, .cb = cb);
     struct raft_message copy = *message;
     guard_send(&rio->guard, &copy);
-    if (rio->handler->send && !rio->closing) {
+    if (rio->handler->send && !rio->closing && !rio_hold_for_ballot(rio, &copy)) {
         rio_send_to_member(rio, &copy);
     }
     rio->sends++;
@@ -267,6 +254,7 @@ static void rio_release_timeout_now(struct rio *rio)
     if (m.type && rio_may_take_lead(rio, &m.timeout_now)) {
         rio->timeout_now.type = 0;
         rio_deliver(rio, &m);
+        rio_turned(rio);
     }
 }
 
@@ -278,7 +266,7 @@ void rio_written(struct rio *rio)
         rio->recv(&rio->io, &held);
     }
     rio_note_held(rio);
-    rio->handler->turned(rio->owner);
+    rio->handler->turned(rio->owner); /* it may propose entries for the next batch */
     rio_start_batch(rio);
     rio_release_timeout_now(rio);
 }
@@ -337,7 +325,7 @@ void rio_receive(struct rio *rio, struct raft_message *m)
         rio_deliver(rio, m);
     }
     rio_note_held(rio);
-    rio->handler->turned(rio->owner);
+    rio_turned(rio);
 }
 
 void rio_fetching(struct rio *rio, uint64_t leader, uint64_t term)
@@ -366,7 +354,7 @@ bool rio_install(struct rio *rio, struct raft_message *m, const struct install *
     rio_deliver(rio, m);
     bool begun = rio->put.busy;
     rio->put.install = begun ? install : NULL;
-    rio->handler->turned(rio->owner);
+    rio_turned(rio);
     return begun;
 }
 
@@ -393,7 +381,7 @@ bool rio_start_election(struct rio *rio)
     }
     rio->hastened_ms += 2u * core_election_ms(core);
     rio->tick(&rio->io);
-    rio->handler->turned(rio->owner);
+    rio_turned(rio);
     return true;
 }
 
@@ -445,11 +433,10 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
          * Example: n1 is the only voter, n2 a standby. In term 5, n1 sends entry 10 to n2 and loses
          * power before its own disk has it. If n1 led in term 5 again, it would write a different
          * entry 10, and n2 would keep the old one. */
-        io_set_term(io, vote_term(rio->vote) + 1);
-        io_set_vote(io, core_id(core_of(io)));
+        rio_store_ballot_now(rio, (struct ballot){rio->ballot.term + 1, core_id(core_of(io))});
     }
-    *term = vote_term(rio->vote);
-    *voted_for = vote_for(rio->vote);
+    *term = rio->ballot.term;
+    *voted_for = rio->ballot.id;
     return 0;
 }
 
@@ -462,7 +449,7 @@ static void rio_on_tick(struct env_timer *timer)
     if (!rio_is_installing(rio) && !(follows && (rio_writing(rio) || rio->leaving))) {
         rio->tick(&rio->io);
     }
-    rio->handler->turned(rio->owner);
+    rio_turned(rio);
 }
 
 static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
@@ -490,9 +477,8 @@ static void rio_append_now(struct rio *rio, struct wal_record *records, size_t n
         records[i].index = rio->next_index + i;
         records[i].term = term;
     }
-    int rv = vote_set_term(rio->vote, term, &em);
-    rv = rv ? rv : wal_append(rio->wal, records, n, &em);
-    if (rv) {
+    rio_store_ballot_now(rio, (struct ballot){.term = term});
+    if (wal_append(rio->wal, records, n, &em)) {
         env_fatal(rio->loop, "cannot %s: %s; this node stops", doing, em.text);
     }
     found->records = mem_grow(found->records, found->n + n, sizeof *found->records);
@@ -525,7 +511,7 @@ static int io_bootstrap(struct raft_io *io, const struct raft_configuration *con
 
 void rio_extend(struct rio *rio, struct wal_record *records, size_t n)
 {
-    rio_append_now(rio, records, n, vote_term(rio->vote) + 1, "extend the log");
+    rio_append_now(rio, records, n, rio->ballot.term + 1, "extend the log");
 }
 
 static raft_time io_time(struct raft_io *io)
@@ -605,12 +591,16 @@ static int rio_open_files(struct rio *rio, struct errmsg *em)
         return rv;
     }
     rv = vote_open(rio->loop, rio->dir, &rio->vote, em);
+    if (!rv) {
+        rio->ballot = rio->stored_ballot = (struct ballot){vote_term(rio->vote),
+                                                           vote_for(rio->vote)};
+    }
     env_timer_open(rio->loop, &rio->ticker, rio_on_tick);
     rv = rv ? rv : env_spawn(rio->loop, "wal", &rio->wal_env);
     rv = rv ? rv : env_spawn(rio->loop, "wal-spare", &rio->spare_env);
     rio->spare.file.env = rio->spare_env;
     rv = rv ? rv : wal_open(rio->wal_env, rio->dir, &rio->wal, &rio->found, em);
-    if (!rv && vote_term(rio->vote) == 0 && (rio->found.n || rio->has_snapshot)) {
+    if (!rv && rio->ballot.term == 0 && (rio->found.n || rio->has_snapshot)) {
         rv = err_set(
             em, E_CORRUPT,
             "%s: the file vote is missing, but there is a raft log: this node could vote twice; replace the member (holdfast member replace ID)",
@@ -631,8 +621,8 @@ int rio_open(struct env *loop, const char *dir, const struct rio_handler *handle
                                .load = io_load,
                                .start = io_start,
                                .bootstrap = io_bootstrap,
-                               .set_term = io_set_term,
-                               .set_vote = io_set_vote,
+                               .set_term = rio_set_term,
+                               .set_vote = rio_set_vote,
                                .send = io_send,
                                .append = rio_append,
                                .truncate = rio_truncate,
@@ -666,7 +656,7 @@ GETTER(const struct latency *, rio_writes, &rio->writes)
 GETTER(uint64_t, rio_write_age, rio->batch.busy ? env_now(rio->loop) - rio->batch.began : 0)
 GETTER(uint64_t, rio_stored_at, rio->stored_at)
 GETTER(uint64_t, rio_last_index, rio->next_index - 1)
-GETTER(uint64_t, rio_term, vote_term(rio->vote))
+GETTER(uint64_t, rio_term, rio->stored_ballot.term)
 GETTER(const struct wal_found *, rio_found, &rio->found)
 GETTER(const struct snapshot *, rio_snapshot, rio->has_snapshot ? &rio->snapshot : NULL)
 GETTER(uint64_t, rio_snapshot_index, rio->has_snapshot ? rio->snapshot.index : 0)
@@ -678,8 +668,8 @@ bool rio_is_empty(const struct rio *rio)
 {
     /* Term 1 counts as empty too: a node that forms a new cluster may crash after it has stored
      * that term and before it has written the first entry. */
-    return !rio->has_snapshot && rio->next_index == 1 && vote_term(rio->vote) <= 1 &&
-           vote_for(rio->vote) == 0;
+    return !rio->has_snapshot && rio->next_index == 1 && rio->ballot.term <= 1 &&
+           rio->ballot.id == 0;
 }
 
 int rio_remember(struct rio *rio, struct errmsg *em)

@@ -1,6 +1,6 @@
 /* io_impl.h: what io.c (messages, time, open and close), io_write.c (appends and truncations),
- * io_log_terms.c (terms and changes of members) and io_snapshot.c share. Owner and thread: see
- * io.h. */
+ * io_vote.c (term and vote), io_log_terms.c (terms and changes of members in the log) and
+ * io_snapshot.c share. Owner and thread: see io.h. */
 #ifndef HOLDFAST_RAFT_IO_IMPL_H
 #define HOLDFAST_RAFT_IO_IMPL_H
 
@@ -11,7 +11,18 @@
 #include "raft/core/vote.h"
 #include "raft/wal/wal.h"
 
-enum item_kind { ITEM_APPEND, ITEM_TRUNCATE };
+struct ballot { /* a term, and the node that got our vote in it; id 0: none did */
+    uint64_t term, id;
+};
+
+enum { UNSENT_MAX = 3 * GUARD_PEERS };
+
+struct unsent { /* a message that waits until term and vote are stored */
+    struct raft_message message;
+    char address[GUARD_ADDRESS];
+};
+
+enum item_kind { ITEM_APPEND, ITEM_TRUNCATE, ITEM_BALLOT };
 
 struct item {
     struct item *next;
@@ -21,6 +32,7 @@ struct item {
     unsigned n;
     /* APPEND: index of the first entry; TRUNCATE: the first index that is removed */
     uint64_t index;
+    struct ballot ballot;
 };
 
 struct batch { /* the items that the wal env is writing now; there is only one batch at a time */
@@ -79,6 +91,9 @@ struct rio {
     void *owner;
     struct store *store;
     struct vote *vote;
+    struct ballot ballot, stored_ballot; /* as libraft has set it, and as it is on disk */
+    struct unsent unsent[UNSENT_MAX];
+    size_t n_unsent;
     struct wal *wal;
     struct known_logs *known_logs;
     struct wal_found found; /* the log as it was read; empty after io_load */
@@ -131,7 +146,19 @@ void rio_finish_close(struct rio *rio);
  * the next batch. */
 void rio_written(struct rio *rio);
 
+/* io_vote.c */
+int rio_set_term(struct raft_io *io, raft_term term);
+int rio_set_vote(struct raft_io *io, raft_id id);
+/* Blocks, so call it only before libraft is started. */
+void rio_store_ballot_now(struct rio *rio, struct ballot ballot);
+/* True: the message must not be sent now, because term or vote is not on disk yet. */
+bool rio_hold_for_ballot(struct rio *rio, const struct raft_message *m);
+void rio_ballot_stored(struct rio *rio, struct ballot ballot);
+
 /* io_write.c */
+/* Queues rio->ballot. The write begins with the next rio_start_batch, so that a term and the vote
+ * in it need only one. */
+void rio_queue_ballot(struct rio *rio);
 int rio_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
                unsigned n, raft_io_append_cb cb);
 int rio_truncate(struct raft_io *io, raft_index index);

@@ -129,6 +129,7 @@ int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snaps
     if (put->replaces_log) {
         CHECK(put->install && put->install->index == snapshot->index);
         rio->next_index = snapshot->index + 1;
+        rio_start_batch(rio); /* the offer may have brought a new term, which is stored first */
         snapshot_put_begin(rio);
     } else {
         store_checkpoint(rio->store, snapshot->index, snapshot_put_begin, rio);

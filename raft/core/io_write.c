@@ -2,8 +2,8 @@
  *
  * Happy path: libraft appends entries, and the request is queued. When the wal env is idle, it gets
  * everything in the queue as one batch. After that is written, the callbacks of the appends are
- * called in order. Truncations are queued in the same way. Files for later segments are zeroed on a
- * separate env, so that an append does not wait for that.
+ * called in order. Truncations, and changes of term and vote, are queued in the same way. Files for
+ * later segments are zeroed on a separate env, so that an append does not wait for that.
  *
  * Failures: an error of the log ends the process, on the wal env. If no file could be made ahead,
  * that is only logged: the append that needs the file fails if there is still no room. */
@@ -23,9 +23,17 @@ static void rio_write_items(struct rio *rio, struct item *items)
     size_t n = 0;
     int rv = 0;
     for (struct item *item = items; item && !rv; item = item->next) {
-        if (item->kind == ITEM_TRUNCATE) {
+        if (item->kind != ITEM_APPEND) {
             rv = wal_append(rio->wal, records, n, &em);
             n = 0;
+        }
+        if (item->kind == ITEM_BALLOT) {
+            if (!rv && vote_store(rio->vote, item->ballot.term, item->ballot.id, &em)) {
+                env_fatal(rio->wal_env, "%s; this node stops", em.text);
+            }
+            continue;
+        }
+        if (item->kind == ITEM_TRUNCATE) {
             rv = rv ? rv : wal_truncate(rio->wal, item->index, &em);
             continue;
         }
@@ -84,6 +92,8 @@ static void rio_on_batch_written(struct env_msg *msg)
         struct item *next = item->next;
         if (item->kind == ITEM_APPEND) {
             item->req->cb(item->req, 0);
+        } else if (item->kind == ITEM_BALLOT) {
+            rio_ballot_stored(rio, item->ballot);
         }
         mem_free(item);
         item = next;
@@ -117,12 +127,27 @@ void rio_start_batch(struct rio *rio)
     env_post_run(rio->wal_env, &rio->batch.msg, rio_write_batch);
 }
 
-static void rio_queue_item(struct rio *rio, struct item item)
+static void rio_add_item(struct rio *rio, struct item item)
 {
     struct item *copy = mem_dup(&item, sizeof item);
     *(rio->first ? rio->tail : &rio->first) = copy;
     rio->tail = &copy->next;
+}
+
+static void rio_queue_item(struct rio *rio, struct item item)
+{
+    rio_add_item(rio, item);
     rio_start_batch(rio);
+}
+
+void rio_queue_ballot(struct rio *rio)
+{
+    struct item *last = rio->first ? CONTAINER_OF(rio->tail, struct item, next) : NULL;
+    if (last && last->kind == ITEM_BALLOT) {
+        last->ballot = rio->ballot;
+    } else {
+        rio_add_item(rio, (struct item){.kind = ITEM_BALLOT, .ballot = rio->ballot});
+    }
 }
 
 int rio_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],

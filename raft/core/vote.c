@@ -162,24 +162,9 @@ uint64_t vote_for(const struct vote *vote)
     return vote->voted_for;
 }
 
-/* libraft may set the stored term again, just before it sets the vote. That must not clear the
- * vote.
- *
- * Example: n2 has voted for n1 in term 7. libraft sets term 7 again, and n2 loses power before the
- * vote is set. With its vote cleared, n2 could vote for n3 after the restart, and two nodes would
- * lead in term 7. */
-int vote_set_term(struct vote *vote, uint64_t term, struct errmsg *em)
+int vote_store(struct vote *vote, uint64_t term, uint64_t id, struct errmsg *em)
 {
-    if (term == vote->term) {
-        return 0;
-    }
     vote->term = term;
-    vote->voted_for = 0;
-    return vote_write_slots(vote, 0, em);
-}
-
-int vote_set(struct vote *vote, uint64_t id, struct errmsg *em)
-{
     vote->voted_for = id;
     return vote_write_slots(vote, 0, em);
 }

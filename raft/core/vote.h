@@ -5,8 +5,7 @@
  * begins, so a torn write leaves the other slot valid. Each slot also has a sequence number, which
  * grows with each change. At open, the slot with the higher number counts.
  *
- * Owner: raft/core/io.c. All calls block. They are made on the loop env, because libraft wants them
- * done on return. */
+ * Owner: raft/core/io.c. All calls block. Once libraft runs, they are made on the wal env. */
 #ifndef HOLDFAST_RAFT_VOTE_H
 #define HOLDFAST_RAFT_VOTE_H
 
@@ -20,8 +19,6 @@ uint64_t vote_term(const struct vote *vote);
 /* id of the node that got our vote in this term; 0: we have not voted */
 uint64_t vote_for(const struct vote *vote);
 
-/* A new term clears the vote. Setting the same term again keeps the vote. */
-int vote_set_term(struct vote *vote, uint64_t term, struct errmsg *em);
-int vote_set(struct vote *vote, uint64_t id, struct errmsg *em);
+int vote_store(struct vote *vote, uint64_t term, uint64_t id, struct errmsg *em);
 
 #endif

@@ -74,7 +74,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     vote_close(vote);
     reopen_vote(env, term, voted);
     MUST(vote_open(env, "/d", &vote, NULL) == 0);
-    MUST(vote_set_term(vote, term + 1, NULL) == 0 && vote_set(vote, 3, NULL) == 0);
+    MUST(vote_store(vote, term + 1, 3, NULL) == 0);
     vote_close(vote);
     reopen_vote(env, term + 1, 3);
     memory_env_free(env);

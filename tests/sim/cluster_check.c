@@ -81,9 +81,10 @@ static void check_term(struct world *w, struct world_node *node)
         sim_fail(w->sim, "%s has voted twice in term %" PRIu64 ": for %" PRIu64 ", and %llu",
                  sim_host_name(node->host), term, node->vote, raft->voted_for);
     }
-    if (sim_env_clock(sim_process_env(sim_host_process(node->host))) <= sim_now(w->sim)) {
-        /* Otherwise the node is busy, and its change of term or vote happens in the future of the
-         * world. A crash may still prevent it. */
+    const struct rio *rio = node->cluster->rio;
+    bool stored = rio->stored_ballot.term == term && rio->stored_ballot.id == raft->voted_for;
+    if (stored && sim_env_clock(sim_process_env(sim_host_process(node->host))) <= sim_now(w->sim)) {
+        /* Otherwise no other node can know of this term or vote yet, and a crash may undo it. */
         node->term = term;
         node->vote = raft->voted_for;
     }

@@ -626,6 +626,24 @@ static void set_term_6(struct node *n)
     UNIT_INT(io->set_term(io, 6), 0);
 }
 
+static void grant_vote_in_term_7(struct node *n)
+{
+    static struct raft_io_send request;
+    struct raft_io *io = rio_raft_io(n->rio);
+    struct raft_message m = {
+        .type = RAFT_REQUEST_VOTE_RESULT, .server_id = 2, .server_address = "b:1"};
+    m.request_vote_result = (struct raft_request_vote_result){.term = 7, .vote_granted = true};
+    UNIT_INT(io->set_term(io, 7), 0);
+    UNIT_INT(io->set_vote(io, 2), 0);
+    UNIT_INT(io->send(io, &request, &m, NULL), 0);
+}
+
+static bool something_was_sent(void *arg)
+{
+    (void)arg;
+    return node.sent > 0;
+}
+
 static void restart(void)
 {
     sim_crash(host, SIM_POWER);
@@ -662,7 +680,23 @@ static void a_vote_survives_in_either_copy(void)
     }
 }
 
-UNIT_MAIN("io", UNIT_TEST(a_close_cancels_newest_first),
+/* The node loses its power at the moment at which the vote leaves. */
+static void a_vote_leaves_when_it_is_stored(void)
+{
+    begin();
+    uint64_t loop_calls = sim_loop_file_calls(host);
+    sim_slow_disk(host, 1000);
+    on_node(grant_vote_in_term_7, ENV_MS);
+    UNIT_TRUE(sim_run_until(sim, something_was_sent, NULL, 30 * ENV_S));
+    UNIT_TRUE(node.last_sent.request_vote_result.vote_granted);
+    UNIT_UINT(sim_loop_file_calls(host), loop_calls);
+    sim_slow_disk(host, 1);
+    restart();
+    check_vote(7, 2);
+    end();
+}
+
+UNIT_MAIN("io", UNIT_TEST(a_vote_leaves_when_it_is_stored), UNIT_TEST(a_close_cancels_newest_first),
           UNIT_TEST(an_error_of_the_log_ends_the_node),
           UNIT_TEST(a_follower_is_left_alone_while_it_writes),
           UNIT_TEST(the_lead_waits_for_the_last_entry),

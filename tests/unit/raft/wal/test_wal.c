@@ -390,18 +390,10 @@ static void ballots_start(struct sim_process *process, struct env *env, void *ar
         b->opened++;
     }
     for (unsigned i = 0; !rv && i < b->steps && !sim_process_is_ghost(process); i++) {
-        /* sets the stored term again: that must keep the vote */
-        if (rng_chance(sim_rng(b->sim), 20)) {
-            rv = vote_set_term(vote, b->term, &em);
-            if (!rv && !sim_process_is_ghost(process) && vote_for(vote) != b->vote) {
-                sim_fail(b->sim, "setting the stored term forgot the vote");
-            }
-            continue;
-        }
         bool new_term = b->vote || rng_chance(sim_rng(b->sim), 50);
         b->next_term = b->term + new_term;
         b->next_vote = new_term ? 0 : rng_between(sim_rng(b->sim), 1, 5);
-        rv = new_term ? vote_set_term(vote, b->next_term, &em) : vote_set(vote, b->next_vote, &em);
+        rv = vote_store(vote, b->next_term, b->next_vote, &em);
         if (!sim_process_is_ghost(process)) {
             b->term = b->next_term;
             b->vote = b->next_vote;

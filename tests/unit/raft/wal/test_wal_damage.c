@@ -400,9 +400,9 @@ static void every_bit_of_the_vote(struct env *env, struct sim_host *host)
     struct vote *vote;
     struct errmsg em = {""};
     UNIT_REQUIRE(vote_open(env, "/d", &vote, &em) == 0);
-    UNIT_INT(vote_set_term(vote, 4, &em), 0);
-    UNIT_INT(vote_set_term(vote, 5, &em), 0);
-    UNIT_INT(vote_set(vote, 3, &em), 0);
+    UNIT_INT(vote_store(vote, 4, 0, &em), 0);
+    UNIT_INT(vote_store(vote, 5, 0, &em), 0);
+    UNIT_INT(vote_store(vote, 5, 3, &em), 0);
     vote_close(vote);
     for (uint64_t bit = 0; bit < 2 * SLOT_BYTES * 8; bit++) {
         /* Each damage is repaired from the other copy before the next one comes. */
@@ -438,10 +438,10 @@ static void second_copy_behind(struct env *env, struct sim_host *host)
     struct errmsg em = {""};
     size_t got = 0;
     UNIT_REQUIRE(vote_open(env, "/d", &vote, &em) == 0);
-    UNIT_INT(vote_set_term(vote, 5, &em), 0);
+    UNIT_INT(vote_store(vote, 5, 0, &em), 0);
     UNIT_REQUIRE(env_open(env, "/d/vote", ENV_READ | ENV_WRITE, &file, &em) == 0);
     UNIT_INT(env_pread(file, before, sizeof before, ENV_BLOCK, &got, &em), 0);
-    UNIT_INT(vote_set(vote, 3, &em), 0);
+    UNIT_INT(vote_store(vote, 5, 3, &em), 0);
     vote_close(vote);
     UNIT_INT(env_pwrite(file, before, got, ENV_BLOCK, &em), 0);
     env_close(file);
@@ -463,8 +463,8 @@ static void good_copy_is_written_last(struct env *env, struct sim_host *host)
     struct vote *vote;
     struct errmsg em = {""};
     UNIT_REQUIRE(vote_open(env, "/d", &vote, &em) == 0);
-    UNIT_INT(vote_set_term(vote, 5, &em), 0);
-    UNIT_INT(vote_set(vote, 3, &em), 0);
+    UNIT_INT(vote_store(vote, 5, 0, &em), 0);
+    UNIT_INT(vote_store(vote, 5, 3, &em), 0);
     vote_close(vote);
     for (uint64_t bad = 0; bad < 2; bad++) {
         bool untouched = false;

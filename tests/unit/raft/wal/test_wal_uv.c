@@ -82,8 +82,8 @@ static void in(const char *parent)
     write_log(env, dir);
     read_log(env, dir);
     UNIT_REQUIRE(vote_open(env, dir, &vote, &em) == 0);
-    UNIT_INT(vote_set_term(vote, 7, &em), 0);
-    UNIT_INT(vote_set(vote, 2, &em), 0);
+    UNIT_INT(vote_store(vote, 7, 0, &em), 0);
+    UNIT_INT(vote_store(vote, 7, 2, &em), 0);
     vote_close(vote);
     UNIT_REQUIRE(vote_open(env, dir, &vote, &em) == 0);
     UNIT_TRUE(vote_term(vote) == 7 && vote_for(vote) == 2);

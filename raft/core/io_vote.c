@@ -1,0 +1,93 @@
+/* io_vote.c: raft_io's term and vote.
+ *
+ * Happy path: libraft sets a term or a vote, and believes that it is on disk when the call returns.
+ * In fact it is queued for the wal env, before any entry of that term. Until it is stored, no
+ * message of libraft leaves this node, so nobody can rely on it too early.
+ *
+ * The loop must not wait for this write. Example: the disk of the leader n1 hangs, and n2 takes
+ * over in a new term. If n1's loop waited for the disk, n1 could neither close its connection to
+ * the source nor report that its disk hangs.
+ *
+ * Failure: a disk error ends the process, on the wal env (io_write.c). */
+#include "raft/core/io_impl.h"
+
+#include "raft/mutation.h"
+
+#include <stdio.h>
+
+static bool ballots_equal(struct ballot a, struct ballot b)
+{
+    return a.term == b.term && a.id == b.id;
+}
+
+static void rio_want_ballot(struct rio *rio, struct ballot ballot)
+{
+    if (!ballots_equal(ballot, rio->ballot)) {
+        rio->ballot = ballot;
+        rio_queue_ballot(rio);
+    }
+}
+
+/* libraft may set the same term again, just before it sets the vote. That must not clear the vote.
+ *
+ * Example: n2 has voted for n1 in term 7. libraft sets term 7 again, and n2 loses power before the
+ * vote is set. With its vote cleared, n2 could vote for n3 after the restart, and two nodes would
+ * lead in term 7. */
+int rio_set_term(struct raft_io *io, raft_term term)
+{
+    struct rio *rio = rio_of(io);
+    if (term != rio->ballot.term) {
+        rio_want_ballot(rio, (struct ballot){.term = term});
+    }
+    return 0;
+}
+
+int rio_set_vote(struct raft_io *io, raft_id id)
+{
+    struct rio *rio = rio_of(io);
+    rio_want_ballot(rio, (struct ballot){.term = rio->ballot.term, .id = id});
+    return 0;
+}
+
+void rio_store_ballot_now(struct rio *rio, struct ballot ballot)
+{
+    struct errmsg em;
+    if (!ballots_equal(ballot, rio->ballot) && vote_store(rio->vote, ballot.term, ballot.id, &em)) {
+        env_fatal(rio->loop, "%s; this node stops", em.text);
+    }
+    rio->ballot = rio->stored_ballot = ballot;
+}
+
+/* Only the newest message of each type is kept for a member: it replaces the older ones. Appends
+ * and offers of snapshots are dropped, because libraft repeats them. */
+bool rio_hold_for_ballot(struct rio *rio, const struct raft_message *m)
+{
+    size_t at = 0;
+    if (ballots_equal(rio->ballot, rio->stored_ballot) || MUTATED(VOTE_FIRST)) {
+        return false;
+    }
+    while (at < rio->n_unsent && (rio->unsent[at].message.server_id != m->server_id ||
+                                  rio->unsent[at].message.type != m->type)) {
+        at++;
+    }
+    if (at < UNSENT_MAX && m->type != RAFT_APPEND_ENTRIES && m->type != RAFT_INSTALL_SNAPSHOT) {
+        struct unsent *held = &rio->unsent[at];
+        snprintf(held->address, sizeof held->address, "%s", m->server_address);
+        held->message = *m;
+        held->message.server_address = held->address;
+        rio->n_unsent += at == rio->n_unsent;
+    }
+    return true;
+}
+
+void rio_ballot_stored(struct rio *rio, struct ballot ballot)
+{
+    rio->stored_ballot = ballot;
+    if (!ballots_equal(ballot, rio->ballot)) {
+        return;
+    }
+    for (size_t i = 0; i < rio->n_unsent && !rio->closing; i++) {
+        rio->handler->send(rio->owner, &rio->unsent[i].message);
+    }
+    rio->n_unsent = 0;
+}
