@@ -1,0 +1,21 @@
+/* recent.h: the last few measurements of a duration, so that one outlier decides nothing.
+ *
+ * The caller owns the struct. Set it to zeros before the first use. */
+#ifndef HOLDFAST_BASE_RECENT_H
+#define HOLDFAST_BASE_RECENT_H
+
+#include <stdint.h>
+
+enum { RECENT_MAX = 5 };
+
+struct recent {
+    uint64_t values[RECENT_MAX];
+    uint64_t count; /* of all measurements so far */
+};
+
+void recent_add(struct recent *recent, uint64_t value);
+/* Both return 0 if nothing was measured. */
+uint64_t recent_least(const struct recent *recent);
+uint64_t recent_median(const struct recent *recent);
+
+#endif
