@@ -307,13 +307,22 @@ static enum cluster_reach cluster_reaches(void *owner)
                                                    : source_reachable(d->source);
 }
 
+static void cluster_has_contact(void *owner, struct cluster_contact *contact)
+{
+    const struct daemon *d = owner;
+    if (d->source && !d->stopping) {
+        source_get_contact(d->source, contact);
+    }
+}
+
 static const struct cluster_handler cluster_handler = {.leading = cluster_is_leading,
                                                        .applied = cluster_applied,
                                                        .restored = cluster_was_restored,
                                                        .refused = cluster_refused,
                                                        .asked = cluster_asked,
                                                        .need = cluster_need,
-                                                       .reach = cluster_reaches};
+                                                       .reach = cluster_reaches,
+                                                       .contact = cluster_has_contact};
 
 /* ---- the certificate for clients ---- */
 

@@ -438,6 +438,9 @@ static int cluster_open_net(struct cluster *c, const struct cluster_options *o, 
     cluster_address_open(c, &listen, o->advertise);
     c->leaderless_since = env_wall(c->loop);
     cluster_election_open(c);
+    cluster_cost_open(c);
+    cluster_succession_open(c);
+    flow_open(c);
     cluster_ask_open(c);
     cluster_report_open(c);
     cluster_members_open(c);
@@ -492,8 +495,10 @@ static void cluster_on_core_closed(void *owner)
     formation_close(&c->formation);
     state_free(c->state);
     cluster_address_free(c);
-    void *parts[] = {c->proposals,  c->snapshots, c->reports,   c->questions, c->election,
-                     c->installing, c->members,   c->admission, c->joining,   c->net};
+    flow_free(c);
+    void *parts[] = {c->proposals, c->snapshots,  c->reports, c->questions,
+                     c->election,  c->installing, c->members, c->admission,
+                     c->joining,   c->net,        c->costs,   c->succession};
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
         mem_free(parts[i]);
     }
@@ -515,6 +520,7 @@ static void cluster_on_store_closed(void *arg)
     cluster_ask_close(c);
     cluster_report_close(c);
     cluster_election_close(c);
+    cluster_succession_close(c);
     cluster_members_close(c);
     cluster_admit_close(c);
     cluster_join_close(c);
@@ -538,25 +544,30 @@ void cluster_close(struct cluster *c, void (*closed)(void *arg), void *arg)
 
 /* ---- what callers ask for ---- */
 
-int cluster_transfer(struct cluster *c, uint64_t to)
+int cluster_begin_transfer(struct cluster *c, uint64_t to)
 {
     struct formation_member m;
-    if (!c->leading) {
-        return E_NOTLEADER;
-    }
-    if (to && (to == c->id || !cluster_find_member(c, to, &m) || m.role != RAFT_VOTER ||
-               !peers_up(c->peers, to))) {
+    if (to == c->id || !cluster_find_member(c, to, &m) || m.role != RAFT_VOTER ||
+        !peers_up(c->peers, to)) {
         return E_NOTFOUND;
     }
     if (core_is_transferring(c->core)) {
         return E_BUSY;
     }
     int rv = core_transfer(c->core, to);
+    rio_hurry_transfer(c->rio);
     return rv == 0 ? 0 : rv == RAFT_NOTLEADER ? E_NOTLEADER : E_NOTFOUND;
+}
+
+int cluster_transfer(struct cluster *c, uint64_t to)
+{
+    return c->leading ? cluster_begin_transfer(c, to ? to : cluster_best_successor(c))
+                      : E_NOTLEADER;
 }
 
 void cluster_leave(struct cluster *c)
 {
+    c->leaving = true;
     rio_leave(c->rio);
 }
 
@@ -584,6 +595,8 @@ uint64_t cluster_leader(const struct cluster *c)
     if (!c->started) {
         return 0;
     }
-    uint64_t id = core_leader(c->core);
+    /* libraft keeps a follower's leader until the follower stands for election itself. That never
+     * happens while its disk hangs. */
+    uint64_t id = rio_has_lost_leader(c->rio) ? 0 : core_leader(c->core);
     return id ? id : cluster_reported_leader(c);
 }

@@ -52,6 +52,28 @@ enum cluster_reach {
     CLUSTER_REACH_SILENT
 };
 
+/* A node's contact with the source. Times are the loop's, in ns; 0: unknown. */
+struct cluster_contact {
+    uint64_t round_trip;
+    uint64_t heard_at;    /* when the source last answered */
+    uint64_t heard_since; /* since when it has answered without a break */
+};
+
+/* What a member has measured (raft/cluster_cost.c). 0: unknown. */
+struct cluster_speed {
+    uint64_t disk_us;    /* how long a small synchronous write usually takes */
+    uint64_t stalled_ms; /* a write has not returned for so long; 0: nothing unusual */
+    uint64_t source_us;  /* round trip to the source */
+    /* What a commit would cost if this member led. 0 also if it cannot lead now. */
+    uint64_t commit_us;
+    /* When the report was made, the source had last answered `silent_ms` before. It had then been
+     * answering for `heard_ms` without a break. */
+    uint64_t silent_ms, heard_ms;
+};
+
+/* How long the member's next write will probably take, in microseconds. */
+uint64_t cluster_disk_us(const struct cluster_speed *speed);
+
 /* A member as this node knows it: from libraft's configuration, its connection, and its last
  * report. */
 struct cluster_member_info {
@@ -82,6 +104,7 @@ struct cluster_member_info {
     uint64_t round, answered;
     bool polled; /* the member made its report after our last cluster_poll or cluster_read */
     enum cluster_reach reach;
+    struct cluster_speed speed;
     uint64_t at;          /* when the report came, in ns of the loop's clock */
     uint64_t incarnation; /* of the data directory that sent the report */
     /* what the operator wants this member to become (its plan); 0: there is no plan */
@@ -146,6 +169,8 @@ struct cluster_handler {
     void (*need)(void *owner, struct cluster_need *need);
     /* Can this node reach the source? May be NULL. */
     enum cluster_reach (*reach)(void *owner);
+    /* Fills in this node's contact with the source. May be NULL. */
+    void (*contact)(void *owner, struct cluster_contact *contact);
 };
 
 /* After a failure the process has to end with the message in `em`. Do not call cluster_close then:
@@ -175,11 +200,16 @@ bool cluster_formed(const struct cluster *cluster);
 /* True while this node is not a member yet and asks to join. */
 bool cluster_joining(const struct cluster *cluster);
 
-/* Begins to hand the lead to voter `to`, or to one that libraft chooses (to = 0). The lead has
+/* Begins to hand the lead to voter `to`, or to the best one (to = 0). The lead has
  * moved when leading(false) is called. If the transfer fails later, this node continues to lead,
  * and nobody is told. E_NOTLEADER, E_NOTFOUND (there is no such voter, or it is not reachable),
  * E_BUSY (another transfer is under way). */
 int cluster_transfer(struct cluster *cluster, uint64_t to);
+/* The member in `infos` to which the lead will move by itself, because commits would clearly be
+ * faster there. NULL: it stays where it is. */
+const struct cluster_member_info *cluster_faster_leader(const struct cluster *cluster,
+                                                        const struct cluster_member_info *infos,
+                                                        size_t n);
 /* This node is about to end: it does not take the lead any more. If it leads already, it continues
  * to lead until cluster_transfer succeeds. */
 void cluster_leave(struct cluster *cluster);

@@ -26,7 +26,7 @@ struct question {
     uint64_t ticket;
     uint64_t node;   /* id of the member to ask; 0: ask whichever node leads */
     uint64_t leader; /* the node to which the question was sent; 0: not sent yet */
-    uint64_t until;
+    uint64_t began, until;
     struct buf frame; /* the whole message; it is sent again if the asked node does not lead */
     void (*done)(void *arg, int status, struct cur *answer);
     void *arg;
@@ -89,7 +89,7 @@ static void cluster_ask_look(struct env_timer *timer)
     struct cluster *c = CONTAINER_OF(timer, struct questions, timer)->cluster;
     for (struct question *q = c->questions->open, *next; q; q = next) {
         next = q->next;
-        if (!q->leader) {
+        if (!q->leader && env_now(c->loop) < q->until) {
             question_send(c, q);
         }
         int status = question_status(c, q);
@@ -105,10 +105,10 @@ static void cluster_ask_look(struct env_timer *timer)
 void cluster_ask(struct cluster *c, uint64_t node, struct buf *body,
                  void (*done)(void *arg, int status, struct cur *answer), void *arg)
 {
-    struct question *q = MEM_NEW(struct question, .next = c->questions->open,
-                                 .ticket = ++c->questions->ticket, .node = node,
-                                 .until = env_now(c->loop) + LEADER_WAIT_S * ENV_S,
-                                 .frame.max = ASK_MAX, .done = done, .arg = arg);
+    struct question *q = MEM_NEW(
+        struct question, .next = c->questions->open, .ticket = ++c->questions->ticket, .node = node,
+        .began = env_now(c->loop), .until = env_now(c->loop) + LEADER_WAIT_S * ENV_S,
+        .frame.max = ASK_MAX, .done = done, .arg = arg);
     message_begin(&q->frame, node ? MESSAGE_ASK_NODE : MESSAGE_ASK);
     buf_u64(&q->frame, q->ticket);
     buf_bytes(&q->frame, body->data, body->len);
@@ -149,7 +149,7 @@ void cluster_take_answer(struct cluster *c, uint64_t from, struct cur *body)
             /* that node does not lead and has done nothing: send the question again, to it or to
              * another one */
             q->leader = 0;
-            q->until = env_now(c->loop) + LEADER_WAIT_S * ENV_S;
+            q->until = q->began + LEADER_WAIT_S * ENV_S;
         }
         return;
     }

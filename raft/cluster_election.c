@@ -1,15 +1,16 @@
 /* cluster_election.c: begins an election early when the leader is gone.
  *
  * The leader's process has ended if both connections to it broke and a new one is refused. The
- * voters then do not wait for an election timeout. The reachable voter with the lowest id asks for
- * votes at once, the next one a little later, and so on, until a leader is heard. If the leader is
+ * voters then do not wait for an election timeout. The voter that would be the best leader asks for
+ * votes first, the next one a little later, and so on, until a leader is heard. If the leader is
  * alive after all, the other voters refuse their votes, and its next heartbeat ends the attempt.
  *
  * A silent leader (cut off, or its process was stopped) is replaced in the same way, one election
  * timeout after its last message. By then, the other nodes have not heard it for that long either,
  * and grant their votes. So nobody has to wait for libraft's random delay in addition.
  *
- * If the first try fails, the next ones come after a random pause that grows. */
+ * If the first try fails, the next ones come after a random pause that grows. All these
+ * times follow the measured round trips and disks. */
 #include "raft/cluster_impl.h"
 
 #include "raft/mutation.h"
@@ -18,10 +19,12 @@
 #include "protocol/base/mem.h"
 
 enum {
-    STEP_MS = 100, /* voters ask for votes in the order of their ids, this long after each other */
-    BUSY_MS = 2,   /* if an election cannot begin now, try again after this time */
-    TRIES = 100,   /* maximum number of tries; after that, libraft's own timeout applies */
-    DOUBLINGS = 2, /* how often the pause between two tries doubles */
+    STEP_MS =
+        100, /* voters ask for votes this long after each other, plus the time for an election */
+    DISK_MAX_MS = 2000, /* a slower disk makes no timer longer */
+    BUSY_MS = 2,        /* if an election cannot begin now, try again after this time */
+    TRIES = 100,        /* maximum number of tries; after that, libraft's own timeout applies */
+    DOUBLINGS = 2,      /* how often the pause between two tries doubles */
     /* a node that finds the leader silent waits this long, so that the others notice it too */
     SILENCE_SPREAD_MS = 50,
     /* If this node did not check for the leader's silence for this long, it was itself stopped or
@@ -35,22 +38,64 @@ struct election {
     struct env_timer timer; /* fires when this node is to ask for votes */
     uint64_t gone_leader, gone_at;
     unsigned tries;
+    /* in ns, without the present leader: the round trip to a majority, and the time for an
+     * election */
+    uint64_t round_trip, duration;
     /* `looked_at`: when this node last checked whether the leader is silent. `looks_since`: since
      * when there has been no long pause between two such checks. */
     uint64_t looked_at, looks_since;
 };
 
-/* The number of reachable voters with a lower id, without the leader that is gone: they ask for
- * votes before this node. */
-static unsigned election_rank(const struct cluster *c)
+/* What decides the order of the candidates, in microseconds: the part of a commit's cost that does
+ * not depend on other members. A voter that does not reach the source comes last. */
+static uint64_t election_handicap(const struct cluster_speed *speed)
+{
+    return speed && speed->source_us && speed->source_us < UINT32_MAX
+               ? speed->source_us + cluster_disk_us(speed)
+               : UINT64_MAX;
+}
+
+/* The number of reachable voters that ask for votes before this node: those that are clearly
+ * faster, and of the equal ones those with a lower id. */
+static unsigned election_rank(const struct cluster *c, const struct cluster_speed *speed)
 {
     struct formation_member m;
+    uint64_t own = election_handicap(speed);
     unsigned before = 0;
     for (size_t i = 0; cluster_member_at(c, i, &m); i++) {
-        before += m.role == RAFT_VOTER && m.id < c->id && m.id != c->election->gone_leader &&
-                  peers_up(c->peers, m.id);
+        uint64_t other = election_handicap(cluster_speed_of(c, m.id));
+        bool faster = other < own && cluster_is_clearly_faster(other, own),
+             slower = own < other && cluster_is_clearly_faster(own, other);
+        before += m.role == RAFT_VOTER && m.id != c->election->gone_leader &&
+                  peers_up(c->peers, m.id) && (faster || (!slower && m.id < c->id));
     }
     return before;
+}
+
+static uint64_t disk_ns(uint64_t ns)
+{
+    return ns < DISK_MAX_MS * ENV_MS ? ns : DISK_MAX_MS * ENV_MS;
+}
+
+/* An election needs a round trip for the pre-votes, and one for the votes. The candidate and the
+ * voters each store the vote in two writes. */
+void cluster_election_set_timeout(struct cluster *c, const struct cluster_speed *own)
+{
+    struct election *e = c->election;
+    struct majority_time majority;
+    bool leads = core_leads(c->core);
+    if (cluster_majority_time(c,
+                              leads            ? 0
+                              : e->gone_leader ? e->gone_leader
+                                               : c->led_by,
+                              &majority)) {
+        e->round_trip = majority.round_trip;
+        e->duration = 2 * (majority.round_trip + disk_ns(own->disk_us * 1000) +
+                           disk_ns(majority.stored - majority.round_trip));
+    }
+    /* A leader only waits for answers to its heartbeats, which need no disk. */
+    uint64_t extra = leads ? 2 * e->round_trip : e->duration;
+    core_set_election_timeout(c->core, (unsigned)(ELECTION_MS + extra / ENV_MS));
 }
 
 /* The pause before the next try. It is random, or two voters that collided once would collide in
@@ -66,7 +111,7 @@ static uint64_t election_pause_ns(struct cluster *c)
     }
     least <<= c->election->tries < DOUBLINGS ? c->election->tries : DOUBLINGS;
     env_random(c->loop, &random, sizeof random);
-    return least + random % (least + 1);
+    return c->election->duration + least + random % (least + 1);
 }
 
 static void cluster_election_try(struct env_timer *timer)
@@ -92,13 +137,20 @@ static bool election_allowed(struct cluster *c, uint64_t leader)
            cluster_self_votes(c) && core_state(c->core) != RAFT_LEADER;
 }
 
+/* A far voter needs one and a half round trips to find the leader gone, and refuses its vote until
+ * then. */
 static void election_begin(struct cluster *c, uint64_t leader, uint64_t in_ms)
 {
-    c->election->gone_leader = leader;
-    c->election->gone_at = env_now(c->loop);
-    c->election->tries = 0;
+    struct election *e = c->election;
+    struct cluster_speed own;
+    e->gone_leader = leader;
+    e->gone_at = env_now(c->loop);
+    e->tries = 0;
     rio_leader_gone(c->rio);
-    env_timer_start(&c->election->timer, (in_ms + election_rank(c) * STEP_MS) * ENV_MS);
+    cluster_own_speed(c, &own);
+    cluster_election_set_timeout(c, &own);
+    env_timer_start(&e->timer, in_ms * ENV_MS + e->round_trip * 3 / 2 +
+                                   election_rank(c, &own) * (STEP_MS * ENV_MS + e->duration));
 }
 
 void cluster_election_process_gone(struct cluster *c, uint64_t id)

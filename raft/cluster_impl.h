@@ -37,6 +37,7 @@ struct cluster {
     struct env_timer tell;
     bool tells_later; /* the timer `tell` is running */
     bool leading;
+    bool leaving; /* see cluster_leave */
     bool closing;
     uint64_t led_by;
     uint64_t leaderless_since;
@@ -53,7 +54,10 @@ struct cluster {
     struct members *members;       /* members/members.c */
     struct admission *admission;   /* members/admit.c */
     struct joining *joining;       /* members/joining.c */
+    struct costs *costs;           /* cluster_cost.c */
+    struct succession *succession; /* cluster_succession.c */
     struct net *net;               /* net.c */
+    struct flow *flow;             /* flow.c */
     struct fetch *fetch;
     void (*closed)(void *arg);
     void *closed_arg;
@@ -65,6 +69,9 @@ struct cluster {
 void cluster_on_formed(struct cluster *c);
 /* This node cannot be part of the cluster and has to end. `text` says why. */
 void cluster_refused(struct cluster *c, const char *text);
+/* Like cluster_transfer, for a certain voter. It also works while this term's NOOP is not applied
+ * yet, which never happens if this node's disk hangs. */
+int cluster_begin_transfer(struct cluster *c, uint64_t to);
 /* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
 void cluster_pump_later(struct cluster *c);
 
@@ -231,6 +238,39 @@ void cluster_election_close(struct cluster *c);
 void cluster_election_process_gone(struct cluster *c, uint64_t id);
 /* Called often while this node does not lead: begins an election if the leader is silent. */
 void cluster_election_look(struct cluster *c);
+/* Adapts the election timeout to the distance and the disks of the voters. */
+void cluster_election_set_timeout(struct cluster *c, const struct cluster_speed *own);
+
+/* cluster_cost.c */
+void cluster_cost_open(struct cluster *c);
+/* Call this several times a second. It finds out whether the binlog files are being written. */
+void cluster_cost_look(struct cluster *c);
+void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed);
+/* What a member has measured, by its last report. NULL: it is unreachable, or the report is old. */
+const struct cluster_speed *cluster_speed_of(const struct cluster *c, uint64_t id);
+/* How long this node has to wait for a majority of the voters, in ns. `round_trip`: the network
+ * alone. `stored`: until they also have a write on their disks. The member `without` does not count
+ * (0: all do). False: no majority is reachable and writes. */
+struct majority_time {
+    uint64_t round_trip, stored;
+};
+bool cluster_majority_time(const struct cluster *c, uint64_t without, struct majority_time *time);
+bool cluster_is_clearly_faster(uint64_t us, uint64_t than_us);
+
+/* cluster_succession.c */
+void cluster_succession_open(struct cluster *c);
+void cluster_succession_close(struct cluster *c);
+/* On the leader: the voter that should lead if this node has to give up the lead; 0: none can. */
+uint64_t cluster_best_successor(const struct cluster *c);
+
+/* flow.c: entries on their way to the other members */
+void flow_open(struct cluster *c);
+void flow_free(struct cluster *c);
+void flow_send(struct cluster *c, const struct raft_message *append);
+/* Gives a member's answer to an append to libraft. */
+void flow_receive(struct cluster *c, struct raft_message *answer);
+/* What was sent to this member so far may never arrive. */
+void flow_forget(struct cluster *c, uint64_t id);
 
 /* net.c: the connections to the other members */
 int net_open(struct cluster *c, const struct env_addr *listen, const struct peers_tls *tls,

@@ -107,10 +107,28 @@ void cluster_propose_record(struct cluster *c, const struct record *record,
     cluster_propose(c, &b, done, arg);
 }
 
+/* Compression takes time before a commit. It saves more than that if the entry is large, because
+ * every node writes it. It also pays on the line to another site, which is narrow and costs money.
+ */
+static bool proposal_is_worth_packing(const struct cluster *c, const struct proposal *p)
+{
+    enum { LARGE_BYTES = 64 << 10, FAR_MS = 10 };
+    const struct raft_configuration *members = core_members(c->core);
+    const char *setting = setting_text(c->state, SETTING_ID_log_compression);
+    if (strcmp(setting, "auto") != 0) {
+        return !strcmp(setting, "on");
+    }
+    bool far = false;
+    for (unsigned i = 0; i < members->n; i++) {
+        far = far || peers_round_trip(c->peers, members->servers[i].id) >= FAR_MS * ENV_MS;
+    }
+    return far || p->entry.len >= LARGE_BYTES;
+}
+
 static void proposal_begin(struct cluster *c, struct proposal *p)
 {
     struct raft_buffer buf;
-    if (!strcmp(setting_text(c->state, SETTING_ID_log_compression), "on")) {
+    if (proposal_is_worth_packing(c, p)) {
         /* compressed once, by the leader; the other nodes store what they get */
         entry_pack(&p->entry);
     }

@@ -69,6 +69,9 @@ static const struct field report_fields[] = {
     F(u8, reach), F(u64, round), F(u64, answered), F(text, address)};
 static const struct field serving_fields[] = {F(text, serves_at)};
 static const struct field site_fields[] = {F(text, site)};
+static const struct field speed_fields[] = {
+    F(u64, speed.disk_us), F(u64, speed.stalled_ms), F(u64, speed.source_us), F(u64, speed.commit_us),
+    F(u64, speed.silent_ms), F(u64, speed.heard_ms)};
 #undef F
 /* clang-format on */
 
@@ -87,6 +90,7 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
     snprintf(r->serves_at, sizeof r->serves_at, "%s", c->serves_at);
     snprintf(r->site, sizeof r->site, "%s", c->site);
     cluster_fetch_report(c, r);
+    cluster_own_speed(c, &r->speed);
     if (c->handler->reach) {
         r->reach = c->handler->reach(c->owner);
     }
@@ -111,6 +115,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(report_fields));
     fields_put(b, &r, FIELDS(serving_fields));
     fields_put(b, &r, FIELDS(site_fields));
+    fields_put(b, &r, FIELDS(speed_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -145,6 +150,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     }
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(site_fields));
+    }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(speed_fields));
     }
     r.incarnation = cluster_incarnation(c, id);
     r.at = env_now(c->loop);

@@ -39,6 +39,9 @@
     X(OFFER_AGAIN, "a leader whose snapshot is being fetched hears no refusal") \
     X(OWN_DISK, "entries are applied that are not on the own disk") \
     X(ELECTION_PAUSE, "the retries of an election come after a fixed pause") \
+    X(TRANSFER_DISK, "a leader transfer waits for the leader's own disk") \
+    X(RESEND, "entries that are on their way are sent again") \
+    X(HOLD, "a node that was handed the lead may give it away again at once") \
     X(COMMIT_BACK, "a short message takes the commit index back") \
     X(LOOK_BEFORE, "another source begins where the heads of its files say") \
     X(ERA_CLOSED, "an era takes more transactions after it was closed")

@@ -293,6 +293,7 @@ static bool net_check_welcome(void *owner, uint64_t id, const struct message_hel
 static void net_on_peer_up(void *owner, uint64_t id)
 {
     struct cluster *c = owner;
+    flow_forget(c, id);
     if (!net_is_formed(c)) {
         net_tell_formation(c, id);
     }
@@ -346,7 +347,11 @@ static void net_on_raft(struct cluster *c, uint64_t id, enum message_kind kind, 
         message_raft_free(&message);
         return;
     }
-    rio_receive(c->rio, &message);
+    if (message.type == RAFT_APPEND_ENTRIES_RESULT) {
+        flow_receive(c, &message);
+    } else {
+        rio_receive(c->rio, &message);
+    }
 }
 
 static void net_on_message(void *owner, uint64_t id, enum message_kind kind, struct cur *body)
@@ -402,7 +407,7 @@ void net_report(struct cluster *c, uint64_t id)
             message_begin(&b, MESSAGE_REPORT);
             cluster_report_put(c, to, &b);
             message_end(&b, 0);
-            peers_send(c->peers, to, &b);
+            peers_send_report(c->peers, to, &b);
         }
     }
 }
@@ -476,22 +481,25 @@ void net_formed(struct cluster *c)
 void net_send(void *owner, const struct raft_message *m)
 {
     struct cluster *c = owner;
-    if (!c->peers || c->net->ended ||
-        (peers_pending(c->peers, m->server_id) >= PEERS_PENDING_MAX && !MUTATED(BOUND))) {
+    if (!c->peers || !peers_up(c->peers, m->server_id)) {
         return;
     }
-    unsigned n = m->type == RAFT_APPEND_ENTRIES
-                     ? message_entries_fit(m->append_entries.entries, m->append_entries.n_entries)
-                     : 0;
+    if (m->type == RAFT_APPEND_ENTRIES) {
+        flow_send(c, m);
+        return;
+    }
+    if (m->type == RAFT_INSTALL_SNAPSHOT) {
+        flow_forget(c, m->server_id);
+    }
     LOCAL_BUF(b, FRAME_MAX);
-    if (message_raft_put(&b, m, n)) {
-        peers_send(c->peers, m->server_id, &b);
+    if (message_raft_put(&b, m, 0)) {
+        net_send_frame(c, m->server_id, &b);
     }
 }
 
 bool net_send_frame(struct cluster *c, uint64_t id, struct buf *frame)
 {
-    return !c->net->ended && peers_pending(c->peers, id) < PEERS_PENDING_MAX &&
+    return !c->net->ended && (peers_pending(c->peers, id) < PEERS_PENDING_MAX || MUTATED(BOUND)) &&
            peers_send(c->peers, id, frame);
 }
 

@@ -196,7 +196,8 @@ static size_t count_voters_that(const struct failover *f, enum cluster_reach rea
     return count;
 }
 
-/* If a voter does reach the source, that voter becomes the leader instead: see source_ready.c. */
+/* If a voter does reach the source, that voter becomes the leader instead: see
+ * raft/cluster_succession.c. */
 bool silence_has_majority(const struct failover *f)
 {
     return count_voters_that(f, CLUSTER_REACH_SILENT) > cluster_voters(f->cluster) / 2 &&

@@ -259,7 +259,7 @@ static void source_timer_fired(struct env_timer *timer)
                 source_stream_stuck(s);
             }
             source_failed(s, 2013,
-                          "the source was silent for %u s (it should send a heartbeat each second)",
+                          "the source was silent for %u s (it should send two heartbeats a second)",
                           SOURCE_SILENCE_S);
         }
         break;
@@ -341,11 +341,6 @@ void source_reconnect(struct source *s)
     }
 }
 
-enum cluster_reach source_reachable(const struct source *s)
-{
-    return s->reach;
-}
-
 const char *const SOURCE_STAGES[STAGES] = {"receive", "wal", "peers", "ack", "total"};
 
 const struct latency *source_latency(const struct source *s, enum source_stage stage)
@@ -369,13 +364,11 @@ struct source *source_new(struct env *loop, struct cluster *cluster)
     env_timer_open(loop, &s->timer, source_timer_fired);
     source_early_ack_open(s);
     source_phase(s, SOURCE_OFF);
-    source_reach_begin(s);
     return s;
 }
 
 void source_stop(struct source *s)
 {
-    env_timer_close(&s->reach_timer);
     client_end(&s->client);
     source_leading(s, false);
     source_ready_free(s->ready);
@@ -389,7 +382,6 @@ void source_free(struct source *s)
     source_forget_peer(s);
     source_ready_free(s->ready);
     env_timer_close(&s->timer);
-    env_timer_close(&s->reach_timer);
     env_timer_close(&s->early_ack.timer);
     buf_free(&s->batch.bytes);
     buf_free(&s->batch.txns);

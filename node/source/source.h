@@ -95,6 +95,8 @@ bool source_candidate(const struct source_settings *settings, size_t i, struct e
 bool source_same_login(const struct source_settings *a, const struct source_settings *b);
 /* Can this node reach the source? Known on every voter, not only on the leader. */
 enum cluster_reach source_reachable(const struct source *source);
+/* Do not call it after source_stop. */
+void source_get_contact(const struct source *source, struct cluster_contact *contact);
 void source_get_status(const struct source *source, struct source_status *status);
 /* Sets status->addr and status->address. */
 void source_set_address(struct source_status *status, const char *host, uint16_t port);

@@ -238,7 +238,7 @@ static void build_connect_state(struct source *s, struct buf *sql)
 
 static void build_heartbeat(struct source *s, struct buf *sql)
 {
-    uint64_t ns = SOURCE_HEARTBEAT_S * ENV_S;
+    uint64_t ns = SOURCE_HEARTBEAT_MS * ENV_MS;
     buf_printf(sql, "SET @master_heartbeat_period= %" PRIu64, ns);
     if (s->peer.origin.flavour == FLAVOUR_MYSQL) {
         buf_printf(sql, ", @source_heartbeat_period= %" PRIu64, ns);

@@ -19,7 +19,7 @@
 #include "raft/cluster.h"
 
 enum {
-    SOURCE_HEARTBEAT_S = 1, /* heartbeat interval that we ask of the source, in seconds */
+    SOURCE_HEARTBEAT_MS = 500, /* heartbeat interval that we ask of the source */
     /* After this many seconds without data, the source gets one more second, because this process
      * may have been suspended. Then the connection is closed. This does not apply while reading is
      * paused. */
@@ -153,12 +153,8 @@ struct source {
     uint64_t connection;
 
     struct source_ready *ready;
-    struct env_timer reach_timer;
-    enum cluster_reach reach; /* see source_reachable */
-    /* since when another voter can reach the source while this leader cannot, ns; 0: this is not
-     * the case */
-    uint64_t other_reaches_since;
-    struct client *client; /* connects and logs in; NULL before and after that */
+    enum cluster_reach reach; /* what the link has found; see source_reachable */
+    struct client *client;    /* connects and logs in; NULL before and after that */
     struct client_link link;
     struct result result;
     uint64_t read_at; /* when the last bytes arrived */
@@ -312,9 +308,5 @@ struct client *source_ready_take(struct source_ready *ready, const struct source
 /* Returns the index in settings.host of the address that the connections go to. 0 if there are no
  * connections. */
 size_t source_ready_candidate(const struct source_ready *ready);
-
-/* From now on finds out whether this node can reach the source, and moves the leadership to another
- * member if only that one can. */
-void source_reach_begin(struct source *s);
 
 #endif

@@ -28,6 +28,21 @@ static const unsigned next_phases[] = {
     [SOURCE_STREAMING] = 1u << SOURCE_CONNECTING | 1u << SOURCE_WAITING | 1u << SOURCE_REFUSED,
     [SOURCE_REFUSED] = 0};
 
+static enum cluster_reach reach_in_phase(const struct source *s)
+{
+    switch (s->status.phase) {
+    case SOURCE_WAITING: return CLUSTER_REACH_NO;
+    case SOURCE_PREPARING:
+    case SOURCE_CONNECTING: return s->reach; /* not known yet; keep the last result */
+    case SOURCE_OFF: return CLUSTER_REACH_UNKNOWN;
+    case SOURCE_ASKING:
+    case SOURCE_PROVING:
+    case SOURCE_STREAMING:
+    case SOURCE_REFUSED: break;
+    }
+    return CLUSTER_REACH_YES;
+}
+
 void source_phase(struct source *s, enum source_phase phase)
 {
     if (s->status.phase != phase) {
@@ -35,6 +50,7 @@ void source_phase(struct source *s, enum source_phase phase)
               next_phases[s->status.phase] >> phase & 1);
         s->status.phase = phase;
         s->status.since_wall = env_wall(s->loop);
+        s->reach = reach_in_phase(s);
     }
 }
 

@@ -1,17 +1,18 @@
 /* source_ready.c: keeps connections to the source that are logged in before they are needed; see
- * source_impl.h. Also moves the leadership to a member that can reach the source, if the leader
- * cannot.
+ * source_impl.h. Their queries also tell whether this node reaches the source, and how far away it
+ * is.
  *
  * Happy path: while a source is followed, this voter logs in there a few times in a row, asks each
- * connection which server it reached, and sends each a short query every few seconds so that it
- * stays alive. The source link takes them when this node becomes the leader.
+ * connection which server it reached, and sends a short query on them in turn, twice a
+ * second. The source link takes them when this node becomes the leader.
  *
- * Failure: a connection that ends or does not answer is dropped, and a new one is tried every
- * second, one at a time. If the source is a list of addresses, the next address is tried. */
+ * Failure: a connection that ends or does not answer is dropped, and new ones are tried,
+ * one at a time. If the source is a list of addresses, the next address is tried. */
 #include "node/source/source_impl.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/recent.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -20,11 +21,9 @@ enum {
     /* A new leader needs three connections, because each dump uses up its own: two short dumps
      * compare the histories, and the real one follows. */
     READY_CONNECTIONS = 3,
-    TEND_INTERVAL_MS = 1000, /* at each interval one connection is queried or opened */
-    ANSWER_S = 3,            /* time limit of the short query */
-    REACH_INTERVAL_MS = 500,
-    REPORT_AGE_MAX_S = 3, /* seconds; an older report of a member does not count */
-    LAST_TRY_S = 2 /* seconds that the leader's last attempt may take before the leader transfer */
+    TEND_INTERVAL_MS = 500, /* at each interval a connection is queried, and a missing one opened */
+    ANSWER_S = 3,           /* time limit of the short query */
+    BREAK_MS = 900          /* a longer time between two answers is a break in the contact */
 };
 
 struct ready_connection {
@@ -43,6 +42,8 @@ struct source_ready {
     size_t candidate;                /* number of the address to try next, in settings.host */
     struct ready_connection all[READY_CONNECTIONS];
     enum cluster_reach reach; /* result of the last query or login */
+    struct recent round_trips;
+    uint64_t heard_at, heard_since; /* see struct cluster_contact */
 };
 
 static void close_ready_connection(struct ready_connection *c)
@@ -62,7 +63,17 @@ static void ready_connection_failed(void *owner, uint16_t code, const char *why)
     close_ready_connection(c);
 }
 
-static bool open_missing_connection(struct source_ready *r);
+static void open_missing_connection(struct source_ready *r);
+
+static void note_answer(struct source_ready *r, uint64_t asked)
+{
+    uint64_t now = env_now(r->loop);
+    if (!r->heard_at || now - r->heard_at > BREAK_MS * ENV_MS) {
+        r->heard_since = now;
+    }
+    r->heard_at = now;
+    recent_add(&r->round_trips, now - asked);
+}
 
 /* Keeps the connection only if it leads to the server that the cluster follows. No other server is
  * of use after a change of leader. */
@@ -78,9 +89,10 @@ static void ready_query_answered(void *owner, int status, const struct result *r
         close_ready_connection(c);
         return;
     }
+    note_answer(c->pool, c->asked);
     /* Open the next connection at once: the leader may fail, and logins may become impossible,
      * before the timer fires again. */
-    (void)open_missing_connection(c->pool);
+    open_missing_connection(c->pool);
 }
 
 static void send_ready_query(void *owner)
@@ -126,36 +138,34 @@ static void close_ready_connections(struct source_ready *r)
     }
     r->candidate = 0;
     r->reach = CLUSTER_REACH_UNKNOWN;
+    r->round_trips = (struct recent){0};
+    r->heard_at = r->heard_since = 0;
 }
 
-/* Opens the first connection that is missing. False: all are there and logged in. */
-static bool open_missing_connection(struct source_ready *r)
+/* Opens the first connection that is missing. Only one login at a time, or they pile up at a source
+ * that does not answer. */
+static void open_missing_connection(struct source_ready *r)
 {
-    for (size_t i = 0; i < READY_CONNECTIONS; i++) {
-        struct ready_connection *c = &r->all[i];
-        if (!c->client) {
-            open_ready_connection(r, c);
-            return true;
-        }
-        if (!c->usable) {
-            /* This one still logs in. Only one login at a time, or they pile up at a source that
-             * does not answer. */
-            return true;
-        }
+    size_t i = 0;
+    while (i < READY_CONNECTIONS && r->all[i].usable) {
+        i++;
     }
-    return false;
+    if (i < READY_CONNECTIONS && !r->all[i].client) {
+        open_ready_connection(r, &r->all[i]);
+    }
 }
 
-/* Sends a query on the connection that was queried longest ago. */
+/* Sends a query on the idle connection that was queried longest ago. */
 static void query_oldest_connection(struct source_ready *r)
 {
-    struct ready_connection *oldest = &r->all[0];
-    for (size_t i = 1; i < READY_CONNECTIONS; i++) {
-        if (r->all[i].asked < oldest->asked) {
-            oldest = &r->all[i];
+    struct ready_connection *oldest = NULL;
+    for (size_t i = 0; i < READY_CONNECTIONS; i++) {
+        struct ready_connection *c = &r->all[i];
+        if (c->usable && client_idle(c->client) && (!oldest || c->asked < oldest->asked)) {
+            oldest = c;
         }
     }
-    if (client_idle(oldest->client)) {
+    if (oldest) {
         send_ready_query(oldest);
     }
 }
@@ -176,7 +186,8 @@ static void ready_timer_fired(struct env_timer *timer)
 {
     struct source_ready *r = CONTAINER_OF(timer, struct source_ready, timer);
     env_timer_start(timer, TEND_INTERVAL_MS * ENV_MS);
-    if (source_ready_look(r) && !open_missing_connection(r)) {
+    if (source_ready_look(r)) {
+        open_missing_connection(r);
         query_oldest_connection(r);
     }
 }
@@ -231,79 +242,25 @@ void source_ready_free(struct source_ready *r)
     mem_free(r);
 }
 
-/* ---- moving the leadership to a member that can reach the source ---- */
+/* ---- this node's contact with the source ---- */
 
-/* The members report to each other whether they can reach the source. If the leader cannot and
- * another voter can, the leader tries once more. If that fails too, it transfers the leadership to
- * that voter, whose link then follows the source. That takes 2 to 3 seconds from the moment at
- * which the leader notices the loss; a silent connection counts as lost after 6 seconds.
- *
- * If no member reaches the source, the leader goes on trying. */
-
-static enum cluster_reach leader_reach(const struct source *s)
+enum cluster_reach source_reachable(const struct source *s)
 {
-    switch (s->status.phase) {
-    case SOURCE_WAITING:
-    case SOURCE_CONNECTING: return CLUSTER_REACH_NO;
-    case SOURCE_PREPARING: return s->reach; /* not known yet; keep the last result */
-    case SOURCE_OFF: return CLUSTER_REACH_UNKNOWN;
-    case SOURCE_ASKING:
-    case SOURCE_PROVING:
-    case SOURCE_STREAMING:
-    case SOURCE_REFUSED: break;
+    if (!s->leading) {
+        return s->ready ? s->ready->reach : CLUSTER_REACH_UNKNOWN;
     }
-    return CLUSTER_REACH_YES;
+    return s->reach;
 }
 
-static uint64_t find_voter_in_reach(const struct source *s)
+void source_get_contact(const struct source *s, struct cluster_contact *contact)
 {
-    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
-    size_t n = cluster_infos(s->cluster, infos, CLUSTER_MEMBERS_MAX);
-    for (size_t i = 0; i < n; i++) {
-        const struct cluster_member_info *m = &infos[i];
-        if (!m->self && m->role == CLUSTER_VOTER && m->up && m->reported &&
-            m->age < REPORT_AGE_MAX_S * ENV_S && m->reach == CLUSTER_REACH_YES) {
-            return m->id;
-        }
+    const struct source_ready *r = s->ready;
+    *contact = (struct cluster_contact){.round_trip = recent_least(&r->round_trips),
+                                        .heard_at = r->heard_at,
+                                        .heard_since = r->heard_since};
+    /* While the link does not read its socket, a silence says nothing about the source. */
+    uint64_t read_at = s->paused ? env_now(s->loop) : s->read_at;
+    if (s->status.phase != SOURCE_OFF && read_at > contact->heard_at) {
+        contact->heard_at = read_at;
     }
-    return 0;
-}
-
-static void transfer_leader_if_unreachable(struct source *s)
-{
-    s->reach = leader_reach(s);
-    uint64_t other = s->reach == CLUSTER_REACH_NO ? find_voter_in_reach(s) : 0;
-    if (!other) {
-        s->other_reaches_since = 0;
-    } else if (!s->other_reaches_since) {
-        s->other_reaches_since = env_now(s->loop);
-        if (s->status.phase == SOURCE_WAITING) {
-            env_timer_start(&s->timer, 0); /* the last attempt begins at once */
-        }
-    } else if (env_now(s->loop) - s->other_reaches_since >= LAST_TRY_S * ENV_S &&
-               !cluster_transfer(s->cluster, other)) {
-        env_log(
-            s->loop, ENV_WARN,
-            "source: this node cannot reach the source, but node %llu can: transferring leadership to it",
-            (unsigned long long)other);
-        s->other_reaches_since = 0;
-    }
-}
-
-static void reach_timer_fired(struct env_timer *timer)
-{
-    struct source *s = CONTAINER_OF(timer, struct source, reach_timer);
-    env_timer_start(timer, REACH_INTERVAL_MS * ENV_MS);
-    if (cluster_leading(s->cluster)) {
-        transfer_leader_if_unreachable(s);
-    } else {
-        s->reach = s->ready->reach;
-        s->other_reaches_since = 0;
-    }
-}
-
-void source_reach_begin(struct source *s)
-{
-    env_timer_open(s->loop, &s->reach_timer, reach_timer_fired);
-    env_timer_start(&s->reach_timer, REACH_INTERVAL_MS * ENV_MS);
 }

@@ -36,6 +36,7 @@ int core_init(struct core *core, struct raft_io *io, struct raft_fsm *fsm, uint6
         core->raft.tracer = NULL;
         raft_set_heartbeat_timeout(&core->raft, HEARTBEAT_MS);
         raft_set_election_timeout(&core->raft, ELECTION_MS);
+        raft_set_max_inflight_entries(&core->raft, CORE_WINDOW);
         raft_set_pre_vote(&core->raft, true);
         raft_set_max_catch_up_round_duration(&core->raft, CATCH_UP_MS);
         raft_set_snapshot_threshold(&core->raft, UINT_MAX);
@@ -47,6 +48,12 @@ int core_init(struct core *core, struct raft_io *io, struct raft_fsm *fsm, uint6
 void core_set_heartbeat(struct core *core, unsigned ms)
 {
     raft_set_heartbeat_timeout(&core->raft, ms);
+}
+
+/* Not raft_set_election_timeout, which draws a follower's random delay anew at each call. */
+void core_set_election_timeout(struct core *core, unsigned ms)
+{
+    core->raft.election_timeout = ms < ELECTION_MAX_MS ? ms : ELECTION_MAX_MS;
 }
 
 int core_bootstrap(struct core *core, const struct raft_configuration *configuration)
@@ -91,11 +98,11 @@ GETTER(uint64_t, core_term, core->raft.current_term)
 GETTER(uint64_t, core_stored, core->raft.last_stored)
 GETTER(uint64_t, core_commit, core->raft.commit_index)
 GETTER(uint64_t, core_now, core->raft.now)
-GETTER(unsigned, core_election_ms, core->raft.election_timeout)
 GETTER(uint64_t, core_committed_change, core->raft.configuration_committed_index)
 GETTER(uint64_t, core_uncommitted_change, core->raft.configuration_uncommitted_index)
 GETTER(bool, core_is_promoting, core->raft.leader_state.promotee_id != 0)
 GETTER(bool, core_is_transferring, core->raft.transfer != NULL)
+GETTER(uint64_t, core_successor, raft_transferee(&core->raft))
 GETTER(bool, core_takes_snapshot, core->raft.legacy.snapshot_taking)
 GETTER(bool, core_installs, core->raft.snapshot.installing)
 GETTER(uint64_t, core_last, raft_last_index(raft_of(core)))

@@ -17,6 +17,10 @@ struct core;
  * flight. */
 enum { CORE_PROPOSALS = 32 };
 
+/* The most entries that libraft sends to a member before it hears that they are stored. A far
+ * member can take no more than these in each round trip. */
+enum { CORE_WINDOW = 1024 };
+
 enum {
     /* Time between two heartbeats of the leader, and between two ticks. A tick lets libraft check
      * its timers. */
@@ -24,7 +28,8 @@ enum {
     CALM_MS = 300,        /* time between two heartbeats while there is nothing to commit */
     CALM_TICK_MS = 100,   /* time between two ticks while nothing is written to the log */
     CALM_AFTER_MS = 2000, /* CALM_MS and CALM_TICK_MS apply after this long without a new entry */
-    ELECTION_MS = 1000,   /* libraft's election timeout */
+    ELECTION_MS = 1000,   /* the election timeout, if members are near and their disks are fast */
+    ELECTION_MAX_MS = 10000,
     /* libraft makes a standby a voter only if no round of its catching up takes longer than this */
     CATCH_UP_MS = 20000,
     OFFER_MS = 1000 /* least time between two offers of a snapshot to a member */
@@ -45,6 +50,7 @@ struct core *core_of(const struct raft_io *io);
 
 /* The time between two heartbeats while this node leads. */
 void core_set_heartbeat(struct core *core, unsigned ms);
+void core_set_election_timeout(struct core *core, unsigned ms); /* at most ELECTION_MAX_MS */
 
 /* ---- reading libraft's state ---- */
 
@@ -55,13 +61,13 @@ uint64_t core_term(const struct core *core);
 uint64_t core_stored(const struct core *core); /* index of the last entry on this node's disk */
 uint64_t core_commit(const struct core *core);
 uint64_t core_now(const struct core *core); /* libraft's clock, ms */
-unsigned core_election_ms(const struct core *core);
 /* Index of the last committed configuration, and of an uncommitted one (0: none). */
 uint64_t core_committed_change(const struct core *core);
 uint64_t core_uncommitted_change(const struct core *core);
 /* true while a standby catches up to become a voter */
 bool core_is_promoting(const struct core *core);
 bool core_is_transferring(const struct core *core); /* the lead is being handed to another node */
+uint64_t core_successor(const struct core *core);   /* that node; 0: none */
 bool core_takes_snapshot(const struct core *core);
 bool core_installs(const struct core *core);   /* a leader's snapshot is being installed */
 uint64_t core_leader(const struct core *core); /* the leader's id; 0: no leader is known */

@@ -23,6 +23,10 @@
 /* Call this after each call of libraft that may have set term or vote. */
 static void rio_turned(struct rio *rio)
 {
+    if (core_leads(core_of(&rio->io))) {
+        rio->leader_gone =
+            false; /* or a follower that is merely deaf would get the leader's vote */
+    }
     rio_start_batch(rio);
     rio->handler->turned(rio->owner);
 }
@@ -68,13 +72,6 @@ static struct rio_matched *rio_find_matched(const struct rio *rio, uint64_t id, 
     return NULL;
 }
 
-/* libraft counts an append as sent, even if it was cut short or not sent at all. The member refuses
- * the next append, and that repairs this.
- *
- * Example: libraft sends n3 the entries 11 to 40, and only 11 to 20 fit. libraft continues with 41.
- * n3 refuses and says that it has 20, and libraft continues with 21. If appends were always sent
- * whole, a stalled member would get the same entries again at each heartbeat, and they would fill
- * this node's memory. */
 static void rio_send_to_member(struct rio *rio, const struct raft_message *m)
 {
     struct rio_matched *place = rio_find_matched(rio, m->server_id, m->server_address);
@@ -109,6 +106,27 @@ void rio_tell_commit(struct rio *rio)
                                                             .leader_commit = core_commit(core)};
             rio_send_to_member(rio, &m);
         }
+    }
+}
+
+/* libraft sends TimeoutNow when it hears that the successor has the last entry. It does not hear
+ * that while this node's own disk lacks the entry (guard_hold_result).
+ *
+ * Example: n1's disk hangs while it writes entry 20, which n2 and n3 have. n1 transfers the
+ * leadership to n2. Without this message, n2 is never asked to take over. */
+void rio_hurry_transfer(struct rio *rio)
+{
+    const struct core *core = core_of(&rio->io);
+    const struct raft_server *to = configuration_find(core_members(core), core_successor(core));
+    uint64_t last = core_last(core);
+    if (to && core_stored(core) < last && rio_matched(rio, to->id, to->address) == last &&
+        !MUTATED(TRANSFER_DISK)) {
+        struct raft_message m = {
+            .type = RAFT_TIMEOUT_NOW, .server_id = to->id, .server_address = to->address};
+        m.timeout_now = (struct raft_timeout_now){.term = core_term(core),
+                                                  .last_log_index = last,
+                                                  .last_log_term = rio_term_at(rio, last)};
+        rio_send_to_member(rio, &m);
     }
 }
 
@@ -208,9 +226,13 @@ static void rio_deliver(struct rio *rio, struct raft_message *m)
 {
     if (m->type == RAFT_APPEND_ENTRIES_RESULT) {
         rio_note_matched(rio, m);
+        rio_hurry_transfer(rio);
     }
     if (m->type == RAFT_APPEND_ENTRIES) {
         rio_note_leader(rio, m);
+    }
+    if (m->type == RAFT_TIMEOUT_NOW) {
+        rio->handed_term = m->timeout_now.term + 1;
     }
     guard_receive(&rio->guard, m);
     if (m->type == RAFT_APPEND_ENTRIES) {
@@ -379,7 +401,7 @@ bool rio_start_election(struct rio *rio)
     if (MUTATED(WAKE)) {
         return true;
     }
-    rio->hastened_ms += 2u * core_election_ms(core);
+    rio->hastened_ms += 2u * ELECTION_MAX_MS;
     rio->tick(&rio->io);
     rio_turned(rio);
     return true;
@@ -450,6 +472,7 @@ static void rio_on_tick(struct env_timer *timer)
         rio->tick(&rio->io);
     }
     rio_turned(rio);
+    rio_probe_if_idle(rio);
 }
 
 static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
@@ -462,7 +485,7 @@ static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, ra
     rio->guard.term_at = rio_term_at;
     rio->tick_ns = msecs * ENV_MS;
     /* ticks come often at first, because there may be an election */
-    rio->stored_at = env_now(rio->loop);
+    rio->stored_at = rio->speed.written_at = env_now(rio->loop);
     env_timer_start(&rio->ticker, rio->tick_ns);
     return 0;
 }
@@ -534,7 +557,7 @@ static void rio_on_closed(struct env_msg *msg)
 
 void rio_finish_close(struct rio *rio)
 {
-    if (rio->batch.busy || rio->put.busy || rio->sends || rio->finished) {
+    if (rio->batch.busy || rio->probe.busy || rio->put.busy || rio->sends || rio->finished) {
         return;
     }
     rio->finished = true;
@@ -651,9 +674,10 @@ struct raft_io *rio_raft_io(struct rio *rio)
 
 /* clang-format off */
 #define GETTER(type, name, value) type name(const struct rio *rio) { return value; }
+GETTER(bool, rio_has_lost_leader, rio->leader_gone)
 GETTER(uint64_t, rio_heard, rio->heard)
 GETTER(const struct latency *, rio_writes, &rio->writes)
-GETTER(uint64_t, rio_write_age, rio->batch.busy ? env_now(rio->loop) - rio->batch.began : 0)
+GETTER(uint64_t, rio_handed_term, rio->handed_term)
 GETTER(uint64_t, rio_stored_at, rio->stored_at)
 GETTER(uint64_t, rio_last_index, rio->next_index - 1)
 GETTER(uint64_t, rio_term, rio->stored_ballot.term)

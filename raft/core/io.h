@@ -40,6 +40,8 @@ struct raft_io *rio_raft_io(struct rio *rio);
 bool rio_is_empty(const struct rio *rio);
 /* Index of the last entry of the log, or of the snapshot if that reaches further. */
 uint64_t rio_last_index(const struct rio *rio);
+/* term of entry `index`; 0: it is not in the log */
+uint64_t rio_term_at(const void *rio, uint64_t index);
 uint64_t rio_snapshot_index(const struct rio *rio); /* index of the snapshot on disk; 0: none */
 /* Sets the store that must write a checkpoint before each snapshot is stored. Pass NULL when the
  * store is closing. */
@@ -80,9 +82,17 @@ bool rio_start_election(struct rio *rio);
 /* From now on this node considers vote requests although it had a leader, until it hears from a
  * leader again. */
 void rio_leader_gone(struct rio *rio);
+bool rio_has_lost_leader(const struct rio *rio); /* true during that time */
 /* This node is about to end: as a follower, it does not take the lead any more. */
 void rio_leave(struct rio *rio);
-/* How long the current write to the log has taken so far, in ns; 0: nothing is being written. */
+/* During a leader transfer: asks the successor to take over, if it has an entry that this node's
+ * disk still lacks. */
+void rio_hurry_transfer(struct rio *rio);
+/* The last term for which a leader has asked this node to take over; 0: none has. */
+uint64_t rio_handed_term(const struct rio *rio);
+/* How long a small write usually takes now, in ns; 0: not measured yet. */
+uint64_t rio_write_time(const struct rio *rio);
+/* How long the current write has taken so far, in ns; 0: nothing is being written. */
 uint64_t rio_write_age(const struct rio *rio);
 const struct latency *rio_writes(const struct rio *rio); /* how long each write to the log took */
 /* when a leader was last heard, in ns of the loop's clock; 0: never */

@@ -1,9 +1,10 @@
 /* io_impl.h: what io.c (messages, time, open and close), io_write.c (appends and truncations),
- * io_vote.c (term and vote), io_log_terms.c (terms and changes of members in the log) and
- * io_snapshot.c share. Owner and thread: see io.h. */
+ * io_vote.c (term and vote), io_log_terms.c (terms and changes of members in the log),
+ * io_speed.c (the disk's speed) and io_snapshot.c share. Owner and thread: see io.h. */
 #ifndef HOLDFAST_RAFT_IO_IMPL_H
 #define HOLDFAST_RAFT_IO_IMPL_H
 
+#include "protocol/base/recent.h"
 #include "raft/core/guard.h"
 #include "raft/core/io.h"
 #include "raft/core/known_logs.h"
@@ -39,7 +40,20 @@ struct batch { /* the items that the wal env is writing now; there is only one b
     struct env_msg msg;
     struct item *items;
     uint64_t began;
+    uint64_t took; /* on the wal env, ns */
     bool busy;
+};
+
+struct probe { /* a write that only measures the disk; there is only one at a time */
+    struct env_msg msg;
+    uint64_t began, took;
+    bool busy, failed;
+};
+
+struct disk_speed {
+    struct recent samples;
+    uint64_t took, writes; /* sums since the last sample */
+    uint64_t sampled_at, written_at;
 };
 
 struct put { /* the snapshot that is being stored; there is only one at a time */
@@ -103,6 +117,8 @@ struct rio {
     /* items for the next batch; `tail` is valid only while `first` is not NULL */
     struct item *first, **tail;
     struct batch batch;
+    struct probe probe;
+    struct disk_speed speed;
     struct put put;
     struct spare spare; /* used on the wal env */
     struct env_timer ticker;
@@ -123,6 +139,7 @@ struct rio {
     /* The leader's request that this node take over the lead (TimeoutNow), kept until this node can
      * do so. Type 0: no request is waiting. */
     struct raft_message timeout_now;
+    uint64_t handed_term;
     /* number of libraft's requests (to send a message, to get a snapshot) that are not answered
      * yet */
     uint64_t sends;
@@ -155,6 +172,10 @@ void rio_store_ballot_now(struct rio *rio, struct ballot ballot);
 bool rio_hold_for_ballot(struct rio *rio, const struct raft_message *m);
 void rio_ballot_stored(struct rio *rio, struct ballot ballot);
 
+/* io_speed.c */
+void rio_count_writes(struct rio *rio, uint64_t took, uint64_t writes);
+void rio_probe_if_idle(struct rio *rio);
+
 /* io_write.c */
 /* Queues rio->ballot. The write begins with the next rio_start_batch, so that a term and the vote
  * in it need only one. */
@@ -182,8 +203,6 @@ bool rio_leads_alone(const struct rio *rio);
  * here, ends the process. If it contradicts an uncommitted one, makes sure that libraft does not
  * apply that. */
 void rio_check_contradiction(struct rio *rio, struct raft_append_entries *a);
-/* term of entry `index`; 0: it is not in the log */
-uint64_t rio_term_at(const void *rio, uint64_t index);
 
 /* io_snapshot.c */
 int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,

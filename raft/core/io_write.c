@@ -80,6 +80,22 @@ static void rio_on_spare_made(struct env_msg *msg)
     }
 }
 
+/* How many small writes these items are worth. A large write takes longer on any disk, and must not
+ * make the leader, which has the largest ones, look slow. */
+static uint64_t rio_count_as_writes(const struct item *items)
+{
+    enum { BYTES_OF_A_WRITE = 256 << 10, WRITES_OF_A_BALLOT = 2 };
+    uint64_t bytes = 0, ballots = 0, log = 0;
+    for (const struct item *item = items; item; item = item->next) {
+        ballots += item->kind == ITEM_BALLOT;
+        log |= item->kind != ITEM_BALLOT;
+        for (unsigned i = 0; i < item->n; i++) {
+            bytes += item->entries[i].buf.len;
+        }
+    }
+    return log + bytes / BYTES_OF_A_WRITE + ballots * WRITES_OF_A_BALLOT;
+}
+
 static void rio_on_batch_written(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, batch.msg);
@@ -88,6 +104,7 @@ static void rio_on_batch_written(struct env_msg *msg)
     rio->batch.items = NULL;
     rio->stored_at = env_now(rio->loop);
     latency_add(&rio->writes, rio->stored_at - rio->batch.began);
+    rio_count_writes(rio, rio->batch.took, rio_count_as_writes(item));
     while (item) {
         struct item *next = item->next;
         if (item->kind == ITEM_APPEND) {
@@ -108,7 +125,9 @@ static void rio_on_batch_written(struct env_msg *msg)
 static void rio_write_batch(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, batch.msg);
+    uint64_t began = env_now(rio->wal_env);
     rio_write_items(rio, rio->batch.items);
+    rio->batch.took = env_now(rio->wal_env) - began;
     if (wal_spare_begin(rio->wal, &rio->spare.file)) {
         env_post_run(rio->spare_env, &rio->spare.msg, rio_make_spare);
     }

@@ -117,33 +117,20 @@ static bool members_change_begun(struct cluster *c, int rv, const char *what, ui
     return true;
 }
 
-/* Hands the lead to the reachable voter with the longest log. Voters with a plan to remove or
- * demote them do not count. A leader never removes or demotes itself: two nodes could then lead in
- * one term.
+/* Hands the lead to another voter. A leader never removes or demotes itself: two nodes could then
+ * lead in one term.
  *
  * Example: n1 and n2 are the voters, and n1 leads term 5. n1 demotes itself. n2 stores that change
  * and is now the only voter by its own log. It needs nobody's vote and leads at once, also in
  * term 5. n1 still leads term 5. Two different entries get the same index and term. */
 static void members_transfer_leader(struct cluster *c)
 {
-    const struct raft_configuration *configuration = core_members(c->core);
-    const struct raft_server *best = NULL;
-    uint64_t most = 0;
-    for (unsigned i = 0; i < configuration->n; i++) {
-        const struct raft_server *s = &configuration->servers[i];
-        const struct member_plan *p = state_members_plan(&c->state->members, s->id);
-        uint64_t matched = rio_matched(c->rio, s->id, s->address);
-        if (s->role == RAFT_VOTER && s->id != c->id && cluster_is_up(c, s->id) &&
-            (!p || p->goal == MEMBER_VOTER) && matched >= most) {
-            best = s;
-            most = matched;
-        }
-    }
-    if (best && !cluster_transfer(c, best->id)) {
-        env_log(
-            c->loop, ENV_INFO,
-            "members: transferring leadership to node %llu: this node is being removed or demoted",
-            best->id);
+    uint64_t to = cluster_best_successor(c);
+    if (to && !cluster_transfer(c, to)) {
+        env_log(c->loop, ENV_INFO,
+                "members: transferring leadership to node %" PRIu64
+                ": this node is being removed or demoted",
+                to);
     }
 }
 

@@ -5,7 +5,7 @@
  * connection the first frame is a hello. The owner admits the caller, and gets all further frames.
  *
  * Failure modes: a connection ends with a reason. The reason is kept for `status`, and logged when
- * it is new. An outgoing connection that is not up within CONNECT_S is given up. An incoming
+ * it is new. An outgoing connection is given up if a step of its setup takes CONNECT_S. An incoming
  * connection must bring a hello within HELLO_S, or NEIGHBOUR_S if it comes from a member's address.
  * Only STRANGERS_MAX connections may be without a hello; one more closes the oldest. Connections
  * from members' addresses are counted apart, so that strangers cannot keep a member out. */
@@ -13,12 +13,13 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/recent.h"
 
 #include <stdio.h>
 #include <string.h>
 
 enum {
-    CONNECT_S = 1,   /* time limit for an outgoing connection, until the welcome */
+    CONNECT_S = 1,   /* time limit for each round trip until an outgoing connection is up */
     HELLO_S = 1,     /* time limit for the hello on a connection from an unknown address */
     NEIGHBOUR_S = 5, /* time limit for the hello on a connection from a member's address */
     SILENCE_S = 3,   /* time limit for the answer to a report */
@@ -30,6 +31,7 @@ enum {
     PAUSE_MAX_MS = 500, /* longest pause between two attempts to connect */
     INPUT_MAX = MESSAGE_HEAD + MESSAGE_MAX + (64 << 10),
     OUTPUT_MAX = 64 << 20,
+    BUSY_BYTES = 256 << 10, /* after so many bytes, a report may have waited in a queue */
 };
 
 struct conn {
@@ -44,6 +46,10 @@ struct conn {
     bool up;        /* hello and welcome were exchanged */
     bool neighbour; /* the connection comes from a member's address */
     char from[300];
+    /* Outgoing: the reports that were sent and answered. One at a time is timed: number `timed`. */
+    uint64_t reports, answers, timed, timed_at;
+    uint64_t bytes; /* sent since the last report */
+    bool was_busy;  /* much was sent just before the report that is timed */
 };
 
 struct peer {
@@ -56,6 +62,7 @@ struct peer {
     unsigned failures; /* failed attempts to connect, in a row */
     char trouble[ERRMSG_MAX];
     uint64_t logged_at;
+    struct recent round_trips;
 };
 
 struct peers {
@@ -237,6 +244,7 @@ static bool conn_write(struct conn *c, struct buf *frames)
     if (frames->err) {
         return false;
     }
+    c->bytes += frames->len;
     if (!c->tls) {
         env_stream_write(c->stream, frames);
         return true;
@@ -257,6 +265,10 @@ static void conn_say_hello(struct conn *c, enum message_kind kind, uint64_t to)
     LOCAL_BUF(b, OUTPUT_MAX);
     c->peers->handler->hello(c->peers->owner, to, &hello);
     message_hello_put(&b, kind, &hello);
+    if (c->outgoing) {
+        c->timed_at = env_now(c->peers->loop);
+        env_timer_start(&c->timer, CONNECT_S * ENV_S);
+    }
     conn_write(c, &b);
 }
 
@@ -265,6 +277,16 @@ static void conn_say_hello(struct conn *c, enum message_kind kind, uint64_t to)
 static void conn_on_alive(struct conn *c)
 {
     env_timer_start(&c->timer, SILENCE_S * ENV_S);
+}
+
+/* Time in a queue is not distance. If it counted, a leader under load would always look farther
+ * away than its followers. */
+static void conn_note_round_trip(struct conn *c)
+{
+    uint64_t took = env_now(c->peers->loop) - c->timed_at;
+    if (!c->was_busy || took < recent_least(&c->peer->round_trips)) {
+        recent_add(&c->peer->round_trips, took);
+    }
 }
 
 static void conn_on_welcome(struct conn *c, enum message_kind kind, struct cur *body)
@@ -302,6 +324,7 @@ static void conn_on_welcome(struct conn *c, enum message_kind kind, struct cur *
         env_log(p->loop, ENV_INFO, "peers: connected to node %llu", (unsigned long long)peer->id);
     }
     conn_on_alive(c);
+    conn_note_round_trip(c);
     p->handler->up(p->owner, peer->id);
 }
 
@@ -362,12 +385,19 @@ static void conn_on_frame(struct conn *c, enum message_kind kind, struct cur *bo
         /* on a connection that we have opened, the peer only says that it is alive */
         if (kind == MESSAGE_ALIVE) {
             conn_on_alive(c);
+            if (++c->answers == c->timed) {
+                conn_note_round_trip(c);
+            }
         } else {
             conn_end(c, E_MALFORMED, "unexpected message");
         }
         return;
     }
     env_timer_start(&c->timer, 2 * SILENCE_S * ENV_S);
+    if (kind == MESSAGE_APPEND_RESULT && c->peer->out && c->peer->out->up) {
+        /* The peer gets what we send. On a slow line, a report waits long behind the entries. */
+        conn_on_alive(c->peer->out);
+    }
     if (kind == MESSAGE_REPORT) {
         LOCAL_BUF(b, OUTPUT_MAX);
         message_begin(&b, MESSAGE_ALIVE);
@@ -450,6 +480,7 @@ static void conn_on_connected(void *owner)
         return;
     }
     struct errmsg em;
+    env_timer_start(&c->timer, CONNECT_S * ENV_S);
     c->tls = tls_client_new(p->tls.client, c->peer->addr.host, &em);
     int rv = c->tls ? tls_feed(c->tls, NULL, 0, &c->input, &c->wire, &em) : E_TLS;
     if (rv) {
@@ -652,6 +683,28 @@ bool peers_send(struct peers *p, uint64_t id, struct buf *frames)
 {
     struct peer *peer = peers_find(p, id);
     return peer && peer->out && peer->out->up && conn_write(peer->out, frames);
+}
+
+void peers_send_report(struct peers *p, uint64_t id, struct buf *frame)
+{
+    if (!peers_up(p, id)) {
+        return;
+    }
+    struct conn *c = peers_find(p, id)->out;
+    c->reports++;
+    if (c->answers >= c->timed) {
+        c->timed = c->reports;
+        c->timed_at = env_now(p->loop);
+        c->was_busy = c->bytes > BUSY_BYTES || env_stream_pending(c->stream) > BUSY_BYTES;
+    }
+    c->bytes = 0;
+    conn_write(c, frame);
+}
+
+uint64_t peers_round_trip(const struct peers *p, uint64_t id)
+{
+    const struct peer *peer = peers_find(p, id);
+    return peer ? recent_least(&peer->round_trips) : 0;
 }
 
 const char *peers_trouble(const struct peers *p, uint64_t id)

@@ -43,8 +43,10 @@ enum setting_kind {
       "maximum size of a node's binlog files; above it the oldest are purged, unless a replica needs them; 0: no limit") \
     X(fetch_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
       "bytes per second at which a member fetches missing files; 0: four fifths of the possible rate, to leave room for commits") \
-    X(log_compression, SETTING_CHOICE, 0, 0, "off|on", "off", \
-      "compress events with lz4 in the log and between members, where it saves an eighth; costs the leader time for each commit") \
+    X(log_compression, SETTING_CHOICE, 0, 0, "auto|off|on", "auto", \
+      "compress events with lz4 in the log and between members, where it saves an eighth; auto: large entries, and all if a member is far away") \
+    X(fastest_leader, SETTING_CHOICE, 0, 0, "on|off", "on", \
+      "on: the lead moves by itself to a voter with which commits are clearly faster") \
     X(follow, SETTING_CHOICE, 0, 0, "manual|auto", "manual", \
       "auto: may follow another server of the source's address list, if it is writable, waits for ACKs and lacks nothing") \
     X(protect, SETTING_CHOICE, 0, 0, "off|on", "off", \

@@ -628,7 +628,6 @@ static void set_term_6(struct node *n)
 
 static void grant_vote_in_term_7(struct node *n)
 {
-    static struct raft_io_send request;
     struct raft_io *io = rio_raft_io(n->rio);
     struct raft_message m = {
         .type = RAFT_REQUEST_VOTE_RESULT, .server_id = 2, .server_address = "b:1"};

@@ -1146,8 +1146,8 @@ static void a_disk_that_is_almost_full_is_told(void)
 
 /* ---- a member that takes no bytes ---- */
 
-/* libraft sends the same entries again and again to a member that does not answer. */
-static void send_entries_again_and_again(struct env_msg *msg)
+/* libraft offers a member that does not answer far more bytes than may wait for it. */
+static void offer_many_entries(struct env_msg *msg)
 {
     static uint8_t bytes[512 << 10];
     struct world_node *leader = world_leader(&w);
@@ -1158,18 +1158,19 @@ static void send_entries_again_and_again(struct env_msg *msg)
     (void)msg;
     for (size_t sent = 0; sent < 4 * PEERS_PENDING_MAX; sent += sizeof bytes) {
         net_send(leader->cluster, &append);
+        append.append_entries.prev_log_index++;
     }
 }
 
 static void bytes_for_a_silent_member_are_bounded(void)
 {
     struct world_node *leader = lead(unit_seed());
-    struct env_msg msg = {.run = send_entries_again_and_again};
+    struct env_msg msg = {.run = offer_many_entries};
     sim_cut(w.sim, leader->host, w.node_hosts[other(leader)]);
     env_post(leader->cluster->loop, &msg);
     world_run(&w, 10 * ENV_MS);
     size_t pending = peers_pending(leader->cluster->peers, other(leader) + 1);
-    UNIT_TRUE(pending >= PEERS_PENDING_MAX && pending < PEERS_PENDING_MAX + (1 << 20));
+    UNIT_TRUE(pending >= PEERS_PENDING_MAX / 2 && pending < PEERS_PENDING_MAX);
     end();
 }
 

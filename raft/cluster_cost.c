@@ -1,0 +1,141 @@
+/* cluster_cost.c: what a commit would cost if this node led. Each member tells the others in its
+ * report.
+ *
+ * An event travels from the source to the leader, and its ACK travels back. Between the two, the
+ * leader writes the event while it waits for enough other voters to do the same:
+ *
+ *     cost = round trip to the source + max(own disk, round trip to those voters + their disks)
+ *
+ * Example: n1 and n2 are beside the source, n3 is 80 ms away, and each disk takes 1 ms. With n1 as
+ * the leader a commit costs 1 ms. With n3 it costs 80 + 81 ms.
+ *
+ * A node that cannot lead now has no cost: it is not a voter, is about to end, or lacks a recent
+ * answer of the source or of a majority. */
+#include "raft/cluster_impl.h"
+
+#include "protocol/base/mem.h"
+
+enum {
+    NS_PER_US = 1000,
+    FRESH_S = 3,          /* an older report, or answer of the source, does not count */
+    LOG_STALL_MS = 1000,  /* a write to the log that takes longer has stalled */
+    FILES_STALL_S = 10,   /* the same for the binlog files, which are synced in large pieces */
+    FILES_LOOK_S = 1,     /* time between two checks of the binlog files */
+    MARGIN_US = 5000,     /* smaller differences are noise */
+    TIME_MAX_US = 1 << 30 /* reported times are cut to this, so that sums cannot overflow */
+};
+
+struct costs {
+    uint64_t drain_began; /* when storage was last asked to say that it has written everything */
+    bool draining;        /* it has not said so yet */
+};
+
+static uint64_t at_most(uint64_t value, uint64_t limit)
+{
+    return value < limit ? value : limit;
+}
+
+bool cluster_is_clearly_faster(uint64_t us, uint64_t than_us)
+{
+    return at_most(us, TIME_MAX_US) * 4 / 3 + MARGIN_US < than_us;
+}
+
+uint64_t cluster_disk_us(const struct cluster_speed *s)
+{
+    uint64_t stalled_us = at_most(s->stalled_ms, TIME_MAX_US) * 1000;
+    return at_most(stalled_us > s->disk_us ? stalled_us : s->disk_us, TIME_MAX_US);
+}
+
+const struct cluster_speed *cluster_speed_of(const struct cluster *c, uint64_t id)
+{
+    const struct cluster_member_info *r = cluster_report_of(c, id);
+    return r && peers_up(c->peers, id) && env_now(c->loop) - r->at < FRESH_S * ENV_S ? &r->speed
+                                                                                     : NULL;
+}
+
+/* Puts a value into a sorted list that has n values so far. */
+static void insert_sorted(uint64_t *list, size_t n, uint64_t value)
+{
+    for (; n && list[n - 1] > value; n--) {
+        list[n] = list[n - 1];
+    }
+    list[n] = value;
+}
+
+bool cluster_majority_time(const struct cluster *c, uint64_t without, struct majority_time *time)
+{
+    const struct raft_configuration *members = core_members(c->core);
+    uint64_t trips[CLUSTER_MEMBERS_MAX], writes[CLUSTER_MEMBERS_MAX];
+    size_t n = 0, voters = 0;
+    for (unsigned i = 0; i < members->n && n < CLUSTER_MEMBERS_MAX; i++) {
+        const struct raft_server *s = &members->servers[i];
+        voters += s->role == RAFT_VOTER;
+        const struct cluster_speed *speed = cluster_speed_of(c, s->id);
+        /* Nobody knows how long a stalled write will still take, so that voter counts as lost. */
+        if (s->role == RAFT_VOTER && s->id != without && peers_up(c->peers, s->id) &&
+            !(speed && speed->stalled_ms)) {
+            uint64_t trip = peers_round_trip(c->peers, s->id);
+            insert_sorted(trips, n, trip);
+            insert_sorted(writes, n++, trip + (speed ? cluster_disk_us(speed) * NS_PER_US : 0));
+        }
+    }
+    size_t needed = voters / 2;
+    *time = needed && n >= needed ? (struct majority_time){trips[needed - 1], writes[needed - 1]}
+                                  : (struct majority_time){0};
+    return n >= needed;
+}
+
+static uint64_t cluster_stalled_ns(const struct cluster *c)
+{
+    uint64_t log = rio_write_age(c->rio);
+    uint64_t files = c->costs->draining ? env_now(c->loop) - c->costs->drain_began : 0;
+    return log >= LOG_STALL_MS * ENV_MS ? log : files >= FILES_STALL_S * ENV_S ? files : 0;
+}
+
+void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed)
+{
+    struct cluster_contact contact = {0};
+    struct majority_time majority;
+    uint64_t now = env_now(c->loop);
+    if (c->handler->contact) {
+        c->handler->contact(c->owner, &contact);
+    }
+    bool hears = contact.heard_at && now - contact.heard_at < FRESH_S * ENV_S;
+    *speed = (struct cluster_speed){
+        .disk_us = (rio_write_time(c->rio) + NS_PER_US - 1) / NS_PER_US,
+        .stalled_ms = cluster_stalled_ns(c) / ENV_MS,
+        .source_us = hears ? (contact.round_trip + NS_PER_US - 1) / NS_PER_US : 0,
+        .silent_ms = contact.heard_at ? (now - contact.heard_at) / ENV_MS : UINT32_MAX,
+        .heard_ms = contact.heard_since ? (contact.heard_at - contact.heard_since) / ENV_MS : 0};
+    /* The leader may lack a round trip to the source, because it has used up its connections. Its
+     * cost is then too low, which moves nothing. */
+    bool measured = (speed->source_us && speed->disk_us) || (hears && c->leading);
+    if (measured && c->started && !c->closing && !c->leaving && cluster_self_votes(c) &&
+        cluster_majority_time(c, 0, &majority)) {
+        uint64_t own = cluster_disk_us(speed), others = majority.stored / NS_PER_US;
+        speed->commit_us = speed->source_us + (own > others ? own : others);
+    }
+}
+
+static void costs_on_drained(void *arg)
+{
+    struct costs *costs = arg;
+    costs->draining = false;
+}
+
+void cluster_cost_look(struct cluster *c)
+{
+    struct costs *costs = c->costs;
+    uint64_t now = env_now(c->loop);
+    if (!costs->draining && store_pending(c->store) &&
+        now - costs->drain_began >= FILES_LOOK_S * ENV_S) {
+        costs->draining = true;
+        costs->drain_began = now;
+        store_drain(c->store, costs_on_drained, costs);
+    }
+}
+
+void cluster_cost_open(struct cluster *c)
+{
+    c->costs = mem_new(sizeof *c->costs);
+}

@@ -1,0 +1,338 @@
+/* cluster_succession.c: when the leader hands the lead to another voter by itself, and to which.
+ *
+ * It does so for three reasons:
+ * - Its disk hangs: a majority without it has stored an entry, and its own write does not return.
+ *   If all disks stall, or too few other voters are left, another leader would not help.
+ * - It has lost the source: another voter has had answers for a second in which this node had none.
+ *   If the source is dead or stalls, nobody has answers, and the lead stays.
+ * - Commits would clearly be faster with another voter (raft/cluster_cost.c). That covers a slow
+ *   disk, a far leader, and a source that has moved to another site.
+ *
+ * Only the last reason could make the lead flap. So the difference has to last, the longer the
+ * smaller it is. And a node that was handed the lead keeps it for a time, which doubles whenever
+ * the node gives the lead away for this reason.
+ *
+ * Failure: the other voter does not take over. This node then leads on, and tries again. */
+#include "raft/cluster_impl.h"
+
+#include "raft/mutation.h"
+#include "raft/state/settings.h"
+
+#include "protocol/base/check.h"
+#include "protocol/base/mem.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum {
+    LOOK_MS = 100,
+    HUNG_MS = 500,           /* the leader's write is this much later than those of a majority */
+    SOURCE_SUSPECT_MS = 900, /* after this silence of the source, ask the others for new reports */
+    SOURCE_LOST_MS = 1000,
+    SOURCE_ASK_MS = 3000, /* after this silence, the reports of each second are enough */
+    /* Another voter has to be faster for this many ms, divided by its advantage in ms: 3 s for an
+     * advantage of 33 ms. */
+    PROOF = 100 * 1000,
+    PROOF_MIN_MS = 1500,
+    HOLD_FIRST_S = 5,
+    HOLD_DOUBLINGS = 6,  /* up to 320 s */
+    HOLD_FORGET_S = 900, /* the doublings are forgotten after this long without a move */
+    CAUGHT_UP_MS =
+        500, /* a voter has caught up if it has what the log had one or two such times ago */
+    /* The next leader reads an unfinished transaction again from its start. So do not move the lead
+     * for speed in the middle of one that has this many bytes already. */
+    LARGE_TRANSACTION = 16 << 20
+};
+
+struct succession {
+    struct cluster *cluster;
+    struct env_timer timer;
+    uint64_t faster_since; /* since when some voter is clearly faster than this node; 0: none is */
+    unsigned moves;        /* how often this node has given the lead to a faster one lately */
+    uint64_t moved_at;
+    /* ---- the rest is valid while this node leads in `term` ---- */
+    uint64_t term;
+    uint64_t hold_from; /* 0: this node was elected, and may give the lead away at once */
+    /* the end of the log at `marked_at`, and at the mark before that */
+    uint64_t marked_at, last_mark, caught_up_index;
+    uint64_t overtaken_since, overtaken_at_index; /* a majority has more than this node's disk */
+    bool source_was_lost;                         /* at the last look */
+    bool polling;
+};
+
+/* ---- the successor ---- */
+
+struct successor {
+    uint64_t id, matched;
+    bool fit; /* it has caught up, and its disk has not stalled */
+    const struct cluster_speed *speed;
+};
+
+/* Fills in the next reachable voter from place *at on. False: there is none. Voters that are to be
+ * removed or demoted do not count. */
+static bool successor_next(const struct cluster *c, unsigned *at, struct successor *out)
+{
+    static const struct cluster_speed unknown = {0};
+    const struct raft_configuration *members = core_members(c->core);
+    while (*at < members->n) {
+        const struct raft_server *s = &members->servers[(*at)++];
+        const struct member_plan *p = state_members_plan(&c->state->members, s->id);
+        if (s->role == RAFT_VOTER && s->id != c->id && cluster_is_up(c, s->id) &&
+            (!p || p->goal == MEMBER_VOTER)) {
+            const struct cluster_speed *speed = cluster_speed_of(c, s->id);
+            *out = (struct successor){.id = s->id,
+                                      .matched = rio_matched(c->rio, s->id, s->address),
+                                      .speed = speed ? speed : &unknown};
+            out->fit = out->matched && out->matched >= c->succession->caught_up_index &&
+                       !out->speed->stalled_ms;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool successor_is_better(const struct successor *a, const struct successor *b)
+{
+    uint64_t cost_a = a->speed->commit_us, cost_b = b->speed->commit_us;
+    if (a->fit != b->fit) {
+        return a->fit;
+    }
+    if (!cost_a != !cost_b) {
+        return cost_a != 0;
+    }
+    return cluster_is_clearly_faster(cost_a, cost_b) ||
+           (!cluster_is_clearly_faster(cost_b, cost_a) && a->matched > b->matched);
+}
+
+typedef bool successor_filter(const struct cluster *c, const struct successor *s,
+                              const struct cluster_speed *own);
+
+/* The best of the voters that pass the filter (NULL: all do). Its id is 0 if none does. */
+static struct successor successor_best(const struct cluster *c, successor_filter *filter,
+                                       const struct cluster_speed *own)
+{
+    struct successor best = {0}, s;
+    for (unsigned at = 0; successor_next(c, &at, &s);) {
+        if ((!filter || filter(c, &s, own)) && (!best.id || successor_is_better(&s, &best))) {
+            best = s;
+        }
+    }
+    return best;
+}
+
+uint64_t cluster_best_successor(const struct cluster *c)
+{
+    return successor_best(c, NULL, NULL).id;
+}
+
+static void succession_on_polled(void *arg)
+{
+    struct succession *n = arg;
+    n->polling = false;
+}
+
+static void succession_ask_for_reports(struct cluster *c)
+{
+    if (!c->succession->polling) {
+        c->succession->polling = true;
+        cluster_poll(c, succession_on_polled, c->succession);
+    }
+}
+
+/* ---- the leader's disk hangs ---- */
+
+static bool has_overtaken(const struct cluster *c, const struct successor *s,
+                          const struct cluster_speed *own)
+{
+    (void)own;
+    return s->matched > core_stored(c->core);
+}
+
+/* The time counts from the moment at which the others had the entry. A stall of storage that all
+ * nodes share ends a little later for one of them, and that must not move the lead. */
+static bool leave_if_disk_hangs(struct cluster *c)
+{
+    struct succession *n = c->succession;
+    struct successor s;
+    uint64_t now = env_now(c->loop);
+    size_t ahead = 0;
+    for (unsigned at = 0; successor_next(c, &at, &s);) {
+        ahead += has_overtaken(c, &s, NULL);
+    }
+    if (ahead <= cluster_voters(c) / 2) {
+        n->overtaken_since = 0;
+    } else if (!n->overtaken_since || n->overtaken_at_index != core_stored(c->core)) {
+        n->overtaken_since = now;
+        n->overtaken_at_index = core_stored(c->core);
+    }
+    if (!n->overtaken_since || now - n->overtaken_since < HUNG_MS * ENV_MS) {
+        return false;
+    }
+    uint64_t to = successor_best(c, has_overtaken, NULL).id;
+    env_log(c->loop, ENV_WARN,
+            "raft: transferring leadership to node %" PRIu64
+            ": a write to this node's disk has not returned for %" PRIu64 " ms",
+            to, (uint64_t)(rio_write_age(c->rio) / ENV_MS));
+    return !cluster_begin_transfer(c, to);
+}
+
+/* ---- the leader has lost the source ---- */
+
+static bool hears_source_alone(const struct cluster *c, const struct successor *s,
+                               const struct cluster_speed *own)
+{
+    if (!s->fit || s->speed->heard_ms < SOURCE_LOST_MS || own->silent_ms < s->speed->silent_ms) {
+        return false;
+    }
+    uint64_t report_age_ms = (env_now(c->loop) - cluster_report_of(c, s->id)->at) / ENV_MS;
+    return own->silent_ms - s->speed->silent_ms >= report_age_ms + SOURCE_LOST_MS;
+}
+
+static bool leave_if_source_is_lost(struct cluster *c, const struct cluster_speed *own)
+{
+    struct succession *n = c->succession;
+    if (own->silent_ms >= SOURCE_SUSPECT_MS && own->silent_ms < SOURCE_ASK_MS) {
+        succession_ask_for_reports(c);
+    }
+    uint64_t to = successor_best(c, hears_source_alone, own).id;
+    /* Twice in a row: if this process was suspended, the source's bytes may wait to be read. */
+    bool lost = to && n->source_was_lost;
+    n->source_was_lost = to != 0;
+    if (lost) {
+        env_log(c->loop, ENV_WARN,
+                "raft: transferring leadership to node %" PRIu64
+                ": it reaches the source, and this node does not",
+                to);
+    }
+    return lost && !cluster_begin_transfer(c, to);
+}
+
+/* ---- another voter is faster ---- */
+
+static bool costs_less(const struct cluster_speed *other, const struct cluster_speed *own)
+{
+    return other->commit_us && cluster_is_clearly_faster(other->commit_us, own->commit_us);
+}
+
+static bool is_faster(const struct cluster *c, const struct successor *s,
+                      const struct cluster_speed *own)
+{
+    (void)c;
+    return costs_less(s->speed, own);
+}
+
+static bool moves_for_speed(const struct cluster *c)
+{
+    return !strcmp(setting_text(c->state, SETTING_ID_fastest_leader), "on");
+}
+
+const struct cluster_member_info *cluster_faster_leader(const struct cluster *c,
+                                                        const struct cluster_member_info *infos,
+                                                        size_t n)
+{
+    const struct cluster_member_info *leader = NULL, *best = NULL;
+    for (size_t i = 0; i < n; i++) {
+        leader = infos[i].leader ? &infos[i] : leader;
+    }
+    for (size_t i = 0; i < n && leader && moves_for_speed(c); i++) {
+        if (infos[i].up && costs_less(&infos[i].speed, &leader->speed) &&
+            (!best || infos[i].speed.commit_us < best->speed.commit_us)) {
+            best = &infos[i];
+        }
+    }
+    return best;
+}
+
+static bool succession_holds(const struct cluster *c)
+{
+    const struct succession *n = c->succession;
+    const struct state_file *file = state_file(c->state);
+    uint64_t hold = (uint64_t)HOLD_FIRST_S * ENV_S << n->moves;
+    return (n->hold_from && env_now(c->loop) - n->hold_from < hold && !MUTATED(HOLD)) ||
+           (file && file->size - c->state->boundary > LARGE_TRANSACTION) ||
+           handover_unfinished(c->state) || !moves_for_speed(c);
+}
+
+static void leave_if_slower(struct cluster *c, const struct successor *to,
+                            const struct cluster_speed *own)
+{
+    struct succession *n = c->succession;
+    uint64_t now = env_now(c->loop), lasts_ms = (now - n->faster_since) / ENV_MS;
+    uint64_t advantage_ms = (own->commit_us - to->speed->commit_us) / 1000;
+    if (!to->fit || lasts_ms < PROOF_MIN_MS || lasts_ms * advantage_ms < PROOF ||
+        succession_holds(c)) {
+        return;
+    }
+    /* If all disks get slow at once, this node knows it of its own first. So only a report counts
+     * that is much newer than the difference. */
+    if (cluster_report_of(c, to->id)->at < n->faster_since + PROOF_MIN_MS * ENV_MS) {
+        succession_ask_for_reports(c);
+        return;
+    }
+    env_log(c->loop, ENV_WARN,
+            "raft: transferring leadership to node %" PRIu64
+            ": commits are faster there commit_us=%" PRIu64 " own_commit_us=%" PRIu64
+            " own_disk_us=%" PRIu64 " own_source_us=%" PRIu64,
+            to->id, to->speed->commit_us, own->commit_us, own->disk_us, own->source_us);
+    n->moves += n->moves < HOLD_DOUBLINGS;
+    n->moved_at = n->hold_from = now; /* if the transfer fails, the next one waits too */
+    (void)cluster_begin_transfer(c, to->id);
+}
+
+/* ---- the timer ---- */
+
+static void succession_note_term(struct cluster *c)
+{
+    struct succession *n = c->succession;
+    uint64_t now = env_now(c->loop), term = core_term(c->core);
+    if (n->term != term) {
+        n->term = term;
+        n->hold_from = rio_handed_term(c->rio) == term ? now : 0;
+        n->last_mark = n->caught_up_index = core_commit(c->core);
+        n->overtaken_since = 0;
+        n->source_was_lost = false;
+    }
+    if (now - n->marked_at >= CAUGHT_UP_MS * ENV_MS) {
+        n->marked_at = now;
+        n->caught_up_index = n->last_mark;
+        n->last_mark = core_last(c->core);
+    }
+}
+
+static void succession_look(struct env_timer *timer)
+{
+    struct succession *n = CONTAINER_OF(timer, struct succession, timer);
+    struct cluster *c = n->cluster;
+    struct cluster_speed own;
+    uint64_t now = env_now(c->loop);
+    env_timer_start(timer, LOOK_MS * ENV_MS);
+    if (!c->started || c->closing) {
+        return;
+    }
+    cluster_cost_look(c);
+    cluster_own_speed(c, &own);
+    cluster_election_set_timeout(c, &own);
+    if (core_leads(c->core)) {
+        succession_note_term(c);
+    }
+    /* A follower compares too, so that it need not wait if it is elected by bad luck. */
+    struct successor faster = successor_best(c, is_faster, &own);
+    n->faster_since = !faster.id ? 0 : n->faster_since ? n->faster_since : now;
+    n->moves = now - n->moved_at < HOLD_FORGET_S * ENV_S ? n->moves : 0;
+    if (core_leads(c->core) && !core_is_transferring(c->core) && !leave_if_disk_hangs(c) &&
+        !leave_if_source_is_lost(c, &own) && faster.id) {
+        leave_if_slower(c, &faster, &own);
+    }
+}
+
+void cluster_succession_open(struct cluster *c)
+{
+    c->succession = MEM_NEW(struct succession, .cluster = c);
+    env_timer_open(c->loop, &c->succession->timer, succession_look);
+    env_timer_start(&c->succession->timer, LOOK_MS * ENV_MS);
+}
+
+void cluster_succession_close(struct cluster *c)
+{
+    env_timer_close(&c->succession->timer);
+}

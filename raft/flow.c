@@ -1,0 +1,194 @@
+/* flow.c: the leader's entries go to each member once, and no faster than the member takes them.
+ *
+ * libraft offers the same entries again at each heartbeat until it hears that they are stored. On a
+ * TCP connection that is useless: they are on their way. It also believes that all it offers is
+ * sent, however much that is.
+ *
+ * Happy path: a run is a series of entries without a gap, sent on one connection. Of each append,
+ * only the entries after the end of the run are sent, as far as there is room. If some had to be
+ * left out, libraft is made to offer them again when an answer of the member has made room.
+ *
+ * Example: n3 is 80 ms away. n1 sends it entries 11 to 20. 20 ms later libraft offers 11 to 24, and
+ * n1 sends 21 to 24.
+ *
+ * Failure modes: the connection is replaced, or the member refuses an append. Then the run is
+ * forgotten, and the next one begins wherever libraft says. */
+#include "raft/cluster_impl.h"
+
+#include "raft/core/configuration.h"
+#include "raft/mutation.h"
+
+#include "protocol/base/mem.h"
+
+enum {
+    UNSTORED_MAX = 16 << 20, /* bytes that were sent to a member and are not on its disk yet */
+    /* Entries stop at this many queued bytes, so that there is always room for other messages. */
+    QUEUED_MAX = PEERS_PENDING_MAX / 2,
+    MARKS = CORE_WINDOW + 1,
+    FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX
+};
+
+struct run {
+    uint64_t id;   /* of the member; 0: this struct is unused */
+    uint64_t term; /* 0: no run is under way */
+    /* Log indexes, in ascending order: the entry before the run's first one, and the last one that
+     * the member has stored, that was sent, and that libraft has offered. */
+    uint64_t base, stored, sent, offered;
+    bool accepted;         /* the member has said that its log reaches `base` */
+    uint64_t refused_at;   /* when a refusal last ended a run */
+    uint64_t bytes[MARKS]; /* at index % MARKS: the bytes of the run up to this entry */
+};
+
+struct flow {
+    struct run *runs[CLUSTER_MEMBERS_MAX];
+};
+
+static struct run *flow_find(const struct cluster *c, uint64_t id)
+{
+    for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
+        if (c->flow->runs[i] && c->flow->runs[i]->id == id) {
+            return c->flow->runs[i];
+        }
+    }
+    return NULL;
+}
+
+/* Takes a free place, or that of a node which is not a member any more. */
+static struct run *flow_add(struct cluster *c, uint64_t id)
+{
+    size_t i = 0;
+    while (i < CLUSTER_MEMBERS_MAX - 1 && c->flow->runs[i] &&
+           cluster_server(c, c->flow->runs[i]->id)) {
+        i++;
+    }
+    mem_free(c->flow->runs[i]);
+    return c->flow->runs[i] = MEM_NEW(struct run, .id = id);
+}
+
+static bool run_has_room(const struct cluster *c, const struct run *r)
+{
+    uint64_t unstored = r->bytes[r->sent % MARKS] - r->bytes[r->stored % MARKS];
+    return MUTATED(BOUND) ||
+           (unstored < UNSTORED_MAX && peers_pending(c->peers, r->id) < QUEUED_MAX);
+}
+
+static void flow_send_frame(struct cluster *c, const struct raft_message *m, unsigned n_entries)
+{
+    LOCAL_BUF(b, FRAME_MAX);
+    message_raft_put(&b, m, n_entries);
+    net_send_frame(c, m->server_id, &b);
+}
+
+static void append_skip(struct raft_append_entries *a, unsigned n)
+{
+    if (n) {
+        a->prev_log_index += n;
+        a->prev_log_term = a->entries[n - 1].term;
+        a->entries += n;
+        a->n_entries -= n;
+    }
+}
+
+/* Sends the entries of `m`, which continue the run, as far as there is room. */
+static void run_send_entries(struct cluster *c, struct run *r, struct raft_message *m)
+{
+    struct raft_append_entries *a = &m->append_entries;
+    while (a->n_entries && run_has_room(c, r)) {
+        unsigned n = message_entries_fit(a->entries, a->n_entries);
+        flow_send_frame(c, m, n);
+        for (unsigned i = 0; i < n; i++, r->sent++) {
+            r->bytes[(r->sent + 1) % MARKS] = r->bytes[r->sent % MARKS] + a->entries[i].buf.len;
+        }
+        append_skip(a, n);
+    }
+}
+
+void flow_send(struct cluster *c, const struct raft_message *message)
+{
+    struct raft_message m = *message;
+    struct raft_append_entries *a = &m.append_entries;
+    struct run *r = flow_find(c, m.server_id);
+    r = r ? r : flow_add(c, m.server_id);
+    uint64_t prev = a->prev_log_index, end = prev + a->n_entries;
+    bool in_run = r->term == a->term && prev >= r->base && prev <= r->offered &&
+                  (prev <= r->sent || rio_term_at(c->rio, r->sent)) && !MUTATED(RESEND);
+    if (!in_run && !a->n_entries) {
+        flow_send_frame(c, &m, 0);
+        return;
+    }
+    if (!in_run) {
+        r->term = a->term;
+        r->base = r->stored = r->sent = r->offered = prev;
+        r->accepted = false;
+    }
+    r->offered = end > r->offered ? end : r->offered;
+    uint64_t sent_before = r->sent;
+    if (prev > r->sent) { /* the member would refuse this, because we have left entries out */
+        a->prev_log_index = r->sent;
+        a->prev_log_term = rio_term_at(c->rio, r->sent);
+    } else {
+        append_skip(a, (unsigned)((end < r->sent ? end : r->sent) - prev));
+        run_send_entries(c, r, &m);
+    }
+    if (r->sent == sent_before) {
+        /* A heartbeat. While libraft still searches for the end of the member's log, it ignores the
+         * refusal of any other index than its own. */
+        flow_send_frame(c, r->accepted || prev > r->sent ? &m : message, 0);
+    }
+}
+
+void flow_forget(struct cluster *c, uint64_t id)
+{
+    struct run *r = flow_find(c, id);
+    if (r) {
+        r->term = 0;
+    }
+}
+
+/* The refusals of one round trip have one cause. If each ended a run, the same entries would be
+ * sent once for each of them. */
+static void run_on_refusal(struct cluster *c, struct run *r)
+{
+    uint64_t now = env_now(c->loop);
+    if (now - r->refused_at > peers_round_trip(c->peers, r->id) + HEARTBEAT_MS * ENV_MS) {
+        r->refused_at = now;
+        r->term = 0;
+    }
+}
+
+void flow_receive(struct cluster *c, struct raft_message *m)
+{
+    struct run *r = flow_find(c, m->server_id);
+    struct raft_append_entries_result answer = m->append_entries_result;
+    bool in_run = r && r->term && r->term == answer.term;
+    if (in_run && answer.rejected) {
+        run_on_refusal(c, r);
+    } else if (in_run && answer.last_log_index > r->sent) {
+        r->term = 0; /* the member has these entries from an earlier run */
+    } else if (in_run && answer.last_log_index >= r->stored) {
+        r->stored = answer.last_log_index;
+        r->accepted = true;
+    }
+    rio_receive(c->rio, m);
+    if (in_run && !answer.rejected && r->term == core_term(c->core) && r->offered > r->sent &&
+        run_has_room(c, r)) {
+        /* Tell libraft that the member has refused the entries that we left out. It then offers
+         * them again at once. */
+        m->append_entries_result = (struct raft_append_entries_result){
+            .term = r->term, .rejected = r->offered, .last_log_index = r->sent};
+        rio_receive(c->rio, m);
+    }
+}
+
+void flow_open(struct cluster *c)
+{
+    c->flow = mem_new(sizeof *c->flow);
+}
+
+void flow_free(struct cluster *c)
+{
+    for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
+        mem_free(c->flow->runs[i]);
+    }
+    mem_free(c->flow);
+}
