@@ -16,6 +16,9 @@ enum {
     /* A semi-sync timeout below this many seconds may be over before an election or a restart. A
      * longer one was somebody's choice. */
     SHORT_TIMEOUT_S = 10,
+    DISK_HANGS_MS = 2000,
+    DISK_SLOW_MS = 50,
+    STALLED_S = 3,
     HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
 };
 
@@ -54,16 +57,48 @@ static void add_unreachable_member(const struct control *control,
     }
 }
 
+static bool disk_hangs(const struct cluster_member_info *m)
+{
+    return m->up && m->reported && m->speed.stalled_ms >= DISK_HANGS_MS;
+}
+
+static void find_sick_disk(const struct control *control, const struct cluster_member_info *m,
+                           const char *margin, struct problem_list *list)
+{
+    struct node_subject node = problem_node(m->id);
+    if (disk_hangs(m)) {
+        struct problem *p = problem_add(list, PROBLEM_disk_hangs, node.text,
+                                        "the disk of %s has not answered for %" PRIu64 " s%s",
+                                        node.text, m->speed.stalled_ms / 1000,
+                                        m->role == CLUSTER_VOTER ? margin : "");
+        p->since = env_wall(control->loop) - m->age / 1000 - m->speed.stalled_ms * 1000;
+        problem_advise(
+            p,
+            "Check the storage of that machine; the node goes on when its disk does. Only "
+            "if the disk is lost",
+            "holdfast member replace %" PRIu64, m->id);
+    } else if (m->up && m->reported && m->speed.disk_us >= DISK_SLOW_MS * 1000) {
+        problem_advise(
+            problem_add(list, PROBLEM_disk_slow, node.text,
+                        "the disk of %s is slow: a write takes %" PRIu64 " ms", node.text,
+                        m->speed.disk_us / 1000),
+            "Check the storage of that machine, and what else uses it. To compare the members",
+            "holdfast member list");
+    }
+}
+
 static void find_member_problems(const struct control *control, struct problem_list *list)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX), voters = 0, missing = 0;
+    size_t hung = 0;
     char margin[64];
     for (size_t i = 0; i < n; i++) {
         voters += infos[i].role == CLUSTER_VOTER;
         missing += infos[i].role == CLUSTER_VOTER && quorum_is_missing(&infos[i]);
+        hung += infos[i].role == CLUSTER_VOTER && disk_hangs(&infos[i]);
     }
-    describe_margin(voters, missing, margin, sizeof margin);
+    describe_margin(voters, missing + hung, margin, sizeof margin);
     for (size_t i = 0; i < n; i++) {
         const struct cluster_member_info *m = &infos[i];
         struct node_subject node = problem_node(m->id);
@@ -76,6 +111,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                                        node.text, m->fetched >> 20, m->to_fetch >> 20),
                            "Wait. To see how far it is", "holdfast member list");
         }
+        find_sick_disk(control, m, margin, list);
         if (quorum_is_shut_out(infos, n, i)) {
             verdict_advise_protect(
                 problem_add(list, PROBLEM_member_cannot_reach_source, node.text,
@@ -89,6 +125,27 @@ static void find_member_problems(const struct control *control, struct problem_l
         problem_advise(problem_add(list, PROBLEM_two_voters, "cluster",
                                    "with two voters the failure of either stops commits"),
                        "Add a third node", "holdfast member add ID HOST:PORT");
+    }
+}
+
+/* ---- commits that wait ---- */
+
+/* The source knows that commits wait, whatever the cause. The link knows it even while the source
+ * cannot be asked. */
+static void find_stalled_commits(const struct control *control, const struct source_status *link,
+                                 struct problem_list *list)
+{
+    struct monitor_report report;
+    monitor_get_report(control->monitor, &report);
+    uint64_t stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
+    uint64_t seconds = stalled_s > report.waiting_s ? stalled_s : report.waiting_s;
+    if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
+        problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
+                                   "commits on %s have been waiting for an ACK for %" PRIu64 " s",
+                                   link->address, seconds),
+                       "A very large transaction does this while it is copied. Otherwise look for "
+                       "members that are slow or behind",
+                       "holdfast member list");
     }
 }
 
@@ -249,6 +306,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     }
     struct source_status link;
     source_get_status(control->source, &link);
+    find_stalled_commits(control, &link, list);
     find_risky_settings(control, link.address, list);
     find_failover_problems(control, list);
     find_change_problems(control, list);

@@ -1,6 +1,18 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
 #include "node/admin/handler.h"
 
+/* 0 is unknown. */
+static void put_milliseconds(struct table *table, uint64_t us)
+{
+    uint64_t tenths = us / 100 + (us % 100 != 0);
+    if (us) {
+        table_printf(table, "%llu.%llu", (unsigned long long)(tenths / 10),
+                     (unsigned long long)(tenths % 10));
+    } else {
+        table_text(table, NULL);
+    }
+}
+
 static void put_member(struct table *table, const struct cluster_member_info *m,
                        uint64_t leader_applied)
 {
@@ -26,6 +38,8 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
     } else {
         table_text(table, NULL);
     }
+    put_milliseconds(table, m->up ? cluster_disk_us(&m->speed) : 0);
+    put_milliseconds(table, m->up ? m->speed.commit_us : 0);
     /* what the member waits for, or why it is unreachable */
     if (!m->wait[0] && m->up && m->to_fetch) {
         table_printf(table, "fetching missing files: %llu of %llu MiB",
@@ -43,8 +57,8 @@ void sql_show_members(struct sql_call *call)
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     uint64_t leader_applied = 0;
     size_t n = cluster_infos(call->control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    struct table *table =
-        table_of("#Id Address Role State Version #Applied Self #Lag =Seen Note Goal Site");
+    struct table *table = table_of(
+        "#Id Address Role State Version #Applied Self #Lag =Seen =Disk_ms =Commit_ms Note Goal Site");
     for (size_t i = 0; i < n; i++) {
         leader_applied = infos[i].leader && infos[i].reported ? infos[i].applied : leader_applied;
     }

@@ -183,6 +183,33 @@ static void put_member_lag_entries(struct metric_rows *r)
     }
 }
 
+static void put_member_times(struct metric_rows *r, uint64_t (*us)(const struct cluster_speed *))
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(r->control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    for (size_t i = 0; i < n; i++) {
+        if (infos[i].up && us(&infos[i].speed)) {
+            begin_sample(r, NULL, "{member=\"%llu\"}", (unsigned long long)infos[i].id);
+            table_printf(r->table, "%.6f", (double)us(&infos[i].speed) / 1e6);
+        }
+    }
+}
+
+static uint64_t commit_us(const struct cluster_speed *speed)
+{
+    return speed->commit_us;
+}
+
+static void put_member_disk_seconds(struct metric_rows *r)
+{
+    put_member_times(r, cluster_disk_us);
+}
+
+static void put_member_commit_seconds(struct metric_rows *r)
+{
+    put_member_times(r, commit_us);
+}
+
 /* Programs that copy the binlog are left out, because two of them may have the same server_id. They
  * can be recognized: they do not register as replicas. */
 static void put_replica(void *arg, const struct serve_replica *replica)

@@ -109,6 +109,8 @@ static void put_cluster(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(version), HOLDFAST_VERSION);
     TABLE_ROW(t, NAME(node_id), cluster_id(cluster));
     TABLE_ROW(t, NAME(leader_id), cluster_leader(cluster));
+    const struct cluster_member_info *faster = cluster_faster_leader(cluster, infos, n);
+    TABLE_ROW(t, NAME(faster_leader_id), faster ? faster->id : 0);
     TABLE_ROW(t, NAME(leads), cluster_leading(cluster) ? "yes" : "no");
     TABLE_ROW(t, NAME(joining), cluster_joining(cluster) ? "yes" : "no");
     TABLE_ROW(t, NAME(term), cluster_term(cluster));

@@ -265,6 +265,9 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
     report->unseen_s = (env_now(m->loop) - m->answered_at) / ENV_S;
     report->counts_losses = m->loss.protected_once;
     report->hanging_s = hanging >= HANGING_S ? hanging : 0;
+    if (m->counters.waiting && m->stuck_since && m->answered_at > m->stuck_since) {
+        report->waiting_s = (m->answered_at - m->stuck_since) / ENV_S;
+    }
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);
     report->error_code = m->error_code;

@@ -52,6 +52,7 @@ struct monitor {
     /* Commits wait, and none has got its ACK since stuck_since (ns), when the source's counter was
      * stuck_yes_tx. */
     uint64_t stuck_since, stuck_yes_tx;
+    uint64_t renewed_at; /* when the link was last told to reconnect because of that */
     /* Since when commits have waited while no replica is registered, ns. 0: none waits. */
     uint64_t hanging_since;
     /* number of samples in a row with other semi-sync clients, and without */

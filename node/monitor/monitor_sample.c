@@ -83,8 +83,8 @@ static void renew_stuck_link(struct monitor *m)
     if (!c->waiting || !c->clients || c->yes_tx != m->stuck_yes_tx) {
         m->stuck_since = now;
         m->stuck_yes_tx = c->yes_tx;
-    } else if (now - m->stuck_since >= STUCK_S * ENV_S) {
-        m->stuck_since = now;
+    } else if (now - m->stuck_since >= STUCK_S * ENV_S && now - m->renewed_at >= STUCK_S * ENV_S) {
+        m->renewed_at = now;
         source_reconnect(m->source);
     }
 }

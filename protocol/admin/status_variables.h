@@ -19,6 +19,7 @@
     V(version, "", false, "version of this node's program") \
     V(node_id, "", false, "number of this node") \
     V(leader_id, "", false, "number of the node that leads; 0: none is known") \
+    V(faster_leader_id, "", false, "number of the voter to which the lead will move, because commits are faster there; 0: none") \
     V(leads, "holdfast_leader", false, "does this node lead the cluster?") \
     V(joining, "", false, "does this node still wait to be taken into the cluster?") \
     V(term, "holdfast_raft_term", false, "grows with each election") \
@@ -110,6 +111,8 @@
     M(problems, "number of problems that this node reports, by severity") \
     M(member_up, "does this node reach the member?") \
     M(member_lag_entries, "log entries that the member has not applied yet") \
+    M(member_disk_seconds, "how long a small write to the member's disk takes") \
+    M(member_commit_seconds, "what the cluster would add to each commit if this member led") \
     M(replica_lag_seconds, "age of the oldest transaction that a known replica has not applied; the label is its server_id; there is no sample while that is unknown") \
     M(replica_delay_seconds, "the part of that lag that is wanted (SOURCE_DELAY)") \
     M(replica_unsent_bytes, "binlog that this node has not sent to one of its replicas yet; the label is its server_id") \

@@ -250,8 +250,31 @@ static void member_read_leader(struct cli *cli, char *id, size_t size)
     snprintf(id, size, "%s", value ? value : "0");
 }
 
+static void member_warn_of_faster(struct cli *cli, const char *id, const char *faster)
+{
+    LOCAL_RESULT(r);
+    fprintf(stderr,
+            "WARNING: the lead will move on to node %s by itself, because commits are faster there",
+            faster);
+    if (!node_try(&cli->node, "SHOW CLUSTER MEMBERS", &r)) {
+        size_t slow = member_find_row(&r, id), fast = member_find_row(&r, faster);
+        if (slow < r.nrows && fast < r.nrows) {
+            fprintf(stderr, " (%s ms instead of %s ms)", rows_cell(&r, fast, "Commit_ms"),
+                    rows_cell(&r, slow, "Commit_ms"));
+        }
+    }
+    fputs(".\nTo prevent that: holdfast setting set fastest_leader=off\n", stderr);
+}
+
 static void member_print_leader(struct cli *cli, const char *id)
 {
+    LOCAL_RESULT(r);
+    (void)node_try(&cli->node, "SHOW STATUS LIKE 'Holdfast_faster_leader_id'", &r);
+    const char *faster = status_value(&r, STATUS_faster_leader_id);
+    faster = faster && strcmp(faster, "0") != 0 ? faster : NULL;
+    if (faster) {
+        member_warn_of_faster(cli, id, faster);
+    }
     if (!cli->json) {
         buf_printf(&cli->out, "Node %s leads.\n", id);
         return;
@@ -259,6 +282,7 @@ static void member_print_leader(struct cli *cli, const char *id)
     struct json j = json_begin(&cli->out, '{');
     json_bool(&j, "ok", true);
     json_number(&j, "leader_id", id);
+    json_number(&j, "faster_leader_id", faster);
     json_end(&j, '}');
 }
 
