@@ -5,6 +5,8 @@
  *             [--transactions T] [--calm] [--fate F] [--memory] [-v]
  *     cluster ... --loss               sources die for good, see cluster_loss.c
  *     cluster ... --handover           the same, but eras are closed, and old sources may live on
+ *     cluster ... --sick               slow disks and distance; commits go on in time, see
+ *                                      cluster_sick.c
  *     cluster ... --members [--old]    members come and go, see cluster_members.c; the old
  *                                      machines stay alive, see cluster_old.c
  *     mutant  ... [--mutations] [--mutate NAME]
@@ -263,6 +265,10 @@ static void cluster_run_seed(uint64_t seed, const struct world_options *options)
     for (unsigned i = 0; i < w.n_nodes; i++) {
         loop_calls[i] = sim_loop_file_calls(w.node_hosts[i]);
     }
+    if (options->sick) {
+        cluster_sicknesses(&w);
+        transactions = w.history->n_txns + 20;
+    }
     source_sim_load(w.source, transactions);
     for (uint64_t n = options->calm ? 0 : rng_below(w.rng, w.members ? 20 : 12) + (w.old ? 6 : 0);
          n > 0; n--) {
@@ -283,7 +289,7 @@ static void cluster_run_seed(uint64_t seed, const struct world_options *options)
         source_sim_load(w.source, enough < transactions ? enough : transactions);
     }
     cluster_settle(&w);
-    if (options->calm) {
+    if (options->calm && !options->sick) {
         cluster_check_loops(&w, loop_calls);
     }
     cluster_check_without_source(&w);
@@ -312,7 +318,7 @@ static void cluster_print_usage(FILE *to)
     fprintf(
         to,
         "usage: cluster [--seed] N [--count K] [--nodes 3|5] [--flavour mysql|mariadb] [--transactions T] [--calm] [--loss] [--handover]\n"
-        "               [--members] [--old] [--memory] [-v]\n"
+        "               [--sick] [--members] [--old] [--memory] [-v]\n"
         "Runs the simulated cluster of seed N (1), or of K seeds from N on. Exit 1: a property does not hold.\n");
 }
 
@@ -380,6 +386,7 @@ static struct plan cluster_read_options(int argc, char **argv)
                                           {"flavour", required_argument, NULL, 'f'},
                                           {"transactions", required_argument, NULL, 't'},
                                           {"calm", no_argument, NULL, 'q'},
+                                          {"sick", no_argument, NULL, 'i'},
                                           {"members", no_argument, NULL, 'j'},
                                           {"memory", no_argument, NULL, 'y'},
                                           {"old", no_argument, NULL, 'e'},
@@ -399,6 +406,7 @@ static struct plan cluster_read_options(int argc, char **argv)
         case 'f': p.world.flavour = cluster_parse_flavour(optarg); break;
         case 't': p.world.transactions = (size_t)cluster_parse_number(optarg); break;
         case 'q': p.world.calm = true; break;
+        case 'i': p.world.sick = p.world.calm = true; break;
         case 'j': p.world.members = true; break;
         case 'y': p.world.memory = true; break;
         case 'e': p.world.old = true; break;

@@ -354,6 +354,12 @@ void cluster_check_ack(void *arg, size_t txns, const char *how)
                  ") is acknowledged by %s, and no majority of disks holds it: %s",
                  txns, w->history->files[t->file]->name, t->end, how, text);
     }
+    if (txns > w->acked) {
+        uint64_t pause = sim_now(w->sim) - w->acked_at;
+        w->longest_pause = pause > w->longest_pause ? pause : w->longest_pause;
+        w->acked_at = sim_now(w->sim);
+        w->acked = txns;
+    }
 }
 
 /* ---- files ---- */

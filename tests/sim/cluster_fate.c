@@ -3,7 +3,7 @@
  * - Crashes by a loss of power, or of the process alone: of a node, the leader, several nodes, all
  *   nodes, the source, a replica.
  * - Partitions of each kind, also in one direction only. Connections that are reset.
- * - Slow disks, slow networks, and wall clocks that jump.
+ * - Slow and hung disks, slow networks, unequal distances, and wall clocks that jump.
  * - Leader transfers, and changes of roles.
  *
  * Faults of disks are in cluster_disk.c. No message is delivered twice: members use streams, and
@@ -29,7 +29,7 @@ enum {
 };
 /* FATES: number of cases in cluster_misfortune. TRANSFER_SECONDS: longest wait after each
  * request. */
-enum { FATES = 24, TRANSFER_SECONDS = 3, TRANSFER_TRIES = 5 };
+enum { FATES = 27, TRANSFER_SECONDS = 3, TRANSFER_TRIES = 5 };
 
 enum sim_crash cluster_any_crash(struct world *w)
 {
@@ -260,6 +260,47 @@ static void slow_something_down(struct world *w)
     for (unsigned k = 0; k < w->n_nodes; k++) {
         cluster_start_again(w, k);
     }
+}
+
+/* The lead moves away from a hung disk, while the old leader's writes are still to come. */
+static void hang_disks(struct world *w)
+{
+    uint64_t ns = rng_between(w->rng, 100 * ENV_MS, 5 * ENV_S), first = rng_between(w->rng, 1, ns);
+    for (uint64_t n = rng_between(w->rng, 1, 2); n > 0; n--) {
+        size_t i = cluster_any_node(w);
+        sim_note(w->sim, "the disk of node%zu hangs", i + 1);
+        sim_hang_disk(w->node_hosts[i], ns);
+    }
+    world_run(w, first);
+    size_t crashed = cluster_any_node(w);
+    if (rng_chance(w->rng, 50)) {
+        w->node_crashes++;
+        sim_crash(w->node_hosts[crashed], cluster_any_crash(w));
+    }
+    world_run(w, ns - first + 1);
+    cluster_start_again(w, crashed);
+}
+
+/* Much is on its way to the far nodes when something else happens. */
+static void move_nodes_apart(struct world *w)
+{
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        sim_host_distance(w->node_hosts[i],
+                          rng_chance(w->rng, 50) ? rng_between(w->rng, ENV_MS, 75 * ENV_MS) : 0);
+    }
+    source_sim_commit(w->source, HISTORY_ROWS, (size_t)rng_between(w->rng, 1000, 3000000));
+    world_run(w, rng_between(w->rng, ENV_MS, rng_chance(w->rng, 30) ? 8 * ENV_S : 300 * ENV_MS));
+    switch (rng_below(w->rng, 3)) {
+    case 0: reset_connections(w); break;
+    case 1: partition_network(w); break;
+    default: crash_one_node(w);
+    }
+    world_run(w, choose_pause(w));
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        sim_host_distance(w->node_hosts[i], 0);
+    }
+    /* the nodes' timers follow the distance that they have measured, so let them measure anew */
+    world_run(w, 2500 * ENV_MS);
 }
 
 static void change_wall_clock(struct world *w)
@@ -615,6 +656,9 @@ void cluster_misfortune(struct world *w)
             demote_and_promote(w);
         }
         break;
+    case 24:
+    case 25: hang_disks(w); break;
+    case 26: move_nodes_apart(w); break;
     default: crash_one_node(w);
     }
     cluster_check_files(w);

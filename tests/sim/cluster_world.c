@@ -221,6 +221,11 @@ static void world_make_source(struct world *w, const struct world_options *optio
     o.think_ns = (1ull << rng_below(w->rng, 8)) * ENV_MS;
     o.rotate = (unsigned)rng_below(w->rng, 5);
     o.large = rng_chance(w->rng, 25) ? 8 : 0;
+    if (options->sick) {
+        o.clients = 1;
+        o.think_ns = 100 * ENV_MS;
+        o.large = 0;
+    }
     w->db = sim_host_new(w->sim, "db1");
     w->source = source_sim_new(w->db, &o);
     w->history = source_sim_history(w->source);

@@ -27,6 +27,7 @@ struct world_options {
      * (raft/core/known_logs.h) */
     bool memory;
     bool handover; /* cluster_loss.c: the sources change as with holdfast source promote */
+    bool sick;     /* cluster_sick.c: slow disks and distance, and limits for the pauses */
     bool verbose;
     unsigned fate; /* 0: all kinds of faults; otherwise only kind fate - 1 (cluster_misfortune) */
 };
@@ -123,7 +124,9 @@ struct world {
     struct ledger *ledger;
     uint64_t leaders[WORLD_TERMS];      /* id of the leader of each term */
     size_t leader_numbers[WORLD_TERMS]; /* number of its machine */
-    uint64_t writes;                    /* to binlog files */
+    uint64_t acked_at, longest_pause;   /* of the ACKs that the source gets */
+    size_t acked;
+    uint64_t writes; /* to binlog files */
     unsigned elections, node_crashes, source_crashes, cuts, checks, transfers, planned, faults,
         rots, refusals, installs;
 };
@@ -181,6 +184,9 @@ size_t cluster_any_node(struct world *w);   /* chooses the leader more often tha
 enum sim_crash cluster_any_crash(struct world *w);
 /* unless a process runs there, or the node must stay down */
 void cluster_start_again(struct world *w, size_t i);
+
+/* cluster_sick.c: a few troubles, one after the other; commits have to go on in time */
+void cluster_sicknesses(struct world *w);
 
 /* cluster_loss.c: another kind of run, in which sources die for good */
 void cluster_loss_run(uint64_t seed, const struct world_options *options);

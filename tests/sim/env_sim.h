@@ -221,6 +221,10 @@ void sim_see_writes(struct sim *sim, sim_write_seen *seen, void *arg);
 
 /* Every file call takes `factor` times as long. 1 at first. */
 void sim_slow_disk(struct sim_host *host, unsigned factor);
+/* Every file call that has to wait for the device takes `ns` longer. 0 at first. */
+void sim_delay_disk(struct sim_host *host, uint64_t ns);
+/* No file call that begins from now on returns before `ns` are over. */
+void sim_hang_disk(struct sim_host *host, uint64_t ns);
 
 /* ---- network ---- */
 
@@ -245,5 +249,6 @@ void sim_latency(struct sim *sim, uint64_t least, uint64_t most);
 /* Puts a host at another site: everything between it and another machine takes `ns` longer, in each
  * direction. */
 void sim_host_distance(struct sim_host *host, uint64_t ns);
+uint64_t sim_host_received(const struct sim_host *host); /* bytes that were sent to it so far */
 
 #endif

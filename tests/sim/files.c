@@ -96,7 +96,9 @@ static struct call call_begin(struct sim_process *p, enum sim_call what, const c
         took += rng_between(&p->sched, 5 * ENV_MS, 100 * ENV_MS); /* sometimes a disk is slow */
     }
     took *= p->host->slow;
-    call.ended = call.begun + (took < CALL_MOST ? took : CALL_MOST);
+    took += most >= 100 * US ? p->host->disk_delay : 0;
+    call.ended = call.begun > p->host->disk_hangs_until ? call.begun : p->host->disk_hangs_until;
+    call.ended += took < CALL_MOST ? took : CALL_MOST;
     sim_hash_add(p->sim, (uint64_t)what << 32 | bytes);
     if (p->ghost) {
         return call;

@@ -103,6 +103,8 @@ struct sim_host {
     uint64_t crash_in;
     enum sim_crash crash_kind;
     unsigned slow;
+    uint64_t disk_delay, disk_hangs_until; /* see sim_delay_disk and sim_hang_disk */
+    uint64_t received;
     uint64_t file_calls, loop_file_calls;
     uint16_t next_port;
     uint64_t cut_to; /* bit i: nothing gets from this host to the one with id i */

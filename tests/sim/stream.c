@@ -158,6 +158,7 @@ static void stream_send_segment(struct env_stream *s, size_t n)
     *to->in_tail = segment;
     to->in_tail = &segment->next;
     to->in_bytes += n;
+    to->process->host->received += n;
     buf_consume(&s->out, n);
     net_stream_kick_read(to);
 }

@@ -344,6 +344,21 @@ void sim_slow_disk(struct sim_host *host, unsigned factor)
     host->slow = factor;
 }
 
+void sim_delay_disk(struct sim_host *host, uint64_t ns)
+{
+    host->disk_delay = ns;
+}
+
+void sim_hang_disk(struct sim_host *host, uint64_t ns)
+{
+    host->disk_hangs_until = sim_now(host->sim) + ns;
+}
+
+uint64_t sim_host_received(const struct sim_host *host)
+{
+    return host->received;
+}
+
 /* ---- processes ---- */
 
 static void process_run_start(void *arg)
