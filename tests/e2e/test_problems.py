@@ -8,8 +8,8 @@ import secrets
 
 import pytest
 
-from harness import (BOTH, BUILD, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SmallDisk, flavours, holds_for,
-                     wait_for, wait_until)
+from harness import (BOTH, BUILD, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, flavours,
+                     holds_for, wait_for, wait_until)
 
 raises = pytest.mark.raises_problems
 
@@ -104,6 +104,30 @@ def candidate_of(world, cluster, source):
 
 
 # ---- the members
+
+@flavours(full=MARIADB)
+@raises("disk_slow", "disk_hangs", "commits_stalled")
+def test_disks_that_are_slow_or_hang(world, outputs):
+    cluster = outputs.new_cluster(start=False)
+    disks = {node: SickDisk(world, node) for node in cluster}
+    cluster.start()
+    source = protect(world, cluster)
+    leader, (second, third) = cluster.leader(), cluster.followers()
+
+    disks[second].slow(0.1)  # nothing is being committed
+    outputs.expect("disk_slow", f"node {second.id}", "holdfast member list", leader)
+    disks[second].hang()
+    outputs.expect("disk_hangs", f"node {second.id}", "holdfast member replace", leader)
+    disks[third].hang()
+    waiting = world.background(source.sql, "CREATE DATABASE waits")
+    outputs.expect("commits_stalled", source.address, "holdfast member list", leader)
+
+    disks[second].heal()
+    disks[third].heal()
+    waiting.result(30)
+    for kind in ("commits_stalled", "disk_hangs", "disk_slow"):
+        outputs.expect_end(kind)
+
 
 @pytest.mark.full
 @raises("single_voter", "no_source", "not_a_member", "two_voters")

@@ -1,7 +1,7 @@
 """The harness for tests with real servers. CONTRIBUTING.md shows how to write and run such a test."""
 from .browser import Browser
 from .busy_source import BusySource
-from .disk import SmallDisk
+from .disk import SickDisk, SmallDisk
 from .haproxy import Clients, Haproxy
 from .process import CommandFailed
 from .programs import BUILD, SOURCES, need, need_program
@@ -15,8 +15,8 @@ from .unattended import Unattended
 from .world import World
 
 __all__ = [
-    "ALL", "BOTH", "BUILD", "Browser", "BusySource", "CommandFailed", "MARIADB", "MARIADB_11", "MYSQL",
-    "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "SOURCES", "SmallDisk", "SqlError",
-    "TIERS", "Topology", "Unattended", "World", "check_times", "flavours", "holds_for", "limit", "need",
-    "Clients", "Haproxy", "need_program", "now", "rounds", "wait_for", "wait_until", "with_slack",
+    "ALL", "BOTH", "BUILD", "Browser", "BusySource", "Clients", "CommandFailed", "Haproxy", "MARIADB", "MARIADB_11",
+    "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "SOURCES", "SickDisk",
+    "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "World", "check_times", "flavours", "holds_for",
+    "limit", "need", "need_program", "now", "rounds", "wait_for", "wait_until", "with_slack",
 ]

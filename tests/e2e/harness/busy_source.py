@@ -2,19 +2,25 @@
 
 For tests that do something to the nodes or their network, and measure how long commits pause.
 """
+from .disk import SickDisk
 from .network import LOOPBACK
 from .timing import now
 
 
 class BusySource:
-    def __init__(self, world, network=None):
-        """With a network, each node has a place of its own, and the two servers share a fourth one."""
+    def __init__(self, world, network=None, distances=(0, 0, 0), clients=4, sick_disks=False):
+        """With a network, each node has a place of its own, and the two servers share a fourth one.
+
+        `distances` are the round trips between the nodes and the servers. With `sick_disks`, disks[node] is a SickDisk.
+        """
         self.world, self.ledger, self.network = world, world.ledger, network
         place = network.place() if network else LOOPBACK
-        self.cluster = world.cluster(places=[network.place() for _ in range(3)] if network else None)
+        self.cluster = world.cluster(places=network and [network.place(far) for far in distances], start=False)
+        self.disks = {node: SickDisk(world, node) for node in self.cluster if sick_disks}
+        self.cluster.start()
         self.source = world.protected_source(self.cluster, place=place)
         self.replica = world.replica(self.cluster[3], place=place)
-        self.load = world.load(self.source)
+        self.load = world.load(self.source, clients=clients)
 
     def pause_after(self, fault):
         """Calls `fault` while the source is protected. Returns the longest pause of a client, in seconds."""

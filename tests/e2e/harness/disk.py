@@ -1,11 +1,40 @@
-"""A small disk for a node's data directory: a tmpfs in a mount namespace of the node's own."""
+"""Disks of a node that fill up, are slow, or hang."""
 import os
+import struct
 from pathlib import Path
 
 import pytest
 
+from .programs import built
+
+
+class SickDisk:
+    """A preloaded library delays the node's writes. Make it before the node starts."""
+
+    def __init__(self, world, node):
+        self.world, self.node = world, node
+        self.control = world.file(f"{node}-disk", "\0" * 4)
+        node.wrapper = ["env", f"LD_PRELOAD={built('tests/e2e/sick_disk.so')}", f"SICK_DISK={self.control}",
+                        f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
+
+    def set(self, milliseconds, words):
+        self.world.note(f"the disk of {self.node} {words}")
+        with open(self.control, "r+b") as file:
+            file.write(struct.pack("i", milliseconds))
+
+    def slow(self, seconds):
+        self.set(int(seconds * 1000), f"takes {seconds} s")
+
+    def hang(self):
+        self.set(-1, "hangs")
+
+    def heal(self):
+        self.set(0, "is healthy")
+
 
 class SmallDisk:
+    """A tmpfs in a mount namespace of the node's own."""
+
     def __init__(self, world, node, megabytes=2000):
         """Call it before the node starts. The disk is empty at each start."""
         if world.run("unshare", "--mount", "mount", "-t", "tmpfs", "tmpfs", world.dir, check=False).status:

@@ -9,6 +9,8 @@ from collections import namedtuple
 
 import pytest
 
+from .programs import built
+
 Place = namedtuple("Place", "host enter")  # `enter` is the words before a command that is to run there
 LOOPBACK = Place("127.0.0.1", ())
 
@@ -25,7 +27,7 @@ class Network:
         if trial.status:
             pytest.skip(f"network namespaces cannot be made here: {trial.err.strip()}")
         self.world, self.count, self.rules = world, 0, []
-        _, self.router = self.new_namespace()
+        self.router_pid, self.router = self.new_namespace()
         world.run(*self.router, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward")
 
     def new_namespace(self):
@@ -36,16 +38,36 @@ class Network:
     def ip(self, enter, *commands):
         self.world.run(*enter, "ip", "-batch", "-", input="\n".join(commands), quiet=True)
 
-    def place(self):
-        """Makes a namespace, for the argument `place` of a server or `places` of a cluster."""
+    def place(self, distance=0):
+        """Makes a namespace, for the argument `place` of a server or `places` of a cluster.
+
+        `distance` is the round trip to the router, in seconds. Nodes and servers in one place are near each other.
+        """
         self.count += 1
         net, link = f"10.77.{self.count}", f"to{self.count}"
         pid, enter = self.new_namespace()
-        self.ip(self.router, f"link add {link} type veth peer name eth0 netns {pid}",
-                f"address add {net}.1/24 dev {link}", f"link set {link} up")
+        if distance:
+            self.long_line(distance, link, pid, enter)
+        else:
+            self.ip(self.router, f"link add {link} type veth peer name eth0 netns {pid}")
+        self.ip(self.router, f"address add {net}.1/24 dev {link}", f"link set {link} up")
         self.ip(enter, "link set lo up", f"address add {net}.2/24 dev eth0", "link set eth0 up",
                 f"route add default via {net}.1")
         return Place(f"{net}.2", enter)
+
+    def long_line(self, distance, link, pid, enter):
+        line = self.world.start(built("tests/e2e/delay_line"), int(distance * 500_000),
+                                f"/proc/{self.router_pid}/ns/net", link, f"/proc/{pid}/ns/net", "eth0",
+                                log=subprocess.PIPE)
+        if line.popen.stdout.readline().strip() or not line.running:
+            pytest.skip("tun devices cannot be made here")
+        self.ip(self.router, f"link set {link} txqueuelen 30000")
+        self.ip(enter, "link set eth0 txqueuelen 30000")
+
+    def received(self, place):
+        """The bytes that have arrived in a place so far, with the headers of their packets."""
+        lines = self.world.run(*place.enter, "cat", "/proc/net/dev", quiet=True).out.splitlines()
+        return next(int(line.split(":")[1].split()[0]) for line in lines if "eth0:" in line)
 
     def mute(self, sender, receiver):
         """Drops packets in one direction. The arguments are nodes, servers or places."""

@@ -1,0 +1,198 @@
+"""The lead moves by itself when the leader's disk is sick, when it is far away, or when it loses the source.
+
+One client commits. HOLDFAST_ROUNDS=5 gives ten runs of each measurement.
+"""
+import sys
+import time
+
+import pytest
+
+from harness import (BOTH, MARIADB, MYSQL, BusySource, check_times, flavours, holds_for, limit, now, rounds,
+                     wait_until, with_slack)
+
+
+def term(cluster):
+    return int(cluster.variable("term"))
+
+
+def problems(cluster):
+    return {(problem["kind"], problem["subject"]) for problem in cluster.json("status")["problems"]}
+
+
+def wait_settled(busy):
+    """Until all three could lead, and a leader that was handed the lead may give it away again."""
+    wait_until(lambda: all(member["commit_ms"] for member in busy.cluster.leader().json("member", "list")))
+    wait_until(lambda: not {kind for kind, _ in problems(busy.cluster)} & {"disk_hangs", "disk_slow"})
+    time.sleep(5)
+
+
+def slow_until(busy, since, slow):
+    """Seconds after `since` at which the last commit ended that took longer than `slow`."""
+    return max(commit.ended for commit in busy.ledger.commits(since) if commit.ended - commit.began > slow) - since
+
+
+# ---- disks
+
+@with_slack(strict="full")
+@flavours(full=BOTH)
+def test_commits_go_on_when_the_leaders_disk_hangs(world, slack):
+    busy = BusySource(world, clients=1, sick_disks=True)
+    pauses = []
+    for _ in rounds(2):
+        sick = busy.cluster.leader()
+        pauses.append(busy.pause_after(busy.disks[sick].hang))
+        wait_until(lambda: ("disk_hangs", f"node {sick.id}") in problems(busy.cluster))
+        assert sick.holdfast("status", "--check", check=False).status == 1  # the sick node itself still answers
+        busy.disks[sick].heal()
+        wait_settled(busy)
+    check_times("the leader's disk hangs", pauses, 1.5 * slack)
+    busy.check_nothing_lost()
+
+
+@with_slack(strict="full")
+@flavours(full=MYSQL, soak=BOTH)
+def test_commits_are_fast_again_soon_after_the_leaders_disk_gets_slow(world, slack):
+    busy = BusySource(world, clients=1, sick_disks=True)
+    times = []
+    for _ in rounds(2):
+        wait_settled(busy)
+        sick, began = busy.cluster.leader(), now()
+        busy.disks[sick].slow(0.2)
+        wait_until(lambda: busy.cluster.leader() is not sick)
+        busy.ledger.wait_commits(150)
+        times.append(slow_until(busy, began, 0.19))
+        assert ("disk_slow", f"node {sick.id}") in problems(busy.cluster)
+        busy.disks[sick].heal()
+        sick.stop()  # it would keep the lead for longer next time
+        sick.start()
+    check_times("the leader's disk takes 200 ms", times, 5 * slack)
+    busy.check_nothing_lost()
+
+
+@flavours(full=MARIADB)
+def test_the_lead_stays_if_another_leader_would_not_help(world):
+    busy = BusySource(world, clients=1, sick_disks=True)
+    cluster = busy.cluster
+    leader, (second, third), first_term = cluster.leader(), cluster.followers(), term(cluster)
+    for sick in ([leader, second, third], [leader, second]):
+        for node in sick[::-1]:
+            busy.disks[node].hang()
+        wait_until(lambda: "commits_stalled" in {kind for kind, _ in problems(cluster)})
+        assert cluster.holdfast("status", "--check", check=False).status == 2
+        for node in sick:
+            busy.disks[node].heal()
+        busy.ledger.wait_commits(200)
+        assert term(cluster) == first_term
+    busy.check_nothing_lost()
+
+
+# ---- the source
+
+@with_slack(strict="full")
+@flavours(full=BOTH)
+def test_a_leader_that_is_cut_from_the_source_hands_over(world, slack):
+    network = world.network()
+    busy = BusySource(world, network, clients=1)
+    pauses = []
+    for _ in rounds(2):
+        wait_settled(busy)
+        pauses.append(busy.pause_after(lambda: network.cut(busy.cluster.leader(), busy.source)))
+        network.heal()
+    check_times("the leader is cut from the source", pauses, 2.5 * slack)
+    busy.check_nothing_lost()
+
+
+# ---- distance
+
+@pytest.mark.timeout(900)
+@with_slack(strict="full")
+@pytest.mark.parametrize("distance, far_id", [
+    (0.080, 1), *(pytest.param(*case, marks=pytest.mark.soak)
+                  for case in [(0.030, 1), (0.150, 1), (0.030, 3), (0.080, 3), (0.150, 3)])])
+@flavours(full=MYSQL, soak=BOTH)
+def test_a_far_node_does_not_take_the_lead(world, distance, far_id, slack):
+    busy = BusySource(world, world.network(), [distance * (number == far_id) for number in (1, 2, 3)], clients=1)
+    cluster, far = busy.cluster, busy.cluster[far_id]
+    pauses = []
+    for _ in rounds(2):
+        wait_until(lambda: cluster.leader() is not far)
+        wait_settled(busy)
+        killed = cluster.leader()
+        pauses.append(busy.pause_after(killed.kill))
+        assert cluster.leader() is not far
+        killed.start()
+    check_times(f"the near leader is killed, node {far_id} is {distance} s away", pauses,
+                (1.5 + 10 * distance) * slack, (1.5 + 10 * distance) * slack)
+
+    wait_settled(busy)
+    answer = cluster.leader().holdfast("member", "lead", far_id)
+    began = now()
+    assert f"Node {far_id} leads" in answer.out and "the lead will move on" in answer.err
+    wait_until(lambda: cluster.leader() is not far)
+    check_times("a near node leads again", [now() - began], 10 * slack)
+    busy.check_nothing_lost()
+
+
+@flavours(full=MARIADB)
+def test_a_far_member_gets_each_byte_once_and_leads_only_on_request(world):
+    network = world.network()
+    busy = BusySource(world, network, (0, 0.080, 0), clients=1)
+    cluster, far = busy.cluster, busy.cluster[2]
+    wait_until(lambda: cluster.leader() is not far)
+    busy.source.sql("CREATE TABLE hf_load.blobs (id INT PRIMARY KEY, bytes BLOB)")
+
+    def bytes_for(first, value):
+        far.wait_files_equal(busy.source)
+        before = network.received(far.place)
+        busy.source.sql(f"USE hf_load; INSERT INTO blobs SELECT seq, {value} FROM seq_{first}_to_{first + 9999}")
+        far.wait_files_equal(busy.source)
+        return network.received(far.place) - before
+
+    busy.load.stop()
+    random, text = bytes_for(1, "RANDOM_BYTES(1000)"), bytes_for(10001, "REPEAT('holdfast, ', 100)")
+    print(f"for 10 MB the far member got {random} bytes if they are random, and {text} if they are text")
+    assert 10e6 < random <= 11e6 and text < 1e6
+
+    cluster.holdfast("setting", "set", "fastest_leader=off")
+    assert not cluster.holdfast("member", "lead", far.id).err
+    holds_for(lambda: cluster.leader() is far, 8)
+    cluster.holdfast("setting", "set", "fastest_leader=on")
+    wait_until(lambda: cluster.leader() is not far, limit(10))
+
+
+@pytest.mark.timeout(600)
+@flavours(full=MARIADB)
+def test_the_lead_follows_the_source_to_another_site(world):
+    """Three sites, 30 ms apart. The source is replaced by a replica at another site."""
+    network = world.network()
+    sites = [network.place(0.015) for _ in range(3)]
+    cluster = world.cluster(places=sites)
+    source = world.server("source", place=sites[0])
+    source.add_admin("ops")
+    world.ledger.prepare(source)
+    cluster[1].holdfast("source", "protect", source.address, "--target-user", "ops", "--yes")
+    cluster.add_user("repl")
+    replica = world.replica(cluster[3], place=sites[2], config="read_only = ON")
+    replica.catch_up(source)
+
+    with world.load(source, replica, clients=1):
+        wait_until(lambda: cluster.leader() is cluster[1], limit(20))
+        cluster[1].holdfast("source", "switch", replica.address, "--target-user", "ops", "--yes")
+        wait_until(lambda: cluster.leader() is cluster[3], limit(20))
+        world.ledger.wait_commits()
+    world.ledger.check(replica)
+
+
+# ---- no flapping
+
+@pytest.mark.alone
+@pytest.mark.timeout(900)
+@flavours(soak=MYSQL)
+def test_equal_nodes_on_an_overloaded_machine_keep_their_leader(world):
+    busy = BusySource(world, clients=8)
+    first_term = term(busy.cluster)
+    for number in range(8):
+        world.start(sys.executable, "-c", "while True: pass", log=f"hog{number}.log")
+    time.sleep(600)
+    print(f"{term(busy.cluster) - first_term} elections in ten minutes")
+    assert term(busy.cluster) - first_term <= 2

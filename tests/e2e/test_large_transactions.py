@@ -1,0 +1,77 @@
+"""A large transaction takes little longer than with a native semi-sync replica, and needs little memory."""
+import re
+import statistics
+from pathlib import Path
+
+import pytest
+
+from harness import MYSQL, flavours, limit, now, rounds, wait_until
+
+NUMBERS = ("CREATE DATABASE big; CREATE TABLE big.rows_ (id INT, bytes BLOB) ENGINE=BLACKHOLE; "
+           "CREATE TABLE big.numbers (n INT PRIMARY KEY); SET SESSION cte_max_recursion_depth = 100000; "
+           "INSERT INTO big.numbers WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 100000) "
+           "SELECT n FROM s")
+
+
+def natively_protected_source(world):
+    """Its semi-sync replica only receives, and does not sync its relay log."""
+    source = world.server("native-source")
+    source.add_user("repl")
+    source.enable_semi_sync()
+    replica = world.server("native-replica", options=["--sync-relay-log=0"])
+    replica.sql("INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so'; "
+                "SET GLOBAL rpl_semi_sync_replica_enabled = ON")
+    replica.replicate_from(source)
+    replica.sql("STOP REPLICA SQL_THREAD")
+    wait_until(lambda: source.semi_sync()["clients"] == 1)
+    return source
+
+
+def time_of_100_mb(world, source):
+    world.run("sync", quiet=True)  # what the last run has left in the page cache
+    with source.connect() as session:
+        began = now()
+        session.sql("INSERT INTO big.rows_ SELECT n, RANDOM_BYTES(1000) FROM big.numbers")
+        return now() - began
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(900)
+@flavours(soak=MYSQL)
+def test_100_mb_take_little_longer_than_with_a_native_replica(world):
+    sources = {"nobody": world.server("lone-source"), "a native replica": natively_protected_source(world),
+               "three nodes": world.protected_source(world.cluster())}
+    times = {name: [] for name in sources}
+    for source in sources.values():
+        source.sql(NUMBERS)
+    for _ in rounds(10):
+        for name, source in sources.items():
+            times[name].append(time_of_100_mb(world, source))
+    for name in sources:
+        print(f"{name}: median {statistics.median(times[name]):.3f} s of", *(f"{time:.2f}" for time in times[name]))
+        assert name == "nobody" or sources[name].semi_sync()["no_tx"] == 0
+    ratio = statistics.median(times["three nodes"]) / statistics.median(times["a native replica"])
+    print(f"three nodes take {ratio:.2f} times as long as a native replica")
+    assert ratio <= limit(1.3)
+
+
+def peak_memory(node):
+    return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) << 10
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("megabytes", [300, pytest.param(2000, marks=pytest.mark.soak)])
+@flavours(full=MYSQL)
+def test_a_transaction_need_not_fit_into_a_nodes_memory(world, megabytes):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    source.sql(NUMBERS)
+    term = cluster.variable("term")
+    source.sql("INSERT INTO big.rows_ SELECT a.n, RANDOM_BYTES(200) FROM big.numbers a JOIN big.numbers b "
+               f"ON b.n <= {megabytes // 20}", timeout=900)
+    assert sum(file.stat().st_size for file in source.binlogs()) > megabytes * 1e6
+    assert source.semi_sync()["no_tx"] == 0 and cluster.variable("term") == term
+    for node in cluster:
+        node.wait_files_equal(source)
+        print(f"{node} needed at most {peak_memory(node) >> 20} MiB")
+        assert peak_memory(node) < 256e6
