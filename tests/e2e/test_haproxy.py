@@ -44,6 +44,16 @@ def wait_nodes_up(haproxy, nodes):
     wait_for(lambda: haproxy.up("holdfast"), [str(node) for node in nodes])
 
 
+def give_role(cluster, node, leads):
+    """A transfer has one second. On a busy disk, storing the new term can take longer."""
+    def has_role():
+        if (cluster.leader() is node) != leads:
+            cluster.holdfast("member", "lead", str(node.id if leads else cluster.followers()[0].id))
+        return (cluster.leader() is node) == leads
+
+    wait_until(has_role)
+
+
 @pytest.mark.parametrize("fault", [kill, freeze_daemon, freeze_machine])
 @flavours(full=BOTH)
 def test_no_client_sees_an_error_when_any_one_node_is_lost(world, topology, fault):
@@ -52,8 +62,7 @@ def test_no_client_sees_an_error_when_any_one_node_is_lost(world, topology, faul
     wait_for(lambda: haproxy.up("readers"), replicas)
     clients = [writing(world, haproxy.writers), reading(world, haproxy.writers), reading(world, haproxy.readers)]
     for node, leads in zip(cluster, (True, False, True)):
-        if (cluster.leader() is node) != leads:
-            cluster.holdfast("member", "lead", str(node.id if leads else cluster.followers()[0].id))
+        give_role(cluster, node, leads)
         mend = fault(node)
         wait_nodes_up(haproxy, [other for other in cluster if other is not node])
         time.sleep(5)  # longer than any wait in holdfast-watch, and than the tries of one check
