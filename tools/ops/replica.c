@@ -196,6 +196,11 @@ bool replica_follow_node(struct run *r, struct server *s)
     }
     enum source_list_use list = source_list_set(r, s, &nodes);
     replica_point(r, s, &node, &(struct replica_account){user, password, list});
+    if (list == SOURCE_LIST_ON) {
+        run_say(
+            r,
+            "  It has the list of the nodes, and goes back there by itself. To point it elsewhere, also give SOURCE_CONNECTION_AUTO_FAILOVER=0.");
+    }
     explicit_bzero(password, sizeof password);
     return run_ok(r);
 }

@@ -222,7 +222,7 @@ class Server(SqlEndpoint):
             how = "MASTER_AUTO_POSITION=1"
         else:
             how = (f"SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1, SOURCE_SSL={int(tls)}, "
-                   "SOURCE_RETRY_COUNT=100000")
+                   "SOURCE_RETRY_COUNT=100000, SOURCE_CONNECTION_AUTO_FAILOVER=0")  # or it may go back to a node
         # A connection that is made while its listener is killed may have no other end. The replica would
         # wait 60 s for the greeting.
         self.sql(f"SET GLOBAL {'slave' if self.has_old_words else 'replica'}_net_timeout = 20")
