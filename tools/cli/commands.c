@@ -35,7 +35,7 @@ const struct command COMMANDS_TABLE[] = {
      "Nothing is changed. Options and password are those of holdfast compensate.\n",
      "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
      "", 0, 1, cmd_source_check},
-    {"source protect", TASK_PROTECT, "make its commits wait for the cluster",
+    {"source protect", TASK_PROTECT, "make its commits wait for ACKs, or end that",
      "HOST[:P] [--give-up-after SECONDS] [--dry-run] [--yes]",
      "protect a source that is in use, without stopping it",
      "Creates an account for the cluster on the source, follows the source, and waits until the cluster has caught up. "
@@ -55,7 +55,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source protect db1:3306 --target-user root --dry-run\n"
      "holdfast source protect db1 --target-user root --give-up-after 60s\n",
      "", 1, 1, cmd_source_protect},
-    {"source release", TASK_PROTECT, "end that protection", "[HOST[:P]] [--target-user USER]",
+    {"source release", TASK_PROTECT, NULL, "[HOST[:P]] [--target-user USER]",
      "end the protection: commits no longer wait, and the cluster stops following",
      "Switches semi-sync off on the source, and then stops following it.\n"
      "\n"
@@ -324,7 +324,7 @@ const struct command COMMANDS_TABLE[] = {
      "Transfers the leadership of the cluster to the given voter, or to the best one, and waits until it leads. "
      "Commits on the source wait for that moment.\n",
      "holdfast member lead\nholdfast member lead 2\n", "", 0, 1, cmd_member_lead},
-    {"member certificates", TASK_MEMBERS, "print the file with which clients verify the nodes", "",
+    {"member certificates", TASK_MEMBERS, "the file with which clients verify the nodes", "",
      "print the file with which clients verify the nodes",
      "The file has the certificates that the members have made for themselves, in PEM format. "
      "Give it to HAProxy, Prometheus, replicas and --ssl-ca. "
