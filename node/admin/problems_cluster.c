@@ -16,7 +16,6 @@ enum {
     /* A semi-sync timeout below this many seconds may be over before an election or a restart. A
      * longer one was somebody's choice. */
     SHORT_TIMEOUT_S = 10,
-    DISK_HANGS_MS = 2000,
     DISK_SLOW_MS = 50,
     STALLED_S = 3,
     HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
@@ -57,16 +56,11 @@ static void add_unreachable_member(const struct control *control,
     }
 }
 
-static bool disk_hangs(const struct cluster_member_info *m)
-{
-    return m->up && m->reported && m->speed.stalled_ms >= DISK_HANGS_MS;
-}
-
 static void find_sick_disk(const struct control *control, const struct cluster_member_info *m,
                            const char *margin, struct problem_list *list)
 {
     struct node_subject node = problem_node(m->id);
-    if (disk_hangs(m)) {
+    if (quorum_disk_hangs(m)) {
         struct problem *p = problem_add(list, PROBLEM_disk_hangs, node.text,
                                         "the disk of %s has not answered for %" PRIu64 " s%s",
                                         node.text, m->speed.stalled_ms / 1000,
@@ -96,7 +90,7 @@ static void find_member_problems(const struct control *control, struct problem_l
     for (size_t i = 0; i < n; i++) {
         voters += infos[i].role == CLUSTER_VOTER;
         missing += infos[i].role == CLUSTER_VOTER && quorum_is_missing(&infos[i]);
-        hung += infos[i].role == CLUSTER_VOTER && disk_hangs(&infos[i]);
+        hung += infos[i].role == CLUSTER_VOTER && quorum_disk_hangs(&infos[i]);
     }
     describe_margin(voters, missing + hung, margin, sizeof margin);
     for (size_t i = 0; i < n; i++) {

@@ -7,6 +7,7 @@
 #include <time.h>
 
 enum {
+    DISK_HANGS_MS = 2000,
     RESTART_S = 5,      /* seconds; a member that restarts is back by then */
     LOST_S = 600,       /* seconds; after so long without a quorum, machines may be lost for good */
     TEXT_MAX = 64 << 10 /* bytes */
@@ -77,6 +78,11 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
 bool quorum_is_missing(const struct cluster_member_info *m)
 {
     return m->role != CLUSTER_INVITED && !m->up && (!m->reported || m->age >= RESTART_S * ENV_S);
+}
+
+bool quorum_disk_hangs(const struct cluster_member_info *m)
+{
+    return m->up && m->reported && m->speed.stalled_ms >= DISK_HANGS_MS;
 }
 
 bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which)

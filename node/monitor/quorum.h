@@ -22,6 +22,9 @@ bool quorum_own_address_to_add(const struct cluster *cluster, char *address, siz
  * and has never reported to this node. */
 bool quorum_is_missing(const struct cluster_member_info *member);
 
+/* Does the member answer, although a write to its disk has not returned for seconds? */
+bool quorum_disk_hangs(const struct cluster_member_info *member);
+
 /* True: another voter can log in at the source, and the voter infos[which] cannot. If it became the
  * leader, commits would stop. */
 bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which);

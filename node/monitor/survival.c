@@ -8,6 +8,8 @@
  * neither can, but commits stop. With 1 + 1 + 1 they go on, as long as all three run. */
 #include "node/monitor/survival.h"
 
+#include "node/monitor/quorum.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -24,7 +26,7 @@ static struct voter_count count_voters(const struct cluster_member_info *infos, 
     for (size_t i = 0; i < n; i++) {
         if (infos[i].role == CLUSTER_VOTER && (!site || !strcmp(infos[i].site, site))) {
             count.all++;
-            count.up += infos[i].up;
+            count.up += infos[i].up && !quorum_disk_hangs(&infos[i]);
         }
     }
     return count;

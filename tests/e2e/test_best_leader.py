@@ -2,13 +2,14 @@
 
 One client commits. HOLDFAST_ROUNDS=5 gives ten runs of each measurement.
 """
+import statistics
 import sys
 import time
 
 import pytest
 
 from harness import (BOTH, MARIADB, MYSQL, BusySource, check_times, flavours, holds_for, limit, now, rounds,
-                     wait_until, with_slack)
+                     wait_for, wait_until, with_slack)
 
 
 def term(cluster):
@@ -43,6 +44,7 @@ def test_commits_go_on_when_the_leaders_disk_hangs(world, slack):
         pauses.append(busy.pause_after(busy.disks[sick].hang))
         wait_until(lambda: ("disk_hangs", f"node {sick.id}") in problems(busy.cluster))
         assert sick.holdfast("status", "--check", check=False).status == 1  # the sick node itself still answers
+        assert busy.cluster.leader().status()["survives"]["nodes"] == 0
         busy.disks[sick].heal()
         wait_settled(busy)
     check_times("the leader's disk hangs", pauses, 1.5 * slack)
@@ -181,6 +183,42 @@ def test_the_lead_follows_the_source_to_another_site(world):
         wait_until(lambda: cluster.leader() is cluster[3], limit(20))
         world.ledger.wait_commits()
     world.ledger.check(replica)
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("voters, distance, keeps_commits, goes_on", [
+    ("aaa", 0, False, False), ("aab", 0.030, False, False), ("aab", 0.080, False, False), ("aabb", 0.030, True, False),
+    ("abc", 0.002, True, True), ("abc", 0.030, True, True), ("aabbc", 0.030, True, True)])
+@flavours(soak=MYSQL)
+def test_the_layouts_of_the_documents(world, voters, distance, keeps_commits, goes_on):
+    """Prints the figures of docs/sites.md. Each letter is a voter at that site; the source is at the site a."""
+    network = world.network()
+    sites = {site: network.place(distance / 2) for site in sorted(set(voters))}
+    cluster = world.cluster(len(voters), places=[sites[site] for site in voters], start=False)
+    for node, site in zip(cluster, voters):
+        node.configure({"node": {"site": site}})
+    cluster.start()
+    source = world.protected_source(cluster, place=sites["a"])
+    world.load(source, clients=1)
+
+    def median_commit():
+        began = now()
+        world.ledger.wait_commits(200)
+        return statistics.median(commit.ended - commit.began for commit in world.ledger.commits(began))
+
+    wait_until(lambda: all(member["commit_ms"] for member in cluster.json("member", "list")))
+    wait_for(lambda: cluster.variable("faster_leader_id"), "0")
+    time.sleep(3)
+    survives = cluster.leader().status()["survives"]
+    assert (survives["site_loss_keeps_commits"], survives["site_loss_goes_on"]) == (keeps_commits, goes_on)
+    healthy, began = median_commit(), now()
+    cluster.leader().kill()
+    world.ledger.wait_commits()
+    print(f"{voters} at {distance * 1000:.0f} ms: a commit takes {healthy * 1000:.1f} ms; the leader's death stops "
+          f"commits for {world.ledger.longest_pause(began):.2f} s; then one takes {median_commit() * 1000:.1f} ms")
+    assert healthy < limit(0.015) + (distance if keeps_commits else 0)
+    world.ledger.check(source)
 
 
 # ---- no flapping
