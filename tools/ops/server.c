@@ -316,8 +316,12 @@ static bool server_log_in(struct run *r, struct server *s)
         .answer_ms = r->node->timeout * 1000,
     };
     if (run_show_life(r) && conn_open(&opts, &s->conn, &refused, &em)) {
-        run_fail(r, refused ? "%s refuses the login: %s" : "cannot connect to %s: %s", s->name,
-                 em.text);
+        run_fail(
+            r,
+            refused
+                ? "%s refuses the login: %s. A replica that is delayed or has stopped may not have a new account or password yet"
+                : "cannot connect to %s: %s",
+            s->name, em.text);
     }
     return run_ok(r);
 }
