@@ -248,7 +248,7 @@ def test_a_replica_with_a_transaction_of_its_own_is_named_and_served(world):
     wait_until(second.replicates, 30)
     source.sql("CREATE DATABASE hf_after")
     second.catch_up(source)
-    assert "It can rejoin as a replica; the nodes serve it" in node.holdfast(*site.check_words(second, "--yes")).out
+    assert "so it need not rejoin" in node.holdfast(*site.check_words(second, "--yes")).out
 
     # An empty transaction with that GTID on the source ends the alarm.
     source.sql(f"SET GTID_NEXT = '{own}'; BEGIN; COMMIT; SET GTID_NEXT = 'AUTOMATIC'")

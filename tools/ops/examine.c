@@ -12,6 +12,7 @@
 #include "protocol/base/mem.h"
 #include "tools/ops/advice.h"
 #include "tools/ops/difference.h"
+#include "tools/ops/nodes.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
@@ -161,13 +162,17 @@ static void examine_list_errant(struct listing *l)
 
 /* Appends the statements that make the server a replica. If it has no replication account, the
  * operator has to fill one in. */
-static void examine_put_rejoin(struct run *r, struct server *s, struct buf *sql)
+static void examine_put_rejoin(struct run *r, struct server *s, const struct nodes *nodes,
+                               struct buf *sql)
 {
     struct env_addr node = r->node->conn_addr;
     if (r->options.via) {
         (void)env_addr_parse(r->options.via, NODE_PORT, &node, NULL);
     } else if (node.is_path) {
         node = (struct env_addr){.host = "a-node", .port = NODE_PORT};
+        for (size_t i = nodes->n; i--;) {
+            node = nodes->all[i].serves ? nodes->all[i].addr : node;
+        }
     }
     if (s->semi_sync_on || s->persists) { /* a restart might switch it on again */
         semi_sync_put_off(s, sql);
@@ -258,7 +263,10 @@ static void examine_say_cannot_rejoin(const struct run *r, bool refused)
 static void examine_say_may_rejoin(const struct run *r, const struct difference *d, bool harmless,
                                    struct buf *sql)
 {
-    if (d->n_errant) {
+    if (!sql->len) {
+        run_say(r, "It replicates from the node %s already, so it need not rejoin.",
+                d->server->source);
+    } else if (d->n_errant) {
         run_say(r, "It can rejoin as a replica; the nodes serve it. On it:");
     } else if (d->n_lacking) {
         run_say(r, "It can rejoin as a replica: it has nothing that the others lack. On it:");
@@ -267,7 +275,9 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
             r,
             "It can rejoin as a replica, or be followed: it has exactly the transactions of the cluster. On it:");
     }
-    advice_say(r, sql);
+    if (sql->len) {
+        advice_say(r, sql);
+    }
     if (harmless) {
         return;
     }
@@ -293,7 +303,11 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     if (!may_rejoin) {
         examine_say_cannot_rejoin(r, refused);
     } else {
-        examine_put_rejoin(r, s, &sql);
+        struct nodes nodes;
+        nodes_read(r, s, &nodes);
+        if (!s->running || s->semi_sync_on || !nodes_find(&nodes, s->source)) {
+            examine_put_rejoin(r, s, &nodes, &sql);
+        }
         examine_say_may_rejoin(r, d, harmless, &sql);
     }
     if (d->n_errant && harmless && s->flavour == FLAVOUR_MYSQL) {
