@@ -548,6 +548,11 @@ int tls_write(struct tls *tls, const void *data, size_t n, struct buf *out, stru
     int rc = 0;
     ERR_clear_error();
     tls->out = out;
+    /* Room for all records at once, or the buffer is copied each time that it doubles. */
+    size_t room = n + n / 256;
+    if (room <= out->max - out->len) {
+        (void)buf_reserve(out, room);
+    }
     while (n && !rc) {
         size_t put = 0;
         if (SSL_write_ex(tls->ssl, p, n, &put) == 1) {
