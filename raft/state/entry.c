@@ -597,6 +597,16 @@ int entry_read_member(struct cur *body, struct entry_member *m)
 /* The leader compresses the events of an entry once. Logs and connections carry the packed bytes.
  * The state machine of each node unpacks them into a separate block, whatever the setting
  * log_compression says by then. */
+/* Tries a piece from the middle of large events. Images and encrypted data cost as much time as
+ * text, and gain nothing. */
+static bool entry_events_may_shrink(const struct entry_events *e)
+{
+    enum { SAMPLE = 16 << 10 };
+    char to[SAMPLE - SAMPLE / 16];
+    return e->n < 8 * SAMPLE ||
+           LZ4_compress_default((const char *)e->bytes + e->n / 2, to, SAMPLE, sizeof to) > 0;
+}
+
 bool entry_pack(struct buf *entry)
 {
     struct entry_head head;
@@ -607,7 +617,7 @@ bool entry_pack(struct buf *entry)
         head.kind != ENTRY_EVENTS || entry_read_events(&body, &e)) {
         return false;
     }
-    if (e.unpacked || e.n < PACK_LEAST) { /* packed already, or too small */
+    if (e.unpacked || e.n < PACK_LEAST || !entry_events_may_shrink(&e)) {
         entry_events_free(&e);
         return false;
     }
