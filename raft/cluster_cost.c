@@ -96,10 +96,10 @@ void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed)
 {
     struct cluster_contact contact = {0};
     struct majority_time majority;
-    uint64_t now = env_now(c->loop);
     if (c->handler->contact) {
         c->handler->contact(c->owner, &contact);
     }
+    uint64_t now = env_now(c->loop); /* not earlier: heard_at may be the present time */
     bool hears = contact.heard_at && now - contact.heard_at < FRESH_S * ENV_S;
     *speed = (struct cluster_speed){
         .disk_us = (rio_write_time(c->rio) + NS_PER_US - 1) / NS_PER_US,
