@@ -41,7 +41,11 @@ enum {
         500, /* a voter has caught up if it has what the log had one or two such times ago */
     /* The next leader reads an unfinished transaction again from its start. So do not move the lead
      * for speed in the middle of one that has this many bytes already. */
-    LARGE_TRANSACTION = 16 << 20
+    LARGE_TRANSACTION = 16 << 20,
+    /* For the same reason the leader waits a second longer for its disk for each 16 MiB of that
+     * transaction. Otherwise a disk that is merely busy with it might make it start over for ever.
+     */
+    HUNG_EXTRA_MAX_S = 30
 };
 
 struct succession {
@@ -59,6 +63,12 @@ struct succession {
     bool source_was_lost;                         /* at the last look */
     bool polling;
 };
+
+static uint64_t unfinished_bytes(const struct cluster *c)
+{
+    const struct state_file *file = state_file(c->state);
+    return file ? file->size - c->state->boundary : 0;
+}
 
 /* ---- the successor ---- */
 
@@ -165,7 +175,10 @@ static bool leave_if_disk_hangs(struct cluster *c)
         n->overtaken_since = now;
         n->overtaken_at_index = core_stored(c->core);
     }
-    if (!n->overtaken_since || now - n->overtaken_since < HUNG_MS * ENV_MS) {
+    uint64_t extra_s = unfinished_bytes(c) / LARGE_TRANSACTION;
+    uint64_t limit = HUNG_MS * ENV_MS +
+                     (extra_s < HUNG_EXTRA_MAX_S ? extra_s : HUNG_EXTRA_MAX_S) * ENV_S;
+    if (!n->overtaken_since || now - n->overtaken_since < limit) {
         return false;
     }
     uint64_t to = successor_best(c, has_overtaken, NULL).id;
@@ -246,11 +259,10 @@ const struct cluster_member_info *cluster_faster_leader(const struct cluster *c,
 static bool succession_holds(const struct cluster *c)
 {
     const struct succession *n = c->succession;
-    const struct state_file *file = state_file(c->state);
     uint64_t hold = (uint64_t)HOLD_FIRST_S * ENV_S << n->moves;
     return (n->hold_from && env_now(c->loop) - n->hold_from < hold && !MUTATED(HOLD)) ||
-           (file && file->size - c->state->boundary > LARGE_TRANSACTION) ||
-           handover_unfinished(c->state) || !moves_for_speed(c);
+           unfinished_bytes(c) >= LARGE_TRANSACTION || handover_unfinished(c->state) ||
+           !moves_for_speed(c);
 }
 
 static void leave_if_slower(struct cluster *c, const struct successor *to,
