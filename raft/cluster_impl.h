@@ -97,7 +97,7 @@ void cluster_snapshot_open(struct cluster *c, const struct cluster_options *o);
  * libraft take a new one. `outdated`: the entry removed something that the last manifest names, so
  * a new snapshot is due at once. */
 void cluster_snapshot_count(struct cluster *c, size_t n, bool outdated);
-/* If the last manifest is outdated, proposes a NOOP, so that libraft takes a snapshot with a new
+/* If the last snapshot is outdated or not on disk, proposes a NOOP, so that libraft takes a new
  * one. Call this while nothing is queued or in flight. */
 void cluster_snapshot_renew(struct cluster *c);
 /* Callbacks of libraft: the replicated state as bytes, and back. */

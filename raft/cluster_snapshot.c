@@ -2,8 +2,8 @@
  *
  * Happy path: after SNAPSHOT_BYTES of log, libraft takes a snapshot: the state with the list of
  * binlog files (the manifest). Most of the log before it is dropped. More of it stays while members
- * are slow. Failure: while a snapshot is not possible, the log grows, and libraft tries again after
- * each entry. */
+ * are slow. During a large transaction, a snapshot only frees memory. Failure: while a snapshot is
+ * not possible, the log grows, and libraft tries again after each entry. */
 #include "raft/cluster_impl.h"
 
 #include "raft/mutation.h"
@@ -21,6 +21,9 @@ enum { WAL_BLOCK = 4096 };
 #define KEEP_BYTES (64ull << 20)
 #define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
 
+/* So many snapshots in a row may stay in memory. The log on disk has spare files for that. */
+enum { IN_MEMORY_MAX = 7 };
+
 enum { KEEP_MARKS = 64 }; /* the log's size is remembered for this many recent snapshots */
 
 struct snapshots {
@@ -32,6 +35,7 @@ struct snapshots {
     /* the manifest in the last snapshot names bytes that were cut or purged later */
     bool manifest_old;
     uint64_t renewed_at;
+    unsigned in_memory; /* snapshots since the last one that was stored */
     /* a ring buffer with the applied index and bytes_total at each of the last snapshots */
     struct {
         uint64_t index, bytes;
@@ -58,16 +62,21 @@ static bool cluster_change_is_open(const struct cluster *c)
             core_committed_change(c->core) > core_applied(c->core) + 1);
 }
 
-/* Proposes a NOOP, so that libraft takes a snapshot with a new manifest. The last manifest names
- * bytes that were cut or purged. A member that tries to fetch those bytes has to wait for a new
- * manifest. Whether a snapshot is due is checked only when an entry is applied
+static bool cluster_in_large_transaction(const struct cluster *c)
+{
+    return c->state->file.size - c->state->boundary >= c->snapshots->every / 32;
+}
+
+/* Proposes a NOOP, so that libraft takes a new snapshot. Either the last one is only in memory, or
+ * its manifest names bytes that were cut or purged. A member that tries to fetch those bytes has to
+ * wait for a new manifest. Whether a snapshot is due is checked only when an entry is applied
  * (cluster_snapshot_count), and perhaps nobody writes now. The NOOP changes nothing, because it is
  * proposed only while no transaction is open. */
 void cluster_snapshot_renew(struct cluster *c)
 {
     struct snapshots *s = c->snapshots;
     uint64_t now = env_now(c->loop);
-    if (!s->manifest_old || c->state->boundary != c->state->file.size ||
+    if (!(s->manifest_old || s->in_memory) || c->state->boundary != c->state->file.size ||
         core_takes_snapshot(c->core) || cluster_change_is_open(c) ||
         now < s->renewed_at + RENEW_MS * ENV_MS) {
         return;
@@ -110,7 +119,8 @@ void cluster_snapshot_count(struct cluster *c, size_t n, bool outdated)
     s->entries_since++;
     s->bytes_since += n;
     s->bytes_total += n;
-    if (s->bytes_since >= s->every && !cluster_change_is_open(c) && !core_takes_snapshot(c->core)) {
+    bool due = s->bytes_since >= s->every || (s->in_memory && !cluster_in_large_transaction(c));
+    if (due && !cluster_change_is_open(c) && !core_takes_snapshot(c->core)) {
         core_snapshot_after(c->core, 1);
     }
 }
@@ -130,6 +140,14 @@ static void cluster_set_trailing(struct cluster *c)
     c->snapshots->bytes_since = c->snapshots->entries_since = 0;
 }
 
+/* A stored snapshot syncs the binlog file, so each byte goes to the disk a second time. During a
+ * large transaction that would take half of the disk from the log, for which all commits wait. */
+static bool cluster_snapshot_can_wait(const struct cluster *c)
+{
+    const struct snapshots *s = c->snapshots;
+    return cluster_in_large_transaction(c) && s->in_memory < IN_MEMORY_MAX && !s->manifest_old;
+}
+
 int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
     struct cluster *c = fsm->data;
@@ -139,6 +157,9 @@ int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsi
         return RAFT_BUSY; /* libraft asks again after the next entry that it applies */
     }
     cluster_set_trailing(c);
+    bool in_memory = cluster_snapshot_can_wait(c);
+    c->snapshots->in_memory = in_memory ? c->snapshots->in_memory + 1 : 0;
+    rio_snapshot_in_memory(c->rio, in_memory);
     c->snapshots->manifest_old = false;
     buf_init(&b, SNAPSHOT_DATA_MAX);
     state_encode(c->state, &b);

@@ -42,7 +42,7 @@ bool rio_is_empty(const struct rio *rio);
 uint64_t rio_last_index(const struct rio *rio);
 /* term of entry `index`; 0: it is not in the log */
 uint64_t rio_term_at(const void *rio, uint64_t index);
-uint64_t rio_snapshot_index(const struct rio *rio); /* index of the snapshot on disk; 0: none */
+uint64_t rio_snapshot_index(const struct rio *rio); /* index of the newest snapshot; 0: none */
 /* Sets the store that must write a checkpoint before each snapshot is stored. Pass NULL when the
  * store is closing. */
 void rio_set_store(struct rio *rio, struct store *store);
@@ -57,8 +57,11 @@ void rio_extend(struct rio *rio, struct wal_record *records, size_t n);
  * its entries. */
 void rio_receive(struct rio *rio, struct raft_message *m);
 
-/* The snapshot that is on disk; NULL: none. Valid until the loop continues. */
+/* The newest snapshot; NULL: none. Valid until the loop continues. */
 const struct snapshot *rio_snapshot(const struct rio *rio);
+/* Says whether the snapshot that libraft is taking now stays in memory. Then the disk keeps the
+ * snapshot before it and the whole log since, and nothing has to be synced. */
+void rio_snapshot_in_memory(struct rio *rio, bool in_memory);
 
 /* ---- installing a leader's snapshot (raft/fetch/fetch.h) ---- */
 

@@ -62,6 +62,7 @@ struct put { /* the snapshot that is being stored; there is only one at a time *
     struct snapshot snapshot;
     uint64_t compact_to;
     bool replaces_log;
+    bool in_memory; /* see rio_snapshot_in_memory */
     /* the fetched files of a leader's snapshot; they belong to the caller of rio_install */
     const struct install *install;
     bool busy;

@@ -100,6 +100,17 @@ static void snapshot_put_begin(void *arg)
     env_post_run(rio->wal_env, &rio->put.msg, snapshot_put_write);
 }
 
+static void snapshot_put_drained(void *arg)
+{
+    struct rio *rio = arg;
+    env_post_run(rio->loop, &rio->put.msg, snapshot_put_finished);
+}
+
+void rio_snapshot_in_memory(struct rio *rio, bool in_memory)
+{
+    rio->put.in_memory = in_memory;
+}
+
 int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
                      const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
@@ -131,6 +142,9 @@ int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snaps
         rio->next_index = snapshot->index + 1;
         rio_start_batch(rio); /* the offer may have brought a new term, which is stored first */
         snapshot_put_begin(rio);
+    } else if (put->in_memory) {
+        /* libraft frees the entries afterwards, and storage reads them where they are */
+        store_drain(rio->store, snapshot_put_drained, rio);
     } else {
         store_checkpoint(rio->store, snapshot->index, snapshot_put_begin, rio);
     }

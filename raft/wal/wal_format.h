@@ -11,7 +11,7 @@ enum {
     WAL_VERSION = 1,
     WAL_HEADER_BYTES = 36, /* used bytes of a segment's header; the rest of block 0 is zero */
     WAL_RECORD_HEAD = 56,  /* bytes of a record's header */
-    WAL_SPARES_MAX = 4,
+    WAL_SPARES_MAX = 10,
     WAL_SPARES_READY = 2, /* with fewer preallocated (spare) files than this, another one is made */
     WAL_ZERO_CHUNK = 1 << 20,
     WAL_NAME_MAX = 32,
