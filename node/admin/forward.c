@@ -142,7 +142,9 @@ static void leader_replied(void *arg, int status, struct cur *answer)
             err_text(status));
     }
     e->index = e->index ? e->index : 1;
-    e->until = env_now(f->control->loop) + BEHIND_S * ENV_S;
+    /* A node whose disk hangs applies nothing, and each statement would wait in vain. */
+    bool hangs = cluster_writing(f->control->cluster) > BEHIND_S * ENV_S;
+    e->until = env_now(f->control->loop) + (hangs ? 0 : BEHIND_S * ENV_S);
     post_due_replies(f);
 }
 

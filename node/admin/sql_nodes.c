@@ -5,6 +5,8 @@
  * replica of a dead, removed or moved node is recognized after all nodes were restarted. */
 #include "node/admin/handler.h"
 
+#include "node/monitor/quorum.h"
+
 #include <stdio.h>
 
 static struct record stored_node(const struct control *control, uint64_t id)
@@ -69,7 +71,7 @@ static void put_former_nodes(const struct control *control, const struct cluster
             }
             if (address[0] && i == n) {
                 TABLE_ROW(table, node->id, address, MEMBER_STATUS_NAMES[MEMBER_IS_FORMER], "no",
-                          "no", 0u);
+                          "no", 0u, "no");
             }
         }
     }
@@ -79,13 +81,14 @@ static struct table *list_nodes(const struct control *control)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    struct table *table = table_of("#Id Address State Self Serves #Applied");
+    struct table *table = table_of("#Id Address State Self Serves #Applied Disk_hangs");
     for (size_t i = 0; i < n; i++) {
         const struct cluster_member_info *m = &infos[i];
-        bool serves = m->up && m->reported && !m->to_fetch && m->goal != MEMBER_GONE &&
+        bool hangs = quorum_disk_hangs(m);
+        bool serves = m->up && m->reported && !hangs && !m->to_fetch && m->goal != MEMBER_GONE &&
                       (m->role == CLUSTER_VOTER || m->role == CLUSTER_STANDBY);
         TABLE_ROW(table, m->id, nodes_address(control, m), MEMBER_STATUS_NAMES[nodes_status(m)],
-                  m->self ? "yes" : "no", serves ? "yes" : "no", m->applied);
+                  m->self ? "yes" : "no", serves ? "yes" : "no", m->applied, hangs ? "yes" : "no");
     }
     put_former_nodes(control, infos, n, table);
     return table;

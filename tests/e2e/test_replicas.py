@@ -1,6 +1,6 @@
 """Replicas do not depend on one node, and the cluster knows what they have applied."""
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, PASSWORD, Topology,
-                     check_times, flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, PASSWORD, SickDisk,
+                     Topology, check_times, flavours, holds_for, limit, now, wait_for, wait_until)
 
 LIST = "SELECT Port FROM mysql.replication_asynchronous_connection_failover ORDER BY Port"
 
@@ -94,6 +94,25 @@ def test_replicas_leave_a_machine_that_goes_silent(world):
     check_times("each replica reads again", [seconds_until_each_reads(topology, now())], median=10)
     # The node that is cut off does not know what the cluster holds, so it must not call a replica fresh.
     wait_for(lambda: seen(victim, topology.heir)["lag_seconds"], None)
+
+
+@flavours(full=BOTH)
+def test_replicas_leave_a_node_whose_disk_hangs(world, topology):
+    cluster, victim = topology.cluster, node_of(topology.cluster, topology.heir)
+    victim.stop()
+    disk = SickDisk(world, victim)
+    victim.start()
+    topology.load(topology.source)
+    cluster.add_user("repl")
+    topology.heir.replicate_from(victim)
+    wait_readable(topology)
+    assert node_of(cluster, topology.heir) is victim
+    disk.hang()
+    check_times("each replica reads again", [seconds_until_each_reads(topology, now())], median=8)
+    began = now()
+    assert problems(victim, "disk_hangs") and now() - began < limit(1)
+    disk.heal()
+    topology.check_all_equal()
 
 
 @flavours(full=MYSQL, soak=[MYSQL_8_0, MYSQL_8_4])

@@ -1,9 +1,9 @@
 /* move_replica.c: see move_replica.h.
  *
- * Happy path: the replica's node is unreachable for the leader. Its receiver is stopped, gets the
- * address of another node, and is started again. Account, delay, filters and the settings of the
- * applier stay as they are. MySQL goes on applying, and keeps its relay log. MariaDB has to stop
- * both threads, and reads its relay log again from the new node.
+ * Happy path: the replica's node is unreachable for the leader, or its disk hangs. Its receiver is
+ * stopped, gets the address of another node, and is started again. Account, delay, filters and the
+ * settings of the applier stay as they are. MySQL goes on applying, and keeps its relay log.
+ * MariaDB has to stop both threads, and reads its relay log again from the new node.
  *
  * A replica is left alone if
  * - one of its threads is stopped, or it was started with UNTIL: a DBA wants that;
@@ -54,7 +54,7 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
     /* A connection to a silent machine looks good for a minute. But a connection to a former
      * address that works leads to something else. */
     if (move_may_restart(s) && node &&
-        (node->status == MEMBER_IS_UNREACHABLE ||
+        (node->status == MEMBER_IS_UNREACHABLE || node->disk_hangs ||
          (node->status == MEMBER_IS_FORMER && !s->running))) {
         return MOVE_TO_OTHER_NODE;
     }
@@ -120,7 +120,7 @@ static void move_to_node(struct run *r, struct server *s, const struct env_addr 
     const char *p = s->replica_words ? "SOURCE" : "MASTER";
     LOCAL_BUF(options, RUN_TEXT_MAX);
     move_check_relay_log(r, s);
-    run_say(r, "The node of %s (%s) is gone:", s->name, s->source);
+    run_say(r, "The node of %s (%s) is gone, or its disk hangs:", s->name, s->source);
     buf_printf(&options, "%s_HOST=", p);
     sql_literal(&options, "", node->host);
     buf_printf(&options, ", %s_PORT=%u%s", p, (unsigned)node->port,

@@ -25,6 +25,7 @@ static bool nodes_ask(struct run *r, const struct server *s, const char *how, st
         node->status = (enum member_status)row_state(&in, "State", MEMBER_STATUS_NAMES,
                                                      MEMBER_STATUSES);
         node->serves = row_is_yes(&in, "Serves");
+        node->disk_hangs = row_is_yes(&in, "Disk_hangs");
         node->applied = row_number(&in, "Applied");
         nodes->self_leads |= row_is_yes(&in, "Self") && node->status == MEMBER_IS_LEADER;
         if (node->applied > nodes->newest_applied) {

@@ -11,7 +11,8 @@ struct node_place {
     char name[SERVER_NAME_SIZE]; /* host:port */
     struct env_addr addr;
     enum member_status status;
-    bool serves; /* it is reachable, has the binlog files, and is not being removed */
+    bool serves;     /* it is reachable, has the binlog files, and is not being removed */
+    bool disk_hangs; /* it answers, but has nothing new for its replicas */
     uint64_t applied;
 };
 
