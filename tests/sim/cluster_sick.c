@@ -107,7 +107,7 @@ static void all_disks_stall(struct world *w)
     for (unsigned i = 0; i < w->n_nodes; i++) {
         sim_delay_disk(w->node_hosts[i], 200 * ENV_MS);
     }
-    expect_commits(w, 8000, 1500, "all disks are slow");
+    expect_commits(w, 8000, 3000, "all disks are slow");
     expect(w, leader_term(w) == term, "trouble of all disks has caused an election");
 }
 
