@@ -20,6 +20,9 @@
 /* seconds that a reply waits for this node to apply the leader's entries */
 enum { BEHIND_S = 2 };
 
+/* it does not wait behind a write to the log that is this old */
+enum { HANGS_MS = 500 };
+
 /* maximum size of a statement or a reply that is sent to another node, bytes */
 enum { FORWARD_MAX = 4 << 20 };
 
@@ -57,10 +60,12 @@ static void end_forwarded(struct forwarded_request *e)
 static void send_due_replies(struct forward *f)
 {
     uint64_t applied = cluster_state(f->control->cluster)->index, now = env_now(f->control->loop);
-    bool waits = false;
+    /* A node whose disk hangs applies nothing. If each statement waited in vain, a source change
+     * that runs there would keep clients from writing for half a minute. */
+    bool waits = false, hangs = cluster_writing(f->control->cluster) >= HANGS_MS * ENV_MS;
     for (struct forwarded_request *e = f->requests, *next; e; e = next) {
         next = e->next;
-        if (e->index && (applied >= e->index || now >= e->until)) {
+        if (e->index && (applied >= e->index || now >= e->until || hangs)) {
             end_forwarded(e);
         } else {
             waits = waits || e->index;
@@ -142,9 +147,7 @@ static void leader_replied(void *arg, int status, struct cur *answer)
             err_text(status));
     }
     e->index = e->index ? e->index : 1;
-    /* A node whose disk hangs applies nothing, and each statement would wait in vain. */
-    bool hangs = cluster_writing(f->control->cluster) > BEHIND_S * ENV_S;
-    e->until = env_now(f->control->loop) + (hangs ? 0 : BEHIND_S * ENV_S);
+    e->until = env_now(f->control->loop) + BEHIND_S * ENV_S;
     post_due_replies(f);
 }
 
