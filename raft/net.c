@@ -378,6 +378,32 @@ static void net_on_message(void *owner, uint64_t id, enum message_kind kind, str
     }
 }
 
+/* On a narrow line one entry takes longer than an election timeout, and the leader's heartbeats
+ * wait behind it. So its bytes count as a heartbeat, which libraft answers.
+ *
+ * Example: both followers are behind 5 Mbit/s, where an entry of 1 MiB needs 1.7 s. Without this,
+ * the leader steps down in the middle of each large transaction, and the next one starts it over.
+ */
+static void net_on_receiving(void *owner, uint64_t id)
+{
+    struct cluster *c = owner;
+    const struct formation_member *m = net_find_member(c, id);
+    char address[FORMATION_ADDRESS + 32];
+    if (!m || c->net->ended || c->closing || !c->started || core_leader(c->core) != id) {
+        return;
+    }
+    formation_address(m, address, sizeof address);
+    /* Every leader has the committed entries, so this append fits any log. */
+    uint64_t commit = core_commit(c->core), term = rio_term_at(c->rio, commit);
+    struct raft_message heartbeat = {
+        .type = RAFT_APPEND_ENTRIES, .server_id = id, .server_address = address};
+    heartbeat.append_entries = (struct raft_append_entries){
+        .term = core_term(c->core), .prev_log_index = commit, .prev_log_term = term};
+    if (term && !core_installs(c->core)) {
+        rio_receive(c->rio, &heartbeat);
+    }
+}
+
 static void net_on_peer_gone(void *owner, uint64_t id)
 {
     struct cluster *c = owner;
@@ -394,6 +420,7 @@ static const struct peers_handler peers_handler = {.hello = net_fill_hello,
                                                    .join = cluster_admit_join,
                                                    .refused = net_on_refusal,
                                                    .message = net_on_message,
+                                                   .receiving = net_on_receiving,
                                                    .gone = net_on_peer_gone};
 
 /* ---- reports ---- */

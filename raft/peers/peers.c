@@ -31,6 +31,7 @@ enum {
     PAUSE_MAX_MS = 500, /* longest pause between two attempts to connect */
     INPUT_MAX = MESSAGE_HEAD + MESSAGE_MAX + (64 << 10),
     OUTPUT_MAX = 64 << 20,
+    LONG_FRAME_MS = 200, /* while a frame takes longer to arrive, the owner is told so this often */
     BUSY_BYTES = 256 << 10, /* after so many bytes, a report may have waited in a queue */
 };
 
@@ -48,8 +49,9 @@ struct conn {
     char from[300];
     /* Outgoing: the reports that were sent and answered. One at a time is timed: number `timed`. */
     uint64_t reports, answers, timed, timed_at;
-    uint64_t bytes; /* sent since the last report */
-    bool was_busy;  /* much was sent just before the report that is timed */
+    uint64_t bytes;   /* sent since the last report */
+    uint64_t told_at; /* incoming: when the owner last heard of a frame, or of a part of one */
+    bool was_busy;    /* much was sent just before the report that is timed */
 };
 
 struct peer {
@@ -428,8 +430,16 @@ static void conn_take_frames(struct conn *c)
         at += used;
         conn_on_frame(c, kind, &body);
     }
-    if (!c->dead) {
-        buf_consume(&c->input, at);
+    if (c->dead) {
+        return;
+    }
+    buf_consume(&c->input, at);
+    uint64_t now = env_now(c->peers->loop);
+    bool long_frame = !at && c->up && !c->outgoing && now - c->told_at >= LONG_FRAME_MS * ENV_MS;
+    c->told_at = at || long_frame ? now : c->told_at;
+    if (long_frame && c->peers->handler->receiving) {
+        env_timer_start(&c->timer, 2 * SILENCE_S * ENV_S);
+        c->peers->handler->receiving(c->peers->owner, c->peer->id);
     }
 }
 

@@ -162,6 +162,20 @@ def test_a_far_member_gets_each_byte_once_and_leads_only_on_request(world):
     wait_until(lambda: cluster.leader() is not far, limit(10))
 
 
+@flavours(full=MARIADB)
+def test_a_large_transaction_gets_through_a_narrow_line(world):
+    """One entry takes two seconds on that line, and heartbeats wait behind it."""
+    network = world.network()
+    busy = BusySource(world, network, clients=1)
+    first_term = term(busy.cluster)
+    for node in busy.cluster.followers():
+        network.narrow(node.place, 4)
+    busy.source.sql("USE hf_load; CREATE TABLE blobs (id INT PRIMARY KEY, bytes BLOB); "
+                    "INSERT INTO blobs SELECT seq, RANDOM_BYTES(1000) FROM seq_1_to_5000", timeout=60)
+    busy.ledger.wait_commits()
+    assert term(busy.cluster) == first_term
+
+
 @pytest.mark.timeout(600)
 @flavours(full=MARIADB)
 def test_the_lead_follows_the_source_to_another_site(world):

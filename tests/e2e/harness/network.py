@@ -64,6 +64,14 @@ class Network:
         self.ip(self.router, f"link set {link} txqueuelen 30000")
         self.ip(enter, "link set eth0 txqueuelen 30000")
 
+    def narrow(self, place, megabits):
+        """Limits the rate at which a place receives."""
+        link = f"to{place.host.split('.')[2]}"
+        if not shutil.which("tc") or self.world.run(
+                *self.router, "tc", "qdisc", "add", "dev", link, "root", "tbf", "rate", f"{megabits}mbit",
+                "burst", "32k", "latency", "100ms", check=False).status:
+            pytest.skip("the rate of a line cannot be limited here")
+
     def received(self, place):
         """The bytes that have arrived in a place so far, with the headers of their packets."""
         lines = self.world.run(*place.enter, "cat", "/proc/net/dev", quiet=True).out.splitlines()
