@@ -71,12 +71,14 @@ bool cluster_majority_time(const struct cluster *c, uint64_t without, struct maj
         const struct raft_server *s = &members->servers[i];
         voters += s->role == RAFT_VOTER;
         const struct cluster_speed *speed = cluster_speed_of(c, s->id);
-        /* Nobody knows how long a stalled write will still take, so that voter counts as lost. */
-        if (s->role == RAFT_VOTER && s->id != without && peers_up(c->peers, s->id) &&
-            !(speed && speed->stalled_ms)) {
+        if (s->role == RAFT_VOTER && s->id != without && peers_up(c->peers, s->id)) {
             uint64_t trip = peers_round_trip(c->peers, s->id);
+            /* nobody knows how long a stalled write will still take */
+            uint64_t disk_us = !speed              ? 0
+                               : speed->stalled_ms ? TIME_MAX_US
+                                                   : cluster_disk_us(speed);
             insert_sorted(trips, n, trip);
-            insert_sorted(writes, n++, trip + (speed ? cluster_disk_us(speed) * NS_PER_US : 0));
+            insert_sorted(writes, n++, trip + disk_us * NS_PER_US);
         }
     }
     size_t needed = voters / 2;
@@ -111,7 +113,7 @@ void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed)
      * cost is then too low, which moves nothing. */
     bool measured = (speed->source_us && speed->disk_us) || (hears && c->leading);
     if (measured && c->started && !c->closing && !c->leaving && cluster_self_votes(c) &&
-        cluster_majority_time(c, 0, &majority)) {
+        cluster_majority_time(c, 0, &majority) && majority.stored / NS_PER_US < TIME_MAX_US) {
         uint64_t own = cluster_disk_us(speed), others = majority.stored / NS_PER_US;
         speed->commit_us = speed->source_us + (own > others ? own : others);
     }

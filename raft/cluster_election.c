@@ -90,11 +90,13 @@ void cluster_election_set_timeout(struct cluster *c, const struct cluster_speed 
                                                : c->led_by,
                               &majority)) {
         e->round_trip = majority.round_trip;
-        e->duration = 2 * (majority.round_trip + disk_ns(own->disk_us * 1000) +
+        e->duration = 2 * (majority.round_trip + disk_ns(cluster_disk_us(own) * 1000) +
                            disk_ns(majority.stored - majority.round_trip));
     }
-    /* A leader only waits for answers to its heartbeats, which need no disk. */
-    uint64_t extra = leads ? 2 * e->round_trip : e->duration;
+    /* A leader only waits for answers to its heartbeats, which need no disk. But it must not ask a
+     * second successor while the first one stores its vote. */
+    uint64_t extra = leads && !core_is_transferring(c->core) ? 2 * e->round_trip : e->duration;
+    rio_set_vote_time(c->rio, e->duration);
     core_set_election_timeout(c->core, (unsigned)(ELECTION_MS + extra / ENV_MS));
 }
 

@@ -250,7 +250,7 @@ void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed);
 const struct cluster_speed *cluster_speed_of(const struct cluster *c, uint64_t id);
 /* How long this node has to wait for a majority of the voters, in ns. `round_trip`: the network
  * alone. `stored`: until they also have a write on their disks. The member `without` does not count
- * (0: all do). False: no majority is reachable and writes. */
+ * (0: all do). False: no majority is reachable. */
 struct majority_time {
     uint64_t round_trip, stored;
 };

@@ -393,7 +393,7 @@ void rio_leader_gone(struct rio *rio)
 bool rio_start_election(struct rio *rio)
 {
     const struct core *core = core_of(&rio->io);
-    bool waits = rio_is_installing(rio) || rio_writing(rio);
+    bool waits = rio_is_installing(rio) || rio_writing(rio) || rio_awaits_votes(rio);
     if (rio->closing || !rio->tick || waits || core_leads(core) ||
         core_state(core) == RAFT_UNAVAILABLE || rio->leaving) {
         return false;
@@ -468,7 +468,8 @@ static void rio_on_tick(struct env_timer *timer)
     bool calm = env_now(rio->loop) - rio->stored_at > CALM_AFTER_MS * ENV_MS;
     env_timer_start(timer, calm ? CALM_TICK_MS * ENV_MS : rio->tick_ns);
     bool follows = core_state(core_of(&rio->io)) == RAFT_FOLLOWER;
-    if (!rio_is_installing(rio) && !(follows && (rio_writing(rio) || rio->leaving))) {
+    if (!rio_is_installing(rio) && !rio_awaits_votes(rio) &&
+        !(follows && (rio_writing(rio) || rio->leaving))) {
         rio->tick(&rio->io);
     }
     rio_turned(rio);

@@ -82,6 +82,8 @@ bool rio_install(struct rio *rio, struct raft_message *m, const struct install *
 /* The leader is gone: begins the election now instead of after a timeout. False: not possible now,
  * for example because entries are being written, this node leads, or it is about to end. */
 bool rio_start_election(struct rio *rio);
+/* How long the voters need for their answers now, in ns. A candidate does not give up earlier. */
+void rio_set_vote_time(struct rio *rio, uint64_t ns);
 /* From now on this node considers vote requests although it had a leader, until it hears from a
  * leader again. */
 void rio_leader_gone(struct rio *rio);

@@ -107,6 +107,7 @@ struct rio {
     struct store *store;
     struct vote *vote;
     struct ballot ballot, stored_ballot; /* as libraft has set it, and as it is on disk */
+    uint64_t ballot_stored_at, vote_time;
     struct unsent unsent[UNSENT_MAX];
     size_t n_unsent;
     struct wal *wal;
@@ -171,6 +172,9 @@ int rio_set_vote(struct raft_io *io, raft_id id);
 void rio_store_ballot_now(struct rio *rio, struct ballot ballot);
 /* True: the message must not be sent now, because term or vote is not on disk yet. */
 bool rio_hold_for_ballot(struct rio *rio, const struct raft_message *m);
+/* True while this node is a candidate whose requests have not left yet, or cannot have been
+ * answered yet. Another election now would only make all voters write again. */
+bool rio_awaits_votes(const struct rio *rio);
 void rio_ballot_stored(struct rio *rio, struct ballot ballot);
 
 /* io_speed.c */

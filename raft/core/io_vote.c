@@ -80,8 +80,21 @@ bool rio_hold_for_ballot(struct rio *rio, const struct raft_message *m)
     return true;
 }
 
+void rio_set_vote_time(struct rio *rio, uint64_t ns)
+{
+    rio->vote_time = ns;
+}
+
+bool rio_awaits_votes(const struct rio *rio)
+{
+    return core_state(core_of(&rio->io)) == RAFT_CANDIDATE &&
+           (!ballots_equal(rio->ballot, rio->stored_ballot) ||
+            env_now(rio->loop) - rio->ballot_stored_at < rio->vote_time);
+}
+
 void rio_ballot_stored(struct rio *rio, struct ballot ballot)
 {
+    rio->ballot_stored_at = env_now(rio->loop);
     rio->stored_ballot = ballot;
     if (!ballots_equal(ballot, rio->ballot)) {
         return;

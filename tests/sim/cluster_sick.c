@@ -111,6 +111,19 @@ static void all_disks_stall(struct world *w)
     expect(w, leader_term(w) == term, "trouble of all disks has caused an election");
 }
 
+/* As on shared storage. The election needs four of the slow writes, and a commit three more. */
+static void leader_hangs_and_others_are_slow(struct world *w)
+{
+    uint64_t slow_ms = rng_between(w->rng, 300, 1200), term = leader_term(w);
+    size_t leader = leader_number(w);
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        sim_delay_disk(w->node_hosts[i], slow_ms * ENV_MS);
+    }
+    sim_hang_disk(w->node_hosts[leader], 20 * ENV_S);
+    expect_commits(w, 20000, 3000 + 10 * slow_ms, "the leader hangs, and all other disks are slow");
+    expect(w, leader_term(w) <= term + 2, "the elections do not wait for the slow disks");
+}
+
 /* The healthy nodes are too few to elect one of them. */
 static void half_of_the_disks_hang(struct world *w)
 {
@@ -245,13 +258,18 @@ static void recover(struct world *w)
 
 void cluster_sicknesses(struct world *w)
 {
-    static void (*const troubles[])(struct world *
-                                    w) = {leaders_disk_hangs,         leaders_disk_is_slow,
-                                          followers_disk_is_sick,     all_disks_stall,
-                                          leader_loses_the_source,    all_lose_the_source,
-                                          near_leader_is_killed,      leader_is_far,
-                                          far_member_gets_much,       half_of_the_disks_hang,
-                                          slowness_follows_the_leader};
+    static void (*const troubles[])(struct world * w) = {leaders_disk_hangs,
+                                                         leaders_disk_is_slow,
+                                                         followers_disk_is_sick,
+                                                         all_disks_stall,
+                                                         leader_loses_the_source,
+                                                         all_lose_the_source,
+                                                         near_leader_is_killed,
+                                                         leader_is_far,
+                                                         far_member_gets_much,
+                                                         half_of_the_disks_hang,
+                                                         leader_hangs_and_others_are_slow,
+                                                         slowness_follows_the_leader};
     size_t n = sizeof troubles / sizeof *troubles;
     source_sim_load(w->source, SIZE_MAX);
     for (unsigned i = 0; i < (w->fate ? 1 : TROUBLES_IN_A_RUN); i++) {
