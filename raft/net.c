@@ -384,12 +384,13 @@ static void net_on_message(void *owner, uint64_t id, enum message_kind kind, str
  * Example: both followers are behind 5 Mbit/s, where an entry of 1 MiB needs 1.7 s. Without this,
  * the leader steps down in the middle of each large transaction, and the next one starts it over.
  */
-static void net_on_receiving(void *owner, uint64_t id)
+static void net_on_receiving(void *owner, uint64_t id, const uint8_t *frame, size_t n)
 {
     struct cluster *c = owner;
     const struct formation_member *m = net_find_member(c, id);
     char address[FORMATION_ADDRESS + 32];
-    if (!m || c->net->ended || c->closing || !c->started || core_leader(c->core) != id) {
+    if (!m || c->net->ended || c->closing || !c->started ||
+        message_peek_append_term(frame, n) != core_term(c->core)) {
         return;
     }
     formation_address(m, address, sizeof address);

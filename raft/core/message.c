@@ -80,6 +80,16 @@ int message_next(const uint8_t *data, size_t n, enum message_kind *kind, struct 
     return 1;
 }
 
+uint64_t message_peek_append_term(const uint8_t *data, size_t n)
+{
+    struct cur c = cur_of(data, n);
+    cur_skip(&c, AT_LENGTH - 2);
+    uint16_t kind = cur_u16(&c);
+    cur_skip(&c, MESSAGE_HEAD - AT_LENGTH);
+    uint64_t term = cur_u64(&c);
+    return cur_ok(&c) && kind == MESSAGE_APPEND ? term : 0;
+}
+
 /* ---- the fields of simple messages ---- */
 
 /* clang-format off */

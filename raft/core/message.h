@@ -137,6 +137,10 @@ void message_end(struct buf *b, size_t begin);
 int message_next(const uint8_t *data, size_t n, enum message_kind *kind, struct cur *body,
                  size_t *used, struct errmsg *em);
 
+/* The term of the append of which these are the first n bytes. 0: it is another message, or too
+ * little has come. Its checksum cannot be compared yet, so use this only as a sign of life. */
+uint64_t message_peek_append_term(const uint8_t *data, size_t n);
+
 /* ---- hello ---- */
 /* Appends a whole frame, HELLO or WELCOME. */
 void message_hello_put(struct buf *b, enum message_kind kind, const struct message_hello *h);

@@ -50,7 +50,7 @@ struct conn {
     /* Outgoing: the reports that were sent and answered. One at a time is timed: number `timed`. */
     uint64_t reports, answers, timed, timed_at;
     uint64_t bytes;   /* sent since the last report */
-    uint64_t told_at; /* incoming: when the owner last heard of a frame, or of a part of one */
+    uint64_t told_at; /* when the incomplete frame began, or the owner last heard of it; 0: none */
     bool was_busy;    /* much was sent just before the report that is timed */
 };
 
@@ -434,12 +434,13 @@ static void conn_take_frames(struct conn *c)
         return;
     }
     buf_consume(&c->input, at);
-    uint64_t now = env_now(c->peers->loop);
-    bool long_frame = !at && c->up && !c->outgoing && now - c->told_at >= LONG_FRAME_MS * ENV_MS;
-    c->told_at = at || long_frame ? now : c->told_at;
-    if (long_frame && c->peers->handler->receiving) {
+    if (!c->input.len || at || !c->told_at) {
+        c->told_at = c->input.len ? env_now(c->peers->loop) : 0;
+    } else if (c->up && !c->outgoing && c->peers->handler->receiving &&
+               env_now(c->peers->loop) - c->told_at >= LONG_FRAME_MS * ENV_MS) {
+        c->told_at = env_now(c->peers->loop);
         env_timer_start(&c->timer, 2 * SILENCE_S * ENV_S);
-        c->peers->handler->receiving(c->peers->owner, c->peer->id);
+        c->peers->handler->receiving(c->peers->owner, c->peer->id, c->input.data, c->input.len);
     }
 }
 

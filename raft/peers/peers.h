@@ -38,7 +38,7 @@ struct peers_handler {
     void (*refused)(void *owner, uint64_t id, const struct message_refusal *why);
     void (*message)(void *owner, uint64_t id, enum message_kind kind, struct cur *body);
     /* May be NULL. Bytes of a message keep coming from the peer, but it is not complete yet. */
-    void (*receiving)(void *owner, uint64_t id);
+    void (*receiving)(void *owner, uint64_t id, const uint8_t *frame, size_t n);
     /* The peer's process has ended: both connections are closed, and a new one is refused. Called
      * again each time that a further attempt to connect is refused. */
     void (*gone)(void *owner, uint64_t id);
