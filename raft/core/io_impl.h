@@ -107,7 +107,7 @@ struct rio {
     struct store *store;
     struct vote *vote;
     struct ballot ballot, stored_ballot; /* as libraft has set it, and as it is on disk */
-    uint64_t ballot_stored_at, vote_time;
+    uint64_t ballot_set_at, ballot_stored_at, vote_time;
     struct unsent unsent[UNSENT_MAX];
     size_t n_unsent;
     struct wal *wal;

@@ -24,6 +24,7 @@ static void rio_want_ballot(struct rio *rio, struct ballot ballot)
 {
     if (!ballots_equal(ballot, rio->ballot)) {
         rio->ballot = ballot;
+        rio->ballot_set_at = env_now(rio->loop);
         rio_queue_ballot(rio);
     }
 }
@@ -85,11 +86,19 @@ void rio_set_vote_time(struct rio *rio, uint64_t ns)
     rio->vote_time = ns;
 }
 
+/* Disks that have just become slow are not in `vote_time` yet. So the voters also get twice as long
+ * as this node has needed for its own vote. */
 bool rio_awaits_votes(const struct rio *rio)
 {
-    return core_state(core_of(&rio->io)) == RAFT_CANDIDATE &&
-           (!ballots_equal(rio->ballot, rio->stored_ballot) ||
-            env_now(rio->loop) - rio->ballot_stored_at < rio->vote_time);
+    if (core_state(core_of(&rio->io)) != RAFT_CANDIDATE) {
+        return false;
+    }
+    if (!ballots_equal(rio->ballot, rio->stored_ballot)) {
+        return true;
+    }
+    uint64_t own = rio->ballot_stored_at - rio->ballot_set_at, most = ELECTION_MAX_MS * ENV_MS / 2;
+    uint64_t wait = rio->vote_time + (2 * own < most ? 2 * own : most);
+    return env_now(rio->loop) - rio->ballot_stored_at < wait;
 }
 
 void rio_ballot_stored(struct rio *rio, struct ballot ballot)

@@ -111,7 +111,7 @@ static void all_disks_stall(struct world *w)
     expect(w, leader_term(w) == term, "trouble of all disks has caused an election");
 }
 
-/* As on shared storage. The election needs four of the slow writes, and a commit three more. */
+/* As on shared storage. The election and the first commit after it need a dozen slow writes. */
 static void leader_hangs_and_others_are_slow(struct world *w)
 {
     uint64_t slow_ms = rng_between(w->rng, 300, 1200), term = leader_term(w);
@@ -119,8 +119,8 @@ static void leader_hangs_and_others_are_slow(struct world *w)
     for (unsigned i = 0; i < w->n_nodes; i++) {
         sim_delay_disk(w->node_hosts[i], slow_ms * ENV_MS);
     }
-    sim_hang_disk(w->node_hosts[leader], 20 * ENV_S);
-    expect_commits(w, 20000, 3000 + 10 * slow_ms, "the leader hangs, and all other disks are slow");
+    sim_hang_disk(w->node_hosts[leader], 22 * ENV_S);
+    expect_commits(w, 22000, 3000 + 14 * slow_ms, "the leader hangs, and all other disks are slow");
     expect(w, leader_term(w) <= term + 2, "the elections do not wait for the slow disks");
 }
 
