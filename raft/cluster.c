@@ -561,8 +561,13 @@ int cluster_begin_transfer(struct cluster *c, uint64_t to)
 
 int cluster_transfer(struct cluster *c, uint64_t to)
 {
-    return c->leading ? cluster_begin_transfer(c, to ? to : cluster_best_successor(c))
-                      : E_NOTLEADER;
+    if (!c->leading) {
+        return E_NOTLEADER;
+    }
+    to = to ? to : cluster_best_successor(c);
+    const struct cluster_speed *speed = cluster_speed_of(c, to);
+    /* it could not take over, and commits would wait for the attempt */
+    return speed && speed->stalled_ms ? E_IO : cluster_begin_transfer(c, to);
 }
 
 void cluster_leave(struct cluster *c)

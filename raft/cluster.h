@@ -105,6 +105,7 @@ struct cluster_member_info {
     bool polled; /* the member made its report after our last cluster_poll or cluster_read */
     enum cluster_reach reach;
     struct cluster_speed speed;
+    uint64_t behind_for;  /* only on the leader: for how long the voter has not caught up, in ns */
     uint64_t at;          /* when the report came, in ns of the loop's clock */
     uint64_t incarnation; /* of the data directory that sent the report */
     /* what the operator wants this member to become (its plan); 0: there is no plan */
@@ -203,7 +204,7 @@ bool cluster_joining(const struct cluster *cluster);
 /* Begins to hand the lead to voter `to`, or to the best one (to = 0). The lead has
  * moved when leading(false) is called. If the transfer fails later, this node continues to lead,
  * and nobody is told. E_NOTLEADER, E_NOTFOUND (there is no such voter, or it is not reachable),
- * E_BUSY (another transfer is under way). */
+ * E_BUSY (another transfer is under way), E_IO (its disk hangs). */
 int cluster_transfer(struct cluster *cluster, uint64_t to);
 /* The member in `infos` to which the lead will move by itself, because commits would clearly be
  * faster there. NULL: it stays where it is. */

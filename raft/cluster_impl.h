@@ -262,6 +262,8 @@ void cluster_succession_open(struct cluster *c);
 void cluster_succession_close(struct cluster *c);
 /* On the leader: the voter that should lead if this node has to give up the lead; 0: none can. */
 uint64_t cluster_best_successor(const struct cluster *c);
+/* On the leader: for how long this voter has not caught up, in ns; 0: it has, or it is unknown. */
+uint64_t cluster_behind_for(const struct cluster *c, uint64_t id);
 
 /* flow.c: entries on their way to the other members */
 void flow_open(struct cluster *c);

@@ -237,6 +237,7 @@ static void cluster_fill_info(const struct cluster *c, const struct formation_me
     info->up = cluster_is_up(c, m->id);
     info->reported = self || r;
     info->age = info->reported ? env_now(c->loop) - info->at : 0;
+    info->behind_for = cluster_behind_for(c, m->id);
     info->polled = c->reports->round && info->answered == c->reports->round;
     snprintf(info->address, sizeof info->address, "%s", m->address);
     if (!self) {

@@ -60,7 +60,10 @@ struct succession {
     /* the end of the log at `marked_at`, and at the mark before that */
     uint64_t marked_at, last_mark, caught_up_index;
     uint64_t overtaken_since, overtaken_at_index; /* a majority has more than this node's disk */
-    bool source_was_lost;                         /* at the last look */
+    struct {
+        uint64_t id, since;
+    } behind[CLUSTER_MEMBERS_MAX]; /* the voters that have not caught up */
+    bool source_was_lost;          /* at the last look */
     bool polling;
 };
 
@@ -293,6 +296,38 @@ static void leave_if_slower(struct cluster *c, const struct successor *to,
 
 /* ---- the timer ---- */
 
+static uint64_t succession_behind_since(const struct succession *n, uint64_t id)
+{
+    for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
+        if (n->behind[i].id == id) {
+            return n->behind[i].since;
+        }
+    }
+    return 0;
+}
+
+uint64_t cluster_behind_for(const struct cluster *c, uint64_t id)
+{
+    uint64_t since = c->leading ? succession_behind_since(c->succession, id) : 0;
+    return since ? env_now(c->loop) - since : 0;
+}
+
+static void succession_note_behind(struct cluster *c)
+{
+    struct succession *n = c->succession, before = *n;
+    struct successor s;
+    size_t count = 0;
+    memset(n->behind, 0, sizeof n->behind);
+    for (unsigned at = 0; count < CLUSTER_MEMBERS_MAX && successor_next(c, &at, &s);) {
+        /* An entry that is not committed yet does not count: all voters may lack it. */
+        if (s.matched < n->caught_up_index && s.matched < core_commit(c->core)) {
+            uint64_t since = succession_behind_since(&before, s.id);
+            n->behind[count].id = s.id;
+            n->behind[count++].since = since ? since : env_now(c->loop);
+        }
+    }
+}
+
 static void succession_note_term(struct cluster *c)
 {
     struct succession *n = c->succession;
@@ -303,6 +338,7 @@ static void succession_note_term(struct cluster *c)
         n->last_mark = n->caught_up_index = core_commit(c->core);
         n->overtaken_since = 0;
         n->source_was_lost = false;
+        memset(n->behind, 0, sizeof n->behind);
     }
     if (now - n->marked_at >= CAUGHT_UP_MS * ENV_MS) {
         n->marked_at = now;
@@ -326,6 +362,7 @@ static void succession_look(struct env_timer *timer)
     cluster_election_set_timeout(c, &own);
     if (core_leads(c->core)) {
         succession_note_term(c);
+        succession_note_behind(c);
     }
     /* A follower compares too, so that it need not wait if it is elected by bad luck. */
     struct successor faster = successor_best(c, is_faster, &own);

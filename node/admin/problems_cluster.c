@@ -104,6 +104,13 @@ static void find_member_problems(const struct control *control, struct problem_l
                                        " MiB",
                                        node.text, m->fetched >> 20, m->to_fetch >> 20),
                            "Wait. To see how far it is", "holdfast member list");
+        } else if (quorum_lags(m) && !quorum_disk_hangs(m)) {
+            problem_advise(
+                problem_add(list, PROBLEM_member_behind, node.text,
+                            "%s has not kept up for %" PRIu64 " s", node.text,
+                            (uint64_t)(m->behind_for / ENV_S)),
+                "If this lasts, its line or its disk is too slow for the binlog. To see how far behind it is",
+                "holdfast member list");
         }
         find_sick_disk(control, m, margin, list);
         if (quorum_is_shut_out(infos, n, i)) {
@@ -114,6 +121,14 @@ static void find_member_problems(const struct control *control, struct problem_l
                 "Check the firewall. If the source has no account for this node's address, create it",
                 "HOST", cluster_state(control->cluster));
         }
+    }
+    if (hung && voters - missing - hung <= voters / 2) {
+        problem_advise(
+            problem_add(list, PROBLEM_majority_cannot_write, "cluster",
+                        "commits cannot be acknowledged: only %zu of %zu voters can write",
+                        voters - missing - hung, voters),
+            "Repair the disks that hang. Only if commits cannot wait, let them continue without protection",
+            "holdfast source release --target-user USER");
     }
     if (voters == 2 && !missing) {
         problem_advise(problem_add(list, PROBLEM_two_voters, "cluster",

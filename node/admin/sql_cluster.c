@@ -102,11 +102,12 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to)
         return;
     }
     int status = cluster_voters(cluster) < 2 ? E_NOTFOUND : cluster_transfer(cluster, to);
-    if (status == E_NOTFOUND && !to) {
-        sql_fail(call, "no other voter is reachable; see holdfast member list");
+    if ((status == E_NOTFOUND || status == E_IO) && !to) {
+        sql_fail(call, "no other voter is reachable and can write; see holdfast member list");
     } else if (status) {
         sql_fail(call, "node %llu cannot lead now: %s", (unsigned long long)to,
                  status == E_NOTFOUND ? "it is not a reachable voter"
+                 : status == E_IO     ? "its disk hangs"
                  : status == E_BUSY   ? "the leader is being changed already"
                                       : err_text(status));
     } else {

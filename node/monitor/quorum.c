@@ -7,6 +7,7 @@
 #include <time.h>
 
 enum {
+    LAGS_S = 5,
     DISK_HANGS_MS = 2000,
     RESTART_S = 5,      /* seconds; a member that restarts is back by then */
     LOST_S = 600,       /* seconds; after so long without a quorum, machines may be lost for good */
@@ -85,6 +86,11 @@ bool quorum_disk_hangs(const struct cluster_member_info *m)
     return m->up && m->reported && m->speed.stalled_ms >= DISK_HANGS_MS;
 }
 
+bool quorum_lags(const struct cluster_member_info *m)
+{
+    return m->up && m->behind_for >= LAGS_S * ENV_S;
+}
+
 bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which)
 {
     bool another = false;
@@ -93,5 +99,5 @@ bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_
                   (infos[i].role == CLUSTER_VOTER && infos[i].reach == CLUSTER_REACH_YES);
     }
     return another && infos[which].role == CLUSTER_VOTER && infos[which].up &&
-           infos[which].reach >= CLUSTER_REACH_NO;
+           !quorum_disk_hangs(&infos[which]) && infos[which].reach >= CLUSTER_REACH_NO;
 }

@@ -25,6 +25,10 @@ bool quorum_is_missing(const struct cluster_member_info *member);
 /* Does the member answer, although a write to its disk has not returned for seconds? */
 bool quorum_disk_hangs(const struct cluster_member_info *member);
 
+/* Has the voter been behind the others for seconds? A commit that needed it would have to wait
+ * until it has caught up. Only the leader knows. */
+bool quorum_lags(const struct cluster_member_info *member);
+
 /* True: another voter can log in at the source, and the voter infos[which] cannot. If it became the
  * leader, commits would stop. */
 bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which);

@@ -26,7 +26,7 @@ static struct voter_count count_voters(const struct cluster_member_info *infos, 
     for (size_t i = 0; i < n; i++) {
         if (infos[i].role == CLUSTER_VOTER && (!site || !strcmp(infos[i].site, site))) {
             count.all++;
-            count.up += infos[i].up && !quorum_disk_hangs(&infos[i]);
+            count.up += infos[i].up && !quorum_disk_hangs(&infos[i]) && !quorum_lags(&infos[i]);
         }
     }
     return count;

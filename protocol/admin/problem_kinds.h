@@ -50,6 +50,7 @@ enum problem_scope {
     K(settings_unchecked, UNPROTECTED, LINK, 15, "a setting of the source that protects commits is unknown") \
     K(unsafe_setting, UNPROTECTED, SOURCE, 10, "a setting of the source lets a commit return before the cluster has it") \
     K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits wait for an ACK, and no semi-sync replica is registered at the source") \
+    K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
     K(commits_stalled, URGENT, CLUSTER, 0, "commits have been waiting for an ACK for three seconds or more, although the cluster reads the binlog") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
@@ -57,6 +58,7 @@ enum problem_scope {
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
     K(disk_hangs, WEAKENED, CLUSTER, 0, "a write to a member's disk has not returned for two seconds or more; the member stores no commits") \
     K(disk_slow, WEAKENED, CLUSTER, 15, "small writes to a member's disk usually take 50 ms or more; so does each commit that needs this member") \
+    K(member_behind, WEAKENED, CLUSTER, 15, "a voter has not kept up with the binlog for five seconds or more; a commit that needs it has to wait") \
     K(two_voters, WEAKENED, CLUSTER, 15, "the cluster has two voters, so the failure of either one stops commits") \
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \

@@ -106,7 +106,7 @@ def candidate_of(world, cluster, source):
 # ---- the members
 
 @flavours(full=MARIADB)
-@raises("disk_slow", "disk_hangs", "commits_stalled")
+@raises("disk_slow", "member_behind", "disk_hangs", "majority_cannot_write", "commits_stalled")
 def test_disks_that_are_slow_or_hang(world, outputs):
     cluster = outputs.new_cluster(start=False)
     disks = {node: SickDisk(world, node) for node in cluster}
@@ -116,16 +116,23 @@ def test_disks_that_are_slow_or_hang(world, outputs):
 
     disks[second].slow(0.1)  # nothing is being committed
     outputs.expect("disk_slow", f"node {second.id}", "holdfast member list", leader)
+    world.ledger.prepare(source)
+    disks[second].slow(1.5)
+    with world.load(source):
+        outputs.expect("member_behind", f"node {second.id}", "holdfast member list", leader)
+        assert leader.status()["survives"]["nodes"] == 0
     disks[second].hang()
     outputs.expect("disk_hangs", f"node {second.id}", "holdfast member replace", leader)
+    leader.refused("its disk hangs", "member", "lead", second.id)
     disks[third].hang()
+    outputs.expect("majority_cannot_write", "cluster", "holdfast source release", leader)
     waiting = world.background(source.sql, "CREATE DATABASE waits")
     outputs.expect("commits_stalled", source.address, "holdfast member list", leader)
 
     disks[second].heal()
     disks[third].heal()
     waiting.result(30)
-    for kind in ("commits_stalled", "disk_hangs", "disk_slow"):
+    for kind in ("commits_stalled", "majority_cannot_write", "disk_hangs", "member_behind", "disk_slow"):
         outputs.expect_end(kind)
 
 
