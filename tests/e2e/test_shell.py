@@ -46,7 +46,7 @@ ROWS = [
     *row("pair mysql-8.4 {} gtid", soak=MYSQL),
     *row("pair mysql-8.0 {} gtid", full=MYSQL_8_4),
     *row("pair mysql-8.0 {} file", full=MARIADB_11, soak=MYSQL_8_4),
-    *row("pair mysql-5.7 {} gtid", default=MYSQL_8_0, soak=MYSQL_5_7),
+    *row("pair mysql-5.7 {} gtid", full=MYSQL_8_0, soak=MYSQL_5_7),
     *row("pair mysql-5.7 {} file", soak=[MYSQL_8_0, MYSQL_5_7, MARIADB, MARIADB_11]),
     *row("pair mariadb-10.11 {} gtid", soak=[MARIADB, MARIADB_11]),
     *row("pair mariadb-10.11 {} file", full=MYSQL_5_7, soak=[MARIADB, MARIADB_11]),
@@ -54,7 +54,7 @@ ROWS = [
     *row("pair mariadb-11.8 {} file", soak=[MARIADB, MARIADB_11]),
 
     # ---- faults and changes of a source
-    *row("follow restart {}", default=MYSQL, full=MARIADB, soak=ALL),
+    *row("follow restart {}", full=BOTH, soak=ALL),
     *row("follow torn {}", default=MARIADB, full=MYSQL, soak=ALL),
     *row("follow flush-purge {}", default=MYSQL, full=MARIADB, soak=ALL),
     *row("follow purged-needed {}", default=MARIADB, full=MYSQL, soak=ALL),
