@@ -161,6 +161,16 @@ static bool has_overtaken(const struct cluster *c, const struct successor *s,
     return s->matched > core_stored(c->core);
 }
 
+/* A write may wait behind a snapshot, which needs several. If all disks are slow, that alone would
+ * make each leader in turn give up. */
+static uint64_t hung_limit(const struct cluster *c, const struct successor *to)
+{
+    enum { WRITES_OF_A_SNAPSHOT = 8 };
+    uint64_t extra = unfinished_bytes(c) / LARGE_TRANSACTION * ENV_S +
+                     WRITES_OF_A_SNAPSHOT * cluster_disk_us(to->speed) * 1000;
+    return HUNG_MS * ENV_MS + (extra < HUNG_EXTRA_MAX_S * ENV_S ? extra : HUNG_EXTRA_MAX_S * ENV_S);
+}
+
 /* The time counts from the moment at which the others had the entry. A stall of storage that all
  * nodes share ends a little later for one of them, and that must not move the lead. */
 static bool leave_if_disk_hangs(struct cluster *c)
@@ -178,13 +188,11 @@ static bool leave_if_disk_hangs(struct cluster *c)
         n->overtaken_since = now;
         n->overtaken_at_index = core_stored(c->core);
     }
-    uint64_t extra_s = unfinished_bytes(c) / LARGE_TRANSACTION;
-    uint64_t limit = HUNG_MS * ENV_MS +
-                     (extra_s < HUNG_EXTRA_MAX_S ? extra_s : HUNG_EXTRA_MAX_S) * ENV_S;
-    if (!n->overtaken_since || now - n->overtaken_since < limit) {
+    struct successor best = successor_best(c, has_overtaken, NULL);
+    if (!n->overtaken_since || now - n->overtaken_since < hung_limit(c, &best)) {
         return false;
     }
-    uint64_t to = successor_best(c, has_overtaken, NULL).id;
+    uint64_t to = best.id;
     env_log(c->loop, ENV_WARN,
             "raft: transferring leadership to node %" PRIu64
             ": a write to this node's disk has not returned for %" PRIu64 " ms",
@@ -289,7 +297,7 @@ static void leave_if_slower(struct cluster *c, const struct successor *to,
             ": commits are faster there commit_us=%" PRIu64 " own_commit_us=%" PRIu64
             " own_disk_us=%" PRIu64 " own_source_us=%" PRIu64,
             to->id, to->speed->commit_us, own->commit_us, own->disk_us, own->source_us);
-    n->moves += n->moves < HOLD_DOUBLINGS;
+    n->moves += n->hold_from && n->moves < HOLD_DOUBLINGS; /* an elected leader is not flapping */
     n->moved_at = n->hold_from = now; /* if the transfer fails, the next one waits too */
     (void)cluster_begin_transfer(c, to->id);
 }

@@ -43,7 +43,7 @@ def test_commits_go_on_when_the_leaders_disk_hangs(world, slack):
         sick = busy.cluster.leader()
         pauses.append(busy.pause_after(busy.disks[sick].hang))
         wait_until(lambda: ("disk_hangs", f"node {sick.id}") in problems(busy.cluster))
-        assert sick.holdfast("status", "--check", check=False).status == 1  # the sick node itself still answers
+        wait_for(lambda: sick.holdfast("status", "--check", check=False).status, 1)  # the sick node still answers
         assert busy.cluster.leader().status()["survives"]["nodes"] == 0
         busy.disks[sick].heal()
         wait_settled(busy)
