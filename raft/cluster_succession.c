@@ -51,8 +51,10 @@ enum {
 struct succession {
     struct cluster *cluster;
     struct env_timer timer;
-    uint64_t faster_since; /* since when some voter is clearly faster than this node; 0: none is */
-    unsigned moves;        /* how often this node has given the lead to a faster one lately */
+    /* Since when some voter is clearly faster than this node, and by how much it was then. An
+     * advantage of 0: none is. */
+    uint64_t faster_since, advantage_us;
+    unsigned moves; /* how often this node has given the lead to a faster one lately */
     uint64_t moved_at;
     /* ---- the rest is valid while this node leads in `term` ---- */
     uint64_t term;
@@ -355,6 +357,17 @@ static void succession_note_term(struct cluster *c)
     }
 }
 
+/* A difference that jumps has a new cause, which other nodes may not have reported yet. So it has
+ * to last anew. */
+static void succession_note_advantage(struct cluster *c, uint64_t us)
+{
+    struct succession *n = c->succession;
+    if (!us || us > 2 * n->advantage_us) {
+        n->advantage_us = us;
+        n->faster_since = env_now(c->loop);
+    }
+}
+
 static void succession_look(struct env_timer *timer)
 {
     struct succession *n = CONTAINER_OF(timer, struct succession, timer);
@@ -374,7 +387,7 @@ static void succession_look(struct env_timer *timer)
     }
     /* A follower compares too, so that it need not wait if it is elected by bad luck. */
     struct successor faster = successor_best(c, is_faster, &own);
-    n->faster_since = !faster.id ? 0 : n->faster_since ? n->faster_since : now;
+    succession_note_advantage(c, faster.id ? own.commit_us - faster.speed->commit_us : 0);
     n->moves = now - n->moved_at < HOLD_FORGET_S * ENV_S ? n->moves : 0;
     if (core_leads(c->core) && !core_is_transferring(c->core) && !leave_if_disk_hangs(c) &&
         !leave_if_source_is_lost(c, &own) && faster.id) {
