@@ -255,6 +255,7 @@ static struct cluster *cluster_of_one(void)
     cluster_report_open(c);
     c->state = state_new();
     c->core = core_new();
+    c->rio = &rio;
     cluster_address_open(c, &(struct env_addr){.port = 0}, NULL);
     snprintf(c->formation.cluster, sizeof c->formation.cluster, "c1");
     raft_configuration_init(&c->core->raft.configuration);

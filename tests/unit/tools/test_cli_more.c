@@ -432,7 +432,8 @@ static void several_servers_are_ranked(void)
  * nothing. So semi-sync must be switched off there. */
 static void an_old_source_rejoins_with_semi_sync_off(void)
 {
-    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117}};
+    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117},
+                                                         {"SHOW CLUSTER NODES", "Id\tAddress"}};
     static const struct fake_answer answers[] = {
         {"SELECT", HAS U1 ":1-100\t1\tON"},
         {"SHOW REPLICA STATUS", "Source_Host\tSource_Port"},
@@ -440,7 +441,7 @@ static void an_old_source_rejoins_with_semi_sync_off(void)
         {"SHOW GLOBAL VARIABLES", "Variable_name\tValue\nrpl_semi_sync_source_enabled\tON"}};
     struct fake_node cluster, server;
     char target[64];
-    fake_node_start(&cluster, cluster_answers, 1, false, NULL);
+    fake_node_start(&cluster, cluster_answers, 2, false, NULL);
     fake_node_start(&server, answers, 4, true, NULL);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     setenv("HOLDFAST_TARGET_PASSWORD", "secret", 1);
