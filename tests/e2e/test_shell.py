@@ -50,7 +50,7 @@ ROWS = [
     *row("pair mysql-5.7 {} file", soak=[MYSQL_8_0, MYSQL_5_7, MARIADB, MARIADB_11]),
     *row("pair mariadb-10.11 {} gtid", soak=[MARIADB, MARIADB_11]),
     *row("pair mariadb-10.11 {} file", full=MYSQL_5_7, soak=[MARIADB, MARIADB_11]),
-    *row("pair mariadb-11.8 {} gtid", default=MARIADB, soak=MARIADB_11),
+    *row("pair mariadb-11.8 {} gtid", full=MARIADB, soak=MARIADB_11),
     *row("pair mariadb-11.8 {} file", soak=[MARIADB, MARIADB_11]),
 
     # ---- faults and changes of a source
@@ -58,7 +58,7 @@ ROWS = [
     *row("follow torn {}", default=MARIADB, full=MYSQL, soak=ALL),
     *row("follow flush-purge {}", default=MYSQL, full=MARIADB, soak=ALL),
     *row("follow purged-needed {}", default=MARIADB, full=MYSQL, soak=ALL),
-    *row("follow reset {}", default=MYSQL, full=[MARIADB, MYSQL_5_7], soak=ALL),
+    *row("follow reset {}", full=[MYSQL, MARIADB, MYSQL_5_7], soak=ALL),
     *row("follow impostor {}", default=MARIADB, full=MYSQL_8_0, soak=ALL),
     *row("follow gtid-off {}", full=MYSQL_5_7, soak=[MYSQL, MYSQL_8_0, MYSQL_8_4]),
     *row("follow checksum {}", full=[MARIADB, MYSQL_8_0], soak=ALL),
@@ -77,7 +77,7 @@ ROWS = [
     *row("follow rotations {}", full=BOTH, soak=ALL),
     *row("follow promoted {}", full=MYSQL),
     *row("follow beyond-4gib {}", full=MYSQL),
-    *row("source-check {}", default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL),
+    *row("source-check {}", full=[MARIADB, MYSQL, MYSQL_5_7], soak=ALL),
     *row("source-auth {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
 
     # ---- clients of a node
@@ -93,7 +93,7 @@ ROWS = [
     *row("abuse {}", alone=True, soak=NEWEST),
 
     # ---- three nodes
-    *row("members {}", default=MYSQL, soak=NEWEST),
+    *row("members {}", full=MYSQL, soak=NEWEST),
     *row("member-tls", full=""),
     *row("container", default=""),
     *row("purge {}", default=MARIADB, soak=NEWEST),
@@ -106,7 +106,7 @@ ROWS = [
     *row("followers {}", full=BOTH, soak=NEWEST),
 
     # ---- the source is lost, and another one is followed
-    *row("topologies {} upper behind list", default=MYSQL),
+    *row("topologies {} upper behind list", full=MYSQL),
     *row("topologies {} chain circular intermediate fresh", full=MARIADB),
     *row("topologies {} behind", full=MYSQL_5_7, soak=[MYSQL_8_0, MYSQL_8_4]),
     *row("topologies {}", soak=NEWEST),
