@@ -52,14 +52,14 @@ enum cluster_reach {
     CLUSTER_REACH_SILENT
 };
 
-/* A node's contact with the source. Times are the loop's, in ns; 0: unknown. */
+/* How far away the source is, and when it answered. All in ns of the loop's clock; 0: unknown. */
 struct cluster_contact {
     uint64_t round_trip;
     uint64_t heard_at;    /* when the source last answered */
     uint64_t heard_since; /* since when it has answered without a break */
 };
 
-/* What a member has measured (raft/cluster_cost.c). 0: unknown. */
+/* A member's measurements of its disk and of the source (raft/cluster_cost.c). 0: unknown. */
 struct cluster_speed {
     uint64_t disk_us;    /* how long a small synchronous write usually takes */
     uint64_t stalled_ms; /* a write has not returned for so long; 0: nothing unusual */

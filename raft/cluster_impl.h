@@ -246,7 +246,7 @@ void cluster_cost_open(struct cluster *c);
 /* Call this several times a second. It finds out whether the binlog files are being written. */
 void cluster_cost_look(struct cluster *c);
 void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed);
-/* What a member has measured, by its last report. NULL: it is unreachable, or the report is old. */
+/* The measurements in a member's last report. NULL: the member is down, or the report is old. */
 const struct cluster_speed *cluster_speed_of(const struct cluster *c, uint64_t id);
 /* How long this node has to wait for a majority of the voters, in ns. `round_trip`: the network
  * alone. `stored`: until they also have a write on their disks. The member `without` does not count

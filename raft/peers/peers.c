@@ -32,7 +32,7 @@ enum {
     INPUT_MAX = MESSAGE_HEAD + MESSAGE_MAX + (64 << 10),
     OUTPUT_MAX = 64 << 20,
     LONG_FRAME_MS = 200, /* while a frame takes longer to arrive, the owner is told so this often */
-    BUSY_BYTES = 256 << 10, /* after so many bytes, a report may have waited in a queue */
+    BUSY_BYTES = 256 << 10, /* behind this much data, a report measures the queue */
 };
 
 struct conn {
