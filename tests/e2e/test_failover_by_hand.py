@@ -167,6 +167,7 @@ def old_source_is_refused(site, old):
     assert "cannot rejoin" in cluster[2].holdfast(*site.check_words(old, "--yes"), check=False).out
     old.sql("STOP REPLICA; RESET REPLICA ALL")
 
+    site.commit_some(10)  # MySQL may have caught up while it replicated, and would then lack nothing
     site.follow(old)
     cluster.wait_variable("source_error", r"it lacks \d+ transactions? held here")
     site.follow(site.source)
