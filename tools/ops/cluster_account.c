@@ -7,7 +7,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/ops/semi_sync.h"
-#include "tools/ops/undo.h"
+#include "tools/ops/revert.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -170,7 +170,7 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
         sql_literal(&sql, "", a->password);
     }
     server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown));
-    undo_add(r, s, "DROP USER IF EXISTS %s", name);
+    revert_add(r, s, "DROP USER IF EXISTS %s", name);
     server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s%s", more, name,
                   own_limit);
     if (s->persists && run_ok(r) &&
@@ -254,7 +254,7 @@ bool cluster_account_complete_grants(struct run *r, struct server *s,
     }
     if (grant.len) {
         server_change(r, s, "SET sql_log_bin = 0");
-        undo_add(r, s, "SET sql_log_bin = 1");
+        revert_add(r, s, "SET sql_log_bin = 1");
         server_change(r, s, "%s", buf_cstr(&grant));
         server_change(r, s, "SET sql_log_bin = 1");
     }

@@ -20,7 +20,7 @@
 #include "tools/ops/last_word.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
-#include "tools/ops/undo.h"
+#include "tools/ops/revert.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -187,12 +187,12 @@ static void protect_begin_following(struct protection *p)
         buf_printf(&shown, "%s, SOURCE_PASSWORD='...'", buf_cstr(&sql));
         sql_literal(&sql, ", SOURCE_PASSWORD=", p->account.password);
         run_change_secret(r, buf_cstr(&sql), buf_cstr(&shown));
-        undo_add(r, NULL, "RESET REPLICA ALL");
+        revert_add(r, NULL, "RESET REPLICA ALL");
     } else {
         run_change(r, "%s", buf_cstr(&sql));
     }
     run_change(r, "START REPLICA");
-    undo_add(r, NULL, "STOP REPLICA");
+    revert_add(r, NULL, "STOP REPLICA");
 }
 
 /* Waits until the cluster streams from the server, has caught up, and is registered for
@@ -241,10 +241,10 @@ static void protect_await_caught_up(struct protection *p)
 /* ---- the trial ---- */
 
 /* Makes the undo give a variable the value that it had. */
-static void protect_undo_variable(struct protection *p, const char *name)
+static void protect_revert_variable(struct protection *p, const char *name)
 {
     const char *old = protect_variable(p, name);
-    undo_add(p->r, p->s, "SET GLOBAL %s = %s", name, old[0] ? old : "DEFAULT");
+    revert_add(p->r, p->s, "SET GLOBAL %s = %s", name, old[0] ? old : "DEFAULT");
 }
 
 static void protect_switch_on(struct protection *p)
@@ -275,12 +275,12 @@ static void protect_switch_on(struct protection *p)
     memcpy(trial.variables[SEMI_SYNC_TIMEOUT].value, timeout, sizeof timeout);
     for (size_t i = 0; p->durable && i < N_DURABILITY; i++) {
         server_change(r, p->s, "SET GLOBAL %s = 1", DURABILITY[i]);
-        protect_undo_variable(p, DURABILITY[i]);
+        protect_revert_variable(p, DURABILITY[i]);
     }
     semi_sync_apply(r, p->s, &trial, false);
     for (size_t i = 0; !p->stays_protected && i < SEMI_SYNC_VARIABLES; i++) {
         if (trial.variables[i].value[0]) {
-            protect_undo_variable(p, trial.variables[i].name);
+            protect_revert_variable(p, trial.variables[i].name);
         }
     }
 }
@@ -340,14 +340,14 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     }
     server_change(r, p->s, "SET GLOBAL %s = %s", name, final->variables[SEMI_SYNC_TIMEOUT].value);
     if (!p->stays_protected || p->give_up_after) {
-        protect_undo_variable(p, name);
+        protect_revert_variable(p, name);
     }
     run_say(r, "Tell the cluster that the source is protected:");
     run_read_settings(r);
     unsigned long before = strtoul(run_setting(r, "give_up_after"), NULL, 10);
     run_change(r, "SET GLOBAL holdfast_give_up_after = %lu", p->give_up_after);
     if (before != p->give_up_after) {
-        undo_add(r, NULL, "SET GLOBAL holdfast_give_up_after = %lu", before);
+        revert_add(r, NULL, "SET GLOBAL holdfast_give_up_after = %lu", before);
     }
     /* Before `protect` is on: otherwise the leader would take this start of the server for a new
      * one. */
@@ -361,7 +361,7 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     }
     run_set(r, "protect", "on");
     if (!p->was_on && !p->cluster_protects) {
-        undo_add(r, NULL, "SET GLOBAL holdfast_protect = 'off'");
+        revert_add(r, NULL, "SET GLOBAL holdfast_protect = 'off'");
     }
 }
 
@@ -370,10 +370,10 @@ static bool protect_is_durable(const struct protection *p, size_t i)
     return p->durable || !strcmp(protect_variable(p, DURABILITY[i]), "1");
 }
 
-static void protect_undo_persist(struct protection *p, const char *name)
+static void protect_revert_persist(struct protection *p, const char *name)
 {
     if (!p->was_on && !p->stays_protected) {
-        undo_add(p->r, p->s, "RESET PERSIST IF EXISTS %s", name);
+        revert_add(p->r, p->s, "RESET PERSIST IF EXISTS %s", name);
     }
 }
 
@@ -383,12 +383,12 @@ static void protect_persist(struct protection *p, const struct semi_sync_setting
     for (size_t i = 0; i < N_DURABILITY; i++) {
         if (protect_is_durable(p, i)) {
             server_change(p->r, p->s, "SET PERSIST %s = 1", DURABILITY[i]);
-            protect_undo_persist(p, DURABILITY[i]);
+            protect_revert_persist(p, DURABILITY[i]);
         }
     }
     semi_sync_apply(p->r, p->s, final, true);
     for (size_t i = 0; i < SEMI_SYNC_VARIABLES; i++) {
-        protect_undo_persist(p, final->variables[i].name);
+        protect_revert_persist(p, final->variables[i].name);
     }
 }
 
@@ -488,7 +488,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         protect_ask_durable(&p);
         run_hold_signals();
         protect_run_steps(&p);
-        undo_if_failed(r);
+        revert_if_failed(r);
     }
     if (run_ok(r) && r->options.dry_run) {
         json_str(&r->json, "protected", NULL);

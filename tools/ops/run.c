@@ -11,7 +11,7 @@
 #include "protocol/base/mem.h"
 #include "tools/client/input.h"
 #include "tools/ops/known_servers.h"
-#include "tools/ops/undo.h"
+#include "tools/ops/revert.h"
 
 #include <inttypes.h>
 #include <signal.h>
@@ -72,7 +72,7 @@ int run_end(struct run *r, struct buf *out)
         run_end_document(r);
         buf_move(out, &r->document);
     }
-    undo_forget(r);
+    revert_forget(r);
     result_free(&r->rows);
     result_free(&r->status);
     result_free(&r->settings);

@@ -7,7 +7,7 @@
  * The steps are in server.h, semi_sync.h, read_only.h, replica.h and cluster_account.h. Each prints
  * the statements with which it changes something; with --dry-run it does nothing else. A procedure
  * takes its changes back in one of two ways:
- * - undo.h keeps a stack of statements in this process.
+ * - revert.h keeps a stack of statements in this process.
  * - A source change records its steps in the cluster (run_record), so that another process can
  *   finish or undo it.
  *
@@ -70,9 +70,9 @@ struct run {
     struct buf ca, cert, key;
     bool connect_quickly; /* give up soon on a server that does not answer */
 
-    /* undo.c */
-    struct undo *undo; /* the newest entry of the stack */
-    bool may_have_run; /* the last change was sent, and was not refused */
+    /* revert.c */
+    struct revert *revert; /* the newest entry of the stack */
+    bool may_have_run;     /* the last change was sent, and was not refused */
 
     /* the source change that this process runs */
     struct {

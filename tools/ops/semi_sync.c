@@ -2,7 +2,7 @@
  * counters. */
 #include "tools/ops/semi_sync.h"
 
-#include "tools/ops/undo.h"
+#include "tools/ops/revert.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -47,7 +47,7 @@ bool semi_sync_install(struct run *r, struct server *s)
     }
     server_change(r, s, "INSTALL PLUGIN %s SONAME 'semisync_%s.so'", plugin,
                   newer ? "source" : "master");
-    undo_add(r, s, "UNINSTALL PLUGIN %s", plugin);
+    revert_add(r, s, "UNINSTALL PLUGIN %s", plugin);
     struct failure failure = r->failure;
     run_recover(r, NULL);
     if (has_row) {

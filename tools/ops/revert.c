@@ -1,35 +1,35 @@
-/* undo.c: takes back the changes of a procedure that has failed.
+/* revert.c: takes back the changes of a procedure that has failed.
  *
  * Failure modes:
  * - The connection to a server was lost, or an answer is overdue: a new connection is used.
  * - A server cannot be reached. Then nothing more is undone, because the order matters: if
  *   semi-sync is still on there and the cluster stops following, commits wait.
  * - A statement is refused. The others are run all the same. */
-#include "tools/ops/undo.h"
+#include "tools/ops/revert.h"
 
 #include "protocol/base/mem.h"
 
-struct undo {
-    struct undo *older;
+struct revert {
+    struct revert *older;
     struct server *server; /* NULL: the cluster */
     char *sql;
 };
 
-void undo_add(struct run *r, struct server *s, const char *fmt, ...)
+void revert_add(struct run *r, struct server *s, const char *fmt, ...)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     BUF_FORMAT(&sql, fmt);
     if (r->may_have_run) {
-        r->undo = MEM_NEW(struct undo, .older = r->undo, .server = s,
-                          .sql = mem_str(buf_cstr(&sql)));
+        r->revert = MEM_NEW(struct revert, .older = r->revert, .server = s,
+                            .sql = mem_str(buf_cstr(&sql)));
     }
 }
 
-void undo_forget(struct run *r)
+void revert_forget(struct run *r)
 {
-    while (r->undo) {
-        struct undo *u = r->undo;
-        r->undo = u->older;
+    while (r->revert) {
+        struct revert *u = r->revert;
+        r->revert = u->older;
         mem_free(u->sql);
         mem_free(u);
     }
@@ -37,7 +37,7 @@ void undo_forget(struct run *r)
 
 /* A server refuses to uninstall a plugin until it has noticed that its replica is gone. So a
  * refused statement is tried again for a while. */
-static void undo_on_server(struct run *r, struct server *s, const char *sql)
+static void revert_on_server(struct run *r, struct server *s, const char *sql)
 {
     enum { TRIES = 20, RETRY_US = 500000 };
     if (!s->conn) {
@@ -51,20 +51,20 @@ static void undo_on_server(struct run *r, struct server *s, const char *sql)
     }
 }
 
-void undo_if_failed(struct run *r)
+void revert_if_failed(struct run *r)
 {
     LOCAL_BUF(left, RUN_TEXT_MAX);
     struct failure failure = r->failure;
     bool unreachable = false;
-    if (!r->undo || !run_recover(r, NULL)) {
+    if (!r->revert || !run_recover(r, NULL)) {
         return;
     }
     r->must_finish = true;
     run_say(r, "%s", "");
     run_say(r, "Undoing the changes:");
-    for (const struct undo *u = r->undo; u; u = u->older) {
+    for (const struct revert *u = r->revert; u; u = u->older) {
         if (!unreachable && u->server) {
-            undo_on_server(r, u->server, u->sql);
+            revert_on_server(r, u->server, u->sql);
             unreachable = !u->server->conn;
         } else if (!unreachable) {
             run_change(r, "%s", u->sql);
@@ -73,7 +73,7 @@ void undo_if_failed(struct run *r)
             buf_printf(&left, "\n  %s> %s;", u->server ? u->server->name : "holdfast", u->sql);
         }
     }
-    undo_forget(r);
+    revert_forget(r);
     r->failure = failure;
     if (left.len) {
         run_explain(r, "Not everything was undone. Run these statements, in this order:%s",
