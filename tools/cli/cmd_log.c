@@ -3,15 +3,13 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/admin/states.h"
+#include "tools/client/progress.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    EVENTS_DEFAULT = 1000, /* events to list without --limit */
-    BAR = 30               /* characters in the progress bar */
-};
+enum { EVENTS_DEFAULT = 1000 }; /* events to list without --limit */
 
 int cmd_log_list(struct cli *cli)
 {
@@ -169,29 +167,12 @@ static uint64_t log_file_size(const struct result *files, size_t row)
     return strtoull(rows_cell(files, row, "File_size"), NULL, 10);
 }
 
-/* Replaces the last line of the terminal by the progress:
- *
- *     [######........]  42%  12.3 of 29.1 GiB  mysql-bin.000017 */
-static void log_show_progress(uint64_t done, uint64_t total, const char *name)
-{
-    static const double gib = 1 << 30;
-    char bar[BAR + 1];
-    size_t full = total ? (size_t)((double)done / (double)total * BAR) : BAR;
-    for (size_t i = 0; i < BAR; i++) {
-        bar[i] = i < full ? '#' : '.';
-    }
-    bar[BAR] = '\0';
-    fprintf(stderr, "\r[%s] %3.0f%%  %.1f of %.1f GiB  %.40s\033[K", bar,
-            total ? (double)done / (double)total * 100 : 100, (double)done / gib,
-            (double)total / gib, name);
-}
-
 /* Verifies all files that SHOW ALL BINARY LOGS has listed. *bad: the number of files that are not
  * sound. */
 static int log_verify_files(struct cli *cli, const struct result *files, struct json *j,
                             size_t *bad)
 {
-    bool terminal = isatty(STDERR_FILENO);
+    static const double gib = 1 << 30;
     uint64_t total = 0, done = 0;
     int rv = 0;
     for (size_t i = 0; i < files->nrows; i++) {
@@ -200,17 +181,14 @@ static int log_verify_files(struct cli *cli, const struct result *files, struct 
     for (size_t i = 0; !rv && i < files->nrows; i++) {
         const char *name = rows_cell(files, i, "Log_name");
         bool sound = false;
-        if (terminal) {
-            log_show_progress(done, total, name);
-        }
+        progress_show(done, total, "%.1f of %.1f GiB  %s", (double)done / gib, (double)total / gib,
+                      name);
         log_allow_time(cli, log_file_size(files, i));
         rv = log_verify_file(cli, rows_cell(files, i, "Era"), name, j, &sound);
         *bad += !rv && !sound;
         done += log_file_size(files, i);
     }
-    if (terminal && files->nrows > 0) {
-        fprintf(stderr, "\r\033[K");
-    }
+    progress_clear();
     return rv;
 }
 

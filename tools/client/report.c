@@ -2,6 +2,7 @@
 #include "tools/client/report.h"
 
 #include "tools/client/out.h"
+#include "tools/client/progress.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -34,6 +35,7 @@ int report_numbered(int outcome, unsigned number, const char *fmt, ...)
         buf_u8(&plain, '\n');
         text += n + (text[n] != 0);
     } while (*text);
+    progress_clear();
     (void)out_write(STDERR_FILENO, &plain, NULL); /* there is no other place to report a failure */
     return outcome;
 }
