@@ -33,6 +33,7 @@ struct table_map_column {
 
 struct table_map {
     enum flavour flavour;
+    char db[TABLE_MAP_NAME_SIZE], table[TABLE_MAP_NAME_SIZE];
     size_t n;
     struct table_map_column *columns;
 };
@@ -50,6 +51,9 @@ bool table_map_is_of(const struct event_format *f, const uint8_t *event, size_t 
  * function returns 0, the caller must free the map. */
 int table_map_read(const struct event_format *f, const uint8_t *event, size_t n,
                    struct table_map *map, struct errmsg *em);
+/* The same for the body of such an event, without header and checksum. */
+int table_map_read_body(enum flavour flavour, struct span body, struct table_map *map,
+                        struct errmsg *em);
 void table_map_free(struct table_map *map);
 
 /* Appends the type of a column as the server prints it, such as varchar(20), int(10) unsigned or

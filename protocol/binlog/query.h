@@ -1,0 +1,35 @@
+/* query.h: tells from the text of a logged statement what it does, and to which tables. Pure
+ * functions. They know comments, versioned comments, both ways to quote a name, and the default
+ * database. They are not a parser of SQL: where the answer guards data, a statement that they do
+ * not understand counts as the dangerous kind. */
+#ifndef HOLDFAST_PROTOCOL_BINLOG_QUERY_H
+#define HOLDFAST_PROTOCOL_BINLOG_QUERY_H
+
+#include "protocol/binlog/event.h"
+
+enum query_kind {
+    QUERY_CONTROL,  /* BEGIN, COMMIT, SAVEPOINT, XA ...: changes nothing by itself */
+    QUERY_ROLLBACK, /* ROLLBACK, also to a savepoint: rows that are logged before it may be void */
+    /* changes of rows in statement format; REPLACE and LOAD DATA count as QUERY_INSERT */
+    QUERY_INSERT,
+    QUERY_UPDATE,
+    QUERY_DELETE,
+    QUERY_CALL, /* SELECT or DO of a stored function: changes rows of unknown tables */
+    QUERY_DDL   /* everything else, such as ALTER, DROP, TRUNCATE and GRANT */
+};
+
+enum query_kind query_kind(const struct event_query *q);
+
+/* Appends the tables that the statement changes, each as database, NUL, table, NUL. The table is ""
+ * for a statement about a whole database. */
+void query_tables(const struct event_query *q, struct buf *out);
+
+/* May this QUERY_DDL have changed the columns, the keys or the rows of the table, or have put
+ * another table in its place? False only if that is certain: the statement does not name the table
+ * or its database as what it changes, or is one such as ANALYZE, OPTIMIZE, GRANT, CREATE TRIGGER,
+ * or the addition of an index that is not unique. */
+bool query_may_alter(const struct event_query *q, const char *db, const char *table);
+/* May this QUERY_DDL have removed a foreign key of a table that still exists? */
+bool query_may_drop_foreign_key(const struct event_query *q);
+
+#endif

@@ -1,0 +1,31 @@
+/* value.h: turns the cells of a row (rows.h) into values, for every column type of MySQL and
+ * MariaDB. Pure functions. */
+#ifndef HOLDFAST_PROTOCOL_BINLOG_VALUE_H
+#define HOLDFAST_PROTOCOL_BINLOG_VALUE_H
+
+#include "protocol/binlog/rows.h"
+
+/* Appends the exact form of a CELL_VALUE. Two values of a column are the same if their exact forms
+ * are, except for JSON, whose text does not show all types.
+ *
+ *     integers, BIT, YEAR        the decimal number, without leading zeros
+ *     ENUM, SET                  the same, of the index or of the bits
+ *     DECIMAL                    as the server prints it, without ZEROFILL
+ *     FLOAT, DOUBLE              "%.17g" of the value as a double
+ *     dates and times            as the server prints them; a TIMESTAMP in UTC
+ *     texts, BLOB                their bytes, uncompressed; a CHAR without its padding
+ *     BINARY                     its bytes, with the padding; also MariaDB's INET4, INET6 and UUID,
+ *                                as CAST(c AS BINARY) gives them
+ *     GEOMETRY, VECTOR           their bytes
+ *     MySQL's JSON               as the server prints it
+ *
+ * The column must say whether it is unsigned and whether it has a collation; see table_map.h.
+ * E_MALFORMED: the bytes are not a value of that type. E_TOOBIG: `out` is full. */
+int value_exact(const struct table_map_column *column, const struct cell *cell, struct buf *out,
+                struct errmsg *em);
+
+/* Would the server make the same document of the text of this JSON value? Not if the document has
+ * a double, a DECIMAL, a date or a binary string. */
+bool value_json_survives_text(const struct cell *cell);
+
+#endif

@@ -1,0 +1,24 @@
+/* names.h: the transactions that a user has named.
+ *
+ * A name is a GTID, a MySQL GTID set (uuid:5-9:12), a range of MariaDB (0-1-5..9), or FILE:POSITION
+ * for a transaction without a GTID. Several are separated by commas or blanks. The name "-" stands
+ * for the output of `holdfast log find` on standard input, in either format. */
+#ifndef HOLDFAST_TOOLS_LOG_NAMES_H
+#define HOLDFAST_TOOLS_LOG_NAMES_H
+
+#include "tools/ops/run.h"
+
+struct txn_names;
+struct log_txn;
+
+/* NULL: a word is invalid, or no transaction is named; the run has failed. */
+struct txn_names *txn_names_read(struct run *r, char *const *words, size_t n);
+void txn_names_free(struct txn_names *names); /* NULL is allowed */
+
+/* Is this one of the named transactions? If so, it counts as found from now on. */
+bool txn_names_take(struct txn_names *names, const struct log_txn *txn);
+bool txn_names_all_found(const struct txn_names *names);
+/* Fails, and names the missing transactions, unless all were found. */
+bool txn_names_check_found(struct run *r, const struct txn_names *names);
+
+#endif
