@@ -10,6 +10,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
 #include "tools/client/input.h"
+#include "tools/client/progress.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/revert.h"
 
@@ -136,7 +137,9 @@ bool run_fail_version(struct run *r, const char *what)
 void run_print(const struct run *r, struct buf *text)
 {
     if (run_ok(r) && !r->options.json) {
-        (void)out_write(STDOUT_FILENO, text, NULL); /* a closed pipe must not stop a procedure */
+        progress_clear();
+        /* a closed pipe must not stop a procedure */
+        (void)out_write(r->says_to_stderr ? STDERR_FILENO : STDOUT_FILENO, text, NULL);
     }
     buf_reset(text);
 }

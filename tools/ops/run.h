@@ -63,6 +63,7 @@ struct run {
     struct json json;
     struct buf document;
     struct buf statements; /* place and text of each statement so far, each with a NUL */
+    bool says_to_stderr;   /* standard output is for something else, such as a script */
     char summary[1024];    /* the message of run_done */
 
     /* server.c: the password and the PEM files for database servers */

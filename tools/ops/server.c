@@ -71,7 +71,7 @@ static bool server_send(struct run *r, struct server *s, const char *sql, struct
     return !rv || server_failed(r, s, rv, answer, &em);
 }
 
-static bool server_query(struct run *r, struct server *s, const char *sql, struct result *answer)
+bool server_query(struct run *r, struct server *s, const char *sql, struct result *answer)
 {
     result_reset(answer);
     return server_is_usable(r, s) && server_send(r, s, sql, answer);

@@ -92,6 +92,8 @@ bool server_limit_lock_waits(struct run *r, struct server *s, unsigned seconds);
  * answer, or "". */
 bool server_ask(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
 const char *server_value(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
+/* For a statement of any length. It is not printed, and its answer goes to `answer`. */
+bool server_query(struct run *r, struct server *s, const char *sql, struct result *answer);
 /* Prints a statement, and runs it unless this is a dry run. `shown` is the statement without its
  * secret. */
 bool server_change(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
