@@ -292,19 +292,20 @@ bool sql_columns_of_binlog(struct sql_call *call)
 {
     struct columns_question q = {.answer = table_new()};
     struct column_search s = {.q = &q, .left = SEARCH_MAX};
-    struct table_map map;
+    struct table_map map = {.n = 0};
     buf_init(&s.found, UINT32_MAX);
     if (read_columns_question(call, &q) && call->session->files) {
         search_files(&s, call->session->files);
     }
     bool found = s.found.len &&
-                 table_map_read(&s.format, s.found.data, s.found.len, &map, NULL) == 0;
+                 table_map_read(&s.format, s.found.data, s.found.len, &map, NULL) == 0 &&
+                 table_map_is_complete(&map);
     if (found) {
         put_all_columns(&q, &map);
-        table_map_free(&map);
         reply_rows(call->reply, q.answer);
         q.answer = NULL;
     }
+    table_map_free(&map);
     buf_free(&s.found);
     free_columns_question(&q);
     return found;

@@ -8,6 +8,7 @@
  * items. Unknown fields are skipped. */
 #include "protocol/binlog/table_map.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/packet.h"
 
@@ -28,6 +29,7 @@ enum {
     FIELD_CHOICES_USUAL_COLLATION = 10, /* FIELD_CHOICES_...: for ENUM and SET columns */
     FIELD_CHOICES_COLLATIONS = 11,
     FIELD_DIMENSIONS = 13, /* dimensions of VECTOR columns */
+    POST_HEADER_SIZE = 8,  /* bytes: the number of the table, and flags */
     COLUMNS_MAX = 4096     /* max columns of a table, as in MySQL and MariaDB */
 };
 
@@ -38,26 +40,27 @@ static const struct {
     const char *name; /* NULL: this type is not used in binlogs */
     uint8_t classes;
     uint8_t n_meta; /* bytes of metadata in the event */
+    uint8_t bytes; /* of a value, without the digits after the point; 0: it depends on the column */
     /* display widths that MariaDB prints: signed, as in int(11), and unsigned, as in int(10) */
     uint8_t width[2];
 } types[256] = {
-    [TYPE_TINY] = {.name = "tinyint", .classes = NUMBER, .width = {4, 3}},
-    [TYPE_SHORT] = {.name = "smallint", .classes = NUMBER, .width = {6, 5}},
-    [TYPE_INT24] = {.name = "mediumint", .classes = NUMBER, .width = {9, 8}},
-    [TYPE_LONG] = {.name = "int", .classes = NUMBER, .width = {11, 10}},
-    [TYPE_LONGLONG] = {.name = "bigint", .classes = NUMBER, .width = {20, 20}},
-    [TYPE_FLOAT] = {.name = "float", .classes = NUMBER, .n_meta = 1},
-    [TYPE_DOUBLE] = {.name = "double", .classes = NUMBER, .n_meta = 1},
+    [TYPE_TINY] = {.name = "tinyint", .bytes = 1, .classes = NUMBER, .width = {4, 3}},
+    [TYPE_SHORT] = {.name = "smallint", .bytes = 2, .classes = NUMBER, .width = {6, 5}},
+    [TYPE_INT24] = {.name = "mediumint", .bytes = 3, .classes = NUMBER, .width = {9, 8}},
+    [TYPE_LONG] = {.name = "int", .bytes = 4, .classes = NUMBER, .width = {11, 10}},
+    [TYPE_LONGLONG] = {.name = "bigint", .bytes = 8, .classes = NUMBER, .width = {20, 20}},
+    [TYPE_FLOAT] = {.name = "float", .bytes = 4, .classes = NUMBER, .n_meta = 1},
+    [TYPE_DOUBLE] = {.name = "double", .bytes = 8, .classes = NUMBER, .n_meta = 1},
     [TYPE_NEWDECIMAL] = {.name = "decimal", .classes = NUMBER, .n_meta = 2},
-    [TYPE_YEAR] = {.name = "year", .classes = NUMBER, .width = {4, 4}},
+    [TYPE_YEAR] = {.name = "year", .bytes = 1, .classes = NUMBER, .width = {4, 4}},
     [TYPE_BIT] = {.name = "bit", .n_meta = 2},
-    [TYPE_DATE] = {.name = "date"},
-    [TYPE_TIME] = {.name = "time"},
-    [TYPE_DATETIME] = {.name = "datetime"},
-    [TYPE_TIMESTAMP] = {.name = "timestamp"},
-    [TYPE_TIME2] = {.name = "time", .n_meta = 1},
-    [TYPE_DATETIME2] = {.name = "datetime", .n_meta = 1},
-    [TYPE_TIMESTAMP2] = {.name = "timestamp", .n_meta = 1},
+    [TYPE_DATE] = {.name = "date", .bytes = 3},
+    [TYPE_TIME] = {.name = "time", .bytes = 3},
+    [TYPE_DATETIME] = {.name = "datetime", .bytes = 8},
+    [TYPE_TIMESTAMP] = {.name = "timestamp", .bytes = 4},
+    [TYPE_TIME2] = {.name = "time", .bytes = 3, .n_meta = 1},
+    [TYPE_DATETIME2] = {.name = "datetime", .bytes = 5, .n_meta = 1},
+    [TYPE_TIMESTAMP2] = {.name = "timestamp", .bytes = 4, .n_meta = 1},
     [TYPE_VARCHAR] = {.name = "varchar", .classes = TEXT, .n_meta = 2},
     [TYPE_VAR_STRING] = {.name = "varchar", .classes = TEXT, .n_meta = 2},
     [TYPE_STRING] = {.name = "char", .classes = TEXT, .n_meta = 2},
@@ -127,6 +130,63 @@ static void set_compressed(struct table_map_column *column)
     column->is_compressed = true;
 }
 
+size_t decimal_size(unsigned digits, unsigned scale)
+{
+    /* Each side of the point has 4 bytes for every 9 digits, and these for the rest. */
+    static const uint8_t rest[9] = {0, 1, 1, 2, 2, 3, 3, 4, 4};
+    if (digits > DECIMAL_DIGITS_MAX || scale > digits) {
+        return 0;
+    }
+    unsigned whole = digits - scale;
+    return whole / 9 * 4 + rest[whole % 9] + scale / 9 * 4 + rest[scale % 9];
+}
+
+bool table_map_is_old_time(const struct table_map_column *column)
+{
+    return column->type == TYPE_TIME || column->type == TYPE_DATETIME ||
+           column->type == TYPE_TIMESTAMP;
+}
+
+void table_map_set_old_digits(struct table_map_column *column, unsigned digits)
+{
+    static const uint8_t time[] = {3, 4, 4, 5, 5, 5, 6}, datetime[] = {8, 6, 6, 7, 7, 7, 8},
+                         timestamp[] = {4, 5, 5, 6, 6, 7, 7};
+    CHECK(digits < sizeof time);
+    column->size = digits;
+    column->fixed_size = column->type == TYPE_TIME       ? time[digits]
+                         : column->type == TYPE_DATETIME ? datetime[digits]
+                                                         : timestamp[digits];
+}
+
+/* Sets length_size or fixed_size. False: no column of this type has such a size. */
+static bool measure_values(struct table_map_column *column)
+{
+    uint32_t size = column->size;
+    column->fixed_size = types[column->type].bytes;
+    switch (column->type) {
+    case TYPE_VARCHAR:
+    case TYPE_VAR_STRING:
+    case TYPE_STRING: column->length_size = size + column->is_compressed > 255 ? 2 : 1; return true;
+    case TYPE_BLOB:
+    case TYPE_JSON:
+    case TYPE_GEOMETRY:
+    case TYPE_VECTOR: column->length_size = (uint8_t)size; return size >= 1 && size <= 4;
+    case TYPE_ENUM:
+    case TYPE_SET: column->fixed_size = (uint8_t)size; return size >= 1 && size <= 8;
+    case TYPE_BIT:
+        size = (size >> 8) + ((size & 0xff) > 0);
+        column->fixed_size = (uint8_t)size;
+        return size >= 1 && size <= 8;
+    case TYPE_NEWDECIMAL:
+        column->fixed_size = (uint8_t)decimal_size(size & 0xff, size >> 8);
+        return column->fixed_size > 0;
+    case TYPE_TIME2:
+    case TYPE_DATETIME2:
+    case TYPE_TIMESTAMP2: column->fixed_size += (uint8_t)((size + 1) / 2); return size <= 6;
+    default: return true;
+    }
+}
+
 static int read_types(struct table_map *map, struct cur *body, struct errmsg *em)
 {
     const uint8_t *numbers = cur_bytes(body, map->n);
@@ -147,6 +207,12 @@ static int read_types(struct table_map *map, struct cur *body, struct errmsg *em
         }
         if (!types[column->type].name) {
             return err_set(em, E_UNSUPPORTED, "unknown column type %u", column->type);
+        }
+        if (!measure_values(column)) {
+            cur_fail(body);
+        }
+        if (types[column->type].classes & (TEXT | ENUM | SET) && column->type != TYPE_VECTOR) {
+            strcpy(column->collation, COLLATION_UNKNOWN);
         }
     }
     return cur_ok(body) && cur_done(&meta)
@@ -187,7 +253,7 @@ static void read_signs(const struct table_map *map, struct cur *c)
 static void set_collation(const struct table_map *map, struct table_map_column *column, uint64_t id)
 {
     if (!collation_name(map->flavour, id, column->collation)) {
-        snprintf(column->collation, sizeof column->collation, "?");
+        snprintf(column->collation, sizeof column->collation, COLLATION_UNKNOWN);
     } else if (strcmp(column->collation, "binary") == 0) {
         column->collation[0] = '\0';
     }
@@ -269,9 +335,23 @@ static void read_field(const struct table_map *map, uint8_t field, struct cur *c
     }
 }
 
-static int read_optional_fields(const struct table_map *map, struct cur *body, struct errmsg *em)
+static unsigned field_fact(uint8_t field)
 {
-    bool has_names = false;
+    switch (field) {
+    case FIELD_SIGNS: return TABLE_MAP_SIGNS;
+    case FIELD_USUAL_COLLATION:
+    case FIELD_COLLATIONS: return TABLE_MAP_COLLATIONS;
+    case FIELD_CHOICES_USUAL_COLLATION:
+    case FIELD_CHOICES_COLLATIONS: return TABLE_MAP_CHOICE_COLLATIONS;
+    case FIELD_SETS:
+    case FIELD_ENUMS: return TABLE_MAP_CHOICES;
+    case FIELD_NAMES: return TABLE_MAP_NAMES;
+    default: return 0;
+    }
+}
+
+static int read_optional_fields(struct table_map *map, struct cur *body, struct errmsg *em)
+{
     while (cur_left(body) > 0) {
         uint8_t field = cur_u8(body);
         struct cur value = cur_sub(body, cur_lenenc(body));
@@ -280,36 +360,61 @@ static int read_optional_fields(const struct table_map *map, struct cur *body, s
             return err_set(em, E_MALFORMED,
                            "field %u of a TABLE_MAP event does not fit its columns", field);
         }
-        has_names = has_names || field == FIELD_NAMES;
+        map->logged |= field_fact(field);
     }
-    for (size_t i = 0; i < map->n; i++) {
-        if (map->columns[i].collation[0] == '?') {
-            return err_set(em, E_UNSUPPORTED, "column %zu has an unknown collation", i + 1);
-        }
-    }
-    return !cur_ok(body) ? err_set(em, E_MALFORMED, "truncated TABLE_MAP event")
-           : has_names   ? 0
-                         : err_set(em, E_NOTFOUND, "the event has no column names");
+    return cur_ok(body) ? 0 : err_set(em, E_MALFORMED, "truncated TABLE_MAP event");
 }
 
-int table_map_read(const struct event_format *f, const uint8_t *event, size_t n,
-                   struct table_map *map, struct errmsg *em)
+/* `body` is at the name of the database. */
+static int read_table(enum flavour flavour, struct cur body, struct table_map *map,
+                      struct errmsg *em)
 {
-    struct cur body, db, table;
-    int rv = table_map_read_head(f, event, n, &body, &db, &table, em);
-    uint64_t count = rv ? 0 : cur_lenenc(&body);
-    if (rv || count > COLUMNS_MAX || !cur_ok(&body)) {
-        return rv ? rv
-                  : err_set(em, E_MALFORMED, "a TABLE_MAP event without its number of columns");
+    struct cur db = read_short_name(&body), table = read_short_name(&body);
+    uint64_t count = cur_lenenc(&body);
+    *map = (struct table_map){.flavour = flavour};
+    cur_text(&db, cur_left(&db), map->db, sizeof map->db);
+    cur_text(&table, cur_left(&table), map->table, sizeof map->table);
+    if (count > COLUMNS_MAX || !cur_ok(&body) || !cur_ok(&db) || !cur_ok(&table)) {
+        return err_set(em, E_MALFORMED, "a TABLE_MAP event without its table or its columns");
     }
-    *map = (struct table_map){
-        .flavour = f->flavour, .n = count, .columns = mem_array(count, sizeof *map->columns)};
-    rv = read_types(map, &body, em);
+    map->n = count;
+    map->columns = mem_array(count, sizeof *map->columns);
+    int rv = read_types(map, &body, em);
     rv = rv ? rv : read_optional_fields(map, &body, em);
     if (rv) {
         table_map_free(map);
     }
     return rv;
+}
+
+int table_map_read(const struct event_format *f, const uint8_t *event, size_t n,
+                   struct table_map *map, struct errmsg *em)
+{
+    struct cur body;
+    int rv = event_body(f, event, n, &body, em);
+    if (rv) {
+        return rv;
+    }
+    cur_skip(&body, f->post_header[EVENT_TABLE_MAP]);
+    return read_table(f->flavour, body, map, em);
+}
+
+int table_map_read_body(enum flavour flavour, struct span body, struct table_map *map,
+                        struct errmsg *em)
+{
+    struct cur c = cur_of(body.data, body.len);
+    cur_skip(&c, POST_HEADER_SIZE);
+    return read_table(flavour, c, map, em);
+}
+
+bool table_map_is_complete(const struct table_map *map)
+{
+    for (size_t i = 0; i < map->n; i++) {
+        if (strcmp(map->columns[i].collation, COLLATION_UNKNOWN) == 0) {
+            return false;
+        }
+    }
+    return map->logged & TABLE_MAP_NAMES;
 }
 
 void table_map_free(struct table_map *map)

@@ -1,8 +1,8 @@
 /* table_map.h: reads the columns of a table from a TABLE_MAP event.
  *
- * Every such event has the types of the columns, which is all that a replica needs. The event also
- * has the names, the primary key and the values of ENUM and SET columns, if the source runs with
- * binlog_row_metadata=FULL (MySQL 8.0, MariaDB 10.5). */
+ * Every such event has the types of the columns, which is all that a replica needs. The rest
+ * depends on binlog_row_metadata (MySQL 8.0, MariaDB 10.5). MINIMAL adds signs and the collations
+ * of texts. FULL also adds the names, the primary key and the values of ENUM and SET columns. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_TABLE_MAP_H
 #define HOLDFAST_PROTOCOL_BINLOG_TABLE_MAP_H
 
@@ -11,14 +11,29 @@
 
 /* Bytes. A column's name has up to 64 characters of 4 bytes, and a NUL. */
 enum { TABLE_MAP_NAME_SIZE = 257 };
+/* A column has up to 65 digits, but a DECIMAL in a JSON document may have more. */
+enum { DECIMAL_DIGITS_MAX = 81 };
+
+/* The facts that an event may lack. */
+enum {
+    TABLE_MAP_SIGNS = 1,
+    TABLE_MAP_COLLATIONS = 2,        /* of texts */
+    TABLE_MAP_CHOICE_COLLATIONS = 4, /* of ENUM and SET columns */
+    TABLE_MAP_CHOICES = 8,           /* the values of ENUM and SET columns */
+    TABLE_MAP_NAMES = 16             /* and the primary key */
+};
+
+#define COLLATION_UNKNOWN "?"
 
 struct table_map_column {
-    char name[TABLE_MAP_NAME_SIZE];
-    /* "" if the column has no collation, or the collation "binary" */
+    char name[TABLE_MAP_NAME_SIZE]; /* "": unknown */
+    /* "" if the column has no collation, or the collation "binary". COLLATION_UNKNOWN if the event
+     * does not have it, or has a number that is not in collation.c. */
     char collation[COLLATION_NAME_SIZE];
     bool is_nullable, is_key; /* is_key: part of the primary key */
 
-    /* used by table_map_type */
+    /* In a row, a value has either a length of length_size bytes in front, or fixed_size bytes. */
+    uint8_t length_size, fixed_size;
     uint8_t type; /* enum packet_type */
     bool is_unsigned, is_compressed;
     /* Texts: max bytes of a value. BLOB: 1 to 4, for TINYBLOB to LONGBLOB. Times: digits after the
@@ -28,7 +43,9 @@ struct table_map_column {
     /* The kind of a geometry, the dimensions of a vector, or the number of values of an ENUM or
      * SET. */
     uint64_t detail;
-    struct cur values; /* the values of an ENUM or SET; points into the event */
+    /* The values of an ENUM or SET, as length-encoded strings. With TABLE_MAP_CHOICES they are in
+     * the event, and in the column's character set. Otherwise they are UTF-8 (schema_describe). */
+    struct cur values;
 };
 
 struct table_map {
@@ -36,6 +53,8 @@ struct table_map {
     char db[TABLE_MAP_NAME_SIZE], table[TABLE_MAP_NAME_SIZE];
     size_t n;
     struct table_map_column *columns;
+    unsigned logged;   /* TABLE_MAP_...: the facts that the event has */
+    bool is_described; /* schema_describe has added all other facts */
 };
 
 /* Reads the names of database and table in a TABLE_MAP event. Afterwards the cursor `body` is at
@@ -47,14 +66,25 @@ int table_map_read_head(const struct event_format *f, const uint8_t *event, size
 bool table_map_is_of(const struct event_format *f, const uint8_t *event, size_t n, const char *db,
                      const char *table);
 
-/* E_NOTFOUND: the event has no column names. E_UNSUPPORTED: a type or collation is unknown. If the
- * function returns 0, the caller must free the map. */
+/* E_UNSUPPORTED: a type is unknown. If the function returns 0, the caller must free the map. */
 int table_map_read(const struct event_format *f, const uint8_t *event, size_t n,
                    struct table_map *map, struct errmsg *em);
 /* The same for the body of such an event, without header and checksum. */
 int table_map_read_body(enum flavour flavour, struct span body, struct table_map *map,
                         struct errmsg *em);
 void table_map_free(struct table_map *map);
+
+/* Does the map have the names and all collations, as table_map_type needs them? */
+bool table_map_is_complete(const struct table_map *map);
+
+/* Is it a TIME, DATETIME or TIMESTAMP in the format from before MySQL 5.6? In MariaDB such a column
+ * may have digits after the point, and its values are then longer. The event does not say so; a
+ * caller that knows the number of digits (0 to 6) sets it. */
+bool table_map_is_old_time(const struct table_map_column *column);
+void table_map_set_old_digits(struct table_map_column *column, unsigned digits);
+
+/* Bytes of a DECIMAL with so many digits in all, and after the point. 0: there is no such type. */
+size_t decimal_size(unsigned digits, unsigned scale);
 
 /* Appends the type of a column as the server prints it, such as varchar(20), int(10) unsigned or
  * enum('a','b'). The event does not have display widths or the lengths of floats. So float(7,4) is

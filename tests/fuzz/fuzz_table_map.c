@@ -24,8 +24,7 @@ static void check_columns(const struct event_format *f, const uint8_t *event, si
     for (size_t i = 0; i < map.n; i++) {
         const struct table_map_column *column = &map.columns[i];
         MUST(strnlen(column->name, sizeof column->name) < sizeof column->name);
-        MUST(column->collation[0] != '?' &&
-             strnlen(column->collation, sizeof column->collation) < sizeof column->collation);
+        MUST(strnlen(column->collation, sizeof column->collation) < sizeof column->collation);
         buf_reset(&type);
         table_map_type(&map, column, &type);
         MUST(!type.err && type.len > 0);

@@ -177,8 +177,11 @@ static void events_without_names(void)
             const struct sample_event *e = &list[i].events[k];
             if (e->type == EVENT_TABLE_MAP) {
                 maps++;
-                UNIT_INT(table_map_read(&f, list[i].data + e->offset, e->size, &map, NULL),
-                         E_NOTFOUND);
+                UNIT_REQUIRE(table_map_read(&f, list[i].data + e->offset, e->size, &map, NULL) ==
+                             0);
+                UNIT_TRUE(map.db[0] && map.table[0] && !map.columns[0].name[0]);
+                UNIT_TRUE(!(map.logged & TABLE_MAP_NAMES) && !table_map_is_complete(&map));
+                table_map_free(&map);
             }
         }
     }
