@@ -19,7 +19,7 @@
  *     GEOMETRY, VECTOR           their bytes
  *     MySQL's JSON               as the server prints it
  *
- * The column must say whether it is unsigned and whether it has a collation; see table_map.h.
+ * Where the map lacks a fact (table_map.h), an integer counts as signed, and a BINARY as a CHAR.
  * E_MALFORMED: the bytes are not a value of that type. E_TOOBIG: `out` is full. */
 int value_exact(const struct table_map_column *column, const struct cell *cell, struct buf *out,
                 struct errmsg *em);
@@ -27,5 +27,21 @@ int value_exact(const struct table_map_column *column, const struct cell *cell, 
 /* Would the server make the same document of the text of this JSON value? Not if the document has
  * a double, a DECIMAL, a date or a binary string. */
 bool value_json_survives_text(const struct cell *cell);
+
+/* Appends the shortest text that reads back as exactly this FLOAT or DOUBLE, in the style of the
+ * servers: 0.1, 16777216, 1e15. E_MALFORMED: it is not a finite number. */
+int value_shortest(const struct table_map_column *column, const struct cell *cell, struct buf *out,
+                   struct errmsg *em);
+
+/* One change of a CELL_JSON_DIFF. */
+struct json_diff {
+    enum { JSON_DIFF_REPLACE, JSON_DIFF_INSERT, JSON_DIFF_REMOVE } operation;
+    struct span path;
+    struct cell value; /* of the same column; CELL_ABSENT for JSON_DIFF_REMOVE */
+};
+
+/* Reads the next change from a cursor over the cell's value. False: the end, or the cursor is bad.
+ */
+bool value_next_json_diff(struct cur *diffs, struct json_diff *diff);
 
 #endif
