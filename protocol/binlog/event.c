@@ -44,6 +44,11 @@ const char *event_type_name(uint8_t type)
     return type_names[type] ? type_names[type] : "Unknown";
 }
 
+bool event_type_is_known(uint8_t type)
+{
+    return type_names[type] != NULL;
+}
+
 /* ---- header ---- */
 
 int event_peek(const uint8_t *p, size_t n, struct event_header *h, struct errmsg *em)
@@ -243,7 +248,8 @@ static int read_query_body(const struct event_format *f, const uint8_t *event, s
     q->error = cur_u16(&c);
     uint16_t variables = cur_u16(&c);
     cur_skip(&c, post_header - QUERY_POST_HEADER);
-    cur_skip(&c, variables);
+    q->status.data = cur_bytes(&c, variables);
+    q->status.len = q->status.data ? variables : 0;
     q->db = (const char *)cur_bytes(&c, q->db_len);
     if (cur_u8(&c) != 0) {
         cur_fail(&c);
@@ -289,13 +295,7 @@ bool event_query_begins(const struct event_query *q, const char *words)
  * E_MALFORMED if a field does not fit, or if the uncompressed events do not have the size that the
  * event gives. */
 
-enum {
-    FIELD_END = 0,
-    FIELD_COMPRESSION = 2,
-    FIELD_SIZE = 3,
-    COMPRESSION_ZSTD = 0,
-    COMPRESSION_NONE = 255
-};
+enum { FIELD_END = 0, FIELD_COMPRESSION = 2, FIELD_SIZE = 3 };
 
 int event_payload_read(const struct event_format *f, const uint8_t *event, size_t n,
                        struct event_payload *p, struct errmsg *em)
@@ -305,7 +305,7 @@ int event_payload_read(const struct event_format *f, const uint8_t *event, size_
     if (rv) {
         return rv;
     }
-    *p = (struct event_payload){.compression = COMPRESSION_NONE};
+    *p = (struct event_payload){.compression = PAYLOAD_PLAIN};
     for (uint64_t field = cur_lenenc(&body); cur_ok(&body) && field != FIELD_END;
          field = cur_lenenc(&body)) {
         struct cur value = cur_sub(&body, cur_lenenc(&body));
@@ -322,11 +322,11 @@ int event_payload_read(const struct event_format *f, const uint8_t *event, size_
 
 int event_payload_unpack(const struct event_payload *p, struct buf *out, struct errmsg *em)
 {
-    if (p->compression == COMPRESSION_NONE) {
+    if (p->compression == PAYLOAD_PLAIN) {
         buf_bytes(out, p->data, p->n);
         return out->err;
     }
-    if (p->compression != COMPRESSION_ZSTD) {
+    if (p->compression != PAYLOAD_ZSTD) {
         return err_set(em, E_UNSUPPORTED, "unknown compression %llu of a transaction",
                        (unsigned long long)p->compression);
     }

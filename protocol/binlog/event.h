@@ -24,9 +24,10 @@ enum {
     EVENT_MAGIC_SIZE = 4,
     EVENT_HEADER_SIZE = 19,
     EVENT_CRC_SIZE = 4,
-    EVENT_NAME_SIZE = 512,   /* bytes of a file name, with its NUL */
-    EVENT_VERSION_SIZE = 51, /* bytes of a server version, with its NUL */
-    EVENT_FORMAT_MAX = 1024  /* max bytes of a format description event (FDE) */
+    EVENT_NAME_SIZE = 512,                 /* bytes of a file name, with its NUL */
+    EVENT_VERSION_SIZE = 51,               /* bytes of a server version, with its NUL */
+    EVENT_FORMAT_MAX = 1024,               /* max bytes of a format description event (FDE) */
+    EVENT_SIZE_MAX = (1 << 30) + (1 << 20) /* the largest max_allowed_packet, and a margin */
 };
 
 /* ---- types ---- */
@@ -85,6 +86,7 @@ enum event_type {
 };
 
 const char *event_type_name(uint8_t type); /* "Unknown" if the type is not in the table */
+bool event_type_is_known(uint8_t type);
 
 enum {
     /* Only in a format description: the file is being written, or its server crashed. Not part of
@@ -182,6 +184,9 @@ struct event_gtid {
     uint8_t flags;
     uint64_t commit_id; /* MariaDB: id of the group commit; set only with GTID_GROUP_COMMIT_ID */
     uint64_t transaction_length; /* MySQL: bytes of the whole transaction; 0 = unknown */
+    /* When it was committed, in seconds since 1970. Before MySQL 8.0 and on MariaDB this is the
+     * time in the header, which a client can set. */
+    uint32_t time;
 };
 
 static inline bool event_is_gtid(uint8_t type)
@@ -219,6 +224,7 @@ struct event_query {
     size_t db_len;
     const char *text;
     size_t text_len;
+    struct span status; /* settings of the session; see event_query_session */
 };
 int event_query_read(const struct event_format *f, const uint8_t *event, size_t n,
                      struct event_query *q, struct errmsg *em);
@@ -231,13 +237,21 @@ bool event_query_is(const struct event_query *q, const char *word);
 /* Does the text begin with these words, such as "XA START ", in upper or lower case? */
 bool event_query_begins(const struct event_query *q, const char *words);
 
+/* How the server has read the text of a statement. Both are 0 if the event does not say. */
+struct event_session {
+    uint64_t sql_mode;
+    uint16_t collation; /* the number of a collation of the client's character set */
+};
+struct event_session event_query_session(const struct event_query *q);
+
 /* The transaction number (xid) of a DDL statement in MySQL. 0: there is none, so a crash does not
  * roll the statement back. */
 uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_t n);
 
 /* The content of TRANSACTION_PAYLOAD: the events of a transaction, compressed. */
+enum { PAYLOAD_ZSTD = 0, PAYLOAD_PLAIN = 255 };
 struct event_payload {
-    uint64_t compression; /* 0: zstd; 255: none */
+    uint64_t compression; /* PAYLOAD_... */
     uint64_t size;        /* bytes of the uncompressed events */
     const uint8_t *data;  /* pointer into the event */
     size_t n;

@@ -14,8 +14,13 @@ enum { MYSQL_POST_HEADER_56 = 25, MYSQL_POST_HEADER = 42, TIMESTAMP_SIZE = 7, VE
 
 /* ---- MySQL: GTID, ANONYMOUS_GTID ---- */
 
-/* Reads the transaction's length. It is between the time of the commit and the version of the
- * server. Only MySQL 8.0 and later write these three fields, and the last ones may be missing. */
+static void take_commit_time(struct event_gtid *g, uint64_t microseconds)
+{
+    g->time = microseconds ? (uint32_t)(microseconds / 1000000) : g->time;
+}
+
+/* Reads the time of the commit and the transaction's length. The version of the server follows.
+ * Only MySQL 8.0 and later write these three fields, and the last ones may be missing. */
 static void read_mysql_tail(struct cur *c, struct event_gtid *g)
 {
     const uint64_t time_flag = UINT64_C(1) << 55;
@@ -23,7 +28,9 @@ static void read_mysql_tail(struct cur *c, struct event_gtid *g)
     if (cur_left(c) < TIMESTAMP_SIZE) {
         return;
     }
-    if (cur_le(c, TIMESTAMP_SIZE) & time_flag) {
+    uint64_t committed = cur_le(c, TIMESTAMP_SIZE);
+    take_commit_time(g, committed & ~time_flag);
+    if (committed & time_flag) {
         cur_skip(c, TIMESTAMP_SIZE); /* the time of the original commit */
     }
     if (!cur_left(c)) {
@@ -97,9 +104,9 @@ static bool read_tagged_field(uint64_t field, struct cur *c, struct event_gtid *
     case TAGGED_GNO: g->gtid.gno = read_signed(c); return true;
     case TAGGED_TAG: cur_text(c, gtid_read_varint(c), g->gtid.tag, sizeof g->gtid.tag); return true;
     case TAGGED_TRANSACTION_LENGTH: g->transaction_length = gtid_read_varint(c); return true;
+    case TAGGED_IMMEDIATE_COMMIT: take_commit_time(g, gtid_read_varint(c)); return true;
     case TAGGED_LAST_COMMITTED:
     case TAGGED_SEQUENCE_NUMBER:
-    case TAGGED_IMMEDIATE_COMMIT:
     case TAGGED_ORIGINAL_COMMIT:
     case TAGGED_SERVER_VERSION: (void)gtid_read_varint(c); return true;
     default: return false;
@@ -163,7 +170,7 @@ int event_gtid_read(const struct event_format *f, const uint8_t *event, size_t n
     if (rc) {
         return rc;
     }
-    struct event_gtid made = {.gtid.flavour = FLAVOUR_MYSQL};
+    struct event_gtid made = {.gtid.flavour = FLAVOUR_MYSQL, .time = h.timestamp};
     switch (h.type) {
     case EVENT_GTID: read_mysql(f, h.type, &c, &made); break;
     case EVENT_ANONYMOUS_GTID:

@@ -93,6 +93,25 @@ static bool skip_status(struct cur *c, uint8_t code)
     return true;
 }
 
+struct event_session event_query_session(const struct event_query *q)
+{
+    enum { SQL_MODE = 1, CHARSETS = 4 }; /* codes of status variables, in the order of the event */
+    struct event_session session = {0};
+    struct cur status = cur_of(q->status.data, q->status.len);
+    while (cur_left(&status) > 0) {
+        uint8_t code = cur_u8(&status);
+        if (code == SQL_MODE) {
+            session.sql_mode = cur_u64(&status);
+        } else if (code == CHARSETS) {
+            session.collation = cur_u16(&status);
+            break;
+        } else if (!skip_status(&status, code)) {
+            break;
+        }
+    }
+    return session;
+}
+
 uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_t n)
 {
     struct cur body;

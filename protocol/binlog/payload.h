@@ -1,0 +1,22 @@
+/* payload.h: returns the events of a compressed transaction (MySQL) one by one. It needs memory for
+ * the largest of them, and not for the transaction.
+ *
+ * The caller owns the struct and uses it on one thread. It can be used for many transactions. */
+#ifndef HOLDFAST_PROTOCOL_BINLOG_PAYLOAD_H
+#define HOLDFAST_PROTOCOL_BINLOG_PAYLOAD_H
+
+#include "protocol/binlog/event.h"
+
+struct payload_stream;
+
+struct payload_stream *payload_stream_new(void);
+void payload_stream_free(struct payload_stream *s); /* NULL is allowed */
+
+/* The bytes of the payload must stay valid until its last event was taken. */
+int payload_stream_begin(struct payload_stream *s, const struct event_payload *payload,
+                         struct errmsg *em);
+/* Returns 1 and the next event, 0 at the end, or an error. The event has no checksum, and is valid
+ * until the next call. */
+int payload_stream_next(struct payload_stream *s, struct span *event, struct errmsg *em);
+
+#endif
