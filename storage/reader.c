@@ -290,12 +290,8 @@ static bool mysql_replica_has(void *arg, const struct gtid_set *added)
     return gtid_set_subset(added, r->have);
 }
 
-/* Searches the file's index for the last transaction end at or below offset `worth` that passes()
- * accepts, and sets r->jump to it. Without passes() it accepts every one. Does nothing if the jump
- * would save less than the distance between two index entries. READER_INDEXING: the index must be
- * made again first, and the file is too large to be read instead. */
-static int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
-                               bool (*passes)(void *arg, const struct gtid_set *set))
+int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
+                        bool (*passes)(void *arg, const struct gtid_set *set), void *arg)
 {
     const struct catalog_file *file = r->file;
     const struct catalog_entry *end;
@@ -316,7 +312,7 @@ static int reader_search_index(struct reader *r, uint64_t worth, enum flavour fl
     int rv = reader_load_index(r, sealed, size, &data);
     if (!rv || !sealed) {
         if (passes) {
-            index_find_gtid(data.data, data.len, file->era, file->name, worth, flavour, passes, r,
+            index_find_gtid(data.data, data.len, file->era, file->name, worth, flavour, passes, arg,
                             &r->jump, &r->jump_state);
         } else {
             index_find_position(data.data, data.len, file->era, file->name, worth, &r->jump);
@@ -336,13 +332,13 @@ static int reader_search_index(struct reader *r, uint64_t worth, enum flavour fl
 
 int reader_find_jump(struct reader *r)
 {
-    return r->have ? reader_search_index(r, UINT64_MAX, FLAVOUR_MYSQL, mysql_replica_has)
-                   : reader_search_index(r, UINT64_MAX, FLAVOUR_MARIADB, reader_position_passes);
+    return r->have ? reader_search_index(r, UINT64_MAX, FLAVOUR_MYSQL, mysql_replica_has, r)
+                   : reader_search_index(r, UINT64_MAX, FLAVOUR_MARIADB, reader_position_passes, r);
 }
 
 int reader_find_position(struct reader *r, uint64_t position)
 {
-    return reader_search_index(r, position, FLAVOUR_NONE, NULL);
+    return reader_search_index(r, position, FLAVOUR_NONE, NULL, NULL);
 }
 
 static bool any_passes(void *arg, const struct gtid_set *state)
@@ -355,7 +351,7 @@ static bool any_passes(void *arg, const struct gtid_set *state)
 int reader_find_state(struct reader *r, uint64_t limit)
 {
     forget_jump(r);
-    return reader_search_index(r, limit, FLAVOUR_MARIADB, any_passes);
+    return reader_search_index(r, limit, FLAVOUR_MARIADB, any_passes, NULL);
 }
 
 /* Continues at the offset that was found in the index (r->jump); everything before it is left

@@ -86,6 +86,12 @@ int reader_find_new(struct reader *reader, struct errmsg *em);
  * beginning of the era's first file. */
 int reader_open_next_whole(const struct reader *ended, struct reader **out, struct errmsg *em);
 
+/* Like reader_open_position, for somebody who wants each transaction of the cluster once. The
+ * reader leaves out what the cluster had before the era, as if it had come from the older eras.
+ * After READER_ERA_END, go on with reader_open_next_era; reader_find_new is not needed. */
+int reader_open_once(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
+                     struct reader **out, struct errmsg *em);
+
 /* Opens a reader for a replica that has the transactions `have` (copied). For MySQL that is a set;
  * for MariaDB it is a position, with one GTID for each domain. The reader begins at the start of
  * the newest file before which the replica lacks nothing. It leaves out the transactions that the

@@ -1,6 +1,6 @@
-/* reader_impl.h: private to storage/reader*.c: the struct of a reader, and the functions that these
- * files share. They call each other downwards only: reader_open.c and reader_run.c, reader.c, then
- * reader_position.c and reader_window.c. */
+/* reader_impl.h: private to storage/reader*.c and search.c: the struct of a reader, and the
+ * functions that these files share. They call each other downwards only: reader_open.c and
+ * reader_run.c, reader.c, then reader_position.c and reader_window.c. */
 #ifndef HOLDFAST_STORAGE_READER_IMPL_H
 #define HOLDFAST_STORAGE_READER_IMPL_H
 
@@ -114,6 +114,12 @@ int reader_find_readable(struct reader *r, struct errmsg *em);
 int reader_load(struct reader *r, bool wanted, struct event_header *h, const uint8_t **event,
                 size_t *n, struct errmsg *em);
 bool reader_replica_has(struct reader *r, const struct gtid *gtid);
+/* Searches the file's index for the last transaction end at or below offset `worth` that passes()
+ * accepts, and sets r->jump to it. Without passes() it accepts every one. Does nothing if the jump
+ * would save less than the distance between two index entries. READER_INDEXING: the index must be
+ * made again first, and the file is too large to be read instead. */
+int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
+                        bool (*passes)(void *arg, const struct gtid_set *set), void *arg);
 /* Looks in the index for the last place before which the replica has everything, and sets r->jump.
  * Returns 0 or READER_INDEXING. */
 int reader_find_jump(struct reader *r);
@@ -137,6 +143,9 @@ void reader_await_held(struct reader *r);
 /* Takes the GTID state at the head of the file with which the reader entered an era after the first
  * one. NULL: the file has none. */
 void reader_take_head_state(struct reader *r, const struct gtid_set *head);
+/* Like reader_await_held, for a reader that begins inside an era. `state` is that of the source's
+ * binlog at its place. */
+void reader_await_rest(struct reader *r, const struct gtid_set *state);
 bool reader_position_has(struct reader *r, const struct gtid *gtid);
 /* The reader continues after `state`, the GTIDs of the file up to some place. If the replica's GTID
  * in a domain is the last one of that domain in `state`, the reader stops waiting for it:

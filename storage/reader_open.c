@@ -351,3 +351,27 @@ int reader_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
     }
     return rv;
 }
+
+int reader_open_once(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
+                     struct reader **out, struct errmsg *em)
+{
+    int rv = reader_open_position(sub, era, file, position, out, em);
+    struct reader *r = *out;
+    if (rv || !r->held) {
+        return rv;
+    }
+    r->crossed = true;
+    if (gtid_set_flavour(r->held) != FLAVOUR_MARIADB) {
+        return 0;
+    }
+    LOCAL_GTIDS(state) = NULL;
+    LOCAL_STR(name) = mem_printf("%llu/%s", (unsigned long long)r->file->era, r->file->name);
+    rv = reader_gtids_at(sub, name, position, &state, em);
+    if (rv) {
+        reader_close(r);
+        *out = NULL;
+    } else {
+        reader_await_rest(r, state);
+    }
+    return rv;
+}

@@ -127,6 +127,21 @@ void reader_await_held(struct reader *r)
     r->arriving = true;
 }
 
+void reader_await_rest(struct reader *r, const struct gtid_set *state)
+{
+    reader_await_held(r);
+    r->arriving = false;
+    for (size_t i = r->n_unreached; i-- > 0;) {
+        struct awaited *a = &r->unreached[i];
+        struct gtid newest;
+        if (a->unlogged
+                ? gtid_set_newest(state, a->gtid.domain, &newest) && newest.gno >= a->gtid.gno
+                : gtid_set_contains(state, &a->gtid)) {
+            *a = r->unreached[--r->n_unreached];
+        }
+    }
+}
+
 void reader_take_head_state(struct reader *r, const struct gtid_set *head)
 {
     r->arriving = false;
