@@ -167,7 +167,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(change_member) X(show_handovers) X(show_source) X(alter_handover) X(check_login) X(start_drill) \
     X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events) \
     X(show_certificates) \
-    X(show_nodes) X(show_topology) X(report_replica) X(show_purged)
+    X(show_nodes) X(show_topology) X(report_replica) X(show_purged) X(show_start)
 /* clang-format on */
 
 #define SQL_HANDLER(name) void sql_##name(struct sql_call *call);

@@ -1,4 +1,4 @@
-/* sql_logs.c: SHOW ALL BINARY LOGS and SHOW BINLOG EVENTS.
+/* sql_logs.c: SHOW ALL BINARY LOGS, SHOW BINLOG START and SHOW BINLOG EVENTS.
  *
  * Happy path: the list of files comes from the replicated state, on the loop. Events are read on
  * the session's worker, from the position that the statement names up to the end of what is
@@ -9,10 +9,11 @@
  * limited, because the worker also serves replicas. */
 #include "node/admin/handler.h"
 
+#include "protocol/admin/errors.h"
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
 #include "storage/filelist.h"
-#include "storage/reader.h"
+#include "storage/search.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -108,6 +109,66 @@ void sql_show_purged(struct sql_call *call)
     reply_rows(call->reply, table);
 }
 
+/* ---- where to begin ---- */
+
+/* Reads SINCE 'time', if that comes next. */
+static bool take_since(struct sql_call *call, uint32_t *since)
+{
+    const char *text = sql_take_word(call, "SINCE") ? sql_take_string(call) : NULL;
+    if (text && !sql_read_time(text, since)) {
+        sql_error(call, 1292, "22007", "Incorrect datetime value: '%.64s'", text);
+    }
+    return text != NULL;
+}
+
+static int search_gtid_text(struct store_sub *files, const char *text, struct search_place *place,
+                            struct errmsg *em)
+{
+    LOCAL_GTIDS(gtids) = gtid_set_new(strchr(text, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB);
+    int rv = gtid_set_parse(gtids, text, strlen(text), em);
+    return rv ? rv : search_gtids(files, gtids, place, em);
+}
+
+void sql_show_start(struct sql_call *call)
+{
+    struct store_sub *files = call->session->files;
+    struct search_place place;
+    struct errmsg em = {""};
+    const char *gtids = NULL, *file = NULL;
+    uint64_t position = 0;
+    uint32_t since = 0;
+    bool at_end = false;
+    if (sql_take_word(call, "OF")) {
+        gtids = sql_take_string(call);
+    } else if (sql_take_word(call, "IN")) {
+        file = sql_take_string(call);
+        (void)(sql_need_word(call, "FROM") && sql_read_number(call, &position));
+    } else if (!take_since(call, &since)) {
+        at_end = sql_match(call, "AT END");
+    }
+    if (!sql_expect_end(call) || (files && !sql_ask(call, SQL_CURRENT))) {
+        return;
+    }
+    int rv = !files   ? READER_NOT_YET
+             : gtids  ? search_gtid_text(files, gtids, &place, &em)
+             : file   ? search_position(files, file, position, &place, &em)
+             : at_end ? search_end(files, &place, &em)
+                      : search_time(files, since, &place, &em);
+    if (rv == READER_INDEXING) {
+        sql_fail_as(call, ADMIN_BUSY, "%s", em.text);
+    } else if (rv && rv != READER_NOT_YET) {
+        sql_fail(call, "%s%s", em.text,
+                 rv == READER_UNKNOWN_FILE ? ": it was purged, or has never been here" : "");
+    } else {
+        struct table *table = table_of("#Era Log_name #Pos #Bytes_after Is_first");
+        if (!rv) {
+            TABLE_ROW(table, place.era, place.file, place.offset, search_bytes_after(files, &place),
+                      place.is_first ? "yes" : "no");
+        }
+        reply_rows(call->reply, table);
+    }
+}
+
 /* ---- events ---- */
 
 struct event_listing {
@@ -119,8 +180,11 @@ struct event_listing {
     uint64_t skip, count; /* from LIMIT: how many events to leave out, and how many to show */
     uint64_t way;         /* bytes read so far */
     bool with_time;
-    bool has_since; /* with SINCE, the reply continues in later files */
-    bool seeking;   /* all transactions so far were older than SINCE */
+    /* With SINCE, the reply continues in later files and eras. It names a file as ERA/FILE unless
+     * it is of the newest era. */
+    bool has_since;
+    uint64_t newest_era;
+    char name[STORE_NAME_SIZE + 24];
     uint32_t since; /* seconds since 1970 */
     size_t bytes;   /* size of the reply so far */
 };
@@ -148,15 +212,25 @@ static void put_event(struct event_listing *l, const struct reader_event *ev)
     l->bytes += l->info.len + 64;
 }
 
-/* Is the event before the time SINCE? The listing begins with the first event of a transaction. */
-static bool is_too_early(struct event_listing *l, const struct reader_event *ev)
+/* Returns the next event of the listing as reader_next does. */
+static int next_event(struct event_listing *l, struct reader_event *ev, struct errmsg *em)
 {
-    struct event_header h;
-    if (l->seeking && event_is_gtid(ev->type) && !event_header_read(ev->bytes, ev->n, &h, NULL) &&
-        h.timestamp >= l->since) {
-        l->seeking = false;
+    int rv = reader_next(l->reader, ev, em);
+    while (rv == READER_ERA_END && l->has_since) {
+        struct reader *next;
+        rv = reader_open_next_era(l->reader, &next, em);
+        if (!rv) {
+            reader_close(l->reader);
+            l->reader = next;
+            rv = reader_next(l->reader, ev, em);
+        }
     }
-    return l->seeking;
+    if (rv == 1 && l->has_since) {
+        snprintf(l->name, sizeof l->name, "%llu/%s", (unsigned long long)ev->era, ev->file);
+        ev->file = ev->era < l->newest_era ? l->name : ev->file;
+        return 1;
+    }
+    return rv == READER_ERA_END || (rv == 1 && strcmp(ev->file, l->file) != 0) ? 0 : rv;
 }
 
 /* Returns 0 if the rows can be shown, or else an error. */
@@ -165,30 +239,11 @@ static int list_events(struct event_listing *l, struct errmsg *em)
     struct reader_event ev;
     uint64_t seen = 0;
     int rv;
-    while (table_rows(l->table) < l->count && (rv = reader_next(l->reader, &ev, em)) != 0) {
-        if (rv == 1 && l->has_since) {
-            snprintf(l->file, sizeof l->file, "%s", ev.file);
-        }
-        if (rv == READER_ERA_END || (rv == 1 && strcmp(ev.file, l->file) != 0)) {
-            return 0;
-        }
+    while (table_rows(l->table) < l->count && (rv = next_event(l, &ev, em)) != 0) {
         if (rv < 0) {
             return rv;
         }
         l->way += ev.n;
-        if (is_too_early(l, &ev)) {
-            /* The search has read too much. Show this event although it is too early, so that the
-             * client can continue at its end. */
-            if (l->way > EVENTS_WAY) {
-                put_event(l, &ev);
-                reply_note(
-                    l->call->reply, "Warning", 1105,
-                    "no transaction of that time was found yet; continue with IN '%s' FROM %llu",
-                    ev.file, (unsigned long long)ev.end);
-                return 0;
-            }
-            continue;
-        }
         if (l->way > EVENTS_WAY) {
             return err_set(
                 em, E_TOOBIG,
@@ -201,79 +256,40 @@ static int list_events(struct event_listing *l, struct errmsg *em)
         put_event(l, &ev);
         if (l->bytes > EVENTS_BYTES || table_rows(l->table) == EVENTS_ROWS) {
             reply_note(l->call->reply, "Warning", 1105,
-                       "the result is not complete; continue with FROM %llu",
-                       (unsigned long long)ev.end);
+                       "the result is not complete; continue with %s%s%sFROM %llu",
+                       l->has_since ? "IN '" : "", l->has_since ? ev.file : "",
+                       l->has_since ? "' " : "", (unsigned long long)ev.end);
             return 0;
         }
     }
     return 0;
 }
 
-/* Reads from its first event when a file was begun. *time is UINT32_MAX if the file has no event
- * yet. */
-static int read_file_time(struct store_sub *files, const struct catalog_file *file, uint32_t *time,
-                          struct errmsg *em)
+/* Opens the reader at the time of SINCE, or at the position in `file` if that is later. */
+static int open_since(struct event_listing *l, const char *file, uint64_t position,
+                      struct errmsg *em)
 {
-    struct reader *reader = NULL;
-    struct reader_event ev;
-    struct event_header h;
-    int rv = reader_open_position(files, file->era, file->name, EVENT_MAGIC_SIZE, &reader, em);
-    rv = rv ? rv : reader_next(reader, &ev, em);
-    if (rv == 1) {
-        rv = event_header_read(ev.bytes, ev.n, &h, em);
-    } else if (rv == 0) {
-        rv = READER_NOT_YET;
+    struct store_sub *files = l->call->session->files;
+    struct search_place place, named;
+    int rv = search_end(files, &place, em);
+    l->newest_era = rv ? 0 : place.era;
+    rv = rv ? rv : search_time(files, l->since, &place, em);
+    if (!rv && file) {
+        rv = search_position(files, file, position, &named, em);
+        named.offset = position;
+        place = !rv && search_is_before(files, &place, &named) ? named : place;
     }
-    *time = rv ? UINT32_MAX : h.timestamp;
-    reader_close(reader);
-    return rv == READER_NOT_YET ? 0 : rv;
-}
-
-/* Finds the newest file that was begun before the time `since`, or the oldest file if none was. */
-static int find_file_before(struct store_sub *files, uint32_t since, uint64_t *era,
-                            char name[STORE_NAME_SIZE], struct errmsg *em)
-{
-    const struct catalog_entry *end;
-    uint64_t offset;
-    if (!store_sub_visible_end(files, &end, &offset)) {
-        return READER_NOT_YET;
-    }
-    /* keeps this catalog alive: the readers may switch `files` to a newer one */
-    struct catalog *catalog = catalog_ref(files->catalog);
-    size_t low = 0, high = catalog->n;
-    int rv = 0;
-    while (!rv && low < high) {
-        struct catalog_entry entry;
-        size_t at = low + (high - low) / 2;
-        uint32_t time = 0;
-        rv = catalog_at(catalog, at, &entry, em);
-        rv = rv ? rv : read_file_time(files, entry.file, &time, em);
-        if (!rv && (time < since || !at)) {
-            *era = entry.file->era;
-            snprintf(name, STORE_NAME_SIZE, "%s", entry.file->name);
-            low = at + 1;
-        } else {
-            high = at;
-        }
-        catalog_entry_drop(&entry);
-    }
-    catalog_unref(catalog);
-    return rv;
+    return rv ? rv : reader_open_once(files, place.era, place.file, place.offset, &l->reader, em);
 }
 
 static void run_listing(struct event_listing *l, const char *file, uint64_t position)
 {
     struct errmsg em = {""};
     const char *name;
-    char found[STORE_NAME_SIZE] = "";
-    uint64_t era = 0, offset;
-    int rv = 0;
-    if (l->has_since && !file) {
-        rv = find_file_before(l->call->session->files, l->since, &era, found, &em);
-        file = found;
-    }
-    rv = rv ? rv
-            : reader_open_position(l->call->session->files, era, file, position, &l->reader, &em);
+    uint64_t era, offset;
+    int rv = l->has_since ? open_since(l, file, position, &em)
+                          : reader_open_position(l->call->session->files, 0, file, position,
+                                                 &l->reader, &em);
     if (!rv) {
         reader_where(l->reader, &era, &name, &offset);
         snprintf(l->file, sizeof l->file, "%s", name);
@@ -302,11 +318,7 @@ void sql_show_events(struct sql_call *call)
         position < EVENT_MAGIC_SIZE) {
         position = EVENT_MAGIC_SIZE; /* servers accept a position below 4, too */
     }
-    const char *since = sql_take_word(call, "SINCE") ? sql_take_string(call) : NULL;
-    l.has_since = l.seeking = since != NULL;
-    if (since && !sql_read_time(since, &l.since)) {
-        sql_error(call, 1292, "22007", "Incorrect datetime value: '%.64s'", since);
-    }
+    l.has_since = take_since(call, &l.since);
     sql_read_range(call, &l.skip, &l.count);
     l.with_time = sql_take_word(call, "WITH") && sql_need_word(call, "TIME");
     if (!sql_expect_end(call)) {

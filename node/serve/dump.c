@@ -77,6 +77,15 @@ static void reached_visible_end(struct dump *d)
     }
 }
 
+/* Goes on with the reader of the next era. */
+static void dump_read_from(struct dump *d, struct reader *next)
+{
+    reader_close(d->reader);
+    d->reader = next;
+    reader_cut_large(d->reader, DUMP_EVENT);
+    d->announced = false;
+}
+
 /* Continues with the next era for a program that copies the files (mysqlbinlog, mariadb-binlog).
  *
  * The sources of both eras may count their files from 1 on. So a file of the new era could
@@ -99,10 +108,21 @@ static int copy_next_era(struct dump *d)
         reader_close(next);
         return 0;
     }
-    reader_close(d->reader);
-    d->reader = next;
-    reader_cut_large(d->reader, DUMP_EVENT);
-    d->announced = false;
+    dump_read_from(d, next);
+    return 1;
+}
+
+/* A search does not wait at the end of an era: the next one may never get a new transaction. */
+static int search_next_era(struct dump *d)
+{
+    struct errmsg em = {""};
+    struct reader *next;
+    int rv = reader_open_next_era(d->reader, &next, &em);
+    if (rv) {
+        dump_drop(d, rv, &em);
+        return rv;
+    }
+    dump_read_from(d, next);
     return 1;
 }
 
@@ -112,6 +132,9 @@ static int cross_era(struct dump *d)
 {
     struct errmsg em = {""};
     const char *program = d->session->program;
+    if (d->is_search) {
+        return search_next_era(d);
+    }
     if (!strcmp(program, "mysqlbinlog") || !strcmp(program, "mariadb-binlog")) {
         return copy_next_era(d);
     }
@@ -127,11 +150,8 @@ static int cross_era(struct dump *d)
     if (rv < 0) {
         dump_drop(d, rv, &em);
     } else if (rv > 0) {
-        reader_close(d->reader);
-        d->reader = d->next_era;
+        dump_read_from(d, d->next_era);
         d->next_era = NULL;
-        reader_cut_large(d->reader, DUMP_EVENT);
-        d->announced = false;
     }
     return rv;
 }
@@ -343,7 +363,7 @@ void dump_begin(struct session *s, const struct packet *packet)
         env_timer_start(&d->timer, d->period);
     }
     env_log(
-        s->env, ENV_INFO,
+        s->env, d->is_search ? ENV_DEBUG : ENV_INFO,
         "dump begins id=%lu who=%s server_id=%lu uuid=%s mode=%s file=%s position=%llu semi_sync=%d",
         (unsigned long)s->sql.connection_id, session_name(s).text, (unsigned long)d->server_id,
         d->uuid[0] ? d->uuid : "-", d->mode == DUMP_BY_POSITION ? "position" : "gtid",
@@ -438,6 +458,9 @@ struct dump *dump_next(struct dump *d)
 void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead)
 {
     const struct session *s = d->session;
+    if (d->is_search && kind != NOTE_DUMP_WAITS) {
+        return;
+    }
     struct serve_replica r = {.connection_id = s->sql.connection_id,
                               .server_id = d->server_id,
                               .gtid = d->mode != DUMP_BY_POSITION,
@@ -470,7 +493,7 @@ void dump_close(struct dump *d)
     reader_close(d->reader);
     reader_close(d->next_era);
     d->reader = d->next_era = NULL;
-    env_log(w->env, ENV_INFO,
+    env_log(w->env, d->is_search ? ENV_DEBUG : ENV_INFO,
             "dump ends id=%lu peer=%s server_id=%lu file=%s position=%llu events=%llu",
             (unsigned long)d->session->sql.connection_id, d->session->peer,
             (unsigned long)d->server_id, d->at_file[0] ? d->at_file : "-",

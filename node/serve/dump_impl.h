@@ -59,6 +59,9 @@ struct dump {
     uint64_t named_era;
     char separator;
     char name[STORE_NAME_SIZE + 24]; /* buffer for a file name with its era: ERA/FILE or ERA.FILE */
+    /* The client is `holdfast log` or `holdfast undo`, and no replica: the loop does not hear of
+     * it. It gets each transaction of all eras once. */
+    bool is_search;
     uint32_t server_id;
     char uuid[UUID_TEXT_SIZE];
     uint64_t period;     /* heartbeat interval, ns; 0: no heartbeats */

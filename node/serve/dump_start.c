@@ -253,8 +253,9 @@ bool dump_open(struct dump *d)
         return false;
     }
     rv = d->mode == DUMP_BY_GTIDS ? reader_open_gtid(sub, d->have, &d->reader, &em)
-                                  : reader_open_position(sub, d->named_era ? d->named_era : d->era,
-                                                         d->file, d->position, &d->reader, &em);
+         : d->is_search ? reader_open_once(sub, d->named_era, d->file, d->position, &d->reader, &em)
+                        : reader_open_position(sub, d->named_era ? d->named_era : d->era, d->file,
+                                               d->position, &d->reader, &em);
     if (rv) {
         reader_not_opened(d, rv, &em);
         return false;
@@ -367,6 +368,13 @@ static struct dump *read_mariadb_position(struct dump *d, const char *text)
     return d;
 }
 
+/* A search gives its position in this variable, because the command has only 32 bits for it. 0: the
+ * client is no search. */
+static uint64_t search_position_of(const struct session *s)
+{
+    return parse_number(sql_vars_get(s->sql.vars, "holdfast_search_from"));
+}
+
 static struct dump *read_request(struct session *s, const struct binlog_dump *asked)
 {
     enum flavour log = s->worker->view->flavour;
@@ -386,6 +394,12 @@ static struct dump *read_request(struct session *s, const struct binlog_dump *as
     d->heartbeat_v2 = (asked->flags & DUMP_HEARTBEAT_V2) && d->capability == 0 &&
                       log != FLAVOUR_MARIADB;
     d->annotate = asked->flags & DUMP_ANNOTATE_ROWS;
+    if (search_position_of(s)) {
+        d->is_search = true;
+        d->position = search_position_of(s);
+        d->non_block = asked->flags & DUMP_NON_BLOCK;
+        return d;
+    }
     if (asked->by_gtid) {
         return log == FLAVOUR_MARIADB ? refuse_dump(d, ER_UNKNOWN_COM, "Unknown command")
                                       : read_mysql_gtids(d, asked);
@@ -404,7 +418,7 @@ struct dump *dump_new(struct session *s, const struct packet *p)
         put_err(s->wire, ER_MALFORMED_PACKET, NULL, "Malformed communication packet.");
         return NULL;
     }
-    if (!(s->sql.roles & ROLE_REPLICA)) {
+    if (!(s->sql.roles & (ROLE_REPLICA | (search_position_of(s) ? ROLE_ADMIN : 0)))) {
         env_log(s->env, ENV_WARN, "dump refused id=%lu who=%s why=\"no REPLICATION SLAVE\"",
                 (unsigned long)s->sql.connection_id, session_name(s).text);
         put_err(
