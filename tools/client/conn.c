@@ -13,6 +13,7 @@
 #include "build.h"
 #include "protocol/wire/auth_client.h"
 #include "protocol/base/mem.h"
+#include "protocol/binlog/event.h"
 #include "protocol/wire/command.h"
 #include "protocol/wire/wire.h"
 
@@ -340,9 +341,15 @@ int conn_dump(struct conn *c, const char *file, uint32_t server_id, const void *
                                .gtids = gtids,
                                .ngtids = ngtids};
     snprintf(dump.file, sizeof dump.file, "%s", file);
+    return conn_request_dump(c, &dump, em);
+}
+
+int conn_request_dump(struct conn *c, const struct binlog_dump *dump, struct errmsg *em)
+{
     conn_begin_step(c, c->answer_ms);
+    wire_set_max_packet(c->wire, EVENT_SIZE_MAX);
     wire_seq_reset(c->wire);
-    int rv = command_put_binlog_dump(c->wire, &dump);
+    int rv = command_put_binlog_dump(c->wire, dump);
     return rv ? err_set(em, rv, "cannot ask for a dump: %s", err_text(rv)) : conn_flush(c, em);
 }
 
@@ -350,9 +357,12 @@ int conn_dump_next(struct conn *c, const uint8_t **event, size_t *n, struct errm
 {
     struct packet p;
     struct stream_packet s;
-    conn_begin_step(c, c->answer_ms);
-    int rv = conn_next_packet(c, &p, em);
-    rv = rv ? rv : stream_parse(&p, false, &s, em);
+    int rv = wire_next(c->wire, &p, em);
+    if (!rv) { /* most events are there already, and need no look at the clock */
+        conn_begin_step(c, c->answer_ms);
+        rv = conn_next_packet(c, &p, em);
+    }
+    rv = rv < 0 ? rv : stream_parse(&p, false, &s, em);
     if (rv) {
         return rv;
     }

@@ -17,6 +17,7 @@
 
 #include <stdbool.h>
 
+struct binlog_dump;
 struct conn;
 
 /* The strings are needed only during conn_open. */
@@ -57,6 +58,8 @@ void conn_set_timeout(struct conn *conn, unsigned answer_ms);
  * else afterwards. */
 int conn_dump(struct conn *conn, const char *file, uint32_t server_id, const void *gtids,
               size_t ngtids, struct errmsg *em);
+/* Like conn_dump, for any request. */
+int conn_request_dump(struct conn *conn, const struct binlog_dump *dump, struct errmsg *em);
 int conn_dump_next(struct conn *conn, const uint8_t **event, size_t *n, struct errmsg *em);
 
 const char *conn_version(const struct conn *conn); /* the server's version, from its greeting */

@@ -220,7 +220,9 @@ static void json_quote(struct buf *b, const char *text, size_t n)
 /* Writes what comes before a value: a comma, a new line with its indentation, and the key. */
 static void json_key(struct json *j, const char *key)
 {
-    if (j->depth) {
+    if (j->is_line) {
+        buf_str(j->b, j->first ? "" : ", ");
+    } else if (j->depth) {
         buf_str(j->b, j->first ? "\n" : ",\n");
         out_put_spaces(j->b, (size_t)j->depth * 2);
     }
@@ -243,7 +245,7 @@ void json_close(struct json *j, char bracket)
 {
     bool empty = j->first;
     j->depth--;
-    if (!empty) {
+    if (!empty && !j->is_line) {
         buf_u8(j->b, '\n');
         out_put_spaces(j->b, (size_t)j->depth * 2);
     }
@@ -255,6 +257,13 @@ struct json json_begin(struct buf *b, char bracket)
 {
     struct json j = {.b = b, .first = true};
     json_open(&j, NULL, bracket);
+    return j;
+}
+
+struct json json_begin_line(struct buf *b)
+{
+    struct json j = {.b = b, .first = true, .is_line = true};
+    json_open(&j, NULL, '{');
     return j;
 }
 

@@ -44,10 +44,12 @@ struct json {
     struct buf *b;
     unsigned depth;
     bool first; /* nothing was written at this depth yet */
+    bool is_line;
 };
 
 /* Begins a document with '{' or '['; json_end ends it with '}' or ']'. */
 struct json json_begin(struct buf *b, char bracket);
+struct json json_begin_line(struct buf *b); /* an object without line breaks */
 void json_end(struct json *j, char bracket);
 void json_open(struct json *j, const char *key, char bracket);                /* '{' or '[' */
 void json_close(struct json *j, char bracket);                                /* '}' or ']' */
@@ -69,7 +71,8 @@ void out_json_rows(struct buf *b, const struct result *r);
 
 /* ---- output ---- */
 
-/* Writes everything to `fd`. It is not an error if the reader has closed the pipe. */
+/* Writes everything to `fd`. It is not an error if the reader has closed the pipe; then `b` is not
+ * empty afterwards. */
 int out_write(int fd, struct buf *b, struct errmsg *em);
 
 #endif
