@@ -1,14 +1,19 @@
 /* names.h: the transactions that a user has named.
  *
  * A name is a GTID, a MySQL GTID set (uuid:5-9:12), a range of MariaDB (0-1-5..9), or FILE:POSITION
- * for a transaction without a GTID. Several are separated by commas or blanks. The name "-" stands
- * for the output of `holdfast log find` on standard input, in either format. */
+ * for a transaction without a GTID; FILE may have its era in front (2/mysql-bin.000007). Several
+ * are separated by commas or blanks. The name "-" stands for the output of `holdfast log find` on
+ * standard input, in either format. */
 #ifndef HOLDFAST_TOOLS_LOG_NAMES_H
 #define HOLDFAST_TOOLS_LOG_NAMES_H
 
 #include "tools/ops/run.h"
 
+/* `log find` ends with a line that begins like this, if it fails after it has printed others */
+#define LOG_INCOMPLETE "INCOMPLETE:"
+
 struct txn_names;
+struct log_place;
 struct log_txn;
 
 /* NULL: a word is invalid, or no transaction is named; the run has failed. */
@@ -20,5 +25,9 @@ bool txn_names_take(struct txn_names *names, const struct log_txn *txn);
 bool txn_names_all_found(const struct txn_names *names);
 /* Fails, and names the missing transactions, unless all were found. */
 bool txn_names_check_found(struct run *r, const struct txn_names *names);
+
+/* For the reader: where do the named transactions begin? Appends a set with the first of the GTIDs,
+ * if there are any. Returns true and the first of the places, if there are any. */
+bool txn_names_first(const struct txn_names *names, struct buf *gtids, struct log_place *place);
 
 #endif

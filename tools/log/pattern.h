@@ -8,5 +8,7 @@
  * means tables of any database. * and % stand for any text, ? for one character. NULL matches
  * every table. */
 bool pattern_matches(const char *patterns, const char *db, const char *table);
+/* May a table of this database match? */
+bool pattern_may_match_in(const char *patterns, const char *db);
 
 #endif

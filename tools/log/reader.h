@@ -30,6 +30,9 @@ struct log_txn {
     bool is_xa_prepare;
 };
 
+/* Negative, 0 or positive: is `a` before, at or after `b` in the log? */
+int log_place_compare(const struct log_place *a, const struct log_place *b);
+
 /* the name under which users know it; see names.h */
 void log_txn_name(const struct log_txn *txn, char name[LOG_NAME_SIZE]);
 void log_time_text(uint32_t time, char text[LOG_TIME_SIZE]); /* "2026-11-21 14:03:11", UTC */
@@ -38,6 +41,9 @@ void log_time_text(uint32_t time, char text[LOG_TIME_SIZE]); /* "2026-11-21 14:0
  * reader keeps it: at least until the end of the statement. */
 struct log_table {
     struct table_map map;
+    /* Why the columns could not be read, such as an unknown type; NULL: they were. Otherwise `map`
+     * has only the names of database and table, and rows_next fails. */
+    char *unreadable;
     struct span body; /* of the event: without header and checksum */
     void *known;      /* for the caller, who may note here what it has found out; NULL at first */
 };
@@ -66,7 +72,7 @@ struct log_reader;
 struct log_start {
     const struct log_place *place;
     const struct txn_names *names; /* at the first of them, or somewhat before it */
-    uint32_t since;                /* at the first transaction of that time, or somewhat before it */
+    uint32_t since; /* at the first transaction of that time, or somewhat before it */
     bool at_end;
 };
 
@@ -77,6 +83,9 @@ void log_reader_close(struct log_reader *reader); /* NULL is allowed */
 /* Returns false at the end of what is committed, or if the run has failed. A call after the end
  * goes on with what was committed since. */
 bool log_reader_next(struct log_reader *reader, struct log_item *item);
+
+/* Did the reader begin with the oldest transaction that the cluster has? */
+bool log_reader_began_at_oldest(const struct log_reader *reader);
 
 /* The format description event of the file that was read last: its bytes, and as the result its
  * content. NULL: none was read yet. */
