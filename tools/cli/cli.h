@@ -15,6 +15,7 @@
 #include "tools/client/quote.h"
 #include "tools/client/status.h"
 #include "tools/gate/gate.h"
+#include "tools/log/find.h"
 #include "tools/ops/procedures.h"
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
@@ -29,13 +30,15 @@ struct command_options {
         const char *role, *auth;
     } user_add;
     struct {
-        const char *to, *before;
+        const char *to;
+        uint32_t before;
         bool force, dry_run;
     } purge;
     struct {
-        const char *since;
+        uint32_t since;
         unsigned long from, limit;
     } events;
+    struct find_options find;
     struct {
         unsigned long rate;
         bool has_rate, rebuild;
@@ -136,6 +139,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
     X(replica_watch) X(topology) \
+    X(log_find) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
     X(user_list) X(user_add) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)

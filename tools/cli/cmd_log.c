@@ -1,9 +1,10 @@
-/* cmd_log.c: `holdfast log …`: lists, verifies and purges the binlog files. */
+/* cmd_log.c: `holdfast log …`: searches, lists, verifies and purges the binlog files. */
 #include "tools/cli/cli.h"
 
 #include "protocol/admin/errors.h"
 #include "protocol/admin/states.h"
 #include "tools/client/progress.h"
+#include "tools/log/reader.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,82 +17,60 @@ int cmd_log_list(struct cli *cli)
     return cli_list(cli, "SHOW ALL BINARY LOGS", "There are no binlog files yet.");
 }
 
-/* Turns an age such as "36h" into the time that it means, in SQL's form. False: the text is not an
- * age. */
-static bool log_parse_age(const char *text, char *time_text, size_t size)
+static void log_put_time(struct buf *sql, const char *before, uint32_t time)
 {
-    static const char units[] = "smhd";
-    static const unsigned seconds[] = {1, 60, 3600, 86400};
-    size_t digits = strspn(text, "0123456789");
-    const char *unit = digits && text[digits] ? strchr(units, text[digits]) : NULL;
-    struct tm tm;
-    if (!unit || text[digits + 1] || digits > 9) {
-        return false;
+    char text[LOG_TIME_SIZE];
+    log_time_text(time, text);
+    sql_literal(sql, before, text);
+}
+
+int cmd_log_find(struct cli *cli)
+{
+    static struct run run;
+    LOCAL_BUF(unused, CLI_STATEMENT_MAX);
+    cli->options.run.json = cli->json;
+    run_begin(&run, &cli->node, &cli->options.run);
+    find_transactions(&run, &cli->options.find);
+    int rv = run_end(&run, &unused);
+    if (rv && cli->json) { /* a line, like the others */
+        struct json j = json_begin_line(&cli->out);
+        cli_put_failure(&j, rv);
+        json_end(&j, '}');
+        cli->keep_output = true;
     }
-    time_t then = time(NULL) - (time_t)(strtoul(text, NULL, 10) * seconds[unit - units]);
-    return gmtime_r(&then, &tm) && strftime(time_text, size, "%Y-%m-%d %H:%M:%S", &tm) > 0;
+    return rv;
 }
 
 /* ---- events ---- */
 
-static void log_put_events_query(const struct cli *cli, const char *file, unsigned long from,
-                                 unsigned long limit, struct buf *sql)
-{
-    char ago[32];
-    buf_reset(sql);
-    buf_str(sql, "SHOW BINLOG EVENTS");
-    if (file) {
-        sql_literal(sql, " IN ", file);
-    }
-    if (from) {
-        buf_printf(sql, " FROM %lu", from);
-    }
-    if (cli->options.events.since) {
-        sql_literal(sql, " SINCE ",
-                    log_parse_age(cli->options.events.since, ago, sizeof ago)
-                        ? ago
-                        : cli->options.events.since);
-    }
-    buf_printf(sql, " LIMIT %lu WITH TIME", limit);
-}
-
-/* Reads the events into `r`.
- *
- * With --since, a node searches only a part of a large file for each statement. If it has not found
- * the time yet, it returns the last event that is too early, with a warning. The next statement
- * continues there. */
 static int log_read_events(struct cli *cli, unsigned long limit, struct result *r)
 {
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
-    char found[256];
-    const char *file = cli->nwords ? cli->words[0] : NULL;
-    unsigned long from = cli->options.events.from;
-    bool early = true;
-    int rv = 0;
-    while (!rv && early) {
-        log_put_events_query(cli, file, from, limit, &sql);
-        rv = node_query(&cli->node, buf_cstr(&sql), r);
-        const char *end = result_get(r, 0, "End_log_pos"), *name = result_get(r, 0, "Log_name");
-        early = !rv && cli->options.events.since && r->nrows == 1 && r->warnings && end && name;
-        if (early) {
-            from = strtoul(end, NULL, 10);
-            snprintf(found, sizeof found, "%s", name);
-            file = found;
-        }
+    buf_str(&sql, "SHOW BINLOG EVENTS");
+    if (cli->nwords) {
+        sql_literal(&sql, " IN ", cli->words[0]);
     }
-    return rv;
+    if (cli->options.events.from) {
+        buf_printf(&sql, " FROM %lu", cli->options.events.from);
+    }
+    if (cli->options.events.since) {
+        log_put_time(&sql, " SINCE ", cli->options.events.since);
+    }
+    buf_printf(&sql, " LIMIT %lu WITH TIME", limit);
+    return node_query(&cli->node, buf_cstr(&sql), r);
 }
 
 int cmd_log_events(struct cli *cli)
 {
     LOCAL_RESULT(r);
-    const char *since = cli->options.events.since;
+    char since[LOG_TIME_SIZE];
+    log_time_text(cli->options.events.since, since);
     unsigned long limit = cli->options.events.limit ? cli->options.events.limit : EVENTS_DEFAULT;
     int rv = log_read_events(cli, limit + 1, &r); /* one more, to see whether events follow */
     if (rv) {
         return rv;
     }
-    if (r.nrows > limit && since) {
+    if (r.nrows > limit && cli->options.events.since) {
         report_note("more events follow: holdfast log events %s --from %s --since '%s'",
                     rows_cell(&r, limit, "Log_name"), rows_cell(&r, limit, "Pos"), since);
     } else if (r.nrows > limit) {
@@ -267,7 +246,6 @@ static int log_run_purge(struct cli *cli, const char *sql)
 int cmd_log_purge(struct cli *cli)
 {
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
-    char ago[32];
     int rv;
     if (!cli->options.purge.to == !cli->options.purge.before) {
         return report_usage("log purge: give either --to FILE or --before TIME");
@@ -275,10 +253,7 @@ int cmd_log_purge(struct cli *cli)
     if (cli->options.purge.to) {
         log_put_purge_to(&sql, cli->options.purge.to);
     } else {
-        sql_literal(&sql, "PURGE BINARY LOGS BEFORE ",
-                    log_parse_age(cli->options.purge.before, ago, sizeof ago)
-                        ? ago
-                        : cli->options.purge.before);
+        log_put_time(&sql, "PURGE BINARY LOGS BEFORE ", cli->options.purge.before);
     }
     buf_str(&sql, cli->options.purge.force ? " FORCE" : "");
     if (cli->options.purge.dry_run) {

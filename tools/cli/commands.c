@@ -2,6 +2,7 @@
 #include "tools/cli/commands.h"
 
 #include "raft/state/settings.h"
+#include "tools/log/when.h"
 
 #include <string.h>
 
@@ -364,25 +365,37 @@ const struct command COMMANDS_TABLE[] = {
      "Every node that has a [failover] account runs this command by itself. It tells its node every second what each replica has applied. "
      "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
      "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch},
-    {"log list", TASK_BINLOG, "list, read, purge and verify binlog files", "",
-     "list the binlog files of all eras",
+    {"log find", TASK_BINLOG, "search, read, purge and verify the binlog",
+     "[--since TIME] [--until TIME] [--table T] [--kind K] [--min-rows N] [--text TEXT]",
+     "find transactions by time, table, kind, size or statement",
+     "Prints one line for each transaction that has a change which passes all filters, oldest first, across all changes of the source. "
+     "The line counts all rows of the transaction. ? stands for a number that the binlog does not tell, as in statement format; such changes pass --min-rows.\n"
+     "\n"
+     "TIME is " WHEN_FORMS ".\n"
+     "\n"
+     "A table without a database means that of any database. * stands for any text, ? for one character. "
+     "The account needs the role replica or admin.\n",
+     "holdfast log find --table shop.orders --since 2h --min-rows 1000\nholdfast log find --table shop.invoices --kind ddl\nholdfast log find --since 14:00+02:00 --until 14:10+02:00 --text 'delete from'\n",
+     "", 0, 0, cmd_log_find},
+    {"log list", TASK_BINLOG, NULL, "", "list the binlog files of all eras",
      "The oldest file comes first. "
      "For each file: its era (a number that grows with each source that was followed), its size, whether it is still being written, the source it came from, and the GTIDs in it.\n",
      "holdfast log list\n", "", 0, 0, cmd_log_list},
     {"log events", TASK_BINLOG, NULL, "[[ERA/]FILE] [--from POS] [--since TIME] [--limit N]",
      "list the events of a binlog file",
      "FILE is the newest file of that name, or the one of ERA (see holdfast log list). "
-     "Without FILE it is the oldest file of the newest era; with --since, the file that was written at that time, followed by the later ones.\n"
+     "Without FILE it is the oldest file of the newest era; with --since, the file that was written at that time, followed by the later ones, also those of later eras.\n"
      "\n"
      "For each event: its position, time (UTC), type, the server that wrote it, the position of its end, and its content. "
      "At most 1000 events are listed unless --limit says more; a message says how to continue.\n"
      "\n"
-     "TIME is 2026-11-21, 2026-11-21T14:03 or 2026-11-21T14:03:07 (UTC), or an age: 90m, 36h, 7d.\n",
+     "TIME is " WHEN_FORMS ".\n",
      "holdfast log events mysql-bin.000042\nholdfast log events mysql-bin.000042 --from 4711 --limit 20\nholdfast log events 1/mysql-bin.000007\nholdfast log events --since 2026-11-21T14:03\n",
      "", 0, 1, cmd_log_events},
     {"log purge", TASK_BINLOG, NULL, "--to [ERA/]FILE | --before TIME [--force] [--dry-run]",
      "remove the oldest binlog files, on all nodes",
-     "Removes the files before FILE (the newest of that name, or the one of ERA), or those whose last event is older than TIME: 2026-11-21, 2026-11-21T03:12:07 (UTC), or an age: 90m, 36h, 7d. "
+     "Removes the files before FILE (the newest of that name, or the one of ERA), or those whose last event is older than TIME: " WHEN_FORMS
+     ". "
      "The newest file always stays.\n"
      "\n"
      "Files that a replica of any node needs stay, and so do all files after them. "

@@ -1,6 +1,8 @@
 /* options.c: the table of options, and the functions that check and store their values. */
 #include "tools/cli/options.h"
 
+#include "tools/log/when.h"
+
 #include <limits.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -44,6 +46,18 @@ static int option_set_seconds(struct cli *cli, const struct option_row *row, con
     int rv = option_set_number(row, "number of seconds", value, TIMEOUT_MAX, &number);
     *(unsigned *)option_member(cli, row) = (unsigned)number;
     return rv;
+}
+
+static int option_set_time(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return when_parse(value, time(NULL), option_member(cli, row))
+               ? OUTCOME_OK
+               : report_usage("--%s: invalid time '%s'. Give " WHEN_FORMS, row->name, value);
+}
+
+static int option_set_min_rows(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return option_set_number(row, "number of rows", value, LONG_MAX, &cli->options.find.min_rows);
 }
 
 static int option_set_tls_mode(struct cli *cli, const struct option_row *row, const char *value)
@@ -147,6 +161,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
  * offset in struct cli where it does so. */
 #define TEXT(member) option_set_text, offsetof(struct cli, member)
 #define FLAG(member) option_set_flag, offsetof(struct cli, member)
+#define TIME(member) option_set_time, offsetof(struct cli, member)
 #define SECONDS(member) option_set_seconds, offsetof(struct cli, member)
 #define TLS_MODE(member) option_set_tls_mode, offsetof(struct cli, member)
 
@@ -192,7 +207,7 @@ const struct option_row OPTIONS[] = {
      "default caching_sha2_password mysql_native_password", TEXT(options.user_add.auth)},
     {0, "to", "[ERA/]FILE", "the oldest file to keep", "log purge", "", TEXT(options.purge.to)},
     {0, "before", "TIME", "purge files older than TIME (UTC), or than an age: 36h, 7d", "log purge",
-     "", TEXT(options.purge.before)},
+     "", TIME(options.purge.before)},
     {0, "force", NULL, "also files that a replica needs", "log purge", "",
      FLAG(options.purge.force)},
     {0, "keep-old", "DIR", "directory for the old files, in binlog/old of each node",
@@ -202,7 +217,20 @@ const struct option_row OPTIONS[] = {
     {0, "from", "POS", "position in the file to start at (4)", "log events", "", option_set_from,
      0},
     {0, "since", "TIME", "start at the first transaction of TIME (UTC), or of an age: 90m, 2h",
-     "log events", "", TEXT(options.events.since)},
+     "log events", "", TIME(options.events.since)},
+    {0, "since", "TIME", "begin at TIME (UTC), or at an age: 90m, 2h", "log find", "",
+     TIME(options.find.since)},
+    {0, "until", "TIME", "end at TIME (UTC), or at an age", "log find", "",
+     TIME(options.find.until)},
+    {0, "table", "TABLES", "changes of these tables: shop.orders,shop.item*", "log find", "",
+     TEXT(options.find.tables)},
+    {0, "kind", "KINDS", "changes of these kinds: insert, update, delete, ddl", "log find",
+     "insert update delete ddl", TEXT(options.find.kinds)},
+    {0, "min-rows", "N", "at least N such changed rows", "log find", "", option_set_min_rows, 0},
+    {0, "text", "TEXT", "changes by a statement that contains TEXT, in any case", "log find", "",
+     TEXT(options.find.text)},
+    {0, "wait", "SECONDS", "timeout for a lost connection to come back (30)", "log find", "",
+     SECONDS(options.run.wait)},
     {0, "limit", "N", "maximum number of events (1000)", "log events", "", option_set_limit, 0},
     {0, "rate", "MIB", "MiB to read per second (256); 0: no limit", "log verify", "",
      option_set_rate, 0},

@@ -530,7 +530,7 @@ static void events_are_asked_for_as_told(void)
     EXPECT(r, 2, "", "--limit: invalid number of events '0'");
     cli_expect_log(
         &node,
-        "SHOW BINLOG EVENTS LIMIT 1001 WITH TIME\nSHOW BINLOG EVENTS IN 'two' SINCE '2026-11-21T14:03' LIMIT 2 WITH TIME\n"
+        "SHOW BINLOG EVENTS LIMIT 1001 WITH TIME\nSHOW BINLOG EVENTS IN 'two' SINCE '2026-11-21 14:03:00' LIMIT 2 WITH TIME\n"
         "SHOW BINLOG EVENTS IN 'it''s.000001' FROM 157 LIMIT 21 WITH TIME\n");
     fake_node_stop(&node);
 }
