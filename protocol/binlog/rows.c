@@ -182,16 +182,8 @@ void rows_put_image(struct buf *out, const struct cell *cells, size_t n)
 
 /* ---- rows ---- */
 
-static int rows_do_not_fit(const struct table_map *map, struct errmsg *em)
+static int rows_do_not_fit(struct errmsg *em)
 {
-    for (size_t i = 0; map->flavour == FLAVOUR_MARIADB && !map->is_described && i < map->n; i++) {
-        if (table_map_is_old_time(&map->columns[i])) {
-            return err_set(em, E_MALFORMED,
-                           "column %zu has the time format of MariaDB 5.3, whose length is not in "
-                           "the binlog; ALTER TABLE ... FORCE converts it",
-                           i + 1);
-        }
-    }
     return err_set(em, E_MALFORMED, "a row event does not fit the columns of its table");
 }
 
@@ -204,7 +196,7 @@ int rows_next(struct rows_event *rows, const struct table_map *map, struct cell 
         return 0;
     }
     if (rows->columns != map->n) {
-        return rows_do_not_fit(map, em);
+        return rows_do_not_fit(em);
     }
     rows_read_image(c, map, rows->in_before, before);
     const uint8_t *is_diff = rows->has_json_diffs ? read_diff_bits(c, map) : NULL;
@@ -213,10 +205,11 @@ int rows_next(struct rows_event *rows, const struct table_map *map, struct cell 
         if (map->columns[i].type == TYPE_JSON && bit_is_set(is_diff, at++) &&
             after[i].state == CELL_VALUE) {
             after[i].state = CELL_JSON_DIFF;
+            after[i] = after[i].value.len ? after[i] : before[i]; /* an empty list: no change */
         }
     }
     /* a row without bytes would be returned for ever */
-    return cur_ok(c) && c->p != start ? 1 : rows_do_not_fit(map, em);
+    return cur_ok(c) && c->p != start ? 1 : rows_do_not_fit(em);
 }
 
 int rows_count(const struct rows_event *rows, const struct table_map *map, uint64_t *count,
@@ -235,5 +228,5 @@ int rows_count(const struct rows_event *rows, const struct table_map *map, uint6
         skip_image(&c, map, rows->in_after, after);
     }
     *count = n;
-    return cur_done(&c) ? 0 : rows_do_not_fit(map, em);
+    return cur_done(&c) ? 0 : rows_do_not_fit(em);
 }

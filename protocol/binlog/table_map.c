@@ -147,6 +147,16 @@ bool table_map_is_old_time(const struct table_map_column *column)
            column->type == TYPE_TIMESTAMP;
 }
 
+bool table_map_lacks_old_digits(const struct table_map *map)
+{
+    for (size_t i = 0; map->flavour == FLAVOUR_MARIADB && !map->is_described && i < map->n; i++) {
+        if (table_map_is_old_time(&map->columns[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void table_map_set_old_digits(struct table_map_column *column, unsigned digits)
 {
     static const uint8_t time[] = {3, 4, 4, 5, 5, 5, 6}, datetime[] = {8, 6, 6, 7, 7, 7, 8},

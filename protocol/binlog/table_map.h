@@ -36,6 +36,7 @@ struct table_map_column {
     uint8_t length_size, fixed_size;
     uint8_t type; /* enum packet_type */
     bool is_unsigned, is_compressed;
+    bool has_old_json_text; /* value_exact prints JSON as MySQL 5.7 does; the caller sets it */
     /* Texts: max bytes of a value. BLOB: 1 to 4, for TINYBLOB to LONGBLOB. Times: digits after the
      * point. NEWDECIMAL: all digits in the low byte, those after the point in the next byte. BIT:
      * number of bits / 8 in the second byte, the remainder in the low byte. */
@@ -81,6 +82,7 @@ bool table_map_is_complete(const struct table_map *map);
  * may have digits after the point, and its values are then longer. The event does not say so; a
  * caller that knows the number of digits (0 to 6) sets it. */
 bool table_map_is_old_time(const struct table_map_column *column);
+bool table_map_lacks_old_digits(const struct table_map *map);
 void table_map_set_old_digits(struct table_map_column *column, unsigned digits);
 
 /* Bytes of a DECIMAL with so many digits in all, and after the point. 0: there is no such type. */

@@ -369,7 +369,7 @@ static bool put_value(struct buf *out, struct cur *c, const struct table_map_col
     case TYPE_TIMESTAMP:
         return column->size ? put_old_fraction_time(out, c, column->type, column->size)
                             : put_old_time(out, c, column->type);
-    case TYPE_JSON: return value_put_json(out, c);
+    case TYPE_JSON: return value_put_json(out, c, column->has_old_json_text);
     default: return put_string(out, c, column);
     }
 }

@@ -17,7 +17,7 @@
  *     BINARY                     its bytes, with the padding; also MariaDB's INET4, INET6 and UUID,
  *                                as CAST(c AS BINARY) gives them
  *     GEOMETRY, VECTOR           their bytes
- *     MySQL's JSON               as the server prints it
+ *     MySQL's JSON               as the server prints it; see has_old_json_text in table_map.h
  *
  * Where the map lacks a fact (table_map.h), an integer counts as signed, and a BINARY as a CHAR.
  * E_MALFORMED: the bytes are not a value of that type. E_TOOBIG: `out` is full. */

@@ -10,7 +10,7 @@ void value_put_signed(struct buf *out, uint64_t bits, size_t size); /* of `size`
 /* These three read their value from the cursor. */
 bool value_put_shortest(struct buf *out, struct cur *c, bool is_float);
 bool value_put_decimal(struct buf *out, struct cur *c, unsigned digits, unsigned scale);
-bool value_put_json(struct buf *out, struct cur *c);
+bool value_put_json(struct buf *out, struct cur *c, bool is_old_text);
 
 /* `packed` is a date and a time in bit fields: year * 13 + month, day (5 bits), hour (5), minute
  * (6), second (6). A TIME has 10 bits for the hour, and no date. `type` is TYPE_DATE, TYPE_TIME or

@@ -40,6 +40,8 @@ struct document {
     struct buf *out;
     size_t unused; /* bytes */
     unsigned depth;
+    bool is_old_text;   /* MySQL 5.7 prints 1.0 as 1, and does not escape 0x1f or the line breaks of
+                           base64 */
     bool has_sql_types; /* or a double */
 };
 
@@ -74,7 +76,7 @@ static bool put_quoted(struct document *d, struct cur text)
     }
     buf_u8(d->out, '"');
     for (size_t i = 0; i < n; i++) {
-        if (p[i] >= 0x20 && p[i] != '"' && p[i] != '\\') {
+        if (p[i] >= (d->is_old_text ? 0x1f : 0x20) && p[i] != '"' && p[i] != '\\') {
             continue;
         }
         const char *known = memchr(special, p[i], sizeof special - 1);
@@ -87,14 +89,15 @@ static bool put_quoted(struct document *d, struct cur text)
     return true;
 }
 
-static bool put_double(struct buf *out, struct cur *c)
+static bool put_double(const struct document *d, struct cur *c)
 {
+    struct buf *out = d->out;
     size_t at = out->len;
     bool is_valid = value_put_shortest(out, c, false);
     while (at < out->len && out->data[at] != '.' && out->data[at] != 'e') {
         at++;
     }
-    buf_str(out, at == out->len ? ".0" : "");
+    buf_str(out, at == out->len && !d->is_old_text ? ".0" : "");
     return is_valid;
 }
 
@@ -109,15 +112,15 @@ static bool put_json_time(struct buf *out, uint8_t type, struct cur *c)
     return is_valid;
 }
 
-/* The server breaks the lines, although a JSON string may not contain a line break. */
-static void put_base64(struct buf *out, uint8_t type, struct cur *c)
+static void put_base64(const struct document *d, uint8_t type, struct cur *c)
 {
+    struct buf *out = d->out;
     buf_printf(out, "\"base64:type%u:", type);
     while (cur_left(c)) {
         uint8_t line[BASE64_LINE_BYTES / 3 * 4 + 1];
         size_t n = cur_left(c) < BASE64_LINE_BYTES ? cur_left(c) : BASE64_LINE_BYTES;
         buf_bytes(out, line, (size_t)EVP_EncodeBlock(line, cur_bytes(c, n), (int)n));
-        buf_str(out, cur_left(c) ? "\n" : "");
+        buf_str(out, !cur_left(c) ? "" : d->is_old_text ? "\n" : "\\n");
     }
     buf_u8(out, '"');
 }
@@ -135,7 +138,7 @@ static bool put_opaque(struct document *d, struct cur *c)
     } else if (is_valid && (type == TYPE_DATETIME || type == TYPE_TIMESTAMP)) {
         is_valid = put_json_time(d->out, TYPE_DATETIME, &value);
     } else if (is_valid) {
-        put_base64(d->out, type, &value);
+        put_base64(d, type, &value);
     }
     return is_valid && cur_done(&value);
 }
@@ -200,7 +203,7 @@ static bool put_json_value(struct document *d, uint8_t type, struct cur c)
     case JSON_UINT16: value_put_unsigned(d->out, cur_u16(&c)); return cur_ok(&c);
     case JSON_UINT32: value_put_unsigned(d->out, cur_u32(&c)); return cur_ok(&c);
     case JSON_UINT64: value_put_unsigned(d->out, cur_u64(&c)); return cur_ok(&c);
-    case JSON_DOUBLE: return put_double(d->out, &c) && cur_ok(&c);
+    case JSON_DOUBLE: return put_double(d, &c) && cur_ok(&c);
     case JSON_STRING: return put_quoted(d, read_counted(&c));
     case JSON_OPAQUE: return put_opaque(d, &c);
     default: return false;
@@ -218,9 +221,9 @@ static bool put_document(struct document *d, struct cur *c)
     return put_json_value(d, type, cur_sub(c, cur_left(c)));
 }
 
-bool value_put_json(struct buf *out, struct cur *c)
+bool value_put_json(struct buf *out, struct cur *c, bool is_old_text)
 {
-    return put_document(&(struct document){.out = out}, c);
+    return put_document(&(struct document){.out = out, .is_old_text = is_old_text}, c);
 }
 
 bool value_json_survives_text(const struct cell *cell)

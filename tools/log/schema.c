@@ -12,7 +12,7 @@
 #include <string.h>
 #include <strings.h>
 
-enum { MYSQL_WITH_GENERATED_KEYS = 80030 /* a version */ };
+enum { MYSQL_8 = 80000, MYSQL_WITH_GENERATED_KEYS = 80030 }; /* versions */
 
 /* ---- asking ---- */
 
@@ -77,6 +77,7 @@ bool schema_read(struct run *r, struct server *s, const char *db, const char *ta
                  struct table_schema *schema)
 {
     *schema = (struct table_schema){.may_hide_key = !s};
+    schema->has_old_json_text = s && s->flavour == FLAVOUR_MYSQL && s->version < MYSQL_8;
     if (s && s->flavour == FLAVOUR_MYSQL && s->version >= MYSQL_WITH_GENERATED_KEYS) {
         server_ask(r, s, "SET SESSION show_gipk_in_create_table_and_information_schema = ON");
     }
@@ -331,6 +332,7 @@ int schema_describe(const struct table_schema *schema, struct table_map *map, st
     for (size_t i = 0; i < schema->n; i++) {
         struct table_map_column now = expect_column(&schema->columns[i], map->flavour);
         complete_column(map, &map->columns[first + i], &now);
+        map->columns[first + i].has_old_json_text = schema->has_old_json_text;
     }
     if (first) {
         strcpy(map->columns[0].name, "my_row_id");

@@ -24,6 +24,7 @@ struct table_schema {
     size_t n;                      /* 0: there is no such table, or the account cannot see it */
     struct schema_column *columns; /* in their order, with the invisible ones */
     struct result rows;
+    bool has_old_json_text; /* a server was asked, and is MySQL 5.7; for the columns of a map */
     /* why a row may have columns that information_schema does not list */
     size_t hash_keys;   /* MariaDB: each long unique key has a column for its hash */
     size_t expressions; /* MySQL: each expression in an index has one */
