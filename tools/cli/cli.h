@@ -16,6 +16,7 @@
 #include "tools/client/status.h"
 #include "tools/gate/gate.h"
 #include "tools/log/find.h"
+#include "tools/log/show.h"
 #include "tools/ops/procedures.h"
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
@@ -39,6 +40,7 @@ struct command_options {
         unsigned long from, limit;
     } events;
     struct find_options find;
+    struct show_options show;
     struct {
         unsigned long rate;
         bool has_rate, rebuild;
@@ -139,7 +141,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
     X(replica_watch) X(topology) \
-    X(log_find) \
+    X(log_find) X(log_show) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
     X(user_list) X(user_add) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)

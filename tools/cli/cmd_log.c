@@ -24,14 +24,19 @@ static void log_put_time(struct buf *sql, const char *before, uint32_t time)
     sql_literal(sql, before, text);
 }
 
-int cmd_log_find(struct cli *cli)
+/* The beginning and the end of a command that prints a line for each thing that it finds. */
+static struct run *log_begin_lines(struct cli *cli)
 {
     static struct run run;
-    LOCAL_BUF(unused, CLI_STATEMENT_MAX);
     cli->options.run.json = cli->json;
     run_begin(&run, &cli->node, &cli->options.run);
-    find_transactions(&run, &cli->options.find);
-    int rv = run_end(&run, &unused);
+    return &run;
+}
+
+static int log_end_lines(struct cli *cli, struct run *r)
+{
+    LOCAL_BUF(unused, CLI_STATEMENT_MAX);
+    int rv = run_end(r, &unused);
     if (rv && cli->json) { /* a line, like the others */
         struct json j = json_begin_line(&cli->out);
         cli_put_failure(&j, rv);
@@ -39,6 +44,30 @@ int cmd_log_find(struct cli *cli)
         cli->keep_output = true;
     }
     return rv;
+}
+
+int cmd_log_find(struct cli *cli)
+{
+    struct run *r = log_begin_lines(cli);
+    find_transactions(r, &cli->options.find);
+    return log_end_lines(cli, r);
+}
+
+int cmd_log_show(struct cli *cli)
+{
+    struct run *r = log_begin_lines(cli);
+    struct show_options *options = &cli->options.show;
+    options->names = cli->words;
+    options->n_names = cli->nwords;
+    if (cli->nwords && options->since) {
+        run_fail_usage(r, "log show: give either GTIDs or --since");
+    } else if (!cli->nwords && !options->since && !options->key && !options->follow) {
+        run_fail_usage(r, "log show: name a GTID (holdfast log find prints them), or give --since, "
+                          "--key or --follow");
+    } else {
+        show_transactions(r, options);
+    }
+    return log_end_lines(cli, r);
 }
 
 /* ---- events ---- */

@@ -8,6 +8,7 @@
 
 #define OFFER_SETTING(name, ...) #name "= "
 
+/* clang-format off */
 const struct command COMMANDS_TABLE[] = {
     {"status", TASK_WATCH, "are commits protected? problems, members, lag", "[--check]",
      "show whether commits are protected, and the state of the cluster",
@@ -366,7 +367,7 @@ const struct command COMMANDS_TABLE[] = {
      "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
      "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch},
     {"log find", TASK_BINLOG, "search, read, purge and verify the binlog",
-     "[--since TIME] [--until TIME] [--table T] [--kind K] [--min-rows N] [--text TEXT]",
+     "[--since TIME] [--until TIME] [--table T] [--kind K] [--min-rows N] [--text TEXT] [--key COLUMN=VALUE]",
      "find transactions by time, table, kind, size or statement",
      "Prints one line for each transaction that has a change which passes all filters, oldest first, across all changes of the source. "
      "The line counts all rows of the transaction. ? stands for a number that the binlog does not tell, as in statement format; such changes pass --min-rows.\n"
@@ -377,6 +378,19 @@ const struct command COMMANDS_TABLE[] = {
      "The account needs the role replica or admin.\n",
      "holdfast log find --table shop.orders --since 2h --min-rows 1000\nholdfast log find --table shop.invoices --kind ddl\nholdfast log find --since 14:00+02:00 --until 14:10+02:00 --text 'delete from'\n",
      "", 0, 0, cmd_log_find},
+    {"log show", TASK_BINLOG, NULL,
+     "[GTIDS... | --since TIME] [--table T] [--key COLUMN=VALUE] [--changed] [--follow]",
+     "print the rows of transactions, before and after",
+     "Prints each row with the names of its columns; * marks the changed values. "
+     "GTIDS are GTIDs, a MySQL set (uuid:5-9), a MariaDB range (0-1-5..9), or - for the output of holdfast log find. "
+     "--key alone searches the whole binlog. "
+     "--follow goes on as commits come: from now, from TIME, or from the first of GTIDS.\n"
+     "\n"
+     "Unless the source has binlog_row_metadata=FULL, it is asked for the names: through the node, or with --target-user directly. "
+     "If DDL has changed the table since, the columns are numbered instead: @1, @2. "
+     "The account on the node needs the role replica or admin.\n",
+     "holdfast log show 0-1-9041\nholdfast log show --table shop.orders --key id=42 --since 7d\nholdfast log show --table 'shop.*' --follow --format json\n",
+     "", 0, CLI_WORDS_MAX, cmd_log_show},
     {"log list", TASK_BINLOG, NULL, "", "list the binlog files of all eras",
      "The oldest file comes first. "
      "For each file: its era (a number that grows with each source that was followed), its size, whether it is still being written, the source it came from, and the GTIDs in it.\n",
@@ -489,6 +503,7 @@ const struct command COMMANDS_TABLE[] = {
      "source <(holdfast completion bash)\nholdfast completion zsh > ~/.zfunc/_holdfast\n",
      "bash zsh", 1, 1, cmd_completion},
 };
+/* clang-format on */
 const size_t COMMANDS_COUNT = sizeof COMMANDS_TABLE / sizeof COMMANDS_TABLE[0];
 
 const struct command *command_find(char *const *words, size_t nwords, size_t *used)

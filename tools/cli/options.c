@@ -170,7 +170,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define PREPARE "source prepare"
 #define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin"
 #define LOGS_IN_TO_SERVER \
-    "compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
+    "log find, log show, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
 #define RUN_BY_NODES \
     "source resume, source reopen, source rejoin, server check, replica watch, " SWITCH ", " PROMOTE
 #define INSTALLS "server install, server uninstall"
@@ -229,8 +229,19 @@ const struct option_row OPTIONS[] = {
     {0, "min-rows", "N", "at least N such changed rows", "log find", "", option_set_min_rows, 0},
     {0, "text", "TEXT", "changes by a statement that contains TEXT, in any case", "log find", "",
      TEXT(options.find.text)},
-    {0, "wait", "SECONDS", "timeout for a lost connection to come back (30)", "log find", "",
-     SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout for a lost connection to come back (30)", "log find, log show",
+     "", SECONDS(options.run.wait)},
+    {0, "key", "COLUMN=VALUE", "changes of rows with these values: id=42, @1=42, a=1,b='x'",
+     "log find", "", TEXT(options.find.key)},
+    {0, "since", "TIME", "begin at TIME (UTC), or at an age: 90m, 2h", "log show", "",
+     TIME(options.show.since)},
+    {0, "table", "TABLES", "only these tables: shop.orders,shop.item*", "log show", "",
+     TEXT(options.show.tables)},
+    {0, "key", "COLUMN=VALUE", "only rows with these values: id=42, @1=42, a=1,b='x'", "log show",
+     "", TEXT(options.show.key)},
+    {0, "changed", NULL, "of an updated row, only the primary key and what has changed", "log show",
+     "", FLAG(options.show.only_changed)},
+    {0, "follow", NULL, "go on as commits come", "log show", "", FLAG(options.show.follow)},
     {0, "limit", "N", "maximum number of events (1000)", "log events", "", option_set_limit, 0},
     {0, "rate", "MIB", "MiB to read per second (256); 0: no limit", "log verify", "",
      option_set_rate, 0},

@@ -39,6 +39,15 @@ static size_t out_utf8_length(const uint8_t *p, size_t n)
 
 /* ---- text ---- */
 
+bool out_is_utf8(const uint8_t *text, size_t n)
+{
+    size_t at = 0, length = 1;
+    while (length && at < n) {
+        at += length = out_utf8_length(text + at, n - at);
+    }
+    return at == n;
+}
+
 void out_plain(struct buf *b, const char *text, size_t n)
 {
     const uint8_t *p = (const uint8_t *)text;
@@ -287,6 +296,12 @@ void json_u64(struct json *j, const char *key, uint64_t value)
 {
     json_key(j, key);
     buf_printf(j->b, "%" PRIu64, value);
+}
+
+void json_raw(struct json *j, const char *key, const char *number)
+{
+    json_key(j, key);
+    buf_str(j->b, number);
 }
 
 void json_str(struct json *j, const char *key, const char *value)

@@ -11,6 +11,8 @@
 
 /* ---- text ---- */
 
+bool out_is_utf8(const uint8_t *text, size_t n);
+
 /* Appends bytes of unknown origin in a form that is safe for a terminal: control characters and
  * invalid UTF-8 become \n, \t or \xNN. */
 void out_plain(struct buf *b, const char *text, size_t n);
@@ -57,6 +59,8 @@ void json_text(struct json *j, const char *key, const char *value, size_t n); /*
 void json_str(struct json *j, const char *key, const char *value);            /* NULL: null */
 void json_bool(struct json *j, const char *key, bool value);
 void json_u64(struct json *j, const char *key, uint64_t value);
+/* for a text that is known to be a JSON number, of any length or with an exponent */
+void json_raw(struct json *j, const char *key, const char *number);
 /* Writes a number if the text is a decimal number; otherwise a string. NULL and "" become null. */
 void json_number(struct json *j, const char *key, const char *digits);
 /* Writes one value of a result: a number from a numeric column, true or false from a column of yes

@@ -2,7 +2,7 @@
  *
  * Happy path: a transaction consists of changes: the rows of one event, or one statement that was
  * logged as such. It is printed if it has a change that passes all filters. Rows are only counted,
- * by their lengths.
+ * by their lengths, unless --key asks for their values.
  *
  * Times do not always rise. So --since opens the range at the first transaction of that time, and
  * an older time after that does not close it. --until ends the search only after LATE_IN_A_ROW
@@ -13,6 +13,8 @@
 #include "tools/log/find.h"
 
 #include "tools/client/progress.h"
+#include "tools/log/columns.h"
+#include "tools/log/key.h"
 #include "tools/log/pattern.h"
 #include "tools/log/summary.h"
 
@@ -37,6 +39,8 @@ struct search {
     unsigned kinds; /* those that are wanted: a bit for each enum change_kind */
     bool has_filter;
     struct log_reader *reader;
+    struct row_key *key;         /* NULL: not given */
+    struct log_columns *columns; /* only for the key */
 
     /* the range */
     bool is_open, is_inside;
@@ -110,7 +114,15 @@ static void take_rows(struct search *s, const struct log_item *item)
     s->summary.uncounted |= t->uncounted;
     s->summary.kinds |= kind;
 
-    if (t->is_wanted && s->kinds & kind) {
+    bool is_wanted = t->is_wanted && s->kinds & kind;
+    if (is_wanted && s->key) {
+        count = is_counted ? row_key_count(s->key, log_columns_of(s->columns, item), item) : 0;
+        is_wanted = count > 0;
+        if (!is_counted) {
+            row_key_miss(s->key, item->txn);
+        }
+    }
+    if (is_wanted) {
         s->lacks_statement = s->lacks_statement || !s->has_statement;
         if (!s->options->text || (s->has_statement && s->statement_has_text)) {
             note_match(s, s->statement.data, s->has_statement ? s->statement.len : 0);
@@ -148,13 +160,13 @@ static void take_control(struct search *s, const struct event_query *q)
     bool commits = event_query_begins(q, "XA COMMIT");
     if (commits || event_query_begins(q, "XA ROLLBACK")) {
         s->summary.xa = commits ? XA_COMMITS : XA_ROLLS_BACK;
-        if (!s->options->tables && !s->options->kinds && has_text(s, q)) {
+        if (!s->options->tables && !s->options->kinds && !s->key && has_text(s, q)) {
             note_match(s, q->text, q->text_len);
         }
     }
 }
 
-static void take_query(struct search *s, const struct event_query *q)
+static void take_query(struct search *s, const struct log_txn *txn, const struct event_query *q)
 {
     unsigned kinds = 0;
     enum query_kind kind = query_kind(q);
@@ -171,7 +183,10 @@ static void take_query(struct search *s, const struct event_query *q)
     s->summary.uncounted |= kinds & ALL_ROWS_KINDS;
     /* a stored function may have changed any table */
     bool is_wanted = take_tables(s, q, kinds & ALL_ROWS_KINDS) || kind == QUERY_CALL;
-    if (is_wanted && s->kinds & kinds && has_text(s, q)) {
+    is_wanted = is_wanted && s->kinds & kinds && has_text(s, q);
+    if (is_wanted && s->key && kind != QUERY_DDL) {
+        row_key_miss(s->key, txn);
+    } else if (is_wanted && !s->key) {
         note_match(s, q->text, q->text_len);
         s->has_uncounted_match = s->has_uncounted_match || kind != QUERY_DDL;
     }
@@ -263,6 +278,9 @@ static void end_transaction(struct search *s, const struct log_txn *txn)
 
 static void take_item(struct search *s, const struct log_item *item)
 {
+    if (s->columns) {
+        log_columns_pass(s->columns, item);
+    }
     if (item->kind == LOG_BEGIN) {
         begin_transaction(s, item->txn);
     }
@@ -272,7 +290,7 @@ static void take_item(struct search *s, const struct log_item *item)
     switch (item->kind) {
     case LOG_BEGIN: break;
     case LOG_STATEMENT: take_statement(s, &item->query); break;
-    case LOG_QUERY: take_query(s, &item->query); break;
+    case LOG_QUERY: take_query(s, item->txn, &item->query); break;
     case LOG_ROWS: take_rows(s, item); break;
     case LOG_INCIDENT: s->summary.is_incident = true; break;
     case LOG_END: end_transaction(s, item->txn); break;
@@ -330,6 +348,9 @@ static void end_search(struct search *s)
         report_warn("--text could not search %" PRIu64 " transactions without statements",
                     s->without_statement);
     }
+    if (s->key) {
+        row_key_report(s->key);
+    }
     if (!s->found) {
         say_nothing_found(s);
     }
@@ -340,13 +361,17 @@ void find_transactions(struct run *r, const struct find_options *o)
     struct log_item item;
     struct search s = {.r = r,
                        .options = o,
-                       .has_filter = o->tables || o->kinds || o->text || o->min_rows,
+                       .has_filter = o->tables || o->kinds || o->text || o->key || o->min_rows,
                        .statement.max = SUMMARY_STATEMENT_MAX,
                        .table_names.max = NAMES_MAX,
                        .out.max = SIZE_MAX};
     read_kinds(&s);
     if (o->until && o->until < o->since) {
         run_fail_usage(r, "--until is before --since");
+    }
+    if (o->key) {
+        s.key = row_key_read(r, o->key);
+        s.columns = log_columns_open(r);
     }
     s.reader = log_reader_open(r, &(struct log_start){.since = o->since}, false);
     while (s.reader && !s.is_over && log_reader_next(s.reader, &item)) {
@@ -357,6 +382,8 @@ void find_transactions(struct run *r, const struct find_options *o)
     }
     end_search(&s);
     log_reader_close(s.reader);
+    log_columns_close(s.columns);
+    row_key_free(s.key);
     summary_free(&s.summary);
     buf_free(&s.statement);
     buf_free(&s.table_names);

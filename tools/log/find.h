@@ -10,6 +10,7 @@ struct find_options {
     const char *tables;    /* see pattern.h */
     const char *kinds;     /* a list with commas */
     const char *text;
+    const char *key; /* see key.h */
     unsigned long min_rows;
 };
 
