@@ -115,7 +115,7 @@ def test_a_failure_is_an_object(world):
     assert error("source", "drill", "--dry-run", status=1) == ("no_majority", 50003)
 
 
-def check_lists(contract):
+def check_lists(contract, source):
     gtids = contract.check("gtid show")["executed"]
     contract.check("gtid missing", gtids)
     contract.check("gtid wait", gtids)
@@ -124,6 +124,12 @@ def check_lists(contract):
     assert contract.check("replica list")["replicas"]
     wait_until(lambda: contract.check("topology")["replicas"])
     assert contract.check("log verify")["files"]
+    source.sql("INSERT INTO hf_load.commits VALUES (6, 0, 'shown'); UPDATE hf_load.commits SET client = 1")
+    contract.check("gtid wait", source.gtids())
+    shown = contract.cluster.holdfast("--format", "json", "log", "show", "--since", "1h", quiet=True).out.splitlines()
+    assert {"ddl", "insert", "update", "end"} <= {json.loads(line)["type"] for line in shown}
+    assert not [wrong for line in shown for wrong in differences(json.loads(line), list(promised("log show")))]
+    contract.seen.add("log show")
     assert contract.check("sql", "SHOW BINARY LOGS")["rows"]
     assert contract.check("sql", "SET GLOBAL holdfast_max_connections = 0")["ok"]
     contract.check("user add", "somebody", input=PASSWORD)
@@ -208,7 +214,7 @@ def check_members(contract, world, cluster):
 @flavours(default=MARIADB, soak=MYSQL)
 def test_every_command_prints_what_the_page_promises(world, topology):
     contract = Contract(topology.cluster)
-    check_lists(contract)
+    check_lists(contract, topology.source)
     source = check_source_changes(contract, topology)
     check_alarms_and_the_end(contract, topology, source)
     check_members(contract, world, topology.cluster)

@@ -133,7 +133,7 @@ const struct command COMMANDS_TABLE[] = {
      "Unless the old source has the gate, do not start it before holdfast source rewind.\n",
      "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
      "", 0, 16, cmd_source_promote},
-    {"source prepare", TASK_CHANGE, "name candidates; --auto for automatic failover",
+    {"source prepare", TASK_CHANGE, "candidates, automatic failover; rehearse it",
      "[HOST[:P]...] [--auto] [--priority N] [--remove] [--dry-run]",
      "check replicas that may become the source, and add them to the candidates",
      "Installs the semi-sync plugin where it is missing. The servers and the present source are added to the candidates, from which --best and the automatic failover choose. "
@@ -146,7 +146,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n"
      "holdfast source prepare db2 --priority 10 --target-user ops\nholdfast source prepare --remove db3\n",
      "", 0, 15, cmd_source_prepare},
-    {"source drill", TASK_CHANGE, "rehearse an automatic failover", "[--dry-run] [--yes]",
+    {"source drill", TASK_CHANGE, NULL, "[--dry-run] [--yes]",
      "rehearse an automatic failover",
      "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the source, and runs the hook of [failover]. "
      "The old source is not killed: it hands over as in holdfast source switch.\n",
@@ -366,7 +366,7 @@ const struct command COMMANDS_TABLE[] = {
      "Every node that has a [failover] account runs this command by itself. It tells its node every second what each replica has applied. "
      "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
      "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch},
-    {"log find", TASK_BINLOG, "search, read, purge and verify the binlog",
+    {"log find", TASK_BINLOG, "find transactions, and print their rows",
      "[--since TIME] [--until TIME] [--table T] [--kind K] [--min-rows N] [--text TEXT] [--key COLUMN=VALUE]",
      "find transactions by time, table, kind, size or statement",
      "Prints one line for each transaction that has a change which passes all filters, oldest first, across all changes of the source. "
@@ -391,7 +391,8 @@ const struct command COMMANDS_TABLE[] = {
      "The account on the node needs the role replica or admin.\n",
      "holdfast log show 0-1-9041\nholdfast log show --table shop.orders --key id=42 --since 7d\nholdfast log show --table 'shop.*' --follow --format json\n",
      "", 0, CLI_WORDS_MAX, cmd_log_show},
-    {"log list", TASK_BINLOG, NULL, "", "list the binlog files of all eras",
+    {"log list", TASK_BINLOG, "list, read, purge and verify binlog files", "",
+     "list the binlog files of all eras",
      "The oldest file comes first. "
      "For each file: its era (a number that grows with each source that was followed), its size, whether it is still being written, the source it came from, and the GTIDs in it.\n",
      "holdfast log list\n", "", 0, 0, cmd_log_list},
