@@ -64,7 +64,7 @@ struct cluster_speed {
     uint64_t disk_us;    /* how long a small synchronous write usually takes */
     uint64_t stalled_ms; /* a write has not returned for so long; 0: nothing unusual */
     uint64_t source_us;  /* round trip to the source */
-    /* What a commit would cost if this member led. 0 also if it cannot lead now. */
+    /* The time that a commit would take if this member led. 0 also if it cannot lead now. */
     uint64_t commit_us;
     /* When the report was made, the source had last answered `silent_ms` before. It had then been
      * answering for `heard_ms` without a break. */

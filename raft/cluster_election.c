@@ -46,7 +46,7 @@ struct election {
     uint64_t looked_at, looks_since;
 };
 
-/* What decides the order of the candidates, in microseconds: the part of a commit's cost that does
+/* The rank of a candidate, in microseconds: the part of a commit's cost that does
  * not depend on other members. A voter that does not reach the source comes last. */
 static uint64_t election_handicap(const struct cluster_speed *speed)
 {

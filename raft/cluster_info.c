@@ -1,5 +1,5 @@
 /* cluster_info.c: who the members are, by libraft's configuration, and which of them are reachable.
- * What they report of themselves is in cluster_report.c. */
+ * Their own reports are in cluster_report.c. */
 #include "raft/cluster_impl.h"
 
 #include "raft/core/configuration.h"

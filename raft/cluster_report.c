@@ -75,7 +75,7 @@ static const struct field speed_fields[] = {
 #undef F
 /* clang-format on */
 
-/* What this node would report now, without the fields that only the other members use. */
+/* The present report of this node, without the fields that only the other members use. */
 static void cluster_own_report(const struct cluster *c, struct cluster_member_info *r)
 {
     *r = (struct cluster_member_info){

@@ -17,8 +17,8 @@
 
 struct filelist;
 
-/* What the checkpoint will say after the installation (storage/checkpoint.h). `files` are all files
- * that there will be; the sizes are those of the newest one. */
+/* The content of the checkpoint after the installation (storage/checkpoint.h). `files` are all
+ * files that there will be; the sizes are those of the newest one. */
 struct install {
     uint64_t index;
     uint64_t boundary, size;

@@ -7,7 +7,7 @@
 
 #include "raft/state/state.h"
 
-/* What the other cluster has sent about itself. A field is NULL if it sent nothing. */
+/* The facts that the other cluster has sent about itself. A field is NULL if it sent nothing. */
 struct upstream_asker {
     /* "SERVER_ID UUID" of the source that its newest files came from; "0 ": it has no files */
     const char *origin;

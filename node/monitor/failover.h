@@ -41,7 +41,7 @@ const char *failover_rewind_risk(struct failover *f);
 
 /* ---- failover.c; all of it is for the leader ---- */
 
-/* What stands in the way of a failover, and the action and command that remove it (struct
+/* The obstacle to a failover, and the action and command that remove it (struct
  * problem). */
 struct failover_obstacle {
     const char *text; /* NULL: nothing does */

@@ -182,7 +182,7 @@ const char *failover_fence_fault(struct failover *f)
     if (!state_era(state) || !fence_survives_restart(f)) {
         return "the source takes writes again if it restarts, so two sources could commit";
     }
-    /* What a replica lacks to be a safe source does not matter yet. Only what it can do as a
+    /* It does not matter yet whether a replica would be a safe source. Only what it can do as a
      * replica does. */
     for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
         if (condition_has(unmet.row, DANGER_TWO_SOURCES, CONDITION_BLOCKS) &&

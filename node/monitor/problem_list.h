@@ -16,8 +16,8 @@
 struct problem {
     struct problem *next;
     enum problem_kind kind;
-    /* What has the problem: "db1:3306", "node 2", "cluster". Kind and subject identify a problem
-     * while it lasts, so the subject must not contain a value that changes. */
+    /* The thing that has the problem: "db1:3306", "node 2", "cluster". Kind and subject identify a
+     * problem while it lasts, so the subject must not contain a value that changes. */
     char *subject;
     /* When it began, in microseconds since 1970. Leave it 0 unless a better time is known than that
      * at which the problem was first found. */

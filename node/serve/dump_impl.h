@@ -181,7 +181,7 @@ void dump_take_skipped(struct dump *d, const char *file, uint64_t end);
 
 /* Fills in d->unusual. */
 void dump_find_unusual(struct dump *d);
-/* What is sent for an event. A replacement (a dummy or a BEGIN) is in d->scratch. */
+/* How an event is sent. A replacement (a dummy or a BEGIN) is in d->scratch. */
 enum dump_rewrite { SEND_AS_IS, LEAVE_OUT, SEND_DUMMY, SEND_BEGIN };
 /* Decides what is sent for this event, and makes the replacement if there is one. May end the
  * dump. */

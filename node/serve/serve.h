@@ -54,9 +54,9 @@ struct serve_counters {
     _Atomic size_t queued;           /* bytes that wait for replicas now, on all workers */
 };
 
-/* What the serving part needs from the rest of the node. node/admin/control.c fills this table,
- * because node/serve must not call functions of node/admin. The table must not change until
- * serve_close is done. */
+/* The services that the serving part needs from the rest of the node. node/admin/control.c fills
+ * this table, because node/serve must not call functions of node/admin. The table must not change
+ * until serve_close is done. */
 struct serve_host {
     struct env *loop;
     /* NULL in some tests: then no other node can have more data than this one */

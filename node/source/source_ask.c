@@ -20,7 +20,7 @@
 
 enum { FOR_MYSQL = 1, FOR_MARIADB = 2, FOR_BOTH = 3, ANY_ERROR = 0xffff };
 
-/* What an answer says about the source. Its value goes into struct source_peer. */
+/* A fact about the source that an answer gives. Its value goes into struct source_peer. */
 enum source_fact {
     NO_FACT, /* the answer does not matter */
     CLOCK,

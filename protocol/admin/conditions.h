@@ -13,7 +13,7 @@
 
 #include <stdbool.h>
 
-/* What is in danger if a condition is not met; a row may have several. */
+/* The dangers if a condition is not met; a row may have several. */
 enum danger {
     DANGER_COMMITS = 1,     /* a commit that has returned may be lost */
     DANGER_TWO_SOURCES = 2, /* an old source may commit beside the new one */

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-/* What a problem means for commits. Its severity follows from that. */
+/* The effect of a problem on commits. Its severity follows from that. */
 enum problem_effect {
     /* critical: the verdict is "protected: no", and the problem's text is among the reasons. Only
        node/monitor/verdict.c may find such a problem. */

@@ -28,7 +28,7 @@ enum handover_step {
     HANDOVER_STEPS
 };
 
-/* What the link to the source does: Holdfast_source_phase. */
+/* The state of the link to the source: Holdfast_source_phase. */
 enum source_phase {
     SOURCE_OFF,     /* this node does not lead, or no source is set, or following it is stopped */
     SOURCE_WAITING, /* waits for the next attempt to connect */
@@ -44,7 +44,7 @@ enum source_phase {
 };
 enum { SOURCE_PHASES = SOURCE_REFUSED + 1 };
 
-/* What the leader has decided about an automatic failover: Holdfast_failover. */
+/* The leader's decision about an automatic failover: Holdfast_failover. */
 enum failover_state {
     FAILOVER_OFF,
     FAILOVER_UNKNOWN, /* failover=auto, but this node does not lead */
@@ -58,7 +58,7 @@ enum failover_state {
 /* The last drill that a node ran: Holdfast_drill. */
 enum drill_state { DRILL_NONE, DRILL_RUNNING, DRILL_PASSED, DRILL_FAILED, DRILL_STATES };
 
-/* What a database server is for the cluster: the column Role of SHOW SERVERS. */
+/* The role of a database server in the cluster: the column Role of SHOW SERVERS. */
 enum server_role {
     SERVER_UNMANAGED, /* no source is protected, or nobody could open this server after a start */
     SERVER_SOURCE,
@@ -93,7 +93,7 @@ enum replica_status {
     REPLICA_STATUSES
 };
 
-/* What a login on a known server has shown: the column Replication of SHOW TOPOLOGY. */
+/* The state that a login on a known server has found: the column Replication of SHOW TOPOLOGY. */
 enum replication_state {
     REPLICATION_UNKNOWN, /* this node has no account there, or no recent answer */
     REPLICATION_RUNS,

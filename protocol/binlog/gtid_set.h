@@ -44,7 +44,7 @@ struct gtid_set {
     size_t domain_count, domain_cap;
 };
 
-/* What gtid_set_subtract, gtid_set_intersect and gtid_set_keep_related keep of a set. */
+/* The part of a set that gtid_set_subtract, gtid_set_intersect and gtid_set_keep_related keep. */
 enum gtid_keep { GTID_KEEP_LACKING, GTID_KEEP_COMMON, GTID_KEEP_RELATED };
 
 /* The operations that gtid_mysql.c and gtid_mariadb.c implement. The flavours have been checked. */

@@ -41,7 +41,7 @@ static const uint8_t kinds[256] = {
 #undef EVENT_KIND
 };
 
-/* What an event of each kind means in an open transaction: it is part of it (ADD), it ends it
+/* The meaning of each kind of event in an open transaction: it is part of it (ADD), it ends it
  * (END), or it is not possible there (BAD).
  *
  * An XA transaction normally ends with XA_PREPARE. If it was rolled back, but a part of it could

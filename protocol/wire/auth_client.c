@@ -330,7 +330,7 @@ static int on_switch(struct client_auth *a, struct wire *w, const struct packet 
     return answer_switch(a, w, em);
 }
 
-/* What the server's plugin has sent: the whole packet, except the leading 01 if there is one. */
+/* The data from the server's plugin: the whole packet, except the leading 01 if there is one. */
 static struct cur plugin_data(const struct packet *p)
 {
     struct cur c = cur_of(p->data, p->len);

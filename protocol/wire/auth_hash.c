@@ -35,7 +35,7 @@ enum auth_plugin auth_plugin_of(const char *name, size_t n)
     return (enum auth_plugin)i;
 }
 
-/* What differs between the two plugins that our server supports. */
+/* The differences between the two plugins that our server supports. */
 struct scheme {
     size_t size; /* bytes of a hash */
     const EVP_MD *(*hash)(void);

@@ -60,7 +60,7 @@ struct sha2_stored {
     char digest[SHA2_STORED_DIGEST]; /* the password's hash as text, without a NUL */
 };
 
-/* What we store for one account: a verifier for each of our server's two plugins, so that every
+/* The stored secrets of one account: a verifier for each of our server's two plugins, so that every
  * client can use the scheme that it knows. All fields are replicated state.
  *
  * A cold account has no usable verifiers, so the client must send the password. The account was

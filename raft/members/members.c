@@ -1,6 +1,6 @@
 /* members.c: who is a member, and how that changes.
  *
- * What the operator wants is in the replicated state, as plans (raft/state/state_members.h). The
+ * The operator's orders are in the replicated state, as plans (raft/state/state_members.h). The
  * current members are in libraft's configuration. The leader changes the configuration until it is
  * as planned, one member at a time:
  *

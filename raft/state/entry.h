@@ -212,7 +212,8 @@ struct entry_alarm {
 
 enum { MEMBER_ADDRESS_SIZE = 300 }; /* max bytes of "host:port", with its NUL */
 
-/* What the operator wants a member to become. The leader carries out this plan step by step. */
+/* The role that the operator wants a member to get. The leader carries out this plan step by step.
+ */
 enum member_goal { MEMBER_VOTER = 1, MEMBER_STANDBY, MEMBER_GONE };
 
 enum member_verb {

@@ -7,7 +7,7 @@
 
 #define PRINTF_LIKE(n) __attribute__((format(printf, n, n + 1)))
 
-/* What a function of tools/ returns, and the exit status of the program. */
+/* The result of a function of tools/, and the exit status of the program. */
 enum outcome {
     OUTCOME_OK = 0,
     OUTCOME_FAILED = 1,      /* a node or server refused, or something else failed */

@@ -11,7 +11,7 @@
 
 #include "tools/gate/local_server.h"
 
-/* What a majority says about the server: its row of SHOW SERVERS. */
+/* The answer of a majority about the server: its row of SHOW SERVERS. */
 struct standing {
     enum server_role role;
     enum leave_state leaving;

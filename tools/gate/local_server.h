@@ -91,7 +91,7 @@ enum marker { MARKER_NONE, MARKER_READABLE, MARKER_WRITABLE };
 enum marker local_marker_read(const struct local_server *s);
 bool local_marker_set(struct run *r, const struct local_server *s, enum marker marker);
 
-/* What the cluster has to know of a start. */
+/* The facts of a start that the cluster has to know. */
 struct start_news {
     bool untold; /* the news file exists */
     bool crashed;

@@ -8,7 +8,7 @@
 
 struct candidate {
     struct server server;
-    /* What decides its rank, the most important first. */
+    /* The facts that decide its rank, the most important first. */
     bool has_own;   /* it has transactions of its own, which the operator has accepted */
     uint64_t extra; /* transactions that it has received from the source, and the cluster lacks */
     bool delayed;   /* a condition with CONDITION_DELAYS is not met */

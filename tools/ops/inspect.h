@@ -17,7 +17,7 @@ struct inspection {
     bool measures_lag;
     bool will_start_read_only; /* the caller is about to arrange that */
 
-    /* What was found, as a clause about the server. "": the condition is met, or does not apply. */
+    /* The finding, as a clause about the server. "": the condition is met, or does not apply. */
     char found[CONDITION_COUNT][FINDING_SIZE];
 };
 
