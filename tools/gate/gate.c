@@ -23,6 +23,7 @@
 #include "tools/ops/procedures.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -148,7 +149,8 @@ static bool gate_ask_cluster(struct gate *g)
         break;
     case SERVER_REPLACED:
         if (g->crashed && gate_ends_with_own(g) && !gate_try_rewind(g)) {
-            strcpy(g->asker->error, "the cluster stopped answering during the rewind");
+            snprintf(g->asker->error, sizeof g->asker->error,
+                     "the cluster stopped answering during the rewind");
             return false;
         }
         if (!run_ok(g->r)) {
@@ -156,7 +158,9 @@ static bool gate_ask_cluster(struct gate *g)
         }
         g->start = (struct start){START_CLOSED, !gate_has_channel(g)};
         break;
-    default: strcpy(g->asker->error, "a source change is under way"); return false;
+    default:
+        snprintf(g->asker->error, sizeof g->asker->error, "a source change is under way");
+        return false;
     }
     g->role = SERVER_ROLE_NAMES[state.role];
     /* The cluster has decided, so the operator's earlier decision ends. */

@@ -20,6 +20,7 @@
 #include <errno.h>
 #include <glob.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -199,7 +200,7 @@ void gate_install(struct run *r, struct local_server *s, const char *unit)
     if (realpath("/proc/self/exe", program)) {
         install_check_access(r, s, program, X_OK);
     }
-    strcpy(s->credentials, in.credentials);
+    snprintf(s->credentials, sizeof s->credentials, "%s", in.credentials);
     install_local_account(r, s, &session);
     install_credentials(r, s, ca);
     /* This init file is only for a start by hand: systemd runs the gate, which writes its own. */

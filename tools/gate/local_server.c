@@ -194,7 +194,7 @@ static bool local_read_config(struct run *r, struct local_server *s)
     if (!local_command_option(s, "--no-defaults")) {
         server_config_read(r, file, &s->config);
     } else { /* MySQL then ignores its persisted variables, too */
-        strcpy(s->config.persisted_globals_load, "OFF");
+        snprintf(s->config.persisted_globals_load, sizeof s->config.persisted_globals_load, "OFF");
     }
     if (extra) {
         server_config_read(r, extra, &s->config);
@@ -227,7 +227,7 @@ static bool local_find_directory(struct run *r, struct local_server *s)
     if (access(innodb, F_OK)) {
         return run_fail(r, "%s is missing. Initialize the server's data directory first", innodb);
     }
-    strcpy(s->config.datadir, s->dir);
+    snprintf(s->config.datadir, sizeof s->config.datadir, "%s", s->dir);
     s->uid = st.st_uid;
     s->gid = st.st_gid;
     /* mysql.ibd comes first: Aria's file may be left over from a migration */

@@ -120,11 +120,11 @@ bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const 
     if (!name || strchr(name, '/') || strlen(name) >= sizeof in->unit) {
         return run_fail(r, "the server's systemd unit is unknown; name it with --unit NAME");
     }
-    strcpy(in->unit, name);
+    snprintf(in->unit, sizeof in->unit, "%s", name);
     LOCAL_STR(stem) = systemd_stem(in);
     snprintf(in->server_id, sizeof in->server_id, "%" PRIu32, s->server_id);
     snprintf(in->credentials, sizeof in->credentials, "%s/gate-%s.cnf", etc, stem);
-    strcpy(in->data_dir, s->dir);
+    snprintf(in->data_dir, sizeof in->data_dir, "%s", s->dir);
     if (s->options.server_config && !realpath(s->options.server_config, in->server_config)) {
         run_fail(r, "cannot find %s: %s", s->options.server_config, strerror(errno));
     }
