@@ -111,7 +111,10 @@ def test_replicas_leave_a_node_whose_disk_hangs(world, topology):
     check_times("each replica reads again", [seconds_until_each_reads(topology, now())], median=8)
     began = now()
     assert problems(victim, "disk_hangs") and now() - began < limit(1)
+    wait_for(lambda: victim.get("/readyz").status, 503)
+    assert victim.get("/livez").status == 200
     disk.heal()
+    wait_for(lambda: victim.get("/readyz").status, 200)
     topology.check_all_equal()
 
 

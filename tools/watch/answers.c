@@ -14,8 +14,9 @@
 
 enum { HTTP_OK = 200, HTTP_NOT_FOUND = 404, HTTP_UNAVAILABLE = 503 };
 
-/* Seconds after which a write to the log's disk counts as hanging. */
-enum { DISK_HANGS_S = 30 };
+/* Seconds for which a write to the log's disk may hang: until the node gets no new replicas, and
+ * until it counts as dead. */
+enum { DISK_NOT_READY_S = 5, DISK_HANGS_S = 30 };
 
 #define NODE_STATUS "SHOW STATUS LIKE 'Holdfast_%'"
 
@@ -27,16 +28,20 @@ static const char *read_variable(struct watch *watch, enum status_variable varia
     return node_query(&watch->node, NODE_STATUS, status) ? NULL : status_value(status, variable);
 }
 
+static bool disk_hangs(const struct result *status, long limit, struct buf *text)
+{
+    long writing = strtol(status_shown(status, STATUS_log_writing), NULL, 10);
+    if (writing > limit) {
+        buf_printf(text, "the log's disk has not answered for %ld s\n", writing);
+    }
+    return writing > limit;
+}
+
 static int answer_alive(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
-    const char *seconds = read_variable(watch, STATUS_log_writing, &status);
-    if (!seconds) {
-        return HTTP_UNAVAILABLE;
-    }
-    long writing = strtol(seconds, NULL, 10);
-    if (writing > DISK_HANGS_S) {
-        buf_printf(text, "the log's disk has not answered for %ld s\n", writing);
+    if (!read_variable(watch, STATUS_log_writing, &status) ||
+        disk_hangs(&status, DISK_HANGS_S, text)) {
         return HTTP_UNAVAILABLE;
     }
     buf_str(text, "ok: the node answers, and so does its disk\n");
@@ -47,7 +52,7 @@ static int answer_ready(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
     const char *joining = read_variable(watch, STATUS_joining, &status);
-    if (!joining) {
+    if (!joining || disk_hangs(&status, DISK_NOT_READY_S, text)) {
         return HTTP_UNAVAILABLE;
     }
     if (watch->draining || value_is_yes(joining)) {
