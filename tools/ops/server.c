@@ -59,7 +59,7 @@ static bool server_send(struct run *r, struct server *s, const char *sql, struct
     for (unsigned waited = 1; rv == E_TIMEOUT && waited < timeout; waited++) {
         /* Outside a source change a signal waits for the answer. Otherwise the statement could take
          * effect after the one that undoes it. */
-        if (r->change.has_step && !run_show_life(r)) {
+        if ((r->change.has_step || s->stops_at_signal) && !run_show_life(r)) {
             break;
         }
         rv = conn_await(s->conn, answer, &em);

@@ -21,6 +21,9 @@ struct server {
     struct conn *conn;    /* NULL: not connected, or the connection is lost */
     unsigned lock_wait_s; /* lock_wait_timeout of the connection; 0: the server's default */
     unsigned extra_time;  /* seconds that are added to --timeout, for slow statements */
+    /* A signal ends the wait for an answer, and the connection. For statements in a transaction,
+     * which the server then rolls back. */
+    bool stops_at_signal;
     enum flavour flavour;
     unsigned version;          /* the server's version as a number: 80023 is 8.0.23 */
     bool replica_words;        /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
