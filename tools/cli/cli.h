@@ -18,6 +18,7 @@
 #include "tools/log/find.h"
 #include "tools/log/show.h"
 #include "tools/ops/procedures.h"
+#include "tools/undo/undo.h"
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
 
@@ -65,6 +66,7 @@ struct command_options {
     struct prepare_options prepare;
     struct rewind_options rewind;
     struct rejoin_options rejoin;
+    struct undo_options undo;
     struct {
         struct local_options server;
         const char *unit;
@@ -141,7 +143,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
     X(replica_watch) X(topology) \
-    X(log_find) X(log_show) \
+    X(log_find) X(log_show) X(undo) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
     X(user_list) X(user_add) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)

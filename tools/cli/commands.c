@@ -432,6 +432,21 @@ const struct command COMMANDS_TABLE[] = {
      "A damaged file is served only up to the damage: replace the member (holdfast member replace).\n",
      "holdfast log verify\nholdfast --timeout 600 log verify --rate 50 --rebuild\n", "", 0, 0,
      cmd_log_verify},
+    {"undo", TASK_BINLOG, "take a wrong transaction back",
+     "GTIDS... [--table T] [--skip-conflicts] [--apply | --sql]",
+     "take committed transactions back on the source",
+     "Says which rows it would restore, and what stands in the way. "
+     "With --apply it asks, locks the rows on the source, compares them again, and restores them in one transaction, which can be undone too.\n"
+     "\n"
+     "Only the columns that the mistake changed are restored. "
+     "Triggers do not fire, and no cascade runs. "
+     "A row whose changed columns have other values by now is a conflict; then nothing is done, unless --skip-conflicts is given. "
+     "If the binlog does not tell enough, or the table was altered since, the undo is refused.\n"
+     "\n"
+     "GTIDS are GTIDs, a MySQL set (uuid:5-9), a MariaDB range (0-1-5..9), or - for the output of holdfast log find. "
+     "The command can be repeated: rows that have their old values are done.\n",
+     "holdfast undo 0-1-9041 --target-user ops\nholdfast undo 0-1-9041 --target-user ops --apply\nholdfast undo 0-1-9041 --table shop.orders --sql >undo.sql\n",
+     "", 1, CLI_WORDS_MAX, cmd_undo},
     {"gtid show", TASK_BINLOG, "the GTIDs that the cluster holds", "",
      "show the GTIDs that the cluster holds", "", "holdfast gtid show\n", "", 0, 0, cmd_gtid_show},
     {"gtid missing", TASK_BINLOG, NULL, "SET", "compare a GTID set with that of the cluster",
@@ -495,9 +510,8 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast sql 'SHOW REPLICA STATUS\\G'\nholdfast --format json sql 'SHOW BINARY LOGS'\n"
      "holdfast sql - < statement.sql\n",
      "", 1, CLI_WORDS_MAX, cmd_sql},
-    {"help", TASK_OTHER, "help for a command, or for \"options\"", "[COMMAND|options]",
-     "show help for all commands, for one, or for the options of all", "",
-     "holdfast help source set\nholdfast help options\n", "options", 0, 2, cmd_help},
+    {"help", TASK_OTHER, "help for a command, or for \"options\"", "[COMMAND|options]", "show help for all commands, for one, or for the options of all",
+     "", "holdfast help source set\nholdfast help options\n", "options", 0, 2, cmd_help},
     {"completion", TASK_OTHER, "print a script for bash or zsh", "bash|zsh",
      "print a script with which the shell completes commands",
      "make install puts both scripts where the shells look for them.\n",

@@ -118,6 +118,11 @@ static int option_set_limit(struct cli *cli, const struct option_row *row, const
                              &cli->options.events.limit);
 }
 
+static int option_set_batch(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return option_set_number(row, "number of rows", value, INT_MAX, &cli->options.undo.batch);
+}
+
 static int option_set_rate(struct cli *cli, const struct option_row *row, const char *value)
 {
     cli->options.verify.has_rate = true;
@@ -170,7 +175,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define PREPARE "source prepare"
 #define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin"
 #define LOGS_IN_TO_SERVER \
-    "log find, log show, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
+    "log find, log show, undo, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
 #define RUN_BY_NODES \
     "source resume, source reopen, source rejoin, server check, replica watch, " SWITCH ", " PROMOTE
 #define INSTALLS "server install, server uninstall"
@@ -322,6 +327,23 @@ const struct option_row OPTIONS[] = {
     {0, "yes", NULL, "do not ask; answer all questions with yes",
      "compensate, source check, source fill, source protect, source release, source stop, source drill, " CHANGES_ROLES,
      "", FLAG(options.run.yes)},
+    {0, "table", "TABLES", "undo only the changes of these tables: shop.orders,shop.item*", "undo",
+     "", TEXT(options.undo.tables)},
+    {0, "ignore-column", "COLUMNS", "neither compare nor restore these: version,shop.orders.etag",
+     "undo", "", TEXT(options.undo.ignore_columns)},
+    {0, "skip-conflicts", NULL, "restore the rows that are not in conflict", "undo", "",
+     FLAG(options.undo.skip_conflicts)},
+    {0, "apply", NULL, "ask, then change the rows on the source", "undo", "",
+     FLAG(options.undo.apply)},
+    {0, "batch", "ROWS", "with --apply: commit after about this many rows", "undo", "",
+     option_set_batch, 0},
+    {0, "sql", NULL, "print statements for a review, change nothing", "undo", "",
+     FLAG(options.undo.sql)},
+    {0, "dry-run", NULL, "change nothing, even with --apply", "undo", "",
+     FLAG(options.run.dry_run)},
+    {0, "wait", "SECONDS", "timeout for the node to catch up with the source (30)", "undo", "",
+     SECONDS(options.run.wait)},
+    {0, "yes", NULL, "do not ask for confirmation", "undo", "", FLAG(options.run.yes)},
     {0, "yes", NULL, "do not ask for confirmation", "recover", "", FLAG(options.recover.yes)},
     {0, "via", "HOST[:P]", "address of a member as the server reaches it (that of -h)",
      "compensate, source check, source protect, source release", "", TEXT(options.run.via)},

@@ -1,0 +1,45 @@
+/* cmd_undo.c: `holdfast undo`. The work is in tools/undo. */
+#include "tools/cli/cli.h"
+
+static int undo_check_options(const struct cli *cli)
+{
+    const struct undo_options *options = &cli->options.undo;
+    if (options->sql && (options->apply || cli->json)) {
+        return report_usage("undo: --sql cannot be given with --apply or --format json");
+    }
+    if (options->batch && options->sql) {
+        return report_usage("undo: --batch cannot be given with --sql");
+    }
+    return OUTCOME_OK;
+}
+
+/* The JSON has the conflicts and the reason of a refusal, so it is also printed after a failure. */
+int cmd_undo(struct cli *cli)
+{
+    static struct run run;
+    struct undo_options *options = &cli->options.undo;
+    LOCAL_BUF(unused, CLI_STATEMENT_MAX);
+    int rv = undo_check_options(cli);
+    if (rv) {
+        return rv;
+    }
+    options->names = cli->words;
+    options->n_names = cli->nwords;
+    options->apply = options->apply && !cli->options.run.dry_run;
+    cli->options.run.json = cli->json;
+    run_begin(&run, &cli->node, &cli->options.run);
+    struct json j = json_begin(&cli->out, '{');
+    undo_transactions(&run, options, &j);
+    rv = run_end(&run, &unused);
+    if (rv) {
+        cli_put_failure(&j, rv);
+    } else {
+        json_bool(&j, "ok", true);
+    }
+    json_end(&j, '}');
+    cli->keep_output = true;
+    if (!cli->json) {
+        buf_reset(&cli->out);
+    }
+    return rv;
+}

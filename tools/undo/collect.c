@@ -1,0 +1,282 @@
+/* collect.c: reads the mistake from the binlog, and everything after it.
+ *
+ * Happy path: the changes of the named transactions go to mistake.c. Later changes of the same
+ * tables tell mistake.c where those rows are now. The reading ends only when the node has all that
+ * the source has committed, because a DDL statement that is still on its way could make the undo
+ * wrong.
+ *
+ * Failure modes: the binlog does not tell enough, or a table was altered: the undo is refused. */
+#include "tools/undo/undo_impl.h"
+
+#include "tools/log/pattern.h"
+
+enum { CATCH_UP_S = 30, STATEMENT_SHOWN = 200 /* bytes */ };
+
+static const char FROM_BACKUP[] = "Restore the rows from a backup";
+
+static const char *txn_name(const struct log_txn *txn)
+{
+    static char name[LOG_NAME_SIZE];
+    log_txn_name(txn, name);
+    return name;
+}
+
+/* the beginning of a statement, on one line */
+static const char *statement_text(const struct event_query *q)
+{
+    static char text[STATEMENT_SHOWN + 4];
+    size_t n = 0, at = 0;
+    for (; at < q->text_len && (n < STATEMENT_SHOWN - 3 || (q->text[at] & 0xc0) == 0x80) &&
+           n < STATEMENT_SHOWN;
+         at++) {
+        bool is_blank = (uint8_t)q->text[at] <= ' ';
+        if (!is_blank || (n && text[n - 1] != ' ')) {
+            text[n++] = is_blank ? ' ' : q->text[at];
+        }
+    }
+    snprintf(text + n, sizeof text - n, "%s", at < q->text_len ? "..." : "");
+    return text;
+}
+
+/* ---- statements ---- */
+
+static void refuse_xa(struct undo *u, const struct log_txn *txn)
+{
+    undo_refuse(u, "xa",
+                "%s is a part of an XA transaction, whose other parts are not in this binlog. "
+                "Take it back through the application; holdfast log show prints its rows",
+                txn_name(txn));
+}
+
+static void take_own_query(struct undo *u, const struct log_item *item)
+{
+    const struct event_query *q = &item->query;
+    const char *name = txn_name(item->txn);
+    switch (query_kind(q)) {
+    case QUERY_CONTROL:
+        if (event_query_begins(q, "XA COMMIT") || event_query_begins(q, "XA ROLLBACK")) {
+            refuse_xa(u, item->txn);
+        }
+        break;
+    case QUERY_ROLLBACK:
+        undo_refuse(
+            u, "rollback",
+            "%s has a ROLLBACK in the binlog, so it is unknown which of its rows stayed changed. holdfast log show prints them",
+            name);
+        break;
+    case QUERY_DDL:
+        undo_refuse(u, "ddl", "%s is DDL, and the binlog has no old rows for it: %s\n%s", name,
+                    statement_text(q), FROM_BACKUP);
+        break;
+    default:
+        undo_refuse(u, "statement_format",
+                    "%s is logged as a statement, without the old rows: %s\n%s. "
+                    "With binlog_format=ROW, later mistakes can be undone",
+                    name, statement_text(q), FROM_BACKUP);
+    }
+}
+
+static void take_later_query(struct undo *u, const struct log_item *item)
+{
+    const struct event_query *q = &item->query;
+    if (q->thread == u->own_thread && event_query_is(q, "BEGIN")) {
+        log_txn_name(item->txn, u->own);
+    }
+    if (query_kind(q) != QUERY_DDL) {
+        return;
+    }
+    u->has_new_ddl = true;
+    if (query_may_drop_foreign_key(q)) {
+        log_txn_name(item->txn, u->dropped_by);
+    }
+    for (const struct table *t = u->tables; t; t = t->next) {
+        if (t->is_undone && query_may_alter(q, t->db, t->name)) {
+            undo_refuse(
+                u, "ddl",
+                "DDL has changed %s since, so old values could land in wrong rows or columns:\n"
+                "  %s: %s\n%s, or by hand: holdfast log show prints them",
+                t->label, txn_name(item->txn), statement_text(q), FROM_BACKUP);
+        }
+    }
+}
+
+/* ---- rows ---- */
+
+/* Does the change in t->before and t->after have all that its undo needs? */
+static bool check_images(struct undo *u, struct table *t, const struct log_item *item)
+{
+    enum rows_kind kind = item->rows.kind;
+    bool hides_cascades = !(item->rows.flags & (ROWS_NO_FOREIGN_KEY_CHECKS | ROWS_CASCADES_LOGGED));
+    t->has[kind] = true;
+    t->has_unlogged_deletes = t->has_unlogged_deletes || (hides_cascades && kind == ROWS_DELETE);
+    for (size_t i = 0; i < t->schema.n; i++) {
+        struct column_facts *c = &t->columns[i];
+        const struct cell *needed = kind == ROWS_INSERT ? &t->after[i] : &t->before[i];
+        bool is_updated = kind == ROWS_UPDATE && c->role != ROLE_DERIVED && change_alters(u, t, i);
+        bool is_needed = kind == ROWS_UPDATE ? t->schema.columns[i].is_key ||
+                                                   (is_updated && c->role != ROLE_IGNORED)
+                                             : c->role != ROLE_DERIVED;
+        if (is_needed && needed->state == CELL_ABSENT) {
+            return undo_refuse(u, "row_image",
+                               "%s has no value for the column %s of %s in the binlog.\n%s. "
+                               "With binlog_row_image=FULL, later mistakes can be undone",
+                               txn_name(item->txn), t->schema.columns[i].name, t->label,
+                               FROM_BACKUP);
+        }
+        if (t->after[i].state == CELL_JSON_DIFF && !is_needed) {
+            t->after[i].state = CELL_ABSENT;
+        } else if (t->after[i].state == CELL_JSON_DIFF) {
+            return undo_refuse(u, "partial_json",
+                               "%s has only a part of the new value of %s.%s in the binlog.\n"
+                               "holdfast log show prints the old values. "
+                               "With binlog_row_value_options='', later mistakes can be undone",
+                               txn_name(item->txn), t->label, t->schema.columns[i].name);
+        }
+        c->is_updated = c->is_updated || (is_updated && is_needed);
+        c->is_updated_unlogged = c->is_updated_unlogged || (is_updated && hides_cascades);
+        c->is_fetched = c->is_fetched || is_needed;
+    }
+    return true;
+}
+
+/* Returns the table of a row event. NULL: it is of no interest. */
+static struct table *find_table(struct undo *u, struct log_table *logged)
+{
+    struct errmsg em;
+    struct table *t = logged->known;
+    if (t) {
+        return t;
+    }
+    t = table_find(u, logged->map.db, logged->map.table);
+    if (!t || !t->is_undone) {
+        if (!u->in_mistake ||
+            !pattern_matches(u->options->tables, logged->map.db, logged->map.table)) {
+            return NULL;
+        }
+        t = table_get(u, logged->map.db, logged->map.table);
+        table_begin(u, t, logged);
+    }
+    if (!t->refusal &&
+        (logged->map.n != t->map.n || schema_describe(&t->schema, &logged->map, &em))) {
+        table_note_refusal(t, "schema",
+                           "the columns of %s have changed since, by DDL that was not logged",
+                           t->label);
+    }
+    return logged->known = t;
+}
+
+static void take_rows(struct undo *u, struct log_item *item)
+{
+    struct table *t = find_table(u, item->table);
+    struct errmsg em;
+    int rv = 0;
+    while (t && !t->refusal && run_ok(u->r) &&
+           (rv = rows_next(&item->rows, &item->table->map, t->before, t->after, &em)) > 0) {
+        if (!u->in_mistake) {
+            mistake_follow_change(u, t, item->rows.kind);
+        } else if (check_images(u, t, item)) {
+            mistake_add_change(u, t, item->rows.kind);
+        }
+    }
+    if (rv < 0) {
+        run_fail(u->r, "cannot read the rows of %s in %s: %s", t->label, txn_name(item->txn),
+                 em.text);
+    }
+}
+
+/* ---- the binlog ---- */
+
+static void take_item(struct undo *u, struct log_item *item)
+{
+    switch (item->kind) {
+    case LOG_BEGIN:
+        u->in_mistake = txn_names_take(u->names, item->txn);
+        if (u->in_mistake && !u->n_transactions++) {
+            u->first = *item->txn;
+        }
+        break;
+    case LOG_STATEMENT:
+        if (u->in_mistake && !u->statement) {
+            u->statement = mem_str(statement_text(&item->query));
+        }
+        break;
+    case LOG_QUERY:
+        if (u->in_mistake) {
+            take_own_query(u, item);
+        } else if (u->n_transactions) {
+            take_later_query(u, item);
+        }
+        break;
+    case LOG_ROWS: take_rows(u, item); break;
+    case LOG_INCIDENT:
+        if (u->n_transactions) {
+            undo_refuse(
+                u, "incident",
+                "the source says in %s that changes are missing in its binlog, so it is unknown what became of the rows.\n%s",
+                item->txn->place.file, FROM_BACKUP);
+        }
+        break;
+    case LOG_END:
+        if (u->in_mistake && item->txn->is_xa_prepare) {
+            refuse_xa(u, item->txn);
+        }
+        break;
+    }
+}
+
+static bool has_reached(const struct result *node, const char *file, uint64_t position)
+{
+    const char *its = rows_cell(node, 0, "File");
+    return strcmp(its, file) == 0 ? strtoull(rows_cell(node, 0, "Position"), NULL, 10) >= position
+                                  : strlen(its) > strlen(file) ||
+                                        (strlen(its) == strlen(file) && strcmp(its, file) > 0);
+}
+
+/* The nodes' files are those of the source, so positions can be compared, also without GTIDs. */
+static bool wait_for_node(struct undo *u)
+{
+    struct run *r = u->r;
+    bool has_new_words = u->source.flavour == FLAVOUR_MYSQL && u->source.version >= 80200;
+    if (!server_ask(r, &u->source,
+                    has_new_words ? "SHOW BINARY LOG STATUS" : "SHOW MASTER STATUS")) {
+        run_explain(r, "The account needs REPLICATION CLIENT (MariaDB: BINLOG MONITOR)");
+    }
+    LOCAL_STR(file) = mem_str(rows_cell(&r->rows, 0, "File"));
+    uint64_t position = strtoull(rows_cell(&r->rows, 0, "Position"), NULL, 10);
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    while (run_sql(r, "SHOW MASTER STATUS") && !has_reached(&r->rows, file, position)) {
+        if (!run_wait(r, &w, "the node has not yet read the source's binlog up to %s:%" PRIu64,
+                      file, position)) {
+            run_explain(r, "Later changes of the rows would be missed. See holdfast status");
+        }
+    }
+    if (run_read_own_status(r) && !server_is_source(r, &u->source)) {
+        run_fail(r, "%s is not the server from which the newest binlog comes. See holdfast status",
+                 u->source.name);
+    }
+    return run_ok(r);
+}
+
+bool collect_catch_up(struct undo *u)
+{
+    struct log_item item;
+    wait_for_node(u);
+    while (run_ok(u->r) && log_reader_next(u->reader, &item)) {
+        take_item(u, &item);
+    }
+    for (const struct table *t = u->tables; t; t = t->next) {
+        if (t->refusal) {
+            undo_refuse(u, t->refusal, "%s.\n%s, or by hand: holdfast log show prints them",
+                        t->refusal_text, FROM_BACKUP);
+        }
+    }
+    return run_ok(u->r);
+}
+
+bool collect_mistake(struct undo *u)
+{
+    if (mistake_open(u) && wait_for_node(u)) {
+        u->reader = log_reader_open(u->r, &(struct log_start){.names = u->names}, false);
+    }
+    return collect_catch_up(u) && txn_names_check_found(u->r, u->names);
+}
