@@ -287,7 +287,7 @@ bool reader_replica_has(struct reader *r, const struct gtid *gtid)
 static bool mysql_replica_has(void *arg, const struct gtid_set *added)
 {
     const struct reader *r = arg;
-    return gtid_set_subset(added, r->have);
+    return gtid_set_subset(added, r->crossed ? r->held : r->have);
 }
 
 int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
@@ -332,8 +332,10 @@ int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
 
 int reader_find_jump(struct reader *r)
 {
-    return r->have ? reader_search_index(r, UINT64_MAX, FLAVOUR_MYSQL, mysql_replica_has, r)
-                   : reader_search_index(r, UINT64_MAX, FLAVOUR_MARIADB, reader_position_passes, r);
+    bool is_mysql = r->have || (r->crossed && gtid_set_flavour(r->held) == FLAVOUR_MYSQL);
+    return is_mysql
+               ? reader_search_index(r, UINT64_MAX, FLAVOUR_MYSQL, mysql_replica_has, r)
+               : reader_search_index(r, UINT64_MAX, FLAVOUR_MARIADB, reader_position_passes, r);
 }
 
 int reader_find_position(struct reader *r, uint64_t position)

@@ -88,9 +88,10 @@ int reader_open_next_whole(const struct reader *ended, struct reader **out, stru
 
 /* Like reader_open_position, for somebody who wants each transaction of the cluster once. The
  * reader leaves out what the cluster had before the era, as if it had come from the older eras.
- * After READER_ERA_END, go on with reader_open_next_era; reader_find_new is not needed. */
+ * After READER_ERA_END, go on with reader_open_next_once. */
 int reader_open_once(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
                      struct reader **out, struct errmsg *em);
+int reader_open_next_once(const struct reader *ended, struct reader **out, struct errmsg *em);
 
 /* Opens a reader for a replica that has the transactions `have` (copied). For MySQL that is a set;
  * for MariaDB it is a position, with one GTID for each domain. The reader begins at the start of

@@ -53,8 +53,8 @@ struct reader {
     /* MariaDB: the reader has entered an era after the first one, and has not read the GTID state
      * at the head of its first file there yet. */
     bool arriving;
-    /* MariaDB: the reader has just read the GTID state at the head of an era's first file. At the
-     * next transaction it must search the index for an offset to skip to. */
+    /* At the next transaction the reader must search the index for an offset to skip to. It is a
+     * search, or has just read MariaDB's GTID state at the head of an era's first file. */
     bool look;
     /* MySQL: the replica's set. Each transaction that the reader returns is added. */
     struct gtid_set *have;

@@ -137,13 +137,18 @@ int reader_open_near(struct store_sub *sub, uint64_t era, const char *file, uint
     return reader_open_unpurged(sub, era, file, position, false, out, em);
 }
 
-int reader_open_next_whole(const struct reader *ended, struct reader **out, struct errmsg *em)
+static void find_next_era(const struct reader *ended, struct filelist_file *first)
 {
     const struct filelist *files = ended->sub->catalog->files;
-    struct filelist_file next;
     size_t at;
     CHECK(filelist_after_era(files, ended->file->era, &at));
-    filelist_get(files, at, &next);
+    filelist_get(files, at, first);
+}
+
+int reader_open_next_whole(const struct reader *ended, struct reader **out, struct errmsg *em)
+{
+    struct filelist_file next;
+    find_next_era(ended, &next);
     return reader_open_position(ended->sub, next.era, next.name, EVENT_MAGIC_SIZE, out, em);
 }
 
@@ -361,6 +366,7 @@ int reader_open_once(struct store_sub *sub, uint64_t era, const char *file, uint
         return rv;
     }
     r->crossed = true;
+    r->look = position == EVENT_MAGIC_SIZE; /* the index helps to skip what is repeated */
     if (gtid_set_flavour(r->held) != FLAVOUR_MARIADB) {
         return 0;
     }
@@ -374,4 +380,11 @@ int reader_open_once(struct store_sub *sub, uint64_t era, const char *file, uint
         reader_await_rest(r, state);
     }
     return rv;
+}
+
+int reader_open_next_once(const struct reader *ended, struct reader **out, struct errmsg *em)
+{
+    struct filelist_file next;
+    find_next_era(ended, &next);
+    return reader_open_once(ended->sub, next.era, next.name, EVENT_MAGIC_SIZE, out, em);
 }

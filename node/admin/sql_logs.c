@@ -218,7 +218,7 @@ static int next_event(struct event_listing *l, struct reader_event *ev, struct e
     int rv = reader_next(l->reader, ev, em);
     while (rv == READER_ERA_END && l->has_since) {
         struct reader *next;
-        rv = reader_open_next_era(l->reader, &next, em);
+        rv = reader_open_next_once(l->reader, &next, em);
         if (!rv) {
             reader_close(l->reader);
             l->reader = next;

@@ -117,7 +117,7 @@ static int search_next_era(struct dump *d)
 {
     struct errmsg em = {""};
     struct reader *next;
-    int rv = reader_open_next_era(d->reader, &next, &em);
+    int rv = reader_open_next_once(d->reader, &next, &em);
     if (rv) {
         dump_drop(d, rv, &em);
         return rv;

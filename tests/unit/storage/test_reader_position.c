@@ -2,17 +2,20 @@
  * to another source.
  *
  * Each binlog file is written here as a list of GTIDs. The expected result is what a MariaDB
- * server would send a replica from a binlog with that content. */
+ * server would send a replica from a binlog with that content. A search (storage/search.h) follows
+ * the same rule; for its tests a GTID may have a time, as in 0-1-5@1700. */
 #include "storage/reader.h"
 
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
+#include "storage/search.h"
 #include "storage/store.h"
 #include "tests/unit/storage/binlogs.h"
 #include "tests/unit/storage/env_test.h"
 #include "tests/unit/unit.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* ---- files from lists of GTIDs ---- */
@@ -41,7 +44,7 @@ static void put_event(struct buf *out, uint8_t type, const struct buf *body)
 }
 
 /* A transaction with a single statement. */
-static void put_transaction(struct buf *out, const struct gtid *gtid)
+static void put_transaction(struct buf *out, const struct gtid *gtid, uint32_t time)
 {
     enum { STANDALONE = 1 };
     struct buf body;
@@ -51,6 +54,7 @@ static void put_transaction(struct buf *out, const struct gtid *gtid)
     buf_u8(&body, STANDALONE);
     buf_zero(&body, 6);
     put_event(out, EVENT_MARIADB_GTID, &body);
+    le_put(out->data + out->len - body.len - EVENT_EXTRA, time, 4);
     le_put(out->data + out->len - body.len - EVENT_EXTRA + 5, gtid->server, 4);
     event_crc_set(out->data + out->len - body.len - EVENT_EXTRA, body.len + EVENT_EXTRA);
     buf_reset(&body);
@@ -80,10 +84,14 @@ static struct binlog *make(const struct file *f, unsigned number, const struct b
     gtid_set_encode(head, &body);
     put_event(&out, EVENT_GTID_LIST, &body);
     for (const char *at = f->gtids; sscanf(at, "%31s%n", text, &used) == 1; at += used) {
+        char *time = text + strcspn(text, "@");
+        uint32_t seconds = *time ? (uint32_t)atoi(time + 1) : 1;
+        *time = 0;
         UNIT_REQUIRE(gtid_parse(&gtid, FLAVOUR_MARIADB, text, NULL) == 0);
-        put_transaction(&out, &gtid);
+        put_transaction(&out, &gtid, seconds);
     }
     /* The last transaction of each file was written by the server whose file it is. */
+    le_put(out.data + EVENT_MAGIC_SIZE, 1, 4); /* the file is older than all of them */
     le_put(out.data + EVENT_MAGIC_SIZE + 5, gtid.server, 4);
     event_crc_set(out.data + EVENT_MAGIC_SIZE, sample->events[0].end - EVENT_MAGIC_SIZE);
     snprintf(name, sizeof name, "bin.%06u", number);
@@ -329,7 +337,130 @@ static void only_the_new_era_is_left(void)
     gives(loaded + 2, "0-1-4", "purged");
 }
 
-UNIT_MAIN("reader_position", UNIT_TEST(the_load_of_a_dump_is_past),
+/* ---- searches ---- */
+
+/* Appends the GTIDs that a search gets from this place on. */
+static void show_once(struct fix *f, const struct search_place *place, struct buf *out)
+{
+    struct reader *r = NULL, *next = NULL;
+    int rv = reader_open_once(&f->sub, place->era, place->file, place->offset, &r, NULL);
+    while (!rv && (rv = show(r, out)) == READER_ERA_END) {
+        rv = reader_open_next_once(r, &next, NULL);
+        reader_close(r);
+        r = next;
+    }
+    UNIT_INT(rv, 0);
+    reader_close(r);
+}
+
+/* `want` is what a reader from the beginning gets. One that begins before any other transaction has
+ * to get exactly those of them that are not before it. */
+static void expect_from_every_place(const struct file *files, const char *want)
+{
+    struct fix f;
+    const char *rest = want;
+    open_fix(&f, files);
+    for (unsigned i = 0; i < f.n; i++) {
+        for (size_t k = 0; k < f.files[i]->n_events; k++) {
+            const struct binlog_event *ev = &f.files[i]->events[k];
+            struct search_place place = {.era = files[i].era, .offset = ev->start};
+            char gtid[GTID_TEXT_SIZE];
+            LOCAL_BUF(out, 1 << 16);
+            if (k && !event_is_gtid(ev->type)) {
+                continue;
+            }
+            snprintf(place.file, sizeof place.file, "%s", f.files[i]->name);
+            show_once(&f, &place, &out);
+            UNIT_STR(buf_cstr(&out), rest);
+            gtid_text(&ev->gtid, gtid, sizeof gtid);
+            if (k && strcspn(rest, " ") == strlen(gtid) && !strncmp(rest, gtid, strlen(gtid))) {
+                rest += strlen(gtid) + (rest[strlen(gtid)] == ' ');
+            }
+        }
+    }
+    UNIT_STR(rest, "");
+    close_fix(&f);
+}
+
+static void a_search_gets_each_transaction_once_wherever_it_begins(void)
+{
+    static const struct file domains[] = {
+        {1, "", "", "0-1-1 7-1-1 0-1-2"},
+        {2, "0-1-2,7-1-1", "", "0-1-1 0-1-2"}, /* an era that has nothing new */
+        {3, "0-1-2,7-1-1", "", "7-2-1 0-1-1 0-1-2 0-1-3 7-2-2 7-1-1 0-2-4 7-2-3"},
+        {.era = 0}};
+    static const struct file unlogged[] = {{1, "", "", "0-1-3 0-1-4"},
+                                           {2, "0-0-4,0-1-4", "0-2-1", "0-2-2 0-2-5 0-2-6"},
+                                           {2, "0-1-4,0-2-6", "0-2-6", "0-2-7"},
+                                           {.era = 0}};
+    for (int with_index = 0; with_index < 2; with_index++) { /* open_fix takes turns */
+        expect_from_every_place(loaded, "0-1-1 0-1-2 0-1-3 0-1-4 0-2-10 0-2-11");
+        expect_from_every_place(domains, "0-1-1 7-1-1 0-1-2 0-1-3 0-2-4 7-2-3");
+        expect_from_every_place(unlogged, "0-1-3 0-1-4 0-2-5 0-2-6 0-2-7");
+    }
+}
+
+/* Appends the GTIDs 0-1-first to 0-1-last. Each has its number as its time, but every
+ * `odd`-th has a time that is too old. */
+static const char *timed(struct buf *text, unsigned first, unsigned last, unsigned odd)
+{
+    for (unsigned n = first; n <= last; n++) {
+        buf_printf(text, "0-1-%u@%u ", n, n % odd ? n : 1);
+    }
+    return buf_cstr(text);
+}
+
+static void a_time_is_found_although_eras_overlap_and_times_are_odd(void)
+{
+    LOCAL_BUF(a, 1 << 16);
+    LOCAL_BUF(b, 1 << 16);
+    LOCAL_BUF(c, 1 << 16);
+    LOCAL_BUF(d, 1 << 16);
+    /* One transaction is from the future. */
+    timed(&d, 201, 280, 3);
+    buf_str(&d, "0-1-281@99999 ");
+    const struct file files[] = {{1, "", "", timed(&a, 2, 100, 3)},
+                                 {1, "0-1-100", "0-1-100", timed(&b, 101, 200, 3)},
+                                 {2, "0-1-200", "0-1-1", timed(&c, 2, 200, 3)},
+                                 {2, "0-1-200", "0-1-200", timed(&d, 282, 400, 3)},
+                                 {.era = 0}};
+    for (int with_index = 0; with_index < 2; with_index++) {
+        struct fix f;
+        struct search_place place;
+        open_fix(&f, files);
+        for (unsigned since = 2; since <= 400; since++) {
+            LOCAL_BUF(out, 1 << 16);
+            unsigned first = 0, want = since + (since % 3 == 0);
+            UNIT_INT(search_time(&f.sub, since, &place, NULL), 0);
+            show_once(&f, &place, &out);
+            UNIT_INT(sscanf(buf_cstr(&out), "0-1-%u", &first), 1);
+            UNIT_TRUE(first == want || (first == 281 && since > 281));
+            UNIT_TRUE(place.is_first == (since == 2));
+        }
+        UNIT_INT(search_time(&f.sub, 100000, &place, NULL), 0);
+        UNIT_UINT(search_bytes_after(&f.sub, &place), 0);
+        close_fix(&f);
+    }
+}
+
+static void gtids_are_found_where_they_are_first(void)
+{
+    struct fix f;
+    struct search_place place;
+    LOCAL_GTIDS(old) = state_of("0-2-11,0-1-3");
+    LOCAL_GTIDS(new) = state_of("0-2-11");
+    open_fix(&f, loaded);
+    UNIT_TRUE(!search_gtids(&f.sub, old, &place, NULL) && !strcmp(place.file, "bin.000001"));
+    UNIT_TRUE(!search_gtids(&f.sub, new, &place, NULL) && !strcmp(place.file, "bin.000003"));
+    close_fix(&f);
+    open_fix(&f, loaded + 1);
+    UNIT_INT(search_gtids(&f.sub, old, &place, NULL), READER_PURGED);
+    close_fix(&f);
+}
+
+UNIT_MAIN("reader_position", UNIT_TEST(a_search_gets_each_transaction_once_wherever_it_begins),
+          UNIT_TEST(a_time_is_found_although_eras_overlap_and_times_are_odd),
+          UNIT_TEST(gtids_are_found_where_they_are_first), UNIT_TEST(the_load_of_a_dump_is_past),
           UNIT_TEST(a_load_in_older_files_is_past), UNIT_TEST(a_copy_under_way_proves_nothing),
           UNIT_TEST(each_domain_has_its_own_order), UNIT_TEST(back_to_the_first_server),
           UNIT_TEST(a_source_that_logs_only_its_own), UNIT_TEST(only_the_new_era_is_left))
