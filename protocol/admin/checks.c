@@ -42,6 +42,11 @@ static bool is_on(const char *v)
     return !strcmp(v, "1") || !strcasecmp(v, "ON") || !strcasecmp(v, "YES");
 }
 
+static bool is_empty(const char *v)
+{
+    return !v[0];
+}
+
 static bool is_a_day_in_seconds(const char *v)
 {
     double s = strtod(v, NULL);
@@ -63,6 +68,9 @@ static const char *set_verb(const struct checks *c)
 
 static enum check_state state_if_wrong(const struct check_row *row)
 {
+    if (CONDITION_ROWS[row->id].effect == CONDITION_ADVISES) {
+        return CHECK_ADVICE;
+    }
     return condition_has(&CONDITION_ROWS[row->id], DANGER_COMMITS, CONDITION_BLOCKS)
                ? CHECK_CRITICAL
                : CHECK_WARN;
@@ -317,6 +325,26 @@ static const struct check_row check_rows[] = {
      .variable = ALL_DIALECTS("binlog_format"),
      .wanted = "ROW",
      .optional = true},
+    {.id = CONDITION_binlog_row_image,
+     .variable = ALL_DIALECTS("binlog_row_image"),
+     .wanted = "FULL",
+     .optional = true},
+    {.id = CONDITION_binlog_row_value_options,
+     .variable = {"binlog_row_value_options", "binlog_row_value_options", NULL},
+     .right = is_empty,
+     .wanted = "empty",
+     .set = "''",
+     .optional = true},
+    {.id = CONDITION_binlog_row_metadata,
+     .variable = ALL_DIALECTS("binlog_row_metadata"),
+     .wanted = "FULL",
+     .optional = true},
+    {.id = CONDITION_statements_logged,
+     .variable = {"binlog_rows_query_log_events", "binlog_rows_query_log_events",
+                  "binlog_annotate_row_events"},
+     .right = is_on,
+     .wanted = "ON",
+     .optional = true},
     {.id = CONDITION_persisted_globals_load,
      .variable = {"persisted_globals_load", "persisted_globals_load", NULL},
      .judge = judge_persisted,
@@ -358,7 +386,7 @@ _Static_assert((int)N_CHECKS <= (int)CHECKS_MAX, "each row has room for its resu
 
 const char *check_state_text(enum check_state state)
 {
-    static const char *const texts[] = {"unknown", "ok", "warn", "critical"};
+    static const char *const texts[] = {"unknown", "advice", "ok", "warn", "critical"};
     return texts[state];
 }
 

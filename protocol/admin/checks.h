@@ -14,6 +14,7 @@
 
 enum check_state {
     CHECK_UNKNOWN,
+    CHECK_ADVICE, /* nothing is wrong, but another value would help */
     CHECK_OK,
     CHECK_WARN,
     CHECK_CRITICAL /* commits are not protected: one that has returned may be lost */
@@ -47,7 +48,7 @@ struct source_counters {
     uint64_t waiting;                /* sessions whose commit waits for an ACK */
 };
 
-enum { CHECKS_MAX = 24 };
+enum { CHECKS_MAX = 28 };
 
 struct checks {
     enum check_dialect dialect;

@@ -10,7 +10,8 @@ const struct condition CONDITION_ROWS[CONDITION_COUNT] = {
 #undef CONDITION_ROW
 };
 
-const char *const CONDITION_EFFECT_NAMES[CONDITION_BLOCKS + 1] = {"warns", "delays", "blocks"};
+const char *const CONDITION_EFFECT_NAMES[CONDITION_BLOCKS + 1] = {"advises", "warns", "delays",
+                                                                  "blocks"};
 
 const struct condition *condition_find(const char *name)
 {

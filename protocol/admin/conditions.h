@@ -18,10 +18,12 @@ enum danger {
     DANGER_COMMITS = 1,     /* a commit that has returned may be lost */
     DANGER_TWO_SOURCES = 2, /* an old source may commit beside the new one */
     DANGER_FAILOVER = 4,    /* the server may be unable to become the source, or to hand over */
-    DANGER_REWIND = 8       /* after a crash the source may need a rebuild */
+    DANGER_REWIND = 8,      /* after a crash the source may need a rebuild */
+    DANGER_UNDO = 16        /* a wrong statement may be hard to find, or impossible to take back */
 };
 
 enum condition_effect {
+    CONDITION_ADVISES, /* only `source check` tells of it; it is no problem */
     CONDITION_WARNS,
     /* A failover is still tried, but with such a candidate last, and status does not say "ready".
      * A switchover is refused. */
@@ -58,7 +60,11 @@ enum {
     C(innodb_flush_log_at_trx_commit, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may lack rows that it had committed, although its GTIDs are complete", "") \
     C(binlog_error_action, SETTING, OF_BOTH, DANGER_ALL_THREE, BLOCKS, "otherwise the source continues without a binlog if it cannot write it", "") \
     C(gtid_mode, SETTING, OF_SOURCE, DANGER_FAILOVER, WARNS, "without GTIDs nobody can tell after a failover which server lacks which transactions", "") \
-    C(binlog_format, SETTING, OF_BOTH, DANGER_REWIND, WARNS, "a statement may have another effect on a replica, and cannot be rewound (open connections keep the old format)", "") \
+    C(binlog_format, SETTING, OF_BOTH, DANGER_REWIND | DANGER_UNDO, WARNS, "a statement may have another effect on a replica, and can neither be rewound nor undone (open connections keep the old format)", "") \
+    C(binlog_row_image, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise the binlog lacks old values, and holdfast undo refuses most changes (open connections keep the old value)", "") \
+    C(binlog_row_value_options, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "with PARTIAL_JSON, holdfast undo refuses updates of JSON columns", "") \
+    C(binlog_row_metadata, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise holdfast log show has to ask the source for the names of columns, and has none for rows from before an ALTER TABLE; FULL makes the binlog larger", "") \
+    C(statements_logged, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise holdfast log find can neither show nor search the statement that has changed rows; ON makes the binlog larger", "") \
     C(persisted_globals_load, SETTING, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "otherwise the server starts writable and without semi-sync, unless it has the gate", "") \
     C(retention, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "binlog files that the source purges before the cluster has copied them are lost to the cluster", "") \
     C(grants, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the cluster's account needs them to read the binlog, to check the source, and to switch semi-sync on after a restart of MariaDB", "") \

@@ -128,6 +128,35 @@ def test_it_says_when_statements_are_not_logged(world):
 
 
 @flavours(full=BOTH, soak=ALL)
+def test_source_check_advises_on_undo_and_raises_no_problem(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+
+    def advice():
+        return {check["name"]: check["statement"] for check in cluster.json("source", "check")
+                if check["state"] == "advice"}
+
+    for statement in advice().values():
+        source.sql(statement)
+    assert not advice()
+
+    limits = {"binlog_row_image": "binlog_row_image = MINIMAL", "statements_logged":
+              "binlog_annotate_row_events = OFF" if source.is_mariadb else "binlog_rows_query_log_events = OFF"}
+    if source.flavour != MYSQL_5_7:
+        limits["binlog_row_metadata"] = "binlog_row_metadata = MINIMAL"
+    if not source.has_old_words:
+        limits["binlog_row_value_options"] = "binlog_row_value_options = PARTIAL_JSON"
+    source.sql("".join(f"SET GLOBAL {setting};" for setting in limits.values()))
+    assert advice().keys() == limits.keys()
+    cluster.wait_protected()
+    assert not [problem for problem in cluster.json("status")["problems"]
+                if any(name in problem["subject"] for name in limits)]
+    for statement in advice().values():
+        source.sql(statement)
+    assert not advice()
+
+
+@flavours(full=BOTH, soak=ALL)
 def test_each_transaction_comes_once_although_eras_overlap(world):
     """The replicas' files were begun long before the source's, and repeat all of its transactions."""
     site = Topology(world).prepare()
@@ -191,7 +220,7 @@ def test_odd_times_neither_hide_transactions_nor_end_the_search(world):
     def found(*words):
         return [int(re.search(r"\d+", txn["statement"])[0]) for txn in find(cluster, "--kind", "insert", *words)]
 
-    odd = {n: 1000000 for n in range(3, 600, 7)} | {401: 2100000000}
+    odd = {n: 1000000 for n in range(3, 600, 7)} | {404: 2100000000}
     since = next_second()
     source.sql(f"USE shop; {log_statements(source)}" + "".join(commit(odd.get(n, base + n)) for n in range(600)))
     if source.flavour == MYSQL:  # it logs the real time of the commit too
@@ -199,7 +228,7 @@ def test_odd_times_neither_hide_transactions_nor_end_the_search(world):
         return
     for first in (0, 50, 222, 400, 590):
         assert found("--since", at(base + first)) == done[first:]
-    assert found("--since", at(base + 380), "--until", at(base + 450)) == [n for n in done[380:452] if n not in (401, 451)]
+    assert found("--since", at(base + 380), "--until", at(base + 450)) == [n for n in done[380:452] if n != 404]
 
 
 @flavours(full=BOTH)
@@ -247,7 +276,7 @@ def test_a_search_goes_on_through_another_node_or_says_that_it_is_incomplete(wor
     assert status == 0 and [json.loads(line) for line in lines] == expected
 
     first.start()
-    searches = [begin_search(world, [second], "--wait", 1, "--format", form) for form in ("json", "text")]
+    searches = [begin_search(world, [second], "--wait", 1, *words) for words in (["--format", "json"], [])]
     second.kill()
     (objects, status), (lines, other_status) = [end_search(*search) for search in searches]
     assert status == other_status == 3 and json.loads(objects[-1])["ok"] is False and lines[-1].startswith("INCOMPLETE")

@@ -239,7 +239,7 @@ int cmd_source_show(struct cli *cli)
 /* Prints, below the table, what is wrong and how to correct it. */
 static void source_print_advice(struct buf *b, const struct result *r)
 {
-    size_t wrong = 0;
+    size_t wrong = 0, advised = 0;
     bool global = false;
     for (size_t i = 0; i < r->nrows; i++) {
         const char *name = rows_cell(r, i, "Name"), *state = rows_cell(r, i, "State");
@@ -247,7 +247,9 @@ static void source_print_advice(struct buf *b, const struct result *r)
         if (strcmp(state, "ok") == 0) {
             continue;
         }
-        wrong++;
+        bool is_advice = strcmp(state, "advice") == 0;
+        wrong += !is_advice;
+        advised += is_advice;
         out_text(b, "\n", name, "");
         buf_printf(b, " (%s): ", state);
         out_text(b, "", rows_cell(r, i, "Why"), "\n");
@@ -267,7 +269,8 @@ static void source_print_advice(struct buf *b, const struct result *r)
             "\nSET GLOBAL lasts until the server's next start: add these settings to its configuration file, too.\n");
     }
     if (!wrong) {
-        buf_str(b, "\nAll settings are as they should be.\n");
+        buf_printf(b, "\nAll settings are as they should be.%s\n",
+                   advised ? " The advice is only about finding and undoing mistakes." : "");
     }
 }
 
