@@ -121,6 +121,9 @@ def check_lists(contract, source):
     contract.check("gtid wait", gtids)
     for title in ("source show", "source check", "member list", "log list", "log events", "setting list", "user list"):
         assert contract.check(title)
+    found = contract.cluster.holdfast("--format", "json", "log", "find", quiet=True).out.splitlines()
+    assert found and not [wrong for line in found for wrong in differences(json.loads(line), list(promised("log find")))]
+    contract.seen.add("log find")
     assert contract.check("replica list")["replicas"]
     wait_until(lambda: contract.check("topology")["replicas"])
     assert contract.check("log verify")["files"]
