@@ -84,34 +84,44 @@ def first_difference(a, b):
     return a[at:at + 100], b[at:at + 100]
 
 
-def check_all_types(log, rng, n_random, *options, columns=None):
-    """Inserts, updates and deletes rows with all types, and compares each logged value with a SELECT."""
-    columns = columns or all_columns(rng, log.world.flavour)
+def create_tables(log, rng, columns):
     rng.shuffle(columns)
     log.session.sql("DROP DATABASE shop; CREATE DATABASE shop CHARACTER SET utf8mb4; USE shop")
     tables = {f"t{at}": {f"c{i}": column for i, column in enumerate(columns[at:at + 23])} for at in range(0, len(columns), 23)}
     for name, table in tables.items():
         log.session.sql(f"CREATE TABLE {name} (id INT PRIMARY KEY, {', '.join(f'{c} {column.type}' for c, column in table.items())})")
+    return tables
 
-    def snapshot(name):
-        table = tables[name]
-        rows = log.session.sql(f"SELECT id, {', '.join(selected(column, c) for c, column in table.items())} FROM {name}")
-        return {str(row[0]): dict(zip(table, row[1:])) for row in rows}
 
-    def draw(column):
-        return "NULL" if rng.random() < 0.1 else str(column.random())
+def draw(rng, column):
+    return "NULL" if rng.random() < 0.1 else str(column.random())
 
+
+def insert_rows(log, rng, name, table, n_random):
+    n_rows = max(len(column.edges) for column in table.values()) + n_random
+    log.session.sql(f"INSERT INTO {name} VALUES " + ", ".join(
+        f"({i}, {', '.join(str(c.edges[i]) if i < len(c.edges) else draw(rng, c) for c in table.values())})" for i in range(n_rows)))
+    return n_rows
+
+
+def snapshot(log, name, table):
+    rows = log.session.sql(f"SELECT id, {', '.join(selected(column, c) for c, column in table.items())} FROM {name}")
+    return {str(row[0]): dict(zip(table, row[1:])) for row in rows}
+
+
+def check_all_types(log, rng, n_random, *options, columns=None):
+    """Inserts, updates and deletes rows with all types, and compares each logged value with a SELECT."""
+    columns = columns or all_columns(rng, log.world.flavour)
+    tables = create_tables(log, rng, columns)
     states = {}
     log.session.sql("BEGIN")
     for name, table in tables.items():
-        n_rows = max(len(column.edges) for column in table.values()) + n_random
-        log.session.sql(f"INSERT INTO {name} VALUES " + ", ".join(
-            f"({i}, {', '.join(str(c.edges[i]) if i < len(c.edges) else draw(c) for c in table.values())})" for i in range(n_rows)))
-        inserted = snapshot(name)
+        n_rows = insert_rows(log, rng, name, table, n_random)
+        inserted = snapshot(log, name, table)
         for i in range(n_rows):
-            changes = [f"{c} = {draw(table[c])}" for c in rng.sample(list(table), min(4, len(table)))]
+            changes = [f"{c} = {draw(rng, table[c])}" for c in rng.sample(list(table), min(4, len(table)))]
             log.session.sql(f"UPDATE {name} SET id = id + 100000, {', '.join(changes)} WHERE id = {i}")
-        states[name] = {**inserted, **snapshot(name)}
+        states[name] = {**inserted, **snapshot(log, name, table)}
         log.session.sql(f"DELETE FROM {name}")
     rows = log.rows(log.commit("COMMIT"), *options)
     assert not log.warnings
@@ -202,9 +212,8 @@ def test_a_partial_json_update_shows_its_changes(world):
 # ---- names
 
 
-@flavours(full=ALL)
-def test_a_table_with_hidden_columns_has_its_names(world):
-    log = Log(world)
+def tables_with_hidden_columns(log):
+    """Yields the definition of each, and the GTID of an INSERT of a = -1 and b = 'x'."""
     tables = ["(a INT, b TEXT, v INT AS (a + 1) VIRTUAL, s INT AS (a + 2) STORED)",
               "(a INT, b VARCHAR(9) CHARACTER SET utf8 COLLATE utf8_unicode_ci NOT NULL, UNIQUE (b))",
               "(a INT, b VARCHAR(9), KEY USING HASH (a)) ENGINE = MEMORY",
@@ -216,7 +225,7 @@ def test_a_table_with_hidden_columns_has_its_names(world):
                    "(a INT, b TEXT, s TIMESTAMP(6) AS ROW START, e TIMESTAMP(6) AS ROW END, PERIOD FOR SYSTEM_TIME (s, e)) "
                    "WITH SYSTEM VERSIONING", "(a INT, b TEXT, UNIQUE (b)); ALTER TABLE {} ADD c INT",
                    "(a INT, b TEXT COLLATE utf8mb4_uca1400_german2_nopad_as_cs, c CHAR(1) COLLATE utf8mb3_general_nopad_ci)"]
-    elif world.flavour != MYSQL_5_7:
+    elif log.world.flavour != MYSQL_5_7:
         tables += ["(a INT, b TEXT, j JSON, KEY ((a + 1), (a * 2)), KEY ((CAST(j AS UNSIGNED ARRAY))))",
                    "(a INT, KEY ((a + 1))); ALTER TABLE {} ADD b TEXT", "(a INT, i INT INVISIBLE, b TEXT)",
                    "(x INT, a INT, b TEXT); ALTER TABLE {} DROP x, ALGORITHM = INSTANT"]
@@ -226,10 +235,16 @@ def test_a_table_with_hidden_columns_has_its_names(world):
             log.session.sql("SET sql_generate_invisible_primary_key = ON")
         for i, table in enumerate(tables):
             name = f"t{generates_key}_{i}"
-            gtid = log.commit(f"CREATE TABLE {name} {table.format(name)}; INSERT INTO {name} (a, b) VALUES (-1, 'x')")
-            for options in [], ["--target-user", "ops"]:
-                [row] = log.after(gtid, *options)
-                assert (row.get("a"), row.get("b")) == ("-1", "x"), f"{table}: {log.warnings}"
+            yield table, log.commit(f"CREATE TABLE {name} {table.format(name)}; INSERT INTO {name} (a, b) VALUES (-1, 'x')")
+
+
+@flavours(full=ALL)
+def test_a_table_with_hidden_columns_has_its_names(world):
+    log = Log(world)
+    for table, gtid in tables_with_hidden_columns(log):
+        for options in [], ["--target-user", "ops"]:
+            [row] = log.after(gtid, *options)
+            assert (row.get("a"), row.get("b")) == ("-1", "x"), f"{table}: {log.warnings}"
 
 
 @flavours(full=ALL)
