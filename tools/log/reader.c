@@ -268,7 +268,6 @@ static int track_event(struct log_reader *reader, struct errmsg *em)
 {
     const struct log_stream *s = &reader->stream;
     struct span event = reader->event;
-    struct event_gtid g = {.time = le_u32(event.data)};
     bool was_open = txn_is_open(&reader->tracker), is_gtid = event_is_gtid(event.data[4]);
     int where = txn_feed(&reader->tracker, &s->format, event.data, event.len, em);
     if (where < 0 || where == TXN_BETWEEN) {
@@ -279,6 +278,7 @@ static int track_event(struct log_reader *reader, struct errmsg *em)
     if (was_open) {
         return 0;
     }
+    struct event_gtid g = {.time = le_u32(event.data)};
     int rv = is_gtid ? event_gtid_read(&s->format, event.data, event.len, &g, em) : 0;
     reader->txn = (struct log_txn){.gtid = g.gtid, .place = s->next, .time = g.time};
     reader->txn.place.offset -= event.len;
