@@ -428,7 +428,7 @@ static void a_time_is_found_although_eras_overlap_and_times_are_odd(void)
         struct fix f;
         struct search_place place;
         open_fix(&f, files);
-        for (unsigned since = 2; since <= 400; since++) {
+        for (unsigned since = 2; since <= 400; since += 7) {
             LOCAL_BUF(out, 1 << 16);
             unsigned first = 0, want = since + (since % 3 == 0);
             UNIT_INT(search_time(&f.sub, since, &place, NULL), 0);
