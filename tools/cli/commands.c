@@ -175,7 +175,7 @@ const struct command COMMANDS_TABLE[] = {
      "The command refuses if one of them may have been committed, or would not be rolled back.\n",
      "holdfast -h node1,node2 -u admin -p source rewind --data-dir /var/lib/mysql\n", "", 0, 0,
      cmd_source_rewind},
-    {"source rejoin", TASK_BRING_BACK, "make an old source a replica of a node",
+    {"source rejoin", TASK_BRING_BACK, "bring an old source back; end errant GTIDs",
      "HOST[:P] [REPLICA[:P]...] [--dry-run]",
      "make an old source, or one of its replicas, a replica of a node",
      "HOST is refused if it has transactions that the cluster lacks and that change data. Otherwise it becomes read-only, gets an account on the nodes, and catches up.\n"
@@ -187,7 +187,7 @@ const struct command COMMANDS_TABLE[] = {
      "Each REPLICA was connected to HOST directly; the default is the servers of holdfast source prepare. "
      "If one of them has read a transaction that was cut, its replication is stopped.\n",
      "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin},
-    {"source fill", TASK_BRING_BACK, "end errant transactions that change no data",
+    {"source fill", TASK_BRING_BACK, NULL,
      "HOST[:P]... [--dry-run]", "end errant transactions of replicas that change no data",
      "Reads the transactions that each HOST has and the source lacks. "
      "If all are FLUSH, ANALYZE TABLE or empty, it commits an empty transaction with each of their GTIDs on the source. "
