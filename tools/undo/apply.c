@@ -212,12 +212,14 @@ static void put_reverse_update(struct statement *s, struct table *t, const struc
                                uint8_t (*times)[TIME_BYTES])
 {
     bool restores_any = false;
+    generated_mark(s->u, t);
     for (size_t i = 0; i < t->map.n; i++) {
-        bool restores = change_restores(s->u, t, row, i);
+        const struct column_facts *c = &t->columns[i];
+        bool restores = change_restores(s->u, t, row, i) || (c->is_sent && c->is_involved);
         if (i >= t->schema.n || !t->schema.columns[i].is_key) {
             t->after[i].state = CELL_ABSENT;
         }
-        if (!restores && t->columns[i].role == ROLE_AUTO_TIME && !row->is_only_time) {
+        if (!restores && c->role == ROLE_AUTO_TIME && !row->is_only_time) {
             t->before[i] = now_cell(&s->now, &t->map.columns[i], times[i]);
         } else if (!restores) {
             t->before[i].state = CELL_ABSENT;
@@ -340,6 +342,7 @@ bool apply_prepare(struct undo *u)
     struct span event;
     struct errmsg em;
     bool mariadb = u->source.flavour == FLAVOUR_MARIADB;
+    try_setting(u, "binlog_format", "ROW"); /* MySQL refuses row events with STATEMENT */
     try_setting(u, "binlog_row_image", "FULL"); /* so that the undo can be undone */
     /* otherwise the text of the BINLOG statements is logged too */
     try_setting(u, mariadb ? "binlog_annotate_row_events" : "binlog_rows_query_log_events", "OFF");

@@ -44,7 +44,7 @@ struct row *chunk_next_row(struct undo *u, struct chunk *chunk)
                    chunk->n * chunk->longest > VALUES_BYTES;
     while (!is_full && run_ok(u->r) && chunk->next > chunk->range.begin) {
         struct row *row = &u->rows[u->changes[--chunk->next].row];
-        if (row->last == chunk->next && row->table == chunk->t->number) {
+        if ((chunk->by_change || row->last == chunk->next) && row->table == chunk->t->number) {
             return row;
         }
     }
@@ -65,8 +65,8 @@ void chunk_add(struct chunk *chunk, struct row *row, bool by_old_key)
         size_t n = c->old.text.len > c->new.text.len ? c->old.text.len : c->new.text.len;
         chunk->longest = c->is_changed && n > chunk->longest ? n : chunk->longest;
     }
-    chunk->rows[chunk->n++] =
-        (struct chunk_row){.row = row, .key = effect_key(t, by_old_key), .selected = SIZE_MAX};
+    chunk->rows[chunk->n++] = (struct chunk_row){
+        .row = row, .change = chunk->next, .key = effect_key(t, by_old_key), .selected = SIZE_MAX};
 }
 
 static void read_selected(const struct chunk *chunk, size_t selected, size_t column,

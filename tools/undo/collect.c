@@ -107,15 +107,17 @@ static bool check_images(struct undo *u, struct table *t, const struct log_item 
 {
     enum rows_kind kind = item->rows.kind;
     bool hides_cascades = !(item->rows.flags & (ROWS_NO_FOREIGN_KEY_CHECKS | ROWS_CASCADES_LOGGED));
+    generated_mark(u, t);
     t->has[kind] = true;
     t->has_unlogged_deletes = t->has_unlogged_deletes || (hides_cascades && kind == ROWS_DELETE);
     for (size_t i = 0; i < t->schema.n; i++) {
         struct column_facts *c = &t->columns[i];
         const struct cell *needed = kind == ROWS_INSERT ? &t->after[i] : &t->before[i];
         bool is_updated = kind == ROWS_UPDATE && c->role != ROLE_DERIVED && change_alters(u, t, i);
-        bool is_needed = kind == ROWS_UPDATE ? t->schema.columns[i].is_key ||
-                                                   (is_updated && c->role != ROLE_IGNORED)
-                                             : c->role != ROLE_DERIVED;
+        bool is_needed = kind == ROWS_UPDATE
+                             ? t->schema.columns[i].is_key || c->is_involved ||
+                                   (is_updated && c->role != ROLE_IGNORED)
+                             : c->role != ROLE_DERIVED || (kind == ROWS_DELETE && c->is_sent);
         if (is_needed && needed->state == CELL_ABSENT) {
             return undo_refuse(u, "row_image",
                                "%s has no value for the column %s of %s in the binlog.\n%s. "
@@ -134,14 +136,15 @@ static bool check_images(struct undo *u, struct table *t, const struct log_item 
         }
         c->is_updated = c->is_updated || (is_updated && is_needed);
         c->is_updated_unlogged = c->is_updated_unlogged || (is_updated && hides_cascades);
-        c->is_fetched = c->is_fetched || is_needed;
+        c->is_fetched = c->is_fetched || (is_needed && c->role != ROLE_DERIVED);
     }
     return true;
 }
 
 /* Returns the table of a row event. NULL: it is of no interest. */
-static struct table *find_table(struct undo *u, struct log_table *logged)
+static struct table *find_table(struct undo *u, const struct log_item *item)
 {
+    struct log_table *logged = item->table;
     struct errmsg em;
     struct table *t = logged->known;
     if (t) {
@@ -154,7 +157,7 @@ static struct table *find_table(struct undo *u, struct log_table *logged)
             return NULL;
         }
         t = table_get(u, logged->map.db, logged->map.table);
-        table_begin(u, t, logged);
+        table_begin(u, t, item);
     }
     if (!t->refusal &&
         (logged->map.n != t->map.n || schema_describe(&t->schema, &logged->map, &em))) {
@@ -165,11 +168,23 @@ static struct table *find_table(struct undo *u, struct log_table *logged)
     return logged->known = t;
 }
 
+/* MySQL logs the rows of a cascade without foreign key checks, and before the row that caused it.
+ */
+static void note_cascades(struct undo *u, uint16_t flags)
+{
+    bool is_checked = !(flags & ROWS_NO_FOREIGN_KEY_CHECKS);
+    for (uint32_t at = u->cascades_from; is_checked && at < u->n_changes; at++) {
+        u->changes[at].is_cascade = true;
+    }
+}
+
 static void take_rows(struct undo *u, struct log_item *item)
 {
-    struct table *t = find_table(u, item->table);
+    struct table *t = find_table(u, item);
     struct errmsg em;
+    uint16_t flags = item->rows.flags;
     int rv = 0;
+    note_cascades(u, flags);
     while (t && !t->refusal && run_ok(u->r) &&
            (rv = rows_next(&item->rows, &item->table->map, t->before, t->after, &em)) > 0) {
         if (!u->in_mistake) {
@@ -177,6 +192,9 @@ static void take_rows(struct undo *u, struct log_item *item)
         } else if (check_images(u, t, item)) {
             mistake_add_change(u, t, item->rows.kind);
         }
+    }
+    if (flags & ROWS_STATEMENT_END || !(flags & ROWS_NO_FOREIGN_KEY_CHECKS)) {
+        u->cascades_from = u->n_changes;
     }
     if (rv < 0) {
         run_fail(u->r, "cannot read the rows of %s in %s: %s", t->label, txn_name(item->txn),
@@ -237,8 +255,10 @@ static bool wait_for_node(struct undo *u)
 {
     struct run *r = u->r;
     bool has_new_words = u->source.flavour == FLAVOUR_MYSQL && u->source.version >= 80200;
-    if (!server_ask(r, &u->source,
-                    has_new_words ? "SHOW BINARY LOG STATUS" : "SHOW MASTER STATUS")) {
+    if (run_ok(r) &&
+        !server_ask(r, &u->source,
+                    has_new_words ? "SHOW BINARY LOG STATUS" : "SHOW MASTER STATUS") &&
+        r->failure.number == ER_SPECIFIC_ACCESS_DENIED) {
         run_explain(r, "The account needs REPLICATION CLIENT (MariaDB: BINLOG MONITOR)");
     }
     LOCAL_STR(file) = mem_str(rows_cell(&r->rows, 0, "File"));

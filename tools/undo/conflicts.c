@@ -95,14 +95,18 @@ static bool cell_is_changed(const struct search *s, size_t column)
               memcmp(after->value.data, before->value.data, after->value.len) != 0)));
 }
 
-static void blame(struct search *s, const struct suspect *kind, uint64_t hash,
+static void blame(struct search *s, const struct suspect *kind, const struct cell *image,
                   const struct log_item *item)
 {
+    uint64_t hash = value_hash_cells(s->u, kind->table, &item->table->map, &kind->columns, image);
     size_t low = 0, high = s->u->n_listed;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        *(s->sorted[middle]->suspect.hash < hash ? &low : &high) =
-            middle + (s->sorted[middle]->suspect.hash < hash);
+        if (s->sorted[middle]->suspect.hash < hash) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
     }
     for (; low < s->u->n_listed && s->sorted[low]->suspect.hash == hash; low++) {
         struct conflict *c = s->sorted[low];
@@ -110,6 +114,12 @@ static void blame(struct search *s, const struct suspect *kind, uint64_t hash,
                       (c->suspect.column != SIZE_MAX && cell_is_changed(s, c->suspect.column));
         for (size_t i = 0; i < kind->columns.n; i++) {
             counts = counts || cell_is_changed(s, kind->columns.at[i]);
+        }
+        /* Other rows may have come to that key after this one had left it. */
+        if (c->reason == CONFLICT_DELETED && c->cause) {
+            counts = counts && item->rows.kind == ROWS_DELETE;
+        } else if (c->reason == CONFLICT_MOVED) {
+            counts = counts && !c->cause && image == s->before && item->rows.kind == ROWS_UPDATE;
         }
         if (counts && is_same_kind(kind, &c->suspect)) {
             char name[LOG_NAME_SIZE];
@@ -136,10 +146,10 @@ static void search_rows(struct search *s, struct log_item *item)
         for (size_t i = 0; i < s->n_kinds; i++) {
             const struct suspect *kind = s->kinds[i];
             if (kind->table == t && item->rows.kind != ROWS_INSERT) {
-                blame(s, kind, value_hash_cells(s->u, t, map, &kind->columns, s->before), item);
+                blame(s, kind, s->before, item);
             }
             if (kind->table == t && item->rows.kind != ROWS_DELETE) {
-                blame(s, kind, value_hash_cells(s->u, t, map, &kind->columns, s->after), item);
+                blame(s, kind, s->after, item);
             }
         }
     }
@@ -163,11 +173,17 @@ static void find_causes(struct undo *u)
     struct log_reader *reader = log_reader_open(u->r, &(struct log_start){.place = &u->first.place},
                                                 false);
     struct log_item item;
-    bool is_mistake = false;
+    const char *own = (const char *)u->committed.data; /* our transactions, in their order */
+    size_t next_own = 0;
+    bool is_ours = false;
     while (reader && log_reader_next(reader, &item)) {
         if (item.kind == LOG_BEGIN) {
-            is_mistake = txn_names_take(u->names, item.txn);
-        } else if (item.kind == LOG_ROWS && !is_mistake) {
+            char name[LOG_NAME_SIZE];
+            log_txn_name(item.txn, name);
+            is_ours = next_own < u->committed.len && !strcmp(name, own + next_own);
+            next_own += is_ours ? strlen(name) + 1 : 0;
+            is_ours = is_ours || txn_names_take(u->names, item.txn);
+        } else if (item.kind == LOG_ROWS && !is_ours) {
             search_rows(&s, &item);
         }
     }

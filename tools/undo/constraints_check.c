@@ -34,6 +34,7 @@ struct check {
     struct table *t;
     const struct constraint *k;
     struct hashes restored_parents, found;
+    bool has_relied; /* in this round, on the verdict of another row */
     struct probe probes[CHUNK_ROWS];
     size_t n;
 };
@@ -78,6 +79,17 @@ static bool changes_columns(const struct table *t, const struct effect *e,
     return changes;
 }
 
+static bool first_change_alters(struct undo *u, const struct table *t, const struct effect *e,
+                                const struct column_list *columns)
+{
+    bool alters = e->first_kind != ROWS_UPDATE;
+    for (size_t i = 0; i < columns->n; i++) {
+        alters = alters ||
+                 (t->columns[columns->at[i]].is_changed && change_alters(u, t, columns->at[i]));
+    }
+    return alters;
+}
+
 static bool is_known(const struct table *t, size_t column)
 {
     return t->columns[column].is_changed || t->schema.columns[column].is_key;
@@ -103,8 +115,10 @@ static void make_probes(struct check *c, struct chunk *chunk, const struct colum
         if (row->verdict != VERDICT_RESTORE) {
             continue;
         }
-        struct effect e = effect_load(c->u, t, row);
-        if (!(old ? e.existed : e.exists) || !changes_columns(t, &e, columns)) {
+        struct effect e = effect_load_since(c->u, t, row, chunk->by_change ? chunk->next : 0);
+        if (!(old ? e.existed : e.exists) ||
+            !(chunk->by_change ? first_change_alters(c->u, t, &e, columns)
+                               : changes_columns(t, &e, columns))) {
             continue;
         }
         chunk_add(chunk, row, !e.exists);
@@ -121,7 +135,7 @@ static void make_probes(struct check *c, struct chunk *chunk, const struct colum
         bool has_null = false;
         p->row = chunk->rows[at].row;
         p->hash = c->k->other->number;
-        effect_load(c->u, t, p->row);
+        effect_load_since(c->u, t, p->row, chunk->by_change ? chunk->rows[at].change : 0);
         for (size_t i = 0; i < columns->n; i++) {
             size_t column = columns->at[i];
             if (is_known(t, column)) {
@@ -164,7 +178,13 @@ static bool found_row_stays(struct check *c, const struct result *rows, size_t a
         return true;
     }
     struct effect e = effect_load(c->u, other, row);
-    return !e.exists || !changes_columns(other, &e, &c->k->others);
+    bool leaves = changes_columns(other, &e, &c->k->others);
+    /* A row that has another value only for a while has it when we need ours, as in the mistake. */
+    for (size_t i = 0; c->k->kind == CONSTRAINT_UNIQUE && i < c->k->own.n; i++) {
+        leaves = leaves || other->columns[c->k->own.at[i]].is_changed;
+    }
+    c->has_relied = c->has_relied || (e.exists && leaves);
+    return !e.exists || !leaves;
 }
 
 /* Looks for the open probes from `first` up to `end`. c->found gets the values of the rows that
@@ -226,7 +246,10 @@ static void resolve_probes(struct check *c)
     }
     for (size_t i = c->found.n ? 0 : c->n; i < c->n; i++) {
         look_for(c, i, i + 1);
-        c->probes[i].is_present = c->probes[i].is_present || c->found.n > 0;
+        if (c->found.n) {
+            c->probes[i].is_present = true;
+            c->probes[i].hash = c->found.items[0]; /* these bytes lead to the cause */
+        }
     }
 }
 
@@ -254,6 +277,8 @@ static void check_constraint(struct check *c)
     const struct constraint *k = c->k;
     bool must_exist = k->kind == CONSTRAINT_PARENT;
     struct chunk *chunk = chunk_new(c->t, c->range);
+    /* The changes are reversed one by one, so each value on the way back must be free. */
+    chunk->by_change = k->kind == CONSTRAINT_UNIQUE;
     if (must_exist) {
         find_restored_parents(c);
     }
@@ -264,10 +289,11 @@ static void check_constraint(struct check *c)
         for (struct probe *p = c->probes; must_exist && p < &c->probes[c->n]; p++) {
             p->is_present = hashes_have(&c->restored_parents, p->hash);
             p->is_open = !p->is_present;
+            c->has_relied = c->has_relied || p->is_present;
         }
         resolve_probes(c);
         for (const struct probe *p = c->probes; run_ok(c->u->r) && p < &c->probes[c->n]; p++) {
-            if (p->is_present != must_exist) {
+            if (p->is_present != must_exist && p->row->verdict == VERDICT_RESTORE) {
                 effect_load(c->u, c->t, p->row);
                 conflict_add(c->u, c->t, p->row, reasons[k->kind], k->name,
                              (struct suspect){k->other, k->others, p->hash, SIZE_MAX});
@@ -286,12 +312,13 @@ bool constraints_check(struct undo *u, struct range range, bool lock)
     c->lock = lock;
     for (unsigned round = 0; has_new && round < ROUNDS_MAX && run_ok(u->r); round++) {
         uint64_t before = u->n_conflicts;
+        c->has_relied = false;
         for (c->t = u->tables; c->t; c->t = c->t->next) {
             for (c->k = c->t->constraints; c->k; c->k = c->k->next) {
                 check_constraint(c);
             }
         }
-        has_new = u->n_conflicts > before;
+        has_new = u->n_conflicts > before && c->has_relied;
     }
     if (has_new) {
         undo_refuse(

@@ -50,7 +50,8 @@ static size_t find_difference(struct undo *u, const struct chunk *chunk, size_t 
 static void add_conflict(struct undo *u, struct table *t, struct row *row, const struct effect *e,
                          enum conflict_reason reason, size_t column)
 {
-    struct suspect suspect = {t, t->key, effect_key(t, !e->exists), column};
+    struct suspect suspect = {t, t->key, e->is_broken ? e->broken_key : effect_key(t, !e->exists),
+                              column};
     conflict_add(u, t, row, reason, column == SIZE_MAX ? NULL : t->schema.columns[column].name,
                  suspect);
 }
@@ -60,7 +61,7 @@ static void judge_by_binlog(struct undo *u, struct chunk *chunk, struct row *row
 {
     struct table *t = chunk->t;
     struct effect e = effect_load(u, t, row);
-    bool is_gone = row->is_deleted || row->is_replaced;
+    bool is_gone = row->was_deleted_later || row->is_replaced;
     row->verdict = VERDICT_DONE;
     row->is_only_time = e.is_only_time;
     row->undone_by = !e.exists ? ROWS_INSERT : e.existed ? ROWS_UPDATE : ROWS_DELETE;

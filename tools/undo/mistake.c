@@ -188,7 +188,7 @@ void mistake_follow_change(struct undo *u, struct table *t, enum rows_kind kind)
     struct row *row = mistake_find_key(u, key);
     if (row) {
         row->is_changed_later = true;
-        row->is_deleted = kind == ROWS_DELETE;
+        row->was_deleted_later = row->was_deleted_later || kind == ROWS_DELETE;
     }
     if (kind == ROWS_UPDATE) {
         follow_update(u, t, row, key);
@@ -215,11 +215,11 @@ bool mistake_add_change(struct undo *u, struct table *t, enum rows_kind kind)
     } else if (row->table != t->number) {
         return run_fail(u->r, "two keys of different tables have the same hash; use --table");
     }
-    u->changes[u->n_changes] = (struct row_change){.offset = u->file_size + u->unwritten.len,
+    u->changes[u->n_changes] = (struct row_change){.offset = (u->file_size + u->unwritten.len) &
+                                                             INT64_MAX,
                                                    .previous = row->last,
                                                    .row = (uint32_t)(row - u->rows)};
     row->last = u->n_changes++;
-    row->is_deleted = kind == ROWS_DELETE;
     if (kind == ROWS_UPDATE) {
         follow_update(u, t, row, key);
     }
@@ -270,21 +270,24 @@ static void effect_add(struct undo *u, struct table *t, size_t column, enum rows
     if (kind != ROWS_INSERT) {
         value_set(u, type, &t->before[column], &c->old);
     }
-    if (kind == ROWS_UPDATE && type->type == TYPE_JSON &&
+    if (kind == ROWS_UPDATE && type->type == TYPE_JSON && change_alters(u, t, column) &&
         value_equal(&c->old, is_known ? &u->scratch : &c->new)) {
         e->has_hidden_change = true;
     }
 }
 
-struct effect effect_load(struct undo *u, struct table *t, const struct row *row)
+struct effect effect_load_since(struct undo *u, struct table *t, const struct row *row,
+                                uint32_t first)
 {
     struct effect e = {.broken_column = SIZE_MAX, .is_only_time = true};
     for (size_t i = 0; i < t->map.n; i++) {
         t->columns[i].is_changed = false;
     }
-    for (uint32_t at = row->last; at != NONE && run_ok(u->r); at = u->changes[at].previous) {
+    for (uint32_t at = row->last; at != NONE && at >= first && run_ok(u->r);
+         at = u->changes[at].previous) {
         enum rows_kind kind = change_load(u, t, at);
-        bool is_last = at == row->last;
+        bool is_last = at == row->last, was_broken = e.is_broken;
+        generated_mark(u, t);
         if (is_last) {
             e.exists = kind != ROWS_DELETE;
         } else if (e.existed != (kind != ROWS_DELETE)) {
@@ -295,7 +298,7 @@ struct effect effect_load(struct undo *u, struct table *t, const struct row *row
             struct column_facts *c = &t->columns[i];
             bool is_key = t->schema.columns[i].is_key;
             bool changes = c->role != ROLE_DERIVED &&
-                           (kind != ROWS_UPDATE ||
+                           (kind != ROWS_UPDATE || c->is_involved ||
                             (c->role != ROLE_IGNORED && change_alters(u, t, i)));
             if (changes || is_key) {
                 effect_add(u, t, i, kind, is_key ? !is_last : c->is_changed, &e);
@@ -303,6 +306,16 @@ struct effect effect_load(struct undo *u, struct table *t, const struct row *row
             c->is_changed = c->is_changed || changes;
             e.is_only_time = e.is_only_time && !(changes && c->role == ROLE_PLAIN);
         }
+        if (e.is_broken && !was_broken) {
+            e.broken_key = value_hash_cells(u, t, &t->map, &t->key,
+                                            kind == ROWS_DELETE ? t->before : t->after);
+        }
+        e.first_kind = kind;
     }
     return e;
+}
+
+struct effect effect_load(struct undo *u, struct table *t, const struct row *row)
+{
+    return effect_load_since(u, t, row, 0);
 }

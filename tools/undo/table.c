@@ -145,8 +145,9 @@ static void check_engine(struct undo *u, struct table *t)
     }
 }
 
-void table_begin(struct undo *u, struct table *t, const struct log_table *logged)
+void table_begin(struct undo *u, struct table *t, const struct log_item *first)
 {
+    const struct log_table *logged = first->table;
     struct errmsg em;
     t->is_undone = true;
     if (!t->schema.n) {
@@ -173,6 +174,7 @@ void table_begin(struct undo *u, struct table *t, const struct log_table *logged
             t->columns[i].is_fetched = true;
         }
     }
+    generated_read(u, t, &first->rows);
     if (!t->key.n) {
         table_note_refusal(
             t, "no_key",
@@ -206,6 +208,7 @@ void tables_free(struct undo *u)
         struct table *t = u->tables;
         u->tables = t->next;
         for (size_t i = 0; t->columns && i < t->map.n; i++) {
+            mem_free(t->columns[i].inputs);
             buf_free(&t->columns[i].old.text);
             buf_free(&t->columns[i].new.text);
         }

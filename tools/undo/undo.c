@@ -42,7 +42,7 @@ static bool set_up_session(struct undo *u)
     server_ask(
         r, s,
         "SET autocommit = 1, completion_type = 0, character_set_results = NULL, sql_big_selects = 1, "
-        "sql_select_limit = 18446744073709551615, sql_auto_is_null = 0, wait_timeout = 86400, %s, " SESSION_TO_COMPARE,
+        "sql_select_limit = 18446744073709551615, sql_auto_is_null = 0, sql_quote_show_create = 1, wait_timeout = 86400, %s, " SESSION_TO_COMPARE,
         !mariadb
             ? "max_execution_time = 0"
             : "max_statement_time = 0, in_predicate_conversion_threshold = 0, idle_transaction_timeout = 0, "
@@ -115,13 +115,14 @@ static bool check_no_source_change(struct undo *u)
 
 /* ---- verdicts ---- */
 
-static void count_rows(struct undo *u, struct range range)
+/* is_stopped: conflicts keep the other rows from being restored. */
+static void count_rows(struct undo *u, struct range range, bool is_stopped)
 {
     for (uint32_t at = range.begin; at < range.end; at++) {
         const struct row *row = &u->rows[u->changes[at].row];
         struct row_counts *counts = &table_by_number(u, row->table)->counts;
         if (row->last == at) {
-            counts->restored[row->undone_by] += row->verdict == VERDICT_RESTORE;
+            counts->restored[row->undone_by] += row->verdict == VERDICT_RESTORE && !is_stopped;
             counts->changed_later += row->verdict == VERDICT_RESTORE && row->is_changed_later &&
                                      row->undone_by == ROWS_UPDATE;
             counts->done += row->verdict == VERDICT_DONE;
@@ -292,7 +293,7 @@ static bool make_plan(struct undo *u)
 {
     struct range all = {0, u->n_changes};
     if (decide_range(u, all, false)) {
-        count_rows(u, all);
+        count_rows(u, all, false);
         say_tables(u, false);
     }
     if (report_conflicts(u) && !rows_to_restore(u, all)) {
@@ -303,12 +304,14 @@ static bool make_plan(struct undo *u)
 }
 
 /* The next changes before `end`. All changes of a row are in one batch, so a row is either done or
- * untouched when the command is interrupted. */
+ * untouched when the command is interrupted. So are a row and its cascade, or a foreign key would
+ * be broken between two batches. */
 static struct range next_batch(const struct undo *u, uint32_t end)
 {
     struct range range = {end, end};
     uint64_t open = 0, batch = u->options->batch;
-    while (range.begin > 0 && (!batch || end - range.begin < batch || open)) {
+    while (range.begin > 0 && (!batch || end - range.begin < batch || open ||
+                               u->changes[range.begin - 1].is_cascade)) {
         const struct row_change *change = &u->changes[--range.begin];
         open += u->rows[change->row].last == range.begin;
         open -= change->previous == NONE;
@@ -364,7 +367,6 @@ static void restore_all(struct undo *u)
 {
     struct run *r = u->r;
     forget_verdicts(u);
-    apply_prepare(u);
     run_hold_signals();
     unsigned tries = 0;
     for (uint32_t end = u->n_changes; end > 0 && run_ok(r);) {
@@ -377,10 +379,13 @@ static void restore_all(struct undo *u)
             server_ask(r, &u->source, "SET timestamp = DEFAULT, " SESSION_TO_COMPARE);
             continue;
         }
-        if (!run_ok(r) || (u->n_conflicts && !u->options->skip_conflicts)) {
+        bool is_stopped = u->n_conflicts && !u->options->skip_conflicts;
+        if (run_ok(r)) {
+            count_rows(u, range, is_stopped);
+        }
+        if (!run_ok(r) || is_stopped) {
             break;
         }
-        count_rows(u, range);
         if (is_committed) {
             u->n_restored += rows_to_restore(u, range);
             note_commit(u);
@@ -458,6 +463,10 @@ static void undo_steps(struct undo *u)
     /* If nobody reads the plan and there is one transaction, its own comparison is enough. */
     bool needs_plan = !options->apply || !r->options.yes || options->batch;
     if (needs_plan && !make_plan(u)) {
+        return;
+    }
+    /* This also shows whether the account may send row events. */
+    if (!options->sql && !apply_prepare(u)) {
         return;
     }
     if (options->sql && script_check(u)) {

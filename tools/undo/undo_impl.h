@@ -56,6 +56,10 @@ struct column_facts {
     /* the same, in an event for which cascades have run without being logged */
     bool is_updated_unlogged;
     bool is_fetched; /* chunk_fetch reads it */
+    /* generated.c. is_involved: in the UPDATE that was marked last, this is a generated column
+     * to send, or an input of one. */
+    bool *inputs;
+    bool is_sent, is_involved;
     /* the effect that was loaded last; see effect_load */
     bool is_changed;
     struct value old, new;
@@ -87,6 +91,7 @@ struct table {
     bool has_primary_index; /* otherwise a unique key serves as the primary key */
     bool has[ROWS_KINDS];   /* the kinds of changes that the mistake has made */
     bool has_unlogged_deletes;
+    bool sends_generated; /* see generated.c */
     struct constraint *constraints;
     char *checks; /* MariaDB: its CHECK constraints as one condition; NULL: none */
     struct row_counts counts;
@@ -111,8 +116,9 @@ struct constraint {
 /* ---- the mistake (mistake.c) ---- */
 
 struct row_change {
-    uint64_t offset;   /* of its images in the temporary file */
-    uint32_t previous; /* the change before it of the same row */
+    uint64_t offset : 63;    /* of its images in the temporary file */
+    uint64_t is_cascade : 1; /* it was made by a cascade of a later change in its statement */
+    uint32_t previous;       /* the change before it of the same row */
     uint32_t row;
 };
 
@@ -120,12 +126,13 @@ struct row {
     uint64_t key;  /* hash of the key that it has at the end of the binlog, or had last */
     uint32_t last; /* its last change */
     uint16_t table;
-    unsigned verdict : 2;     /* enum verdict */
-    unsigned undone_by : 2;   /* VERDICT_RESTORE: enum rows_kind */
-    unsigned is_deleted : 1;  /* at the end of the binlog */
+    unsigned verdict : 2;   /* enum verdict */
+    unsigned undone_by : 2; /* VERDICT_RESTORE: enum rows_kind */
+
     unsigned is_replaced : 1; /* it was deleted, and another row has moved to its key */
     unsigned is_changed_later : 1;
-    unsigned is_only_time : 1; /* the mistake has changed nothing but ROLE_AUTO_TIME columns */
+    unsigned was_deleted_later : 1; /* also if a row with its key was inserted again */
+    unsigned is_only_time : 1;      /* the mistake has changed nothing but ROLE_AUTO_TIME columns */
 };
 
 /* the changes from `begin` up to, but without, `end`; no row has changes inside and outside */
@@ -138,6 +145,8 @@ struct effect {
     bool existed, exists; /* before and after the mistake */
     bool is_broken;       /* another transaction has changed the row between two of its changes */
     size_t broken_column;
+    uint64_t broken_key; /* hash of its key at that time */
+    enum rows_kind first_kind;
     bool is_only_time;
     bool has_hidden_change; /* a JSON value has changed in a way that its text does not show */
 };
@@ -185,7 +194,9 @@ struct undo {
     char *statement;                /* the first statement of the mistake; NULL: not logged */
     char dropped_by[LOG_NAME_SIZE]; /* later DDL that may have dropped a foreign key; "": none */
     bool in_mistake;                /* the reader is in a transaction of the mistake */
-    bool has_new_ddl;               /* since the constraints were read */
+    uint32_t
+        cascades_from; /* the first change after the last row that a statement changed itself */
+    bool has_new_ddl;  /* since the constraints were read */
     struct range watched;
     bool has_moved;          /* a row of `watched` has changed its key since it was compared */
     uint32_t own_thread;     /* our connection on the source */
@@ -222,12 +233,18 @@ struct table *table_by_number(const struct undo *u, unsigned number);
 /* Finds the table, or adds it with its schema. */
 struct table *table_get(struct undo *u, const char *db, const char *name);
 /* Makes it one of the tables to undo. If that is impossible, sets t->refusal. */
-void table_begin(struct undo *u, struct table *t, const struct log_table *logged);
+void table_begin(struct undo *u, struct table *t, const struct log_item *first);
 void table_note_refusal(struct table *t, const char *reason, const char *fmt, ...) PRINTF_LIKE(3);
 bool table_check_ignored_columns(struct undo *u);
 /* Keeps DDL away until the end of the transaction, and fails if the columns have changed. */
 bool table_lock_definition(struct undo *u, const struct table *t);
 void tables_free(struct undo *u);
+
+/* ---- generated.c ---- */
+
+void generated_read(struct undo *u, struct table *t, const struct rows_event *first);
+/* Sets is_involved of all columns, for the UPDATE in t->before and t->after. */
+void generated_mark(struct undo *u, struct table *t);
 
 /* ---- mistake.c ---- */
 
@@ -243,7 +260,11 @@ enum rows_kind change_load(struct undo *u, struct table *t, uint32_t change);
 size_t change_size(const struct undo *u, uint32_t change); /* bytes of its images */
 /* Has the UPDATE in t->before and t->after changed the value of this column? */
 bool change_alters(struct undo *u, const struct table *t, size_t column);
+/* Both leave the earliest of the changes in t->before and t->after. effect_load_since leaves out
+ * the changes before `first`. */
 struct effect effect_load(struct undo *u, struct table *t, const struct row *row);
+struct effect effect_load_since(struct undo *u, struct table *t, const struct row *row,
+                                uint32_t first);
 
 /* ---- values.c ---- */
 
@@ -287,11 +308,13 @@ bool collect_catch_up(struct undo *u);
 struct chunk {
     struct table *t;
     struct range range;
-    uint32_t next; /* the changes from here on have been visited */
+    uint32_t next;  /* the changes from here on have been visited */
+    bool by_change; /* visit a row for each of its changes, not only once */
     size_t n;
     size_t longest; /* bytes of the longest value in their effects */
     struct chunk_row {
         struct row *row;
+        uint32_t change;
         uint64_t key;    /* hash of the key at which it is looked up */
         size_t selected; /* its place in `found`; SIZE_MAX: no row has that key */
     } rows[CHUNK_ROWS];
