@@ -253,6 +253,15 @@ static void put_reverse_change(struct statement *s, uint32_t change, uint8_t (*t
     }
 }
 
+/* Not every account may set these, and the undo is right without them. */
+static void try_setting(struct undo *u, const char *name, const char *value)
+{
+    if (run_ok(u->r) && !server_ask(u->r, &u->source, "SET SESSION %s = %s", name, value) &&
+        u->source.conn && u->r->failure.number) {
+        run_recover(u->r, NULL);
+    }
+}
+
 static bool read_now(struct undo *u, struct now *now)
 {
     unsigned long unix_time = 0;
@@ -281,6 +290,7 @@ bool apply_range(struct undo *u, struct range range)
                           .has_map = mem_array(n_tables, sizeof(bool))};
     /* Generated columns and the present time are computed as for any other client. */
     server_ask(u->r, &u->source, "SET time_zone = DEFAULT, sql_mode = DEFAULT");
+    try_setting(u, "timestamp", "DEFAULT"); /* earlier events have stopped the session's clock */
     read_now(u, &s.now);
     for (uint32_t at = range.end; at > range.begin && run_ok(u->r);) {
         put_reverse_change(&s, --at, times);
@@ -289,8 +299,7 @@ bool apply_range(struct undo *u, struct range range)
             statement_send(&s, n_tables);
         }
     }
-    /* The session's clock has stopped at the time of the events. */
-    server_ask(u->r, &u->source, "SET timestamp = DEFAULT, " SESSION_TO_COMPARE);
+    server_ask(u->r, &u->source, "SET " SESSION_TO_COMPARE);
     buf_free(&s.maps);
     buf_free(&s.events);
     buf_free(&s.head);
@@ -301,15 +310,6 @@ bool apply_range(struct undo *u, struct range range)
 }
 
 /* ---- before the first transaction ---- */
-
-/* Not every account may set these, and the undo is right without them. */
-static void try_setting(struct undo *u, const char *name, const char *value)
-{
-    if (run_ok(u->r) && !server_ask(u->r, &u->source, "SET SESSION %s = %s", name, value) &&
-        u->source.conn && u->r->failure.number) {
-        run_recover(u->r, NULL);
-    }
-}
 
 bool apply_check_settings(struct undo *u)
 {
@@ -342,7 +342,7 @@ bool apply_prepare(struct undo *u)
     struct span event;
     struct errmsg em;
     bool mariadb = u->source.flavour == FLAVOUR_MARIADB;
-    try_setting(u, "binlog_format", "ROW"); /* MySQL refuses row events with STATEMENT */
+    try_setting(u, "binlog_format", "ROW");     /* MySQL refuses row events with STATEMENT */
     try_setting(u, "binlog_row_image", "FULL"); /* so that the undo can be undone */
     /* otherwise the text of the BINLOG statements is logged too */
     try_setting(u, mariadb ? "binlog_annotate_row_events" : "binlog_rows_query_log_events", "OFF");

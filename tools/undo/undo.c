@@ -376,7 +376,7 @@ static void restore_all(struct undo *u)
         if (!run_ok(r) && r->failure.number == ER_DEADLOCK && ++tries < TRIES) {
             run_recover(r, NULL);
             conflicts_keep(u, conflicts);
-            server_ask(r, &u->source, "SET timestamp = DEFAULT, " SESSION_TO_COMPARE);
+            server_ask(r, &u->source, "SET " SESSION_TO_COMPARE);
             continue;
         }
         bool is_stopped = u->n_conflicts && !u->options->skip_conflicts;
