@@ -415,3 +415,24 @@ bool query_may_drop_foreign_key(const struct event_query *q)
     return mariadb.drops_foreign_key || mariadb.is_unknown || mysql.drops_foreign_key ||
            mysql.is_unknown;
 }
+
+bool query_may_assign(const struct event_query *q, const char *db, const char *table,
+                      const char *column)
+{
+    struct statement s = {.q = q};
+    char name[NAME_SIZE];
+    if (!query_may_alter(q, db, table)) {
+        return false;
+    }
+    read_kind(&s, true);
+    if (skip_past(&s, "SET")) {
+        do {
+            while (read_name(&s, name) && take(&s, ".")) { /* the last name is the column */
+            }
+            if (s.is_unknown || may_be_same(name, s.lex.charset == QUERY_UTF8, column)) {
+                return true;
+            }
+        } while (query_lex_find(&s.lex, ",|WHERE|ORDER") && take(&s, ","));
+    }
+    return false;
+}

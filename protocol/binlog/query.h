@@ -29,6 +29,9 @@ void query_tables(const struct event_query *q, struct buf *out);
  * or its database as what it changes, or is one such as ANALYZE, OPTIMIZE, GRANT, CREATE TRIGGER,
  * or the addition of an index that is not unique. */
 bool query_may_alter(const struct event_query *q, const char *db, const char *table);
+/* May this QUERY_UPDATE have set that column of the table? */
+bool query_may_assign(const struct event_query *q, const char *db, const char *table,
+                      const char *column);
 /* May this QUERY_DDL have removed a foreign key of a table that still exists? */
 bool query_may_drop_foreign_key(const struct event_query *q);
 

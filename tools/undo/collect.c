@@ -76,13 +76,34 @@ static void take_own_query(struct undo *u, const struct log_item *item)
     }
 }
 
+/* Other changes in statement format show when the rows are compared. A change of keys may not. */
+static void check_keys_stay(struct undo *u, const struct log_item *item)
+{
+    for (const struct table *t = u->tables; t; t = t->next) {
+        for (size_t i = 0; i < t->key.n; i++) {
+            if (query_may_assign(&item->query, t->db, t->name,
+                                 t->schema.columns[t->key.at[i]].name)) {
+                undo_refuse(
+                    u, "statement_format",
+                    "a statement has changed primary keys of %s since, and the binlog does not show of which rows:\n"
+                    "  %s: %s\n%s, or by hand: holdfast log show prints them",
+                    t->label, txn_name(item->txn), statement_text(&item->query), FROM_BACKUP);
+            }
+        }
+    }
+}
+
 static void take_later_query(struct undo *u, const struct log_item *item)
 {
     const struct event_query *q = &item->query;
     if (q->thread == u->own_thread && event_query_is(q, "BEGIN")) {
         log_txn_name(item->txn, u->own);
     }
-    if (query_kind(q) != QUERY_DDL) {
+    enum query_kind kind = query_kind(q);
+    if (kind == QUERY_UPDATE) {
+        check_keys_stay(u, item);
+    }
+    if (kind != QUERY_DDL) {
         return;
     }
     u->has_new_ddl = true;

@@ -208,7 +208,26 @@ static void dropped_foreign_keys_are_noticed(void)
     }
 }
 
+static void updates_of_a_column_are_noticed(void)
+{
+    static const struct {
+        const char *text;
+        bool assigns;
+    } cases[] = {
+        {"UPDATE orders SET id = id + 1 ORDER BY id DESC", true},
+        {"UPDATE shop.orders o JOIN b USING (x) SET b.n = f(1, 2), `o`.`ID` = 3", true},
+        {"UPDATE orders SET a = IF(id = 1, id, 2), b = id WHERE id = 4 ORDER BY a, id", false},
+        {"UPDATE orders SET a = ', id = 1'", false},
+        {"UPDATE items SET id = 1", false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct event_query q = {
+            .db = "shop", .db_len = 4, .text = cases[i].text, .text_len = strlen(cases[i].text)};
+        expect_answer(&q, query_may_assign(&q, "shop", "orders", "id"), cases[i].assigns);
+    }
+}
+
 UNIT_MAIN("query", UNIT_TEST(statements_have_a_kind_and_tables),
           UNIT_TEST(ddl_on_the_table_counts_however_it_is_written),
           UNIT_TEST(other_ddl_does_not_count), UNIT_TEST(the_session_decides_how_the_text_is_read),
-          UNIT_TEST(dropped_foreign_keys_are_noticed))
+          UNIT_TEST(dropped_foreign_keys_are_noticed), UNIT_TEST(updates_of_a_column_are_noticed))
