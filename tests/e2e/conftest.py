@@ -9,7 +9,7 @@ import tempfile
 import pytest
 
 sys.dont_write_bytecode = True
-pytest.register_assert_rewrite("harness")
+pytest.register_assert_rewrite("harness", "undo")
 
 from harness import TIERS, Topology, World  # noqa: E402
 
