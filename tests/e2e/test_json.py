@@ -141,6 +141,16 @@ def check_lists(contract, source):
     contract.check("setting set", "failover_pause=0")
 
 
+def check_undo(contract, source):
+    source.sql("CREATE TABLE hf_load.undone (id INT PRIMARY KEY, a INT)")
+    position = source.gtids()
+    source.sql("INSERT INTO hf_load.undone VALUES (1, 1), (2, 2)")
+    mistake = source.gtids() if source.is_mariadb else source.value(f"SELECT GTID_SUBTRACT(@@gtid_executed, '{position}')")
+    source.sql("UPDATE hf_load.undone SET a = 0 WHERE id = 1")
+    report = contract.ops("undo", mistake, "--skip-conflicts", "--apply", "--yes")
+    assert report["conflicts"][0]["time"] and report["committed"]
+
+
 def check_source_changes(contract, topology):
     source, heir, third = topology.servers
     assert contract.ops("source prepare", "--auto", heir, third, "--yes")["candidates"] == [
@@ -218,6 +228,7 @@ def check_members(contract, world, cluster):
 def test_every_command_prints_what_the_page_promises(world, topology):
     contract = Contract(topology.cluster)
     check_lists(contract, topology.source)
+    check_undo(contract, topology.source)
     source = check_source_changes(contract, topology)
     check_alarms_and_the_end(contract, topology, source)
     check_members(contract, world, topology.cluster)
