@@ -25,6 +25,7 @@ struct statement {
     void (*found)(struct statement *s, const struct target *target); /* may be NULL */
     void *arg;
     bool is_unknown, drops_foreign_key;
+    unsigned effects; /* QUERY_DROPS_TABLE and so on */
 };
 
 static bool is(const struct statement *s, const char *words)
@@ -147,6 +148,9 @@ static bool is_harmless_clause(struct query_lex l)
         query_lex_next(&l);
         return l.token == QUERY_TOKEN_END || query_lex_is(&l, ",|;");
     }
+    if (query_lex_take(&l, "DISABLE|ENABLE")) {
+        return query_lex_take(&l, "KEYS") && l.token == QUERY_TOKEN_END;
+    }
     return query_lex_take(&l, "ADD") && query_lex_is(&l, "INDEX|KEY|FULLTEXT|SPATIAL") &&
            is_plain_index(l);
 }
@@ -166,12 +170,14 @@ static void read_alter_table(struct statement *s)
 
     s->lex = table;
     read_table(s, !is_harmless);
-    while (query_lex_find(&s->lex, "RENAME|TABLE|DROP")) {
-        if (take(s, "DROP")) {
+    while (query_lex_find(&s->lex, "RENAME|TABLE|DROP|TRUNCATE")) {
+        if (take(s, "DROP|TRUNCATE")) {
+            s->effects |= is(s, "PARTITION") ? QUERY_REMOVES_ROWS : 0;
             s->drops_foreign_key = s->drops_foreign_key || is(s, "FOREIGN|CONSTRAINT");
         } else if (take(s, "TABLE")) { /* a partition is exchanged with it, or converted */
             read_table(s, true);
         } else if (take(s, "RENAME") && !is(s, "COLUMN|INDEX|KEY")) {
+            s->effects |= QUERY_RENAMES_TABLE;
             take(s, "TO|AS|=");
             read_table(s, true);
         }
@@ -206,18 +212,22 @@ static void read_definition(struct statement *s)
         query_lex_next(&s->lex);
     }
     if (take(s, OBJECTS_WITH_ROWS)) {
-        take_condition(s);
+        bool has_condition = take_condition(s);
         s->drops_foreign_key = replaces && !is_temporary;
+        if ((replaces || !(creates || alters)) && !is_temporary) {
+            s->effects |= QUERY_DROPS_TABLE | QUERY_REMOVES_ROWS;
+        }
         if (alters) {
             read_alter_table(s);
-        } else if (creates) {
-            read_table(s, !is_temporary);
+        } else if (creates) { /* MySQL logs IF NOT EXISTS also when it does nothing */
+            read_table(s, !is_temporary && !has_condition);
         } else {
             read_tables(s, !is_temporary);
         }
     } else if (take(s, "DATABASE|SCHEMA")) {
         take_condition(s);
         if (!alters) {
+            s->effects |= !creates || replaces ? QUERY_DROPS_TABLE | QUERY_REMOVES_ROWS : 0;
             read_database(s, !creates || replaces);
         }
     } else if (take(s, "INDEX")) {
@@ -237,6 +247,7 @@ static void read_definition(struct statement *s)
 
 static void read_rename(struct statement *s)
 {
+    s->effects |= QUERY_RENAMES_TABLE;
     take_condition(s);
     do {
         read_table(s, true);
@@ -248,6 +259,7 @@ static void read_ddl(struct statement *s)
     if (is(s, "CREATE|ALTER|DROP")) {
         read_definition(s);
     } else if (take(s, "TRUNCATE")) {
+        s->effects |= QUERY_REMOVES_ROWS;
         take(s, "TABLE");
         read_table(s, true);
     } else if (take(s, "RENAME")) {
@@ -328,6 +340,13 @@ static void read_statement(struct statement *s, bool runs_mariadb_comments)
 enum query_kind query_kind(const struct event_query *q)
 {
     return read_kind(&(struct statement){.q = q}, true);
+}
+
+unsigned query_effects(const struct event_query *q)
+{
+    struct statement s = {.q = q};
+    read_statement(&s, true);
+    return s.effects;
 }
 
 static void append_target(struct statement *s, const struct target *target)

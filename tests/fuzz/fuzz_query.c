@@ -24,6 +24,7 @@ static void check_query(const struct event_query *q)
     }
     (void)query_may_alter(q, "shop", "bücher");
     (void)query_may_drop_foreign_key(q);
+    (void)query_effects(q);
     (void)query_may_assign(q, "shop", "orders", "id");
 }
 

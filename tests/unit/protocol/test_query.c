@@ -98,7 +98,7 @@ static void ddl_on_the_table_counts_however_it_is_written(void)
         "DROP DATABASE IF EXISTS `shop`",
         "CREATE OR REPLACE SCHEMA shop",
         "CREATE OR REPLACE TABLE orders LIKE other",
-        "CREATE TABLE IF NOT EXISTS orders (a INT)",
+        "CREATE TABLE orders (a INT)",
         "CREATE UNIQUE INDEX i USING BTREE ON orders (a)",
         "CREATE INDEX i ON orders ((a + 1))",
         "CREATE OR REPLACE INDEX i ON orders (a)",
@@ -227,7 +227,27 @@ static void updates_of_a_column_are_noticed(void)
     }
 }
 
+static void ddl_has_effects(void)
+{
+    static const struct {
+        const char *text;
+        unsigned effects;
+    } cases[] = {{"DROP TABLE t", QUERY_DROPS_TABLE | QUERY_REMOVES_ROWS},
+                 {"DROP DATABASE d", QUERY_DROPS_TABLE | QUERY_REMOVES_ROWS},
+                 {"TRUNCATE t", QUERY_REMOVES_ROWS},
+                 {"ALTER TABLE t TRUNCATE PARTITION p", QUERY_REMOVES_ROWS},
+                 {"ALTER TABLE t RENAME u", QUERY_RENAMES_TABLE},
+                 {"RENAME TABLE t TO u", QUERY_RENAMES_TABLE},
+                 {"ALTER TABLE t DROP a, RENAME COLUMN b TO c", 0},
+                 {"DROP TEMPORARY TABLE t", 0}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct event_query q = query_in("d", cases[i].text);
+        UNIT_INT(query_effects(&q), cases[i].effects);
+    }
+}
+
 UNIT_MAIN("query", UNIT_TEST(statements_have_a_kind_and_tables),
           UNIT_TEST(ddl_on_the_table_counts_however_it_is_written),
           UNIT_TEST(other_ddl_does_not_count), UNIT_TEST(the_session_decides_how_the_text_is_read),
-          UNIT_TEST(dropped_foreign_keys_are_noticed), UNIT_TEST(updates_of_a_column_are_noticed))
+          UNIT_TEST(dropped_foreign_keys_are_noticed), UNIT_TEST(updates_of_a_column_are_noticed),
+          UNIT_TEST(ddl_has_effects))
