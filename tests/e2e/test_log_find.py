@@ -327,3 +327,20 @@ def test_compressed_and_very_large_events(world):
                        *cluster.any().command("log", "find", "--since", since, "--min-rows", 2, "--format", "json"))
     line, kilobytes = result.out.splitlines()
     assert counts([json.loads(line)]) == [(10000, 0, 0)] and int(kilobytes) < 100000  # the rows have 200 MB
+
+
+@flavours(full=MARIADB)
+def test_a_truncate_is_found_by_its_size_and_in_any_case(world):
+    cluster, source = shop(world, options=["--lower-case-table-names=1"])
+    source.sql("ALTER TABLE shop.items ADD x INT; TRUNCATE SHOP.Items")
+    wait_for(lambda: [txn["statement"] for txn in find(cluster[1], "--table", "shop.items", "--min-rows", "1000")],
+             ["TRUNCATE SHOP.Items"])
+
+
+@flavours(full=MARIADB)
+def test_a_search_says_so_if_the_cluster_does_not_read_from_its_source(world):
+    cluster, _ = shop(world)
+    cluster.wait_variable("source_phase", "streaming")
+    assert "may be missing" not in cluster[1].holdfast("log", "find").err
+    cluster.holdfast("source", "stop", "--yes")
+    wait_until(lambda: "may be missing" in cluster[1].holdfast("log", "find").err)

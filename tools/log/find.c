@@ -12,6 +12,7 @@
  * --min-rows. If the search fails, its last line says so, because a pipe hides the exit status. */
 #include "tools/log/find.h"
 
+#include "protocol/base/mem.h"
 #include "tools/client/progress.h"
 #include "tools/log/columns.h"
 #include "tools/log/key.h"
@@ -133,6 +134,23 @@ static void take_rows(struct search *s, const struct log_item *item)
     s->has_statement = s->has_statement && !(item->rows.flags & ROWS_STATEMENT_END);
 }
 
+static char *to_lower(const char *name)
+{
+    char *lower = mem_str(name);
+    for (char *p = lower; *p; p++) {
+        *p = *p >= 'A' && *p <= 'Z' ? (char)(*p | 0x20) : *p;
+    }
+    return lower;
+}
+
+/* `name` is "" for a statement about a whole database. */
+static bool names_match(const char *patterns, const struct event_query *q, const char *db,
+                        const char *name)
+{
+    return name[0] ? pattern_matches(patterns, db, name)
+                   : pattern_may_match_in(patterns, db) && query_may_alter(q, db, "");
+}
+
 /* Adds the tables of a statement to the summary. Returns whether a wanted one is among them. */
 static bool take_tables(struct search *s, const struct event_query *q, unsigned uncounted)
 {
@@ -146,8 +164,11 @@ static bool take_tables(struct search *s, const struct event_query *q, unsigned 
         const char *db = cur_str_nul(&names, &n), *name = cur_str_nul(&names, &n);
         if (cur_ok(&names)) {
             struct summary_table *t = summary_table(&s->summary, db, name);
-            t->is_wanted = n ? pattern_matches(patterns, db, name)
-                             : pattern_may_match_in(patterns, db) && query_may_alter(q, db, "");
+            t->is_wanted = names_match(patterns, q, db, name);
+            /* with lower_case_table_names, a statement may spell them in any case */
+            LOCAL_STR(lower_db) = to_lower(db);
+            LOCAL_STR(lower_name) = to_lower(name);
+            t->is_wanted = t->is_wanted || names_match(patterns, q, lower_db, lower_name);
             t->uncounted |= uncounted;
             is_wanted = is_wanted || t->is_wanted;
         }
@@ -188,7 +209,8 @@ static void take_query(struct search *s, const struct log_txn *txn, const struct
         row_key_miss(s->key, txn);
     } else if (is_wanted && !s->key) {
         note_match(s, q->text, q->text_len);
-        s->has_uncounted_match = s->has_uncounted_match || kind != QUERY_DDL;
+        s->has_uncounted_match = s->has_uncounted_match || kind != QUERY_DDL ||
+                                 query_effects(q) & QUERY_REMOVES_ROWS;
     }
 }
 
@@ -331,6 +353,25 @@ static void say_nothing_found(const struct search *s)
                     o->since ? " since " : "", o->since ? from : "", o->until ? " until " : "",
                     o->until ? to : "", o->since || o->until ? " UTC" : "");
     }
+    struct span event;
+    const struct event_format *format = log_reader_format(s->reader, &event);
+    if (o->since && format && format->flavour == FLAVOUR_MARIADB) {
+        report_note(
+            "MariaDB logs when a statement began. To find a long one, give an earlier --since");
+    }
+}
+
+/* Only an account with the role monitor or admin can find this out. */
+static void warn_unless_current(struct search *s)
+{
+    struct run *r = s->r;
+    run_try(r, "SHOW CLUSTER STATUS LIKE 'Holdfast_source_phase'");
+    const char *phase = rows_find(&r->rows, "Holdfast_", "source_phase");
+    if (phase && strcmp(phase, SOURCE_PHASE_NAMES[SOURCE_STREAMING]) != 0) {
+        report_warn(
+            "the cluster is not reading from its source now (%s), so newer transactions may be missing. See holdfast status",
+            phase);
+    }
 }
 
 static void end_search(struct search *s)
@@ -350,6 +391,9 @@ static void end_search(struct search *s)
     }
     if (s->key) {
         row_key_report(s->key);
+    }
+    if (!s->is_over) {
+        warn_unless_current(s);
     }
     if (!s->found) {
         say_nothing_found(s);
