@@ -518,6 +518,115 @@ def test_conflict_no_parent(shop):
     assert shop.undo(mistake, later, *APPLY)["ok"] and shop.sql("SELECT * FROM items") == [(1, 1)]
 
 
+# ---- a key is not a row
+
+@flavours(full=BOTH)
+def test_a_new_row_with_the_same_key_does_not_get_the_old_values(shop):
+    mistake = shop.commit("UPDATE orders SET status = 'x'")
+    deletion = shop.commit("DELETE FROM orders WHERE id = 1")
+    other = shop.commit("INSERT INTO orders VALUES (1, 'x', 8, 9, 1)")
+    shop.check_conflicts(mistake, ("shop.orders", "id=1", "deleted", deletion))
+    assert shop.undo(other, *APPLY)["ok"] and shop.undo(deletion, *APPLY)["ok"]  # now it is the same row again
+    assert shop.undo(mistake, *APPLY)["ok"] and shop.column("SELECT DISTINCT status FROM orders") == ["new"]
+
+
+@flavours(full=BOTH)
+def test_keys_that_a_later_statement_has_moved_are_refused(shop):
+    mistake = shop.commit("UPDATE orders SET status = 'x'")
+    shop.commit("SET binlog_format = STATEMENT; UPDATE orders SET a = id + 1 WHERE id = 1")
+    assert shop.undo(mistake)["ok"]
+    shop.commit("SET binlog_format = STATEMENT; UPDATE orders SET id = id + 1 ORDER BY id DESC")
+    shop.check_refused("statement_format", mistake)
+
+
+@flavours(full=HIDE_CASCADES)
+def test_keys_that_a_later_cascade_has_swapped_are_refused(shop):
+    for child, parent in ("notes", "orders"), ("marks", "notes"):
+        shop.sql(f"CREATE TABLE {child} (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES {parent} (id) "
+                 f"ON UPDATE CASCADE); INSERT INTO {child} VALUES (1, 1), (2, 2)")
+    mistake = shop.commit("UPDATE marks SET n = 0")
+    shop.commit("UPDATE orders SET id = 9 WHERE id = 1")
+    shop.check_conflicts(mistake, ("shop.marks", "id=1", "deleted", None))
+    shop.sql("UPDATE orders SET id = 1 WHERE id = 2; UPDATE orders SET id = 2 WHERE id = 9")
+    shop.check_refused("cascade", mistake)
+
+
+@flavours(full=HIDE_CASCADES)
+def test_a_child_table_that_was_rebuilt_does_not_hide_its_cascade(shop):
+    shop.add_items("ON DELETE CASCADE")
+    mistake = shop.commit("DELETE FROM orders WHERE id = 1")
+    shop.sql("CREATE TABLE copy LIKE items; RENAME TABLE items TO old, copy TO items; DROP TABLE old")
+    shop.check_refused("cascade", mistake)
+    assert shop.undo(mistake, "--without-cascades", *APPLY)["ok"] and shop.column("SELECT COUNT(*) FROM orders") == [5]
+
+
+@flavours(full=BOTH)
+def test_ddl_that_changes_nothing_does_not_stop_an_undo(shop):
+    mistake = shop.commit("DELETE FROM orders")
+    shop.sql("CREATE TABLE IF NOT EXISTS orders (id INT); ALTER TABLE orders DISABLE KEYS; "
+             "CREATE TABLE backup LIKE orders; DROP TABLE backup")
+    assert shop.undo(mistake, *APPLY)["ok"]
+
+
+# ---- row events that a server applies wrongly, without an error
+
+@flavours(full=[*BOTH, MARIADB_11, MYSQL_8_4])
+def test_a_generated_value_is_never_cut(shop):
+    for name, generated in ("t", "TINYINT AS (a * b)"), ("u", "VARCHAR(6) AS (CONCAT(a, ' \\'', b))"):
+        shop.sql(f"CREATE TABLE {name} (id INT PRIMARY KEY, a INT, b INT, g {generated} STORED); "
+                 f"INSERT INTO {name} (id, a, b) VALUES (1, 100, 1)")
+        shop.check_undone(f"UPDATE {name} SET a = 2")
+        mistake, later = shop.commit(f"UPDATE {name} SET a = 1"), shop.commit(f"UPDATE {name} SET b = 100")
+        state = shop.state()
+        assert shop.undo(mistake, *APPLY)["refusal"] in ("conflicts", "constraint") and shop.state() == state
+        assert shop.undo(mistake, later, *APPLY)["ok"]
+
+
+@flavours(full=[MYSQL, MYSQL_5_7])  # MariaDB does not log the stored value; see "Limits" on the page
+def test_a_generated_value_of_another_time_zone_is_right_or_refused(shop):
+    shop.sql("SET GLOBAL time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KEY, at TIMESTAMP NULL, "
+             "day DATE AS (DATE(at)) STORED); SET time_zone = '+00:00'; INSERT INTO t (id, at) VALUES (1, NOW())")
+    shop.check_undone("DELETE FROM t")
+    shop.sql("SET time_zone = '+09:00'; UPDATE t SET at = '2020-01-02 03:00:00'")
+    before = shop.source.content()
+    report = shop.undo(shop.commit("DELETE FROM t"), *APPLY)
+    assert shop.source.content() == before if report["ok"] else report["refusal"] == "constraint"
+
+
+@flavours(full=[MARIADB, MARIADB_11])
+def test_the_index_of_a_virtual_column_needs_full_images(shop):
+    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, s TEXT, v CHAR(1) AS (LEFT(s, 1)) VIRTUAL, KEY (v)); "
+             "INSERT INTO t (id, s) VALUES (1, 'x')")
+    recreate_ops(shop, printed_grants(shop))
+    mistake = shop.commit("UPDATE t SET id = id + 10")
+    shop.sql("SET GLOBAL binlog_row_image = MINIMAL")
+    shop.check_refused("setting", mistake)
+
+
+@flavours(full=BOTH)
+def test_skipped_errors_do_not_drop_rows(world):
+    shop = Shop(world, options=["--slave-skip-errors=1062"])
+    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED, UNIQUE KEY (g)); "
+             "INSERT INTO t (id, a) VALUES " + ",".join(f"({n}, {n})" for n in range(1, 1501)))
+    shop.check_undone("DELETE FROM t")
+    mistake = shop.commit("DELETE FROM t")
+    shop.commit("INSERT INTO t (id, a) VALUES (9999, 3)")
+    shop.check_refused("setting", mistake, ways=[APPLY])
+
+
+@flavours(full=BOTH)
+def test_a_source_that_has_become_a_replica_is_not_written_to(world):
+    shop = Shop(world, replica=True)
+    mistake = shop.commit("UPDATE orders SET a = 5")
+    shop.replica.catch_up(shop.source)
+    shop.replica.sql("STOP REPLICA; RESET REPLICA ALL")
+    shop.sql("SET GLOBAL read_only = ON" + "; SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos" * shop.is_mariadb)
+    assert shop.undo(mistake)["ok"]  # read_only alone is how a DBA stops the damage
+    shop.source.replicate_from(shop.replica, user="follower", tls=False)
+    wait_until(shop.source.replicates)
+    shop.check_refused("setting", mistake)
+
+
 # ---- other clients at the same time
 
 @flavours(full=BOTH)

@@ -133,7 +133,12 @@ static bool send_events(struct undo *u, const struct buf *events)
     }
     switch (r->failure.number) {
     case ER_DUPLICATE:
-    case ER_CHECK: u->refusal = "constraint"; break;
+    case ER_CHECK:
+        u->refusal = "constraint";
+        run_explain(
+            r,
+            "The old values of a row do not go together with later changes. Correct the row that the server names, and run the command again");
+        break;
     case ER_CACHE_FULL: run_explain(r, "Use --batch"); break;
     case ER_UNKNOWN:
     case ER_SPECIFIC_ACCESS_DENIED:
@@ -253,7 +258,7 @@ static void put_reverse_change(struct statement *s, uint32_t change, uint8_t (*t
     }
 }
 
-/* Not every account may set these, and the undo is right without them. */
+/* Not every account may set these. */
 static void try_setting(struct undo *u, const char *name, const char *value)
 {
     if (run_ok(u->r) && !server_ask(u->r, &u->source, "SET SESSION %s = %s", name, value) &&
@@ -325,7 +330,13 @@ bool apply_check_settings(struct undo *u)
     for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
         sql_literal(&names, i ? ", " : "", settings[i].name);
     }
-    server_ask(u->r, &u->source, "SHOW VARIABLES WHERE Variable_name IN (%s)", buf_cstr(&names));
+    server_ask(
+        u->r, &u->source,
+        "SHOW VARIABLES WHERE Variable_name IN (%s, 'slave_skip_errors', 'replica_skip_errors')",
+        buf_cstr(&names));
+    const char *skipped = rows_find(&u->r->rows, "", "replica_skip_errors");
+    skipped = skipped ? skipped : rows_find(&u->r->rows, "", "slave_skip_errors");
+    u->skips_errors = !skipped || strcmp(skipped, "OFF") != 0;
     for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
         const char *value = rows_find(&u->r->rows, "", settings[i].name);
         if (value && strcmp(value, settings[i].wanted) != 0) {
@@ -336,16 +347,43 @@ bool apply_check_settings(struct undo *u)
     return run_ok(u->r);
 }
 
+/* With another row image, MariaDB does not read the columns that it needs to keep the index of a
+ * virtual column right. */
+static void check_row_image(struct undo *u)
+{
+    bool is_full = !strcmp(server_value(u->r, &u->source, "SELECT @@SESSION.binlog_row_image"),
+                           "FULL");
+    for (const struct table *t = u->tables; t && !is_full; t = t->next) {
+        for (size_t i = 0; i < t->map.n; i++) {
+            if (t->columns[i].role == ROLE_DERIVED) {
+                undo_refuse(
+                    u, "setting",
+                    "%s has generated columns, which need binlog_row_image=FULL while row events are applied, and the account may not set that for its session.\n"
+                    "Set it globally for the time of the undo, or use --sql",
+                    t->label);
+            }
+        }
+    }
+}
+
 bool apply_prepare(struct undo *u)
 {
     LOCAL_BUF(format, RUN_TEXT_MAX);
     struct span event;
     struct errmsg em;
     bool mariadb = u->source.flavour == FLAVOUR_MARIADB;
-    try_setting(u, "binlog_format", "ROW");     /* MySQL refuses row events with STATEMENT */
+    try_setting(u, "binlog_format", "ROW");
     try_setting(u, "binlog_row_image", "FULL"); /* so that the undo can be undone */
     /* otherwise the text of the BINLOG statements is logged too */
     try_setting(u, mariadb ? "binlog_annotate_row_events" : "binlog_rows_query_log_events", "OFF");
+    check_row_image(u);
+    if (!mariadb &&
+        !strcmp(server_value(u->r, &u->source, "SELECT @@SESSION.binlog_format"), "STATEMENT")) {
+        undo_refuse(
+            u, "setting",
+            "%s has binlog_format=STATEMENT, with which it refuses row events. Set it to ROW, or use --sql",
+            u->source.name);
+    }
     log_reader_format(u->reader, &event);
     if (event_build_format(&format, event.data, event.len, EVENT_FDE_CREATED_0, &em)) {
         return run_fail(u->r, "%s", em.text);

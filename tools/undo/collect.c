@@ -107,7 +107,11 @@ static void take_later_query(struct undo *u, const struct log_item *item)
         return;
     }
     u->has_new_ddl = true;
-    if (query_may_drop_foreign_key(q)) {
+    /* A copy of a table has no foreign keys, and may take the place of the original. */
+    unsigned replaces = QUERY_DROPS_TABLE | QUERY_RENAMES_TABLE,
+             effects = query_effects(q) & replaces;
+    u->later_effects |= effects;
+    if (query_may_drop_foreign_key(q) || (effects && u->later_effects == replaces)) {
         log_txn_name(item->txn, u->dropped_by);
     }
     for (const struct table *t = u->tables; t; t = t->next) {
@@ -157,7 +161,7 @@ static bool check_images(struct undo *u, struct table *t, const struct log_item 
         }
         c->is_updated = c->is_updated || (is_updated && is_needed);
         c->is_updated_unlogged = c->is_updated_unlogged || (is_updated && hides_cascades);
-        c->is_fetched = c->is_fetched || (is_needed && c->role != ROLE_DERIVED);
+        c->is_fetched = c->is_fetched || (is_needed && (c->role != ROLE_DERIVED || c->is_verified));
     }
     return true;
 }
@@ -206,6 +210,9 @@ static void take_rows(struct undo *u, struct log_item *item)
     uint16_t flags = item->rows.flags;
     int rv = 0;
     note_cascades(u, flags);
+    if (!u->in_mistake) {
+        key_cascades_follow(u, item);
+    }
     while (t && !t->refusal && run_ok(u->r) &&
            (rv = rows_next(&item->rows, &item->table->map, t->before, t->after, &em)) > 0) {
         if (!u->in_mistake) {
@@ -263,12 +270,17 @@ static void take_item(struct undo *u, struct log_item *item)
     }
 }
 
-static bool has_reached(const struct result *node, const char *file, uint64_t position)
+static bool node_has_reached(struct undo *u, const char *file, uint64_t position)
 {
-    const char *its = rows_cell(node, 0, "File");
-    return strcmp(its, file) == 0 ? strtoull(rows_cell(node, 0, "Position"), NULL, 10) >= position
-                                  : strlen(its) > strlen(file) ||
-                                        (strlen(its) == strlen(file) && strcmp(its, file) > 0);
+    struct run *r = u->r;
+    if (!run_read_own_status(r) ||
+        strtoul(run_status(r, STATUS_era_server_id), NULL, 10) != u->source.server_id ||
+        !run_sql(r, "SHOW MASTER STATUS")) {
+        return false;
+    }
+    int order = strverscmp(rows_cell(&r->rows, 0, "File"), file);
+    return order > 0 ||
+           (order == 0 && strtoull(rows_cell(&r->rows, 0, "Position"), NULL, 10) >= position);
 }
 
 /* The nodes' files are those of the source, so positions can be compared, also without GTIDs. */
@@ -285,15 +297,12 @@ static bool wait_for_node(struct undo *u)
     LOCAL_STR(file) = mem_str(rows_cell(&r->rows, 0, "File"));
     uint64_t position = strtoull(rows_cell(&r->rows, 0, "Position"), NULL, 10);
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
-    while (run_sql(r, "SHOW MASTER STATUS") && !has_reached(&r->rows, file, position)) {
-        if (!run_wait(r, &w, "the node has not yet read the source's binlog up to %s:%" PRIu64,
-                      file, position)) {
+    while (run_ok(r) && !node_has_reached(u, file, position)) {
+        if (run_ok(r) &&
+            !run_wait(r, &w, "the node has not yet read the binlog of %s up to %s:%" PRIu64,
+                      u->source.name, file, position)) {
             run_explain(r, "Later changes of the rows would be missed. See holdfast status");
         }
-    }
-    if (run_read_own_status(r) && !server_is_source(r, &u->source)) {
-        run_fail(r, "%s is not the server from which the newest binlog comes. See holdfast status",
-                 u->source.name);
     }
     return run_ok(r);
 }

@@ -63,9 +63,15 @@ void conflicts_keep(struct undo *u, uint64_t n)
 
 /* ---- causes ---- */
 
+struct trace {
+    uint64_t hash;
+    struct conflict *conflict;
+};
+
 struct search {
     struct undo *u;
-    struct conflict **sorted; /* by the hashes of their suspects */
+    struct trace *sorted; /* both hashes of each suspect */
+    size_t n;
     /* one suspect for each list of columns of a table */
     const struct suspect **kinds;
     size_t n_kinds;
@@ -74,8 +80,7 @@ struct search {
 
 static int compare_hashes(const void *a, const void *b)
 {
-    uint64_t x = (*(struct conflict *const *)a)->suspect.hash,
-             y = (*(struct conflict *const *)b)->suspect.hash;
+    uint64_t x = ((const struct trace *)a)->hash, y = ((const struct trace *)b)->hash;
     return (x > y) - (x < y);
 }
 
@@ -95,33 +100,43 @@ static bool cell_is_changed(const struct search *s, size_t column)
               memcmp(after->value.data, before->value.data, after->value.len) != 0)));
 }
 
+/* The change in s->before and s->after has the suspect's values in one of these images. */
+static bool is_cause(const struct search *s, const struct conflict *c, enum rows_kind kind,
+                     bool in_before)
+{
+    const struct suspect *suspect = &c->suspect;
+    bool matters = kind != ROWS_UPDATE ||
+                   (suspect->column != SIZE_MAX && cell_is_changed(s, suspect->column));
+    for (size_t i = 0; i < suspect->columns.n; i++) {
+        matters = matters || cell_is_changed(s, suspect->columns.at[i]);
+    }
+    switch (c->reason) {
+    case CONFLICT_CHANGED: return matters;
+    /* Other rows may have come to that key after this one had left it. */
+    case CONFLICT_DELETED: return matters && (!c->cause || kind == ROWS_DELETE);
+    case CONFLICT_MOVED: return matters && !c->cause && in_before && kind == ROWS_UPDATE;
+    case CONFLICT_NO_PARENT: return matters && in_before;
+    default: return matters && !in_before; /* a row has come in the way */
+    }
+}
+
 static void blame(struct search *s, const struct suspect *kind, const struct cell *image,
                   const struct log_item *item)
 {
     uint64_t hash = value_hash_cells(s->u, kind->table, &item->table->map, &kind->columns, image);
-    size_t low = 0, high = s->u->n_listed;
+    size_t low = 0, high = s->n;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (s->sorted[middle]->suspect.hash < hash) {
+        if (s->sorted[middle].hash < hash) {
             low = middle + 1;
         } else {
             high = middle;
         }
     }
-    for (; low < s->u->n_listed && s->sorted[low]->suspect.hash == hash; low++) {
-        struct conflict *c = s->sorted[low];
-        bool counts = item->rows.kind != ROWS_UPDATE ||
-                      (c->suspect.column != SIZE_MAX && cell_is_changed(s, c->suspect.column));
-        for (size_t i = 0; i < kind->columns.n; i++) {
-            counts = counts || cell_is_changed(s, kind->columns.at[i]);
-        }
-        /* Other rows may have come to that key after this one had left it. */
-        if (c->reason == CONFLICT_DELETED && c->cause) {
-            counts = counts && item->rows.kind == ROWS_DELETE;
-        } else if (c->reason == CONFLICT_MOVED) {
-            counts = counts && !c->cause && image == s->before && item->rows.kind == ROWS_UPDATE;
-        }
-        if (counts && is_same_kind(kind, &c->suspect)) {
+    for (; low < s->n && s->sorted[low].hash == hash; low++) {
+        struct conflict *c = s->sorted[low].conflict;
+        if (is_same_kind(kind, &c->suspect) &&
+            is_cause(s, c, item->rows.kind, image == s->before)) {
             char name[LOG_NAME_SIZE];
             log_txn_name(item->txn, name);
             mem_free(c->cause);
@@ -158,18 +173,19 @@ static void search_rows(struct search *s, struct log_item *item)
 static void find_causes(struct undo *u)
 {
     struct search s = {.u = u,
-                       .sorted = mem_array(u->n_listed, sizeof *s.sorted),
+                       .sorted = mem_array(2 * u->n_listed, sizeof *s.sorted),
                        .kinds = mem_array(u->n_listed, sizeof *s.kinds)};
     for (size_t i = 0; i < u->n_listed; i++) {
         size_t kind = 0;
-        s.sorted[i] = &u->conflicts[i];
+        s.sorted[s.n++] = (struct trace){u->conflicts[i].suspect.hash, &u->conflicts[i]};
+        s.sorted[s.n++] = (struct trace){u->conflicts[i].suspect.earlier_hash, &u->conflicts[i]};
         while (kind < s.n_kinds && !is_same_kind(s.kinds[kind], &u->conflicts[i].suspect)) {
             kind++;
         }
         s.kinds[kind] = &u->conflicts[i].suspect;
         s.n_kinds += kind == s.n_kinds;
     }
-    qsort(s.sorted, u->n_listed, sizeof *s.sorted, compare_hashes);
+    qsort(s.sorted, s.n, sizeof *s.sorted, compare_hashes);
     struct log_reader *reader = log_reader_open(u->r, &(struct log_start){.place = &u->first.place},
                                                 false);
     struct log_item item;

@@ -188,11 +188,12 @@ static void check_cascades(struct undo *u, const struct table *t, struct constra
     k->cascades_delete = rule_cascades(on_delete);
     k->cascades_update = rule_cascades(on_update);
     bool by_delete = k->cascades_delete && t->has_unlogged_deletes;
-    if (by_delete || (k->cascades_update && list_is_updated(t, &k->own, true))) {
+    if (!u->options->without_cascades &&
+        (by_delete || (k->cascades_update && list_is_updated(t, &k->own, true)))) {
         undo_refuse(
             u, "cascade",
             "the mistake has %s rows of %s, to which the foreign key %s of %s refers with ON %s %s. "
-            "The binlog does not show what that did to %s.\nRestore the rows of both tables from a backup",
+            "The binlog does not show what that did to %s.\nRestore the rows of both tables from a backup. --without-cascades restores only the rows that are logged",
             by_delete ? "deleted" : "updated", t->label, name, k->other->label,
             by_delete ? "DELETE" : "UPDATE", by_delete ? on_delete : on_update, k->other->label);
     }
@@ -296,11 +297,11 @@ static void read_constraints_of(struct undo *u, struct table *t)
         read_foreign_keys(u, t, CONSTRAINT_CHILDREN);
         read_foreign_keys(u, t, CONSTRAINT_PARENT);
     }
-    if (may_have_cascaded && u->dropped_by[0]) {
+    if (may_have_cascaded && u->dropped_by[0] && !u->options->without_cascades) {
         undo_refuse(
             u, "cascade",
             "%s may have dropped a foreign key since. If it referred to %s, the mistake has run a cascade that the binlog does not show.\n"
-            "Restore the rows from a backup, or by hand: holdfast log show prints them",
+            "If it did not, give --without-cascades. Otherwise restore the rows from a backup",
             u->dropped_by, t->label);
     }
     if (u->source.flavour == FLAVOUR_MARIADB && t->has[ROWS_UPDATE]) {

@@ -50,8 +50,11 @@ static size_t find_difference(struct undo *u, const struct chunk *chunk, size_t 
 static void add_conflict(struct undo *u, struct table *t, struct row *row, const struct effect *e,
                          enum conflict_reason reason, size_t column)
 {
-    struct suspect suspect = {t, t->key, e->is_broken ? e->broken_key : effect_key(t, !e->exists),
-                              column};
+    struct suspect suspect = {t, t->key, effect_key(t, !e->exists), e->broken_key, column};
+    if (!e->is_broken && column != SIZE_MAX) {
+        change_load(u, t, t->columns[column].set_by);
+        suspect.earlier_hash = value_hash_cells(u, t, &t->map, &t->key, t->after);
+    }
     conflict_add(u, t, row, reason, column == SIZE_MAX ? NULL : t->schema.columns[column].name,
                  suspect);
 }
@@ -103,10 +106,11 @@ static void judge_by_source(struct undo *u, const struct chunk *chunk, size_t i)
     size_t column = find_difference(u, chunk, i, &e, false);
     bool is_old = e.existed && find_difference(u, chunk, i, &e, true) == SIZE_MAX;
     /* With a hidden change both look alike, and only the binlog knows of an earlier undo. */
-    if (column == SIZE_MAX && !(is_old && row->is_changed_later)) {
+    if (column == SIZE_MAX && !(is_old && row->is_changed_later) && !row->is_reused) {
         row->verdict = VERDICT_RESTORE;
     } else if (!is_old && !e.is_only_time) {
-        add_conflict(u, t, row, &e, CONFLICT_CHANGED, column);
+        add_conflict(u, t, row, &e, column == SIZE_MAX ? CONFLICT_DELETED : CONFLICT_CHANGED,
+                     column);
     }
 }
 
@@ -133,41 +137,62 @@ bool judge_rows(struct undo *u, struct range range, bool lock)
 
 /* ---- after the changes ---- */
 
-/* A server with replication filters ignores row events, or sends them to another database, without
- * an error. So the first chunk of each table is read back. */
-static void check_sample(struct undo *u, struct table *t, struct range range)
+static bool is_restored(struct undo *u, const struct chunk *chunk, size_t i)
+{
+    struct table *t = chunk->t;
+    struct effect e = effect_load(u, t, chunk->rows[i].row);
+    bool is_found = chunk->rows[i].selected != SIZE_MAX, keys_are_reused = t->has[ROWS_DELETE];
+    for (size_t at = 0; at < t->key.n; at++) {
+        keys_are_reused = keys_are_reused || t->columns[t->key.at[at]].is_updated;
+    }
+    for (size_t column = 0; e.existed && is_found && column < t->schema.n; column++) {
+        const struct column_facts *c = &t->columns[column];
+        if (c->is_verified && c->is_changed) {
+            chunk_value(chunk, i, column, &u->scratch);
+            if (!value_equal(&u->scratch, &c->old)) {
+                return undo_refuse(
+                    u, "constraint",
+                    "the server computes another value for the generated column %s of %s than it had. Was the row written in another time zone than the server's default?",
+                    t->schema.columns[column].name, t->label);
+            }
+        }
+    }
+    return e.existed ? is_found && find_difference(u, chunk, i, &e, true) == SIZE_MAX
+                     : !is_found || keys_are_reused;
+}
+
+/* A server may skip row events without an error. Replication filters skip all of a table, so its
+ * first chunk is enough to notice them. If single rows may be wrong, all are read back. */
+static void read_back(struct undo *u, struct table *t, struct range range)
 {
     struct chunk *chunk = chunk_new(t, range);
-    struct row *row;
-    chunk_continue(u, chunk);
-    while ((row = chunk_next_row(u, chunk))) {
-        if (row->verdict == VERDICT_RESTORE) {
-            chunk_add(chunk, row, effect_load(u, t, row).existed);
+    bool goes_on = true;
+    while (goes_on && chunk_continue(u, chunk)) {
+        struct row *row;
+        while ((row = chunk_next_row(u, chunk))) {
+            if (row->verdict == VERDICT_RESTORE) {
+                chunk_add(chunk, row, effect_load(u, t, row).existed);
+            }
         }
-    }
-    bool keys_are_reused = t->has[ROWS_DELETE];
-    for (size_t i = 0; i < t->key.n; i++) {
-        keys_are_reused = keys_are_reused || t->columns[t->key.at[i]].is_updated;
-    }
-    chunk_fetch(u, chunk, " FOR UPDATE");
-    for (size_t i = 0; i < chunk->n && run_ok(u->r); i++) {
-        struct effect e = effect_load(u, t, chunk->rows[i].row);
-        bool is_found = chunk->rows[i].selected != SIZE_MAX;
-        if (e.existed ? !is_found || find_difference(u, chunk, i, &e, true) != SIZE_MAX
-                      : is_found && !keys_are_reused) {
-            undo_refuse(
-                u, "setting",
-                "%s has accepted the row events, but a row of %s does not have its old values. "
-                "Replication filters, such as replicate_ignore_table, also apply to them. Remove the filter, or use --sql",
-                u->source.name, t->label);
+        chunk_fetch(u, chunk, " FOR UPDATE");
+        for (size_t i = 0; i < chunk->n && run_ok(u->r); i++) {
+            if (!is_restored(u, chunk, i)) {
+                undo_refuse(
+                    u, "setting",
+                    "%s has accepted the row events, but a row of %s does not have its old values. "
+                    "Replication filters and slave_skip_errors also apply to row events. Remove them, or use --sql",
+                    u->source.name, t->label);
+            }
         }
+        goes_on = u->skips_errors || t->sends_generated;
     }
     chunk_free(chunk);
 }
 
-/* MariaDB does not check CHECK constraints for row events. An old value may not go together with
- * a later one of another column. */
-static void check_conditions(struct undo *u, struct table *t, struct range range)
+/* An old value may not go together with a later one of another column. For row events, MariaDB does
+ * not check CHECK constraints, and no server checks that a generated value fits in its column. */
+static void check_condition(struct undo *u, struct table *t, struct range range,
+                            const char *condition, const char *harm)
 {
     struct chunk *chunk = chunk_new(t, range);
     while (chunk_continue(u, chunk)) {
@@ -181,12 +206,11 @@ static void check_conditions(struct undo *u, struct table *t, struct range range
         }
         sql_any_end(&chunk->keys, &chunk->any);
         buf_printf(&sql, "SELECT 1 FROM %s WHERE (%s) AND NOT (%s) LIMIT 1 FOR UPDATE", t->quoted,
-                   buf_cstr(&chunk->keys), t->checks);
+                   buf_cstr(&chunk->keys), condition);
         if (chunk->n && server_query(u->r, &u->source, buf_cstr(&sql), &chunk->found) &&
             chunk->found.nrows) {
-            undo_refuse(u, "constraint",
-                        "with its old values, a row of %s would break a CHECK constraint: %s",
-                        t->label, t->checks);
+            undo_refuse(u, "constraint", "with its old values, a row of %s would %s: %s", t->label,
+                        harm, condition);
         }
     }
     chunk_free(chunk);
@@ -195,9 +219,13 @@ static void check_conditions(struct undo *u, struct table *t, struct range range
 bool judge_restored(struct undo *u, struct range range)
 {
     for (struct table *t = u->tables; t; t = t->next) {
-        check_sample(u, t, range);
+        read_back(u, t, range);
         if (t->checks) {
-            check_conditions(u, t, range);
+            check_condition(u, t, range, t->checks, "break a CHECK constraint");
+        }
+        if (t->fits) {
+            check_condition(u, t, range, t->fits,
+                            "have a generated value that is too large for its column");
         }
     }
     return run_ok(u->r);

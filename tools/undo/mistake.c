@@ -47,6 +47,7 @@ void mistake_close(struct undo *u)
     buf_free(&u->images);
     buf_free(&u->scratch.text);
     mem_free(u->changes);
+    mem_free(u->deleted_as);
     mem_free(u->rows);
     mem_free(u->slots);
 }
@@ -182,6 +183,38 @@ static uint64_t change_key(struct undo *u, const struct table *t, enum rows_kind
     return value_hash_cells(u, t, &t->map, &t->key, kind == ROWS_INSERT ? t->after : t->before);
 }
 
+/* A row that is inserted again is the same row only if it has exactly the values with which it was
+ * deleted, as after the undo of that DELETE. */
+static void follow_reuse(struct undo *u, const struct table *t, struct row *row,
+                         enum rows_kind kind)
+{
+    const struct cell *image = kind == ROWS_INSERT ? t->after : t->before;
+    uint64_t hash = 1;
+    for (size_t i = 0; i < t->schema.n; i++) {
+        if (t->columns[i].role != ROLE_DERIVED) {
+            value_set(u, &t->map.columns[i], &image[i], &u->scratch);
+            hash = value_hash(hash, &u->scratch);
+        }
+    }
+    if (u->n_deleted_as < u->n_rows) {
+        size_t n = (size_t)u->n_rows + GROW_BY;
+        u->deleted_as = mem_grow(u->deleted_as, n, sizeof *u->deleted_as);
+        memset(u->deleted_as + u->n_deleted_as, 0, (n - u->n_deleted_as) * sizeof *u->deleted_as);
+        u->n_deleted_as = n;
+    }
+    uint64_t *deleted_as = &u->deleted_as[row - u->rows];
+    if (kind == ROWS_INSERT) {
+        row->is_reused = *deleted_as != hash;
+        *deleted_as = row->is_reused ? *deleted_as : 0;
+        row->was_deleted_later = true; /* perhaps by a cascade */
+        if (row->is_reused) {
+            note_move(u, row);
+        }
+    } else if (!row->is_reused) {
+        *deleted_as = hash;
+    }
+}
+
 void mistake_follow_change(struct undo *u, struct table *t, enum rows_kind kind)
 {
     uint64_t key = change_key(u, t, kind);
@@ -189,6 +222,9 @@ void mistake_follow_change(struct undo *u, struct table *t, enum rows_kind kind)
     if (row) {
         row->is_changed_later = true;
         row->was_deleted_later = row->was_deleted_later || kind == ROWS_DELETE;
+    }
+    if (row && kind != ROWS_UPDATE) {
+        follow_reuse(u, t, row, kind);
     }
     if (kind == ROWS_UPDATE) {
         follow_update(u, t, row, key);
@@ -297,12 +333,14 @@ struct effect effect_load_since(struct undo *u, struct table *t, const struct ro
         for (size_t i = 0; i < t->schema.n; i++) {
             struct column_facts *c = &t->columns[i];
             bool is_key = t->schema.columns[i].is_key;
-            bool changes = c->role != ROLE_DERIVED &&
-                           (kind != ROWS_UPDATE || c->is_involved ||
-                            (c->role != ROLE_IGNORED && change_alters(u, t, i)));
+            bool is_wanted = c->role != ROLE_DERIVED || (c->is_verified && kind != ROWS_INSERT &&
+                                                         (kind == ROWS_DELETE || c->is_involved));
+            bool changes = is_wanted && (kind != ROWS_UPDATE || c->is_involved ||
+                                         (c->role != ROLE_IGNORED && change_alters(u, t, i)));
             if (changes || is_key) {
                 effect_add(u, t, i, kind, is_key ? !is_last : c->is_changed, &e);
             }
+            c->set_by = c->is_changed ? c->set_by : at;
             c->is_changed = c->is_changed || changes;
             e.is_only_time = e.is_only_time && !(changes && c->role == ROLE_PLAIN);
         }

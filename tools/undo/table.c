@@ -175,6 +175,13 @@ void table_begin(struct undo *u, struct table *t, const struct log_item *first)
         }
     }
     generated_read(u, t, &first->rows);
+    key_cascades_watch(u, t);
+    for (size_t i = 0; i < t->key.n; i++) {
+        if (t->schema.columns[t->key.at[i]].is_generated) {
+            table_note_refusal(t, "no_key", "the primary key of %s has a generated column",
+                               t->label);
+        }
+    }
     if (!t->key.n) {
         table_note_refusal(
             t, "no_key",
@@ -216,8 +223,8 @@ void tables_free(struct undo *u)
         table_map_free(&t->map);
         schema_free(&t->schema);
         buf_free(&t->body);
-        void *owned[] = {t->columns, t->before, t->after,        t->db, t->name,
-                         t->label,   t->quoted, t->refusal_text, t};
+        void *owned[] = {t->moves, t->fits,  t->columns, t->before,       t->after, t->db,
+                         t->name,  t->label, t->quoted,  t->refusal_text, t};
         for (size_t i = 0; i < sizeof owned / sizeof *owned; i++) {
             mem_free(owned[i]);
         }

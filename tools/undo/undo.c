@@ -73,9 +73,9 @@ static bool open_source(struct undo *u)
            set_up_session(u);
 }
 
-/* A node may follow a replica. An undo there would make that replica differ from its source. A
- * server that has written the mistake itself may be read-only: that is how a DBA stops the damage.
- */
+/* A node may follow a replica. An undo there would make that replica differ from its source. There
+ * are three signs, and one alone proves nothing: a DBA may set read_only to stop the damage, two
+ * sources may replicate from each other, and a mistake may be older than a failover. */
 static bool check_not_replica(struct undo *u)
 {
     struct run *r = u->r;
@@ -83,9 +83,8 @@ static bool check_not_replica(struct undo *u)
     const struct gtid *gtid = &u->first.gtid;
     char uuid[UUID_TEXT_SIZE];
     uuid_text(gtid->uuid, uuid);
-    if (gtid->flavour == FLAVOUR_MARIADB ? gtid->server == s->server_id : !strcmp(uuid, s->uuid)) {
-        return run_ok(r);
-    }
+    bool is_own = gtid->flavour == FLAVOUR_MARIADB ? gtid->server == s->server_id
+                                                   : !strcmp(uuid, s->uuid);
     bool is_replica;
     if (s->flavour == FLAVOUR_MARIADB) { /* SHOW REPLICA STATUS would need another privilege */
         server_ask(r, s, "SHOW GLOBAL STATUS LIKE 'Slaves_running'");
@@ -94,12 +93,14 @@ static bool check_not_replica(struct undo *u)
         is_replica = server_look_at_replication(r, s) && s->channels;
     }
     const char *read_only = server_value(r, s, "SELECT @@GLOBAL.read_only");
-    if (is_replica || (strcmp(read_only, "0") != 0 && strcmp(read_only, "OFF") != 0)) {
-        undo_refuse(
-            u, "setting",
-            "%s %s, and the mistake may come from another server. An undo here would not reach that server.\n"
-            "Use a node that follows the source, or run the script of --sql on the source",
-            s->name, is_replica ? "is a replica" : "is read-only");
+    bool is_read_only = strcmp(read_only, "0") != 0 && strcmp(read_only, "OFF") != 0;
+    if (is_replica + is_read_only + !is_own >= 2) {
+        undo_refuse(u, "setting",
+                    "%s %s. An undo here would not reach the server that takes the writes.\n"
+                    "Use a node that follows the source, or run the script of --sql on the source",
+                    s->name,
+                    is_replica ? "is a replica"
+                               : "is read-only, and has the mistake from another server");
     }
     return run_ok(r);
 }
@@ -244,7 +245,8 @@ static void put_json(const struct undo *u, struct json *j)
             json_open(j, NULL, '{');
             json_str(j, "table", t->label);
             for (size_t kind = 0; kind < ROWS_KINDS; kind++) {
-                json_u64(j, kinds[kind], t->counts.restored[kind]);
+                json_u64(j, kinds[kind],
+                         u->options->apply && !u->committed.len ? 0 : t->counts.restored[kind]);
             }
             json_u64(j, "done", t->counts.done);
             json_u64(j, "conflicts", t->counts.conflicts);
@@ -500,5 +502,6 @@ void undo_transactions(struct run *r, const struct undo_options *options, struct
     tables_free(&u);
     mistake_close(&u);
     mem_free(u.statement);
+    mem_free(u.freed);
     buf_free(&u.committed);
 }

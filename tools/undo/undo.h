@@ -11,7 +11,8 @@ struct undo_options {
     const char *tables;         /* see tools/log/pattern.h; NULL: all */
     const char *ignore_columns; /* a list with commas of COLUMN or TABLE.COLUMN; NULL: none */
     bool apply, sql, skip_conflicts;
-    unsigned long batch; /* commit after about this many rows; 0: one transaction */
+    bool without_cascades; /* restore the logged rows although a cascade may have changed others */
+    unsigned long batch;   /* commit after about this many rows; 0: one transaction */
 };
 
 /* Adds its fields to the open object `j`, also if it fails. */

@@ -60,9 +60,11 @@ struct column_facts {
      * to send, or an input of one. */
     bool *inputs;
     bool is_sent, is_involved;
+    bool is_verified; /* it is sent and stored, so it can be read back */
     /* the effect that was loaded last; see effect_load */
     bool is_changed;
     struct value old, new;
+    uint32_t set_by; /* the change that has set `new` */
 };
 
 enum verdict { VERDICT_RESTORE, VERDICT_DONE, VERDICT_CONFLICT };
@@ -80,6 +82,8 @@ struct table {
     char *db, *name;
     char *label, *quoted; /* db.table, and `db`.`table` */
     struct table_schema schema;
+    /* For each column: a table whose primary key follows it by a cascade. NULL: there is none. */
+    const struct table **moves;
 
     /* The rest is only set for a table that the mistake has changed. */
     bool is_undone;
@@ -91,6 +95,7 @@ struct table {
     bool has_primary_index; /* otherwise a unique key serves as the primary key */
     bool has[ROWS_KINDS];   /* the kinds of changes that the mistake has made */
     bool has_unlogged_deletes;
+    char *fits;           /* generated.c: a condition that no value was cut; NULL: none */
     bool sends_generated; /* see generated.c */
     struct constraint *constraints;
     char *checks; /* MariaDB: its CHECK constraints as one condition; NULL: none */
@@ -131,6 +136,8 @@ struct row {
 
     unsigned is_replaced : 1; /* it was deleted, and another row has moved to its key */
     unsigned is_changed_later : 1;
+    unsigned
+        is_reused : 1; /* it was deleted, and a row with other values was inserted at its key */
     unsigned was_deleted_later : 1; /* also if a row with its key was inserted again */
     unsigned is_only_time : 1;      /* the mistake has changed nothing but ROLE_AUTO_TIME columns */
 };
@@ -167,8 +174,8 @@ enum conflict_reason {
 struct suspect {
     struct table *table;
     struct column_list columns;
-    uint64_t hash;
-    size_t column; /* an update of this column counts too; SIZE_MAX: none */
+    uint64_t hash, earlier_hash; /* the second: the row's key before the mistake changed it */
+    size_t column;               /* an update of this column counts too; SIZE_MAX: none */
 };
 
 struct conflict;
@@ -179,6 +186,7 @@ struct undo {
     struct run *r;
     const struct undo_options *options;
     struct server source;
+    bool skips_errors;      /* slave_skip_errors also applies to BINLOG statements */
     bool folds_names;       /* lower_case_table_names is not 0 */
     size_t packet_max;      /* the source's max_allowed_packet */
     const char *refusal;    /* the reason of the refusal, for programs; NULL: none */
@@ -193,6 +201,7 @@ struct undo {
     uint64_t n_transactions;
     char *statement;                /* the first statement of the mistake; NULL: not logged */
     char dropped_by[LOG_NAME_SIZE]; /* later DDL that may have dropped a foreign key; "": none */
+    unsigned later_effects;         /* of later DDL; see query_effects */
     bool in_mistake;                /* the reader is in a transaction of the mistake */
     uint32_t
         cascades_from; /* the first change after the last row that a statement changed itself */
@@ -203,6 +212,7 @@ struct undo {
     char own[LOG_NAME_SIZE]; /* MySQL: the last transaction of that connection */
 
     struct table *tables;
+    uint8_t *freed; /* key_cascades.c */
 
     /* mistake.c */
     int file; /* the images of all changes */
@@ -211,6 +221,8 @@ struct undo {
     struct row_change *changes;
     struct row *rows;
     uint32_t n_changes, n_rows;
+    uint64_t *deleted_as; /* for each row: hash of the values with which it was deleted later */
+    size_t n_deleted_as;
     uint32_t *slots; /* a hash table of rows, by their keys */
     size_t n_slots, used_slots;
     struct value scratch;
@@ -239,6 +251,11 @@ bool table_check_ignored_columns(struct undo *u);
 /* Keeps DDL away until the end of the transaction, and fails if the columns have changed. */
 bool table_lock_definition(struct undo *u, const struct table *t);
 void tables_free(struct undo *u);
+
+/* ---- key_cascades.c ---- */
+
+void key_cascades_watch(struct undo *u, const struct table *t);
+void key_cascades_follow(struct undo *u, const struct log_item *item); /* later LOG_ROWS */
 
 /* ---- generated.c ---- */
 
