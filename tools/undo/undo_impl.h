@@ -56,11 +56,11 @@ struct column_facts {
     /* the same, in an event for which cascades have run without being logged */
     bool is_updated_unlogged;
     bool is_fetched; /* chunk_fetch reads it */
-    /* generated.c. is_involved: in the UPDATE that was marked last, this is a generated column
-     * to send, or an input of one. */
-    bool *inputs;
-    bool is_sent, is_involved;
+    /* generated.c */
+    bool *inputs;     /* of a generated column: is it computed from each other column? */
+    bool is_sent;     /* a generated column whose old value the undo sends */
     bool is_verified; /* it is sent and stored, so it can be read back */
+    bool is_involved; /* the UPDATE that was marked last needs it, as such a column or its input */
     /* the effect that was loaded last; see effect_load */
     bool is_changed;
     struct value old, new;
@@ -72,8 +72,7 @@ enum verdict { VERDICT_RESTORE, VERDICT_DONE, VERDICT_CONFLICT };
 /* Numbers of rows. restored: by the kind of statement that the undo needs for the row. */
 struct row_counts {
     uint64_t restored[ROWS_KINDS], done, conflicts;
-    uint64_t
-        changed_later; /* restored rows that the binlog shows to be changed after the mistake */
+    uint64_t changed_later; /* restored rows that were changed again after the mistake */
 };
 
 struct table {
@@ -131,13 +130,11 @@ struct row {
     uint64_t key;  /* hash of the key that it has at the end of the binlog, or had last */
     uint32_t last; /* its last change */
     uint16_t table;
-    unsigned verdict : 2;   /* enum verdict */
-    unsigned undone_by : 2; /* VERDICT_RESTORE: enum rows_kind */
-
+    unsigned verdict : 2;     /* enum verdict */
+    unsigned undone_by : 2;   /* VERDICT_RESTORE: enum rows_kind */
     unsigned is_replaced : 1; /* it was deleted, and another row has moved to its key */
     unsigned is_changed_later : 1;
-    unsigned
-        is_reused : 1; /* it was deleted, and a row with other values was inserted at its key */
+    unsigned is_reused : 1;         /* it was deleted, and another row was inserted at its key */
     unsigned was_deleted_later : 1; /* also if a row with its key was inserted again */
     unsigned is_only_time : 1;      /* the mistake has changed nothing but ROLE_AUTO_TIME columns */
 };
@@ -203,9 +200,8 @@ struct undo {
     char dropped_by[LOG_NAME_SIZE]; /* later DDL that may have dropped a foreign key; "": none */
     unsigned later_effects;         /* of later DDL; see query_effects */
     bool in_mistake;                /* the reader is in a transaction of the mistake */
-    uint32_t
-        cascades_from; /* the first change after the last row that a statement changed itself */
-    bool has_new_ddl;  /* since the constraints were read */
+    uint32_t cascades_from;         /* the changes from here on may belong to a cascade */
+    bool has_new_ddl;               /* since the constraints were read */
     struct range watched;
     bool has_moved;          /* a row of `watched` has changed its key since it was compared */
     uint32_t own_thread;     /* our connection on the source */
