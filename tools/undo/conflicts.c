@@ -111,7 +111,7 @@ static bool is_cause(const struct search *s, const struct conflict *c, enum rows
         matters = matters || cell_is_changed(s, suspect->columns.at[i]);
     }
     switch (c->reason) {
-    case CONFLICT_CHANGED: return matters;
+    case CONFLICT_CHANGED: return matters && (!c->cause || kind != ROWS_DELETE);
     /* Other rows may have come to that key after this one had left it. */
     case CONFLICT_DELETED: return matters && (!c->cause || kind == ROWS_DELETE);
     case CONFLICT_MOVED: return matters && !c->cause && in_before && kind == ROWS_UPDATE;

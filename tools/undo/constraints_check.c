@@ -173,6 +173,11 @@ static bool found_row_stays(struct check *c, const struct result *rows, size_t a
     }
     uint64_t key = hash_selected(c->u, other->number, other, &other->key, rows, at, c->k->own.n);
     const struct row *row = mistake_find_key(c->u, key);
+    /* A parent that has these values only through the mistake is not the one that the child had. */
+    if (row && row->verdict == VERDICT_CONFLICT && c->k->kind == CONSTRAINT_PARENT) {
+        struct effect e = effect_load(c->u, other, row);
+        return !e.exists || !changes_columns(other, &e, &c->k->others);
+    }
     if (!row || row->verdict != VERDICT_RESTORE || row->last < c->range.begin ||
         row->last >= c->range.end) {
         return true;

@@ -47,13 +47,23 @@ static size_t find_difference(struct undo *u, const struct chunk *chunk, size_t 
     return SIZE_MAX;
 }
 
+/* The hash of the row's key just before or just after one of its changes. */
+static uint64_t key_at_change(struct undo *u, struct table *t, uint32_t change, bool before)
+{
+    enum rows_kind kind = change_load(u, t, change);
+    bool has_before = kind == ROWS_DELETE || (before && kind == ROWS_UPDATE);
+    return value_hash_cells(u, t, &t->map, &t->key, has_before ? t->before : t->after);
+}
+
 static void add_conflict(struct undo *u, struct table *t, struct row *row, const struct effect *e,
                          enum conflict_reason reason, size_t column)
 {
-    struct suspect suspect = {t, t->key, effect_key(t, !e->exists), e->broken_key, column};
-    if (!e->is_broken && column != SIZE_MAX) {
-        change_load(u, t, t->columns[column].set_by);
-        suspect.earlier_hash = value_hash_cells(u, t, &t->map, &t->key, t->after);
+    struct suspect suspect = {t, t->key, effect_key(t, !e->exists), 0, column};
+    if (e->is_broken) {
+        suspect.hash = key_at_change(u, t, e->broken_before, true);
+        suspect.earlier_hash = key_at_change(u, t, e->broken_after, false);
+    } else if (column != SIZE_MAX) {
+        suspect.earlier_hash = key_at_change(u, t, t->columns[column].set_by, false);
     }
     conflict_add(u, t, row, reason, column == SIZE_MAX ? NULL : t->schema.columns[column].name,
                  suspect);

@@ -298,9 +298,11 @@ static void effect_add(struct undo *u, struct table *t, size_t column, enum rows
     const struct table_map_column *type = &t->map.columns[column];
     if (kind != ROWS_DELETE) {
         value_set(u, type, &t->after[column], is_known ? &u->scratch : &c->new);
-        if (is_known && c->role == ROLE_PLAIN && !value_equal(&u->scratch, &c->old)) {
+        if (is_known && c->role == ROLE_PLAIN && !e->is_broken &&
+            !value_equal(&u->scratch, &c->old)) {
             e->is_broken = true;
             e->broken_column = column;
+            e->broken_before = c->old_by;
         }
     }
     if (kind != ROWS_INSERT) {
@@ -315,14 +317,15 @@ static void effect_add(struct undo *u, struct table *t, size_t column, enum rows
 struct effect effect_load_since(struct undo *u, struct table *t, const struct row *row,
                                 uint32_t first)
 {
-    struct effect e = {.broken_column = SIZE_MAX, .is_only_time = true};
+    struct effect e = {.broken_column = SIZE_MAX, .broken_before = row->last, .is_only_time = true};
     for (size_t i = 0; i < t->map.n; i++) {
         t->columns[i].is_changed = false;
     }
     for (uint32_t at = row->last; at != NONE && at >= first && run_ok(u->r);
          at = u->changes[at].previous) {
         enum rows_kind kind = change_load(u, t, at);
-        bool is_last = at == row->last, was_broken = e.is_broken;
+        bool is_last = at == row->last;
+        e.broken_after = e.is_broken ? e.broken_after : at;
         generated_mark(u, t);
         if (is_last) {
             e.exists = kind != ROWS_DELETE;
@@ -341,12 +344,9 @@ struct effect effect_load_since(struct undo *u, struct table *t, const struct ro
                 effect_add(u, t, i, kind, is_key ? !is_last : c->is_changed, &e);
             }
             c->set_by = c->is_changed ? c->set_by : at;
+            c->old_by = changes || is_key ? at : c->old_by;
             c->is_changed = c->is_changed || changes;
             e.is_only_time = e.is_only_time && !(changes && c->role == ROLE_PLAIN);
-        }
-        if (e.is_broken && !was_broken) {
-            e.broken_key = value_hash_cells(u, t, &t->map, &t->key,
-                                            kind == ROWS_DELETE ? t->before : t->after);
         }
         e.first_kind = kind;
     }

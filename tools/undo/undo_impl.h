@@ -64,7 +64,7 @@ struct column_facts {
     /* the effect that was loaded last; see effect_load */
     bool is_changed;
     struct value old, new;
-    uint32_t set_by; /* the change that has set `new` */
+    uint32_t set_by, old_by; /* the changes that `new` and `old` come from */
 };
 
 enum verdict { VERDICT_RESTORE, VERDICT_DONE, VERDICT_CONFLICT };
@@ -149,7 +149,7 @@ struct effect {
     bool existed, exists; /* before and after the mistake */
     bool is_broken;       /* another transaction has changed the row between two of its changes */
     size_t broken_column;
-    uint64_t broken_key; /* hash of its key at that time */
+    uint32_t broken_after, broken_before; /* the two changes */
     enum rows_kind first_kind;
     bool is_only_time;
     bool has_hidden_change; /* a JSON value has changed in a way that its text does not show */
