@@ -14,7 +14,7 @@ from .model import Change, Transaction
 from .schema import KEY_TEXT, NULL, random_tables
 
 # NULL in a NOT NULL column, a duplicate (five ways), a foreign key (three ways), a number out of range
-REFUSED = {1048, 1062, 1022, 1586, 1761, 1762, 1451, 1452, 1701, 1690}
+REFUSED = {1367, 6575, 1048, 1062, 1022, 1586, 1761, 1762, 1451, 1452, 1701, 1690}
 SQL_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"  # not strict, so that zero dates and ENUM 0 get in
 
 

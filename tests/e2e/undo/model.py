@@ -117,7 +117,9 @@ class Prediction:
             lacking = {"MINIMAL": set(table.columns) - set(table.key),
                        "NOBLOB": {name for name, column in table.columns.items() if column.type.is_blob},
                        "FULL": set()}[settings.get("binlog_row_image", "FULL")]
-            self.refuse("row_image", change.before and table.key and lacking & columns - self.ignored, may=lacking)
+            is_minimal = settings.get("binlog_row_image") == "MINIMAL"  # with NOBLOB, a REPLACE still logs them
+            self.refuse("row_image", is_minimal and change.before and table.key and lacking & columns - self.ignored,
+                        may=lacking)
             self.refuse("partial_json", False, may="binlog_row_value_options" in settings and change.before
                         and change.after and any(column.type.sql == "JSON" for column in table.columns.values()))
         for transaction in self.since:
@@ -226,6 +228,8 @@ class Prediction:
         elif new is None:
             if row.disturbed:
                 self.conflict(row, "changed", anything)
+        elif not present and not row.disturbed and self.holds(table, {**row.last, **new}, old):
+            row.verdict = "done"  # the mistake left it as it was, apart from columns that never conflict
         elif not present:
             self.conflict(row, "deleted" + " changed" * bool(stranger) + " moved" * self.has_moved(row), anything)
             if at_old_key and at_old_key is not stranger:
@@ -243,6 +247,9 @@ class Prediction:
                 row.verdict = "restore"  # is 'K1' another key than 'k1'?
         elif row.disturbed or not self.holds(table, present, new):
             self.conflict(row, "changed", self.causes(table, tags, self.compared(table, new)))
+        elif self.is_reported(row) and any(change.table is table and change.tag in tags and not change.after
+                                           for change in self.later):
+            self.conflict(row, "deleted", anything)  # a REPLACE has made a new row of it since
 
         # Undone one by one, the newest first, the transactions would meet the other one's change.
         if row.disturbed and (row.verdict == "conflict" or self.is_reported(row)):
@@ -314,7 +321,11 @@ class Prediction:
                 yield "duplicate", self.blame(table, tags, names) | own
         for link in table.parents:
             entry = restored and differs(present, restored, link.columns) and table.fold(restored, link.columns)
-            parents = [values for values, _ in result[link.parent]] + [restored] * (link.parent is table)
+            # A row in conflict that has these values only through the mistake is another parent.
+            wrong = {other.last["tag"] for other in self.conflicts if other.table is link.parent and other.last
+                     and differs(other.first, other.last, link.parent_columns)}
+            parents = [values for values, _ in result[link.parent] if values["tag"] not in wrong]
+            parents += [restored] * (link.parent is table)
             if entry and not any(link.parent.fold(values, link.parent_columns) == entry for values in parents):
                 tags = {change.tag for transaction in self.since for change in transaction.changes
                         if change.table is link.parent and change.before
