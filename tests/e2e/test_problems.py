@@ -338,7 +338,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
     assert [call[:2] for call in outputs.hook.calls()].count(["begins", "failover_hook_failed"]) == 1
 
 
-@flavours(default=MARIADB, soak=MYSQL)
+@flavours(full=MARIADB, soak=MYSQL)
 @raises("failover_not_possible", "server_condition", "server_refused")
 def test_a_failover_that_would_not_work(world, outputs):
     cluster = outputs.new_cluster(config={"failover": {"user": "ops", "password_file": world.file("pw", PASSWORD)}})
