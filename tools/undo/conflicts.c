@@ -111,7 +111,8 @@ static bool is_cause(const struct search *s, const struct conflict *c, enum rows
         matters = matters || cell_is_changed(s, suspect->columns.at[i]);
     }
     switch (c->reason) {
-    case CONFLICT_CHANGED: return matters && (!c->cause || kind != ROWS_DELETE);
+    case CONFLICT_CHANGED:
+        return matters && (!c->cause || (kind != ROWS_DELETE && !suspect->is_first));
     /* Other rows may have come to that key after this one had left it. */
     case CONFLICT_DELETED: return matters && (!c->cause || kind == ROWS_DELETE);
     case CONFLICT_MOVED: return matters && !c->cause && in_before && kind == ROWS_UPDATE;
@@ -135,7 +136,9 @@ static void blame(struct search *s, const struct suspect *kind, const struct cel
     }
     for (; low < s->n && s->sorted[low].hash == hash; low++) {
         struct conflict *c = s->sorted[low].conflict;
-        if (is_same_kind(kind, &c->suspect) &&
+        /* Another row may have the earlier key by now. */
+        bool may_count = hash == c->suspect.hash || !c->cause;
+        if (may_count && is_same_kind(kind, &c->suspect) &&
             is_cause(s, c, item->rows.kind, image == s->before)) {
             char name[LOG_NAME_SIZE];
             log_txn_name(item->txn, name);

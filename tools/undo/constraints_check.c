@@ -301,7 +301,7 @@ static void check_constraint(struct check *c)
             if (p->is_present != must_exist && p->row->verdict == VERDICT_RESTORE) {
                 effect_load(c->u, c->t, p->row);
                 conflict_add(c->u, c->t, p->row, reasons[k->kind], k->name,
-                             (struct suspect){k->other, k->others, p->hash, 0, SIZE_MAX});
+                             (struct suspect){k->other, k->others, p->hash, 0, SIZE_MAX, false});
             }
         }
     }

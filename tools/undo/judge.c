@@ -58,7 +58,7 @@ static uint64_t key_at_change(struct undo *u, struct table *t, uint32_t change, 
 static void add_conflict(struct undo *u, struct table *t, struct row *row, const struct effect *e,
                          enum conflict_reason reason, size_t column)
 {
-    struct suspect suspect = {t, t->key, effect_key(t, !e->exists), 0, column};
+    struct suspect suspect = {t, t->key, effect_key(t, !e->exists), 0, column, e->is_broken};
     if (e->is_broken) {
         suspect.hash = key_at_change(u, t, e->broken_before, true);
         suspect.earlier_hash = key_at_change(u, t, e->broken_after, false);

@@ -173,6 +173,7 @@ struct suspect {
     struct column_list columns;
     uint64_t hash, earlier_hash; /* the second: the row's key before the mistake changed it */
     size_t column;               /* an update of this column counts too; SIZE_MAX: none */
+    bool is_first;               /* the first such change is the cause, not the last */
 };
 
 struct conflict;
