@@ -73,6 +73,12 @@ void log_time_text(uint32_t time, char text[LOG_TIME_SIZE])
     strftime(text, LOG_TIME_SIZE, "%Y-%m-%d %H:%M:%S", gmtime_r(&(time_t){time}, &tm));
 }
 
+void log_time_json(uint32_t time, char text[LOG_TIME_SIZE + 1])
+{
+    struct tm tm;
+    strftime(text, LOG_TIME_SIZE + 1, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&(time_t){time}, &tm));
+}
+
 /* ---- tables ---- */
 
 static void free_table(struct kept_table *kept)

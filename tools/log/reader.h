@@ -35,7 +35,8 @@ int log_place_compare(const struct log_place *a, const struct log_place *b);
 
 /* the name under which users know it; see names.h */
 void log_txn_name(const struct log_txn *txn, char name[LOG_NAME_SIZE]);
-void log_time_text(uint32_t time, char text[LOG_TIME_SIZE]); /* "2026-11-21 14:03:11", UTC */
+void log_time_text(uint32_t time, char text[LOG_TIME_SIZE]);     /* "2026-11-21 14:03:11", UTC */
+void log_time_json(uint32_t time, char text[LOG_TIME_SIZE + 1]); /* "2026-11-21T14:03:11Z" */
 
 /* A table as one TABLE_MAP event describes it. Equal events give the same struct, as long as the
  * reader keeps it: at least until the end of the statement. */

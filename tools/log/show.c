@@ -74,11 +74,10 @@ static void begin_transaction(struct show *s, const struct log_txn *txn)
         return;
     }
     log_txn_name(txn, s->name);
-    log_time_text(txn->time, s->time);
     if (s->r->options.json) {
-        *strchr(s->time, ' ') = 'T';
-        strcat(s->time, "Z");
+        log_time_json(txn->time, s->time);
     } else {
+        log_time_text(txn->time, s->time);
         out_text(&s->out, s->has_printed ? "\n" : "", s->name, "  ");
         out_text(&s->out, "", s->time, " UTC\n");
     }

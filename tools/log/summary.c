@@ -165,9 +165,8 @@ void summary_put_json(struct buf *out, const struct summary *s, const struct log
     struct json j = json_begin_line(out);
     log_txn_name(txn, name);
     json_str(&j, "gtid", name);
-    log_time_text(txn->time, time);
-    time[10] = 'T';
-    json_str(&j, "time", strcat(time, "Z"));
+    log_time_json(txn->time, time);
+    json_str(&j, "time", time);
     json_u64(&j, "era", txn->place.era);
     json_str(&j, "file", txn->place.file);
     json_u64(&j, "position", txn->place.offset);

@@ -229,8 +229,7 @@ static void print_conflict(struct undo *u, const struct conflict *c)
 static void put_conflict(struct json *j, const struct conflict *c)
 {
     char time[LOG_TIME_SIZE + 1];
-    struct tm tm;
-    strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&(time_t){c->time}, &tm));
+    log_time_json(c->time, time);
     json_open(j, NULL, '{');
     json_str(j, "table", c->table->label);
     json_str(j, "key", c->key);
