@@ -222,7 +222,7 @@ static int read_types(struct table_map *map, struct cur *body, struct errmsg *em
             cur_fail(body);
         }
         if (types[column->type].classes & (TEXT | ENUM | SET) && column->type != TYPE_VECTOR) {
-            strcpy(column->collation, COLLATION_UNKNOWN);
+            memcpy(column->collation, COLLATION_UNKNOWN, sizeof COLLATION_UNKNOWN);
         }
     }
     return cur_ok(body) && cur_done(&meta)

@@ -126,7 +126,7 @@ static struct scientific find_shortest(double number, bool is_float)
         for (s.digits = 0; *p != 'e'; p++) {
             s.digits = *p >= '0' ? s.digits * 10 + (unsigned)(*p - '0') : s.digits;
         }
-        s.exponent = atoi(p + 1) - (n - 1);
+        s.exponent = (int)strtol(p + 1, NULL, 10) - (n - 1);
         if (n == DBL_DECIMAL_DIG || reads_back(s, number, is_float)) {
             break;
         }

@@ -335,7 +335,7 @@ int schema_describe(const struct table_schema *schema, struct table_map *map, st
         map->columns[first + i].has_old_json_text = schema->has_old_json_text;
     }
     if (first) {
-        strcpy(map->columns[0].name, "my_row_id");
+        snprintf(map->columns[0].name, sizeof map->columns[0].name, "my_row_id");
         map->columns[0].is_key = true;
     }
     map->is_described = true;

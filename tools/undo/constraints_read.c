@@ -154,7 +154,7 @@ static bool read_indexes(struct undo *u, struct table *t, bool *unlogged)
         bool is_usable = !value_is_yes(rows_cell(rows, i, "NON_UNIQUE"));
         do {
             is_usable = list_add_column(&k.own, t, rows_cell(rows, i, "COLUMN_NAME")) && is_usable;
-        } while (++i < rows->nrows && atoi(rows_cell(rows, i, "SEQ_IN_INDEX")) > 1);
+        } while (++i < rows->nrows && strtol(rows_cell(rows, i, "SEQ_IN_INDEX"), NULL, 10) > 1);
         k.others = k.own;
         is_updated = is_updated || list_is_updated(t, &k.own, false);
         *unlogged = *unlogged || list_is_updated(t, &k.own, true);
@@ -253,7 +253,8 @@ static void read_foreign_keys(struct undo *u, struct table *t, enum constraint_k
     server_query(u->r, &u->source, sql, &rows);
     for (size_t first = 0, end; first < rows.nrows; first = end) {
         end = first + 1;
-        while (end < rows.nrows && atoi(rows_cell(&rows, end, "ORDINAL_POSITION")) > 1) {
+        while (end < rows.nrows &&
+               strtol(rows_cell(&rows, end, "ORDINAL_POSITION"), NULL, 10) > 1) {
             end++;
         }
         take_foreign_key(u, t, kind, &rows, first, end);

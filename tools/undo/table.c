@@ -131,7 +131,7 @@ static void check_engine(struct undo *u, struct table *t)
         buf_cstr(&where), buf_cstr(&where));
     const char *engine = rows_cell(&u->r->rows, 0, "ENGINE"),
                *type = rows_cell(&u->r->rows, 0, "TABLE_TYPE");
-    t->has_primary_index = atoi(rows_cell(&u->r->rows, 0, "Parts")) > 0;
+    t->has_primary_index = strtol(rows_cell(&u->r->rows, 0, "Parts"), NULL, 10) > 0;
     if (!strcasecmp(type, "SYSTEM VERSIONED")) {
         table_note_refusal(t, "engine",
                            "%s is system-versioned. Its old rows are in SELECT ... FOR SYSTEM_TIME",

@@ -85,7 +85,7 @@ static struct binlog *make(const struct file *f, unsigned number, const struct b
     put_event(&out, EVENT_GTID_LIST, &body);
     for (const char *at = f->gtids; sscanf(at, "%31s%n", text, &used) == 1; at += used) {
         char *time = text + strcspn(text, "@");
-        uint32_t seconds = *time ? (uint32_t)atoi(time + 1) : 1;
+        uint32_t seconds = *time ? (uint32_t)strtol(time + 1, NULL, 10) : 1;
         *time = 0;
         UNIT_REQUIRE(gtid_parse(&gtid, FLAVOUR_MARIADB, text, NULL) == 0);
         put_transaction(&out, &gtid, seconds);
