@@ -271,7 +271,7 @@ void flow_free(struct cluster *c);
 void flow_send(struct cluster *c, const struct raft_message *append);
 /* Gives a member's answer to an append to libraft. */
 void flow_receive(struct cluster *c, struct raft_message *answer);
-/* The entries that were sent to this member so far may never arrive. */
+/* Forgets which entries are on their way to this member, because they may have been lost. */
 void flow_forget(struct cluster *c, uint64_t id);
 
 /* net.c: the connections to the other members */

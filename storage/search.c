@@ -2,8 +2,8 @@
  *
  * By GTIDs: the list of files has the GTIDs before each file, and the index those inside it.
  *
- * By time: a binary search over the files of an era, then over the places in the index of one file,
- * and from there transaction by transaction. Two things make that harder:
+ * By time: a binary search finds the file within an era, and another one the entry in that file's
+ * index. From there the transactions are read one by one. The search has to allow for two things:
  * - Times do not always rise: a client can set the time that MariaDB and MySQL 5.7 log. So each
  *   step of the search looks at several transactions, and in doubt it goes to the earlier half.
  * - An era begins with a whole file of its source, which may be much older than the end of the era

@@ -20,7 +20,7 @@
 /* seconds that a reply waits for this node to apply the leader's entries */
 enum { BEHIND_S = 2 };
 
-/* it does not wait behind a write to the log that is this old */
+/* A reply does not wait for that if a write to this node's log has hung for this many ms. */
 enum { HANGS_MS = 500 };
 
 /* maximum size of a statement or a reply that is sent to another node, bytes */

@@ -7,7 +7,7 @@
 #include "raft/cluster.h"
 
 struct survival {
-    size_t nodes; /* so many more voters may be lost, and commits go on */
+    size_t nodes; /* how many more voters may be lost without stopping commits */
     /* The site of every voter is known. Otherwise the next two are unknown, and false. */
     bool sites_known;
     bool site_keeps_commits; /* the loss of any one site loses no acknowledged commit */

@@ -12,9 +12,9 @@ bool value_put_shortest(struct buf *out, struct cur *c, bool is_float);
 bool value_put_decimal(struct buf *out, struct cur *c, unsigned digits, unsigned scale);
 bool value_put_json(struct buf *out, struct cur *c, bool is_old_text);
 
-/* `packed` is a date and a time in bit fields: year * 13 + month, day (5 bits), hour (5), minute
- * (6), second (6). A TIME has 10 bits for the hour, and no date. `type` is TYPE_DATE, TYPE_TIME or
- * TYPE_DATETIME. `digits` of the microseconds are printed. */
+/* Appends a TYPE_DATE, TYPE_TIME or TYPE_DATETIME as text, with `digits` digits after the point.
+ * `packed` has these bit fields, the highest first: year * 13 + month, 5 bits for the day, 5 for
+ * the hour, 6 for the minute, 6 for the second. A TIME has no date, and 10 bits for the hour. */
 bool value_put_packed_time(struct buf *out, uint8_t type, uint64_t packed, uint64_t microseconds,
                            unsigned digits);
 

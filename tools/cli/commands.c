@@ -374,7 +374,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "TIME is " WHEN_FORMS ".\n"
      "\n"
-     "A table without a database means that of any database. * stands for any text, ? for one character. "
+     "A name without a database matches that table in every database. * matches any text, and ? one character.  "
      "The account needs the role replica or admin.\n",
      "holdfast log find --table shop.orders --since 2h --min-rows 1000\nholdfast log find --table shop.invoices --kind ddl\nholdfast log find --since 14:00+02:00 --until 14:10+02:00 --text 'delete from'\n",
      "", 0, 0, cmd_log_find},

@@ -26,8 +26,9 @@ bool txn_names_all_found(const struct txn_names *names);
 /* Fails, and names the missing transactions, unless all were found. */
 bool txn_names_check_found(struct run *r, const struct txn_names *names);
 
-/* For the reader: where do the named transactions begin? Appends a set with the first of the GTIDs,
- * if there are any. Returns true and the first of the places, if there are any. */
+/* Tells where a search for the named transactions has to begin. If some are named by GTID, appends
+ * the earliest GTIDs to `gtids`, as a set. If some are named by file and position, sets *place to
+ * the earliest one and returns true. */
 bool txn_names_first(const struct txn_names *names, struct buf *gtids, struct log_place *place);
 
 #endif

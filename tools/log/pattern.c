@@ -33,7 +33,7 @@ static bool name_matches(const char *pattern, const char *end, const char *name)
     return pattern == end;
 }
 
-/* A NULL table stands for any table of the database. */
+/* If `table` is NULL, only the name of the database is compared. */
 static bool list_matches(const char *patterns, const char *db, const char *table)
 {
     while (*(patterns += strspn(patterns, ", "))) {

@@ -58,7 +58,8 @@ enum log_item_kind {
     LOG_END        /* the transaction ends */
 };
 
-/* Valid until the next call on the reader. */
+/* One piece of a transaction, as log_reader_next returns it. Its pointers are valid until that
+ * function is called again. */
 struct log_item {
     enum log_item_kind kind;
     const struct log_txn *txn;

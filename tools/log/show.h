@@ -15,7 +15,8 @@ struct show_options {
     bool follow;        /* the names say only where to begin */
 };
 
-/* Writes to standard output as it reads. */
+/* `holdfast log show`: prints the rows of the chosen transactions on standard output, while it
+ * reads the binlog. */
 void show_transactions(struct run *r, const struct show_options *options);
 
 #endif

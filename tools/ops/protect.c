@@ -34,7 +34,7 @@ enum {
     TRIAL_MS = 1000,   /* the semi-sync timeout until commits have been acknowledged */
     WATCH_LEAST_S = 2, /* watch the acknowledgements for at least this time */
     WATCH_S = 30,      /* give up if commits are not acknowledged within this time */
-    ENOUGH_ACKS = 10,  /* so many acknowledged commits prove that semi-sync works */
+    ENOUGH_ACKS = 10,  /* this many acknowledged commits prove that semi-sync works */
     /* on a server with few commits: after this time one acknowledged commit is enough */
     IDLE_S = 3
 };

@@ -11,8 +11,10 @@
 
 #include "tools/ops/server.h"
 
-/* Call it right after a change, also if that has failed: a statement without an answer may have
- * worked. Does nothing if the change was refused or not sent. `s` NULL: on the cluster. */
+/* Remembers the statement that takes the last change back. Call it right after that change, even if
+ * it has failed: a change that got no answer may have worked. Nothing is remembered if the change
+ * was refused or never sent. The statement is for the server `s`, or for the cluster if `s` is
+ * NULL. */
 void revert_add(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
 /* If the run has failed, runs the stack, the newest statement first. The failure stays, and gets a
  * line for each statement that a person has to run. */
