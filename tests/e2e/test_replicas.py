@@ -230,6 +230,7 @@ def test_the_list_of_nodes_follows_the_members_and_the_role(world, topology):
     moved.start()
     wait_for(lambda: [listed(replica), listed(other)], [sorted(node.port for node in cluster)] * 2)
 
+    wait_until(replica.replicates)  # its node was stopped, and it may still be looking for another one
     topology.prepare().switch(replica)
     old_source = topology.third
     assert listed(replica) == [] and listed(old_source) == sorted(node.port for node in cluster)
