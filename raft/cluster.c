@@ -218,7 +218,8 @@ static void cluster_give_to_store(struct cluster *c, uint64_t index,
         store_reset(c->store, index, effect->reset_to.keep);
     }
     if (effect->purge) {
-        store_purge(c->store, index, effect->purge_to.era, effect->purge_to.name);
+        store_purge(c->store, index, effect->purge_to.era, effect->purge_to.name,
+                    effect->purge_kept);
     }
     if (effect->events.n) {
         /* Bytes that are in the entry need no copy. They stay in libraft's log until a snapshot is

@@ -145,15 +145,17 @@ struct catalog *catalog_extend(const struct catalog *old, uint64_t size, uint32_
     return catalog;
 }
 
-int catalog_purge(const struct catalog *old, size_t at, struct catalog **out, struct errmsg *em)
+int catalog_purge(const struct catalog *old, size_t at, struct filelist_kept kept,
+                  struct catalog **out, struct errmsg *em)
 {
     struct filelist *files;
     *out = NULL;
-    int rv = filelist_from(old->files, at, &files, em);
+    int rv = filelist_purge(old->files, at, kept, &files, em);
     if (rv) {
         return rv;
     }
-    struct catalog *catalog = catalog_new(old->binlog_dir, files, old->first + at, old->generation);
+    struct catalog *catalog = catalog_new(old->binlog_dir, files, old->first + at - kept.n,
+                                          old->generation);
     for (size_t i = 0; i < 2; i++) {
         if (old->newest[i].file && old->newest[i].file->ordinal >= catalog->first) {
             catalog->newest[i] = old->newest[i];

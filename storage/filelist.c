@@ -21,7 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { KEY = 1, NEXT_NAME = 2, SAME_SET = 4, FOLLOWS = 8 };
+enum { KEY = 1, NEXT_NAME = 2, SAME_SET = 4, FOLLOWS = 8, ARCHIVED = 16, LOST = 32 };
 
 enum {
     /* The list is stored in parts; each begins with a whole GTID set, and its other records have
@@ -47,6 +47,7 @@ struct part {
 struct filelist {
     _Atomic unsigned refs;
     size_t n, n_parts, n_bytes;
+    size_t first_local;
     uint32_t sum;
     struct part **parts;
 };
@@ -96,6 +97,11 @@ void filelist_unref(struct filelist *list)
 size_t filelist_count(const struct filelist *list)
 {
     return list->n;
+}
+
+size_t filelist_first_local(const struct filelist *list)
+{
+    return list->first_local;
 }
 
 size_t filelist_size(const struct filelist *list)
@@ -153,8 +159,8 @@ static void filelist_read_record(struct cur *c, struct record *r)
     if (!(r->flags & SAME_SET)) {
         r->set = cur_lenenc_bytes(c, &r->set_len);
     }
-    if (r->flags > (KEY | NEXT_NAME | SAME_SET | FOLLOWS) ||
-        (key && r->flags & (NEXT_NAME | SAME_SET)) || (!key && r->flags & FOLLOWS)) {
+    if (r->flags >= (ARCHIVED | LOST) || (key && r->flags & (NEXT_NAME | SAME_SET)) ||
+        (!key && r->flags & FOLLOWS)) {
         cur_fail(c);
     }
     r->n_bytes = (size_t)(c->p - r->bytes);
@@ -261,6 +267,7 @@ bool filelist_walk_next(struct filelist_walk *w)
     f->at = w->place.next - 1;
     f->era = r.flags & KEY ? r.era : f->era;
     f->follows_era = r.flags & FOLLOWS;
+    f->place = r.flags & ARCHIVED ? FILE_ARCHIVED : r.flags & LOST ? FILE_LOST : FILE_LOCAL;
     /* the next record begins with the size and the sum of this file; the newest file has no next
      * record */
     struct cur next = w->place.records;
@@ -329,6 +336,11 @@ bool filelist_find(const struct filelist *list, uint64_t era, const char *name, 
         }
     }
     return false;
+}
+
+bool filelist_find_local(const struct filelist *list, uint64_t era, const char *name, size_t *at)
+{
+    return filelist_find(list, era, name, at) && *at >= list->first_local;
 }
 
 size_t filelist_newest_era(const struct filelist *list)
@@ -562,6 +574,7 @@ static bool put_change(const struct filelist *list, const struct addition *a, bo
 static struct filelist *filelist_share_parts(const struct filelist *old, size_t without)
 {
     struct filelist *list = filelist_new();
+    list->first_local = old->first_local;
     for (size_t i = 0; i + without < old->n_parts; i++) {
         atomic_fetch_add(&old->parts[i]->refs, 1);
         filelist_push_part(list, old->parts[i]);
@@ -603,38 +616,59 @@ struct filelist *filelist_add(const struct filelist *old, uint64_t size, uint32_
 
 /* ---- leaving out ---- */
 
-/* Appends a record and its checksum, which continues that of the record before. */
-static void put_record(struct buf *out, uint32_t *sum, const uint8_t *bytes, size_t n)
+/* Appends a record with one more flag, and its checksum, which continues that of the record
+ * before. */
+static void put_record(struct buf *out, uint32_t *sum, struct span record, uint8_t flag)
 {
-    *sum = crc32c_of(*sum, bytes, n);
-    buf_bytes(out, bytes, n);
+    struct cur c = cur_of(record.data, record.len);
+    (void)cur_lenenc(&c);
+    (void)cur_u32(&c);
+    size_t begin = out->len;
+    buf_bytes(out, record.data, record.len);
+    if (!out->err) {
+        out->data[begin + (size_t)(c.p - record.data)] |= flag;
+        *sum = crc32c_of(*sum, out->data + begin, record.len);
+    }
     buf_u32(out, *sum);
 }
 
-int filelist_from(const struct filelist *old, size_t at, struct filelist **out_list,
-                  struct errmsg *em)
+/* The flag that a purge adds to file number `i`. */
+static uint8_t purged_flag(const struct filelist *old, size_t i, size_t local, size_t lost)
 {
-    struct filelist_place place = filelist_place_of(old, at);
+    return i < old->first_local || i >= local ? 0 : i + lost < local ? ARCHIVED : LOST;
+}
+
+int filelist_purge(const struct filelist *old, size_t at, struct filelist_kept kept,
+                   struct filelist **out_list, struct errmsg *em)
+{
+    CHECK(at >= old->first_local && kept.n <= at && kept.lost <= kept.n);
+    size_t first = at - kept.n;
+    struct filelist_place place = filelist_place_of(old, first);
     struct filelist_file file;
     struct record r;
     uint32_t sum = 0;
     LOCAL_BUF(set, SET_MAX);
     LOCAL_BUF(key, SET_MAX);
     LOCAL_BUF(out, SET_MAX);
-    filelist_get(old, at, &file);
-    int rv = read_sets(&place, at + 1, &set);
+    *out_list = NULL;
+    filelist_get(old, first, &file);
+    int rv = read_sets(&place, first + 1, &set);
     put_key(&(struct addition){.era = file.era, .name = file.name, .set = &set}, file.follows_era,
             &key);
-    put_record(&out, &sum, key.data, key.len);
-    while (filelist_next_record(&place, &r)) {
-        put_record(&out, &sum, r.bytes, r.n_bytes);
-    }
-    *out_list = NULL;
-    if (rv || key.err || out.err) {
+    if (rv || key.err) {
         return err_set(em, E_CORRUPT, "invalid GTID state of file %zu in the list of files",
-                       at + 1);
+                       first + 1);
     }
-    return filelist_load(out.data, out.len, false, out_list, em);
+    put_record(&out, &sum, (struct span){key.data, key.len},
+               file.place == FILE_ARCHIVED ? ARCHIVED
+               : file.place == FILE_LOST   ? LOST
+                                           : purged_flag(old, first, at, kept.lost));
+    while (filelist_next_record(&place, &r)) {
+        put_record(&out, &sum, (struct span){r.bytes, r.n_bytes},
+                   purged_flag(old, place.next - 1, at, kept.lost));
+    }
+    return out.err ? err_set(em, E_CORRUPT, "the list of files is too long")
+                   : filelist_load(out.data, out.len, false, out_list, em);
 }
 
 /* ---- bytes ---- */
@@ -672,14 +706,15 @@ static void loading_end_part(struct loading *l, const uint8_t *end)
  * there. */
 static bool loading_add_record(struct loading *l, const struct record *r)
 {
-    bool key = r->flags & KEY, first = !l->begun;
+    bool key = r->flags & KEY, first = !l->begun, is_local = !(r->flags & (ARCHIVED | LOST));
     uint32_t sum = crc32c_of(l->list->sum, r->bytes, r->n_bytes);
     if (sum != r->sum || (first && !key) || (key && (r->era == 0 || r->era < l->era)) ||
         (first ? r->size != 0 || r->file_sum != 0 : r->size < SIZE_MIN) ||
         (l->n >= PART_MAX && !key) || (r->flags & FOLLOWS && r->era == l->era) ||
-        !update_name(r, l->name)) {
+        (!is_local && l->list->first_local != l->list->n + l->n) || !update_name(r, l->name)) {
         return false;
     }
+    l->list->first_local += !is_local;
     if (key) {
         loading_end_part(l, r->bytes);
         l->begun = r->bytes;
@@ -710,6 +745,9 @@ int filelist_load(const void *data, size_t n, bool torn, struct filelist **out, 
         start = c.p;
     }
     loading_end_part(&l, start);
+    if (!rv && !torn && l.list->n && l.list->first_local == l.list->n) {
+        rv = err_set(em, E_CORRUPT, "the list of files has no local file");
+    }
     if (rv) {
         filelist_unref(l.list);
     }

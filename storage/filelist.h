@@ -19,6 +19,7 @@
  *   begins again after a reset).
  * - NEXT_NAME (2): there is no name; it is the name of the file before, counted up by one.
  * - SAME_SET (4): there is no patch; the GTID state is that of the file before.
+ * - ARCHIVED (16), LOST (32): see enum file_place. Such files come before all local ones.
  * - set: flavour:1 and the bytes of gtid_set_encode; may be empty if there are no GTIDs.
  * - patch: what changed in `set` since the file before (storage/patch.h).
  * - str: length:lenenc bytes.
@@ -51,11 +52,26 @@ void filelist_unref(struct filelist *list); /* NULL is allowed */
 struct filelist *filelist_add(const struct filelist *list, uint64_t size, uint32_t sum,
                               uint64_t era, const char *name, const struct gtid_set *before);
 
-/* Makes a list that begins with file number `at`, which must exist. E_CORRUPT: the list is
+/* Where the bytes of a listed file are. The newest file is always local. */
+enum file_place {
+    FILE_LOCAL,    /* on the disks of the nodes, and perhaps in the archive too */
+    FILE_ARCHIVED, /* only in the archive */
+    FILE_LOST      /* purged before it was archived: a gap in the archive */
+};
+
+/* The files before the oldest local one that stay in the list after a purge. */
+struct filelist_kept {
+    size_t n;
+    size_t lost; /* the last `lost` of them were local, and are not archived */
+};
+
+/* Makes a list whose oldest local file is number `at`, which must be local. E_CORRUPT: the list is
  * damaged. */
-int filelist_from(const struct filelist *list, size_t at, struct filelist **out, struct errmsg *em);
+int filelist_purge(const struct filelist *list, size_t at, struct filelist_kept kept,
+                   struct filelist **out, struct errmsg *em);
 
 size_t filelist_count(const struct filelist *list);
+size_t filelist_first_local(const struct filelist *list); /* the number of the oldest local file */
 
 /* ---- reading ---- */
 
@@ -66,6 +82,7 @@ struct filelist_file {
     char name[FILELIST_NAME_SIZE];
     uint64_t size; /* bytes; 0 for the newest file */
     uint32_t sum;  /* CRC32C of the whole file; 0: unknown */
+    enum file_place place;
 };
 
 /* Reads the entry of file number `at`, which must exist. */
@@ -78,6 +95,9 @@ int filelist_before(const struct filelist *list, size_t at, struct gtid_set **be
 
 /* Finds the newest file of that name; era 0 means any era. */
 bool filelist_find(const struct filelist *list, uint64_t era, const char *name, size_t *at);
+
+/* Like filelist_find, but finds only a local file. */
+bool filelist_find_local(const struct filelist *list, uint64_t era, const char *name, size_t *at);
 
 /* The number of the first file of the newest era. The list must not be empty. */
 size_t filelist_newest_era(const struct filelist *list);

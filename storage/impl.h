@@ -69,6 +69,7 @@ struct store_job {
     /* JOB_FILE: the new file. JOB_PURGE: the oldest file that stays. The job holds a reference. The
      * storage thread moves the reference of a new file into its catalog. */
     struct catalog_file *file;
+    struct filelist_kept kept;      /* JOB_PURGE */
     const struct install *install;  /* JOB_INSTALL: owned by the caller */
     struct store_age_search *older; /* JOB_OLDER: owned by the caller */
     /* JOB_RESET: name of the directory in binlog/old that gets the files */
@@ -315,8 +316,9 @@ void catalog_file_unref(struct catalog_file *file);
 /* Makes an empty catalog, for after a reset. It leaves a gap in the running numbers (ordinals) of
  * the files, so that a reader of the last old file does not continue with the first new one. */
 struct catalog *catalog_after_reset(const struct catalog *old);
-/* Makes a catalog without the files before number `at`. */
-int catalog_purge(const struct catalog *old, size_t at, struct catalog **out, struct errmsg *em);
+/* Makes the catalog for after a purge; see filelist_purge. */
+int catalog_purge(const struct catalog *old, size_t at, struct filelist_kept kept,
+                  struct catalog **out, struct errmsg *em);
 /* Makes a catalog with one more file at the end. Takes over the caller's reference to `file`.
  * `size` and `sum` (CRC32C) are those of the file before the new one, which is complete now. */
 struct catalog *catalog_extend(const struct catalog *old, uint64_t size, uint32_t sum,

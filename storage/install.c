@@ -118,7 +118,7 @@ static bool install_names_file(const struct filelist *files, uint64_t era, const
     size_t n = strlen(name), k = strlen(INDEX_SUFFIX), at = 0;
     *is_index = n > k && !strcmp(name + n - k, INDEX_SUFFIX);
     LOCAL_STR(file) = mem_printf("%.*s", (int)(*is_index ? n - k : n), name);
-    return store_name_ok(file) && filelist_find(files, era, file, &at) && at >= from;
+    return store_name_ok(file) && filelist_find_local(files, era, file, &at) && at >= from;
 }
 
 /* Unlinks the files in `dir`. Only the binlog files that p->files has at position p->from or later
@@ -213,7 +213,7 @@ static int install_apply(struct env *env, const char *data_dir, const struct ins
     int rv = env_make_dir(env, data_dir, "binlog", em);
     rv = rv ? rv : env_make_dir(env, data_dir, "index", em);
     rv = rv ? rv : each_era(&context, move_era, em);
-    for (size_t at = 0; at < filelist_count(in->files) && !rv;) {
+    for (size_t at = filelist_first_local(in->files); at < filelist_count(in->files) && !rv;) {
         rv = purge_names(env, binlog_dir, in->files, &at, em);
     }
     rv = rv ? rv : checkpoint_put_list(env, binlog_dir, list + 1, in->files, em);

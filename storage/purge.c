@@ -25,23 +25,23 @@ enum { OLD_LIST_MAX = 1 << 30, TIMESTAMP_AT = STORE_MAGIC, TIMESTAMP_SIZE = 4 };
 /* ---- unlinking ---- */
 
 /* `old` is the list of binlog files from before the purge; the purge takes over the reference. It
- * is stored in the file files.N, where N is `list`. `files` are the files that stay. If `old` does
- * not have the first of them, all files of `old` are to be unlinked. */
+ * is stored in the file files.N, where N is `list`. `files` is the new list. If `old` does not have
+ * its oldest local file, all files of `old` are to be unlinked. */
 static struct purge *purge_new(struct writer *w, struct filelist *old, uint64_t list,
                                const struct filelist *files)
 {
-    struct purge *p = MEM_NEW(struct purge, .writer = w, .old = old, .list = list);
+    struct purge *p = MEM_NEW(struct purge, .writer = w, .old = old, .list = list,
+                              .next = filelist_first_local(old));
     struct filelist_file first = {.era = 0};
     if (filelist_count(files) > 0) {
-        filelist_get(files, 0, &first);
+        filelist_get(files, filelist_first_local(files), &first);
     }
     if (!first.era || !filelist_find(old, first.era, first.name, &p->n)) {
         struct filelist_file newest;
         p->n = filelist_count(old);
         if (p->n) {
-            size_t at;
             filelist_get(old, p->n - 1, &newest);
-            p->newest_era_ends = !filelist_find_era(files, newest.era, &at);
+            p->newest_era_ends = first.era != newest.era;
         }
     }
     return p;
@@ -192,20 +192,21 @@ int purge_load_list(struct env *env, const char *binlog_dir, uint64_t list, stru
 
 void writer_purge(struct writer *w, const struct store_job *job)
 {
-    size_t at, first = 0;
-    if (!filelist_find(w->catalog->files, job->file->era, job->file->name, &at)) {
+    size_t at, first = job->kept.n;
+    if (!filelist_find_local(w->catalog->files, job->file->era, job->file->name, &at) ||
+        at < job->kept.n) {
         env_fatal(
             w->env,
             "storage: the log purges the files before %s at index %llu, but that file is missing",
             job->file->path, (unsigned long long)job->index);
     }
-    if (at == 0) {
+    if (at == job->kept.n && at == filelist_first_local(w->catalog->files)) {
         return;
     }
     writer_flush(w);
     purge_finish(w);
     struct catalog *old = w->catalog;
-    int rv = catalog_purge(old, at, &w->catalog, &w->em);
+    int rv = catalog_purge(old, at, job->kept, &w->catalog, &w->em);
     writer_die_if(w, rv, "shorten the list of files in", w->binlog_dir);
     rv = checkpoint_put_list(w->env, w->binlog_dir, w->list + 1, w->catalog->files, &w->em);
     writer_die_if(w, rv, "write the list of files in", w->binlog_dir);
@@ -220,7 +221,7 @@ int purge_resume(struct writer *w, uint64_t list, const struct filelist *files, 
                  struct errmsg *em)
 {
     struct filelist *old;
-    size_t first = 0;
+    size_t first = filelist_first_local(files);
     /* remove the next list file: it exists if the node stopped before a checkpoint named it */
     int rv = dirs_unlink(w->env, checkpoint_list_path(w->binlog_dir, list + 1), em);
     if (!rv && list != CHECKPOINT_FIRST_LIST) {
@@ -267,12 +268,12 @@ void writer_find_older(struct writer *w, struct store_age_search *older)
 {
     const struct filelist *files = w->catalog->files;
     struct filelist_walk walk;
-    size_t at = 0;
+    size_t at;
     older->more = false;
     older->em.text[0] = '\0';
     writer_flush(w);
-    if (older->name[0] && !filelist_find(files, older->era, older->name, &at)) {
-        at = 0; /* the file was purged in the meantime */
+    if (!older->name[0] || !filelist_find_local(files, older->era, older->name, &at)) {
+        at = filelist_first_local(files); /* a named file was purged in the meantime */
     }
     filelist_walk_begin(&walk, files, at);
     if (!filelist_walk_next(&walk)) {

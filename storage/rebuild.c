@@ -116,7 +116,8 @@ static void rebuild_step(struct env_msg *msg)
         rebuild_free(job);
         return;
     }
-    if (job->file->ordinal < w->catalog->first) { /* the file was purged */
+    if (job->file->ordinal <
+        w->catalog->first + filelist_first_local(w->catalog->files)) { /* the file was purged */
         rebuild_end(w, job, 0, &em);
         return;
     }

@@ -154,7 +154,7 @@ static int cut_names(struct writer *w, const char *path, const struct buf *want,
 static int mend_names(struct writer *w, const struct filelist *files, struct errmsg *em)
 {
     int rv = 0;
-    for (size_t at = 0; at < filelist_count(files) && !rv;) {
+    for (size_t at = filelist_first_local(files); at < filelist_count(files) && !rv;) {
         LOCAL_BUF(names, PURGE_NAMES_MAX);
         LOCAL_STR(path) = purge_list_names(w->binlog_dir, files, &at, &names);
         rv = names.err ? err_set(em, names.err, "%s: %s", path, err_text(names.err))
@@ -191,13 +191,14 @@ static bool is_left_over(const struct filelist *files, uint64_t era, const char 
 {
     size_t at;
     if (ends_with(name, ".index")) {
-        return !filelist_find_era(files, era, &at);
+        return !filelist_find_era(files, era, &at) ||
+               (filelist_after_era(files, era, &at) && at <= filelist_first_local(files));
     }
     if (*end && !ends_with(name, end)) {
         return false;
     }
     LOCAL_STR(file) = mem_printf("%.*s", (int)(strlen(name) - strlen(end)), name);
-    return store_name_ok(file) && !filelist_find(files, era, file, &at);
+    return store_name_ok(file) && !filelist_find_local(files, era, file, &at);
 }
 
 static int sweep_era(struct writer *w, const char *parent, uint64_t era,

@@ -121,7 +121,7 @@ static int reset_move_all(struct writer *w, const struct filelist *old, const ch
     rv = rv ? rv : env_make_dir(w->env, parent, keep, em);
     /* A crash may have come between creating the directory and syncing its parent. */
     rv = rv ? rv : env_sync_dir(w->env, parent, em);
-    filelist_walk_begin(&walk, old, 0);
+    filelist_walk_begin(&walk, old, filelist_first_local(old));
     while (!rv && filelist_walk_next(&walk)) {
         if (era && walk.file.era != era) {
             rv = reset_move_era(w, to, era, em);

@@ -261,11 +261,13 @@ void store_cut(struct store *store, uint64_t index, uint64_t boundary)
     store_do(store, &(struct store_job){.kind = JOB_CUT, .index = index, .boundary = boundary});
 }
 
-void store_purge(struct store *store, uint64_t index, uint64_t era, const char *name)
+void store_purge(struct store *store, uint64_t index, uint64_t era, const char *name,
+                 struct filelist_kept kept)
 {
     struct catalog_file *file = catalog_file_new(store->writer.binlog_dir, era, name, NULL);
     damage_purge(store, era, name);
-    store_do(store, &(struct store_job){.kind = JOB_PURGE, .index = index, .file = file});
+    store_do(store,
+             &(struct store_job){.kind = JOB_PURGE, .index = index, .file = file, .kept = kept});
 }
 
 void store_install(struct store *store, const struct install *install, void (*done)(void *arg),

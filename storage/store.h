@@ -26,6 +26,7 @@
 #include "protocol/base/cursor.h"
 #include "protocol/base/env.h"
 #include "protocol/binlog/gtid.h"
+#include "storage/filelist.h"
 
 struct store;
 
@@ -112,9 +113,11 @@ void store_write(struct store *store, uint64_t index, uint64_t offset, const uin
  * transaction and becomes the size of the file. */
 void store_cut(struct store *store, uint64_t index, uint64_t boundary);
 
-/* Removes the files before this one, which must exist. A checkpoint that no longer names them is
- * written first. A reader that has a removed file open can read it to its end. */
-void store_purge(struct store *store, uint64_t index, uint64_t era, const char *name);
+/* Removes the files before this one, which must be local, from the disk. `kept` of them stay in the
+ * list. A checkpoint with the new list is written first. A reader that has a removed file open can
+ * read it to its end. */
+void store_purge(struct store *store, uint64_t index, uint64_t era, const char *name,
+                 struct filelist_kept kept);
 
 /* Replaces the files by files that were fetched from another member (storage/install.h). A file
  * that this node has already must have the same bytes as the new one, but may end earlier. Call

@@ -116,7 +116,7 @@ static void file_verified(void *owner, const struct verify_result *result)
     size_t at;
     struct store *store = cluster_store(run->control->cluster);
     /* If the file was purged while it was being read, an error means nothing. */
-    bool purged = !filelist_find(files, result->file->era, result->file->name, &at);
+    bool purged = !filelist_find_local(files, result->file->era, result->file->name, &at);
     if (result->verdict == VERIFY_DAMAGED && !purged) {
         struct store_damage damage = {.era = result->file->era};
         snprintf(damage.name, sizeof damage.name, "%s", result->file->name);
@@ -189,7 +189,7 @@ static bool choose_files(struct verify_run *run, const struct state *state, uint
     uint64_t era = id ? id : state_era(state) ? state_era(state)->id : 0;
     bool begun = !from, ended = false, found = !to;
     struct filelist_walk w;
-    filelist_walk_begin(&w, state->files, 0);
+    filelist_walk_begin(&w, state->files, filelist_first_local(state->files));
     while (!ended && filelist_walk_next(&w)) {
         const struct filelist_file *f = &w.file;
         bool last = f->at + 1 == filelist_count(state->files), in_era = all || f->era == era;

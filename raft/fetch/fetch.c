@@ -461,8 +461,9 @@ static size_t fetch_first_lacking(const struct fetch *f)
     struct filelist_file file;
     size_t at = 0;
     if (!state_file(here) ||
-        !filelist_find(f->target->files, here->file.era, here->file.name, &at)) {
-        return 0; /* nothing is here, or the cluster has purged all that this node has */
+        !filelist_find_local(f->target->files, here->file.era, here->file.name, &at)) {
+        /* nothing is here, or the cluster has purged all that this node has */
+        return filelist_first_local(f->target->files);
     }
     filelist_get(f->target->files, at, &file);
     bool whole = here->file.size == fetch_file_size(f, &file) &&
@@ -813,7 +814,7 @@ static enum piece fetch_look_up_file(struct fetch *f, const struct message_fetch
     const struct state *s = f->handler->state(f->owner);
     struct filelist_file file;
     size_t at;
-    if (!q->era || !filelist_find(s->files, q->era, q->name, &at)) {
+    if (!q->era || !filelist_find_local(s->files, q->era, q->name, &at)) {
         return state_file(s) && q->era <= s->file.era ? PIECE_GONE : PIECE_LATER;
     }
     filelist_get(s->files, at, &file);

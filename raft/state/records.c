@@ -41,6 +41,11 @@ static const struct field record_variable_fields[] = {F(text, name), F(flag, exi
 #define F(type, name) FIELD(type, struct record_node, name)
 static const struct field record_node_fields[] = {F(u64, id), F(text, address), F(text, former)};
 #undef F
+#define F(type, name) FIELD(type, struct record_archive, name)
+static const struct field record_archive_fields[] = {
+    F(text, url), F(text, cluster), F(text, credentials_file), F(text, ca_file), F(text, key_file), F(flag, running),
+    F(u64, first_era), F(text, first_file), F(u64, next_era), F(text, next_file)};
+#undef F
 /* clang-format on */
 
 static const struct record_format {

@@ -101,6 +101,22 @@ struct record_node {
     char former[MEMBER_ADDRESS_SIZE]; /* the address before that; "": it has not moved */
 };
 
+/* The archive: see docs/archive.md. Its two positions decide what a purge does with a file; see
+ * state_purge. A position that names no listed file is before the oldest one. */
+struct record_archive {
+    char url[512];    /* "": there is no archive */
+    char cluster[64]; /* the folder of this cluster below the URL */
+    /* paths on each node; "": not given */
+    char credentials_file[512], ca_file[512], key_file[512];
+    bool running; /* files are uploaded and expire; otherwise the archive is only read */
+    /* the oldest file that has not expired */
+    uint64_t first_era;
+    char first_file[FILE_NAME_SIZE];
+    /* The file that is being uploaded. Those before it are complete, or lost (FILE_LOST). */
+    uint64_t next_era;
+    char next_file[FILE_NAME_SIZE];
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -112,7 +128,8 @@ struct record_node {
     X(CONDITION, condition, record_condition, 2) \
     X(EVENTS, events, record_events, 0) \
     X(VARIABLE, variable, record_variable, 1) \
-    X(NODE, node, record_node, 1)
+    X(NODE, node, record_node, 1) \
+    X(ARCHIVE, archive, record_archive, 0)
 
 /* clang-format off */
 enum record_kind {

@@ -41,6 +41,14 @@ enum setting_kind {
       "purge binlog files whose last event is older than this, unless a replica needs them; 0: never") \
     X(max_binlog_total_size, SETTING_BYTES, 0, 1ull << 50, NULL, "0", \
       "maximum size of a node's binlog files; above it the oldest are purged, unless a replica needs them; 0: no limit") \
+    X(archive_interval, SETTING_NUMBER, 1, 3600, NULL, "10", \
+      "seconds between two uploads of the newest transactions to the archive") \
+    X(archive_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
+      "bytes per second at which a member writes to the archive; 0: no limit") \
+    X(archive_expire, SETTING_NUMBER, 0, UINT32_MAX, NULL, "0", \
+      "seconds after which a binlog file is deleted from the archive, unless a base backup or a replica needs it; 0: never") \
+    X(archive_cache, SETTING_BYTES, 128 << 20, 1ull << 40, NULL, "256M", \
+      "maximum bytes that a node keeps on its disk of binlog files that it reads from the archive") \
     X(fetch_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
       "bytes per second at which a member fetches missing files; 0: four fifths of the possible rate, to leave room for commits") \
     X(log_compression, SETTING_CHOICE, 0, 0, "auto|off|on", "auto", \

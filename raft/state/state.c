@@ -102,6 +102,11 @@ const char *state_setting(const struct state *s, const char *name)
     return i < s->n_settings ? s->settings[i].value : NULL;
 }
 
+const struct record_archive *state_archive(const struct state *s)
+{
+    return &records_get(&s->records, RECORD_ARCHIVE)->archive;
+}
+
 const char *state_uuid(const struct state *s)
 {
     return records_get(&s->records, RECORD_IDENTITY)->identity.uuid;
@@ -480,16 +485,6 @@ static int state_apply_setting(struct state *s, struct cur *body)
     return 0;
 }
 
-static int state_apply_record(struct state *s, struct cur *body)
-{
-    struct record record;
-    int rv = entry_read_record(body, &record);
-    if (!rv) {
-        records_set(&s->records, &record);
-    }
-    return rv;
-}
-
 static int state_apply_source(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct source_settings source = {0};
@@ -533,30 +528,79 @@ static void state_drop_eras(struct state *s, uint64_t oldest)
     memmove(s->eras, s->eras + n, s->n_eras * sizeof *s->eras);
 }
 
-static int state_apply_purge(struct state *s, struct cur *body, struct state_effect *effect)
+size_t state_archive_first(const struct state *s)
 {
+    const struct record_archive *a = state_archive(s);
     size_t at;
-    int rv = entry_read_purge(body, &effect->purge_to);
+    return a->first_era && filelist_find(s->files, a->first_era, a->first_file, &at) ? at : 0;
+}
+
+size_t state_archive_next(const struct state *s)
+{
+    const struct record_archive *a = state_archive(s);
+    size_t at;
+    return a->next_era && filelist_find(s->files, a->next_era, a->next_file, &at) ? at : 0;
+}
+
+static size_t clamp(size_t n, size_t least, size_t most)
+{
+    return n < least ? least : n > most ? most : n;
+}
+
+/* Makes file number `local` the oldest one on the nodes. The files before it stay in the list if
+ * there is an archive and they have not expired there. Those that it has not got yet are lost. */
+static int state_purge(struct state *s, size_t local, struct state_effect *effect)
+{
+    size_t was_local = filelist_first_local(s->files);
+    size_t first = state_archive(s)->url[0] ? clamp(state_archive_first(s), 0, local) : local;
+    size_t lost = clamp(state_archive_next(s), first > was_local ? first : was_local, local);
+    struct filelist_file file;
+    struct filelist *files;
+    if (first == 0 && local == was_local) {
+        return 0;
+    }
+    effect->purge_kept = (struct filelist_kept){.n = local - first, .lost = local - lost};
+    int rv = filelist_purge(s->files, local, effect->purge_kept, &files, NULL);
     if (rv) {
         return rv;
     }
-    if (!effect->purge_to.era ||
-        !filelist_find(s->files, effect->purge_to.era, effect->purge_to.name, &at)) {
+    filelist_get(s->files, local, &file);
+    effect->purge = true;
+    effect->purge_to.era = file.era;
+    memcpy(effect->purge_to.name, file.name, sizeof file.name);
+    filelist_unref(s->files);
+    s->files = files;
+    filelist_get(files, 0, &file);
+    state_drop_eras(s, file.era);
+    return 0;
+}
+
+static int state_apply_purge(struct state *s, struct cur *body, struct state_effect *effect)
+{
+    struct entry_purge purge;
+    size_t at;
+    int rv = entry_read_purge(body, &purge);
+    if (rv) {
+        return rv;
+    }
+    if (!purge.era || !filelist_find_local(s->files, purge.era, purge.name, &at)) {
         effect->status = E_CONTRADICTION;
         return 0;
     }
-    if (at > 0) {
-        struct filelist *files;
-        rv = filelist_from(s->files, at, &files, NULL);
-        if (rv) {
-            return rv;
-        }
-        filelist_unref(s->files);
-        s->files = files;
-        state_drop_eras(s, effect->purge_to.era);
-        effect->purge = true;
+    return state_purge(s, at, effect);
+}
+
+static int state_apply_record(struct state *s, struct cur *body, struct state_effect *effect)
+{
+    struct record record;
+    int rv = entry_read_record(body, &record);
+    if (rv) {
+        return rv;
     }
-    return 0;
+    records_set(&s->records, &record);
+    /* files that have expired in the archive leave the list */
+    return record.kind == RECORD_ARCHIVE ? state_purge(s, filelist_first_local(s->files), effect)
+                                         : 0;
 }
 
 /* Users, settings, records and alarms stay. So do the settings of the source, which is not being
@@ -687,7 +731,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     case ENTRY_SOURCE: return state_apply_source(s, &body, effect);
     case ENTRY_USER: return state_apply_user(s, &body);
     case ENTRY_SETTING: return state_apply_setting(s, &body);
-    case ENTRY_RECORD: return state_apply_record(s, &body);
+    case ENTRY_RECORD: return state_apply_record(s, &body, effect);
     case ENTRY_ALARM: return state_apply_alarm(s, &body, effect);
     case ENTRY_PURGE: return state_apply_purge(s, &body, effect);
     case ENTRY_RESET: return state_apply_reset(s, &body, effect);

@@ -99,6 +99,7 @@ struct state_effect {
     uint32_t sealed_sum; /* with new_file: checksum of the previous file, which is complete now */
     bool purge;          /* the files before purge_to are removed */
     struct entry_purge purge_to;
+    struct filelist_kept purge_kept;
     bool reset; /* all files are moved away, to reset_to */
     struct entry_reset reset_to;
     bool stepped; /* the newest handover has begun, or has reached its next step */
@@ -132,6 +133,10 @@ const struct user_account *state_user(const struct state *s, const char *name, c
 const char *state_setting(const struct state *s, const char *name); /* NULL when not set */
 /* the UUID under which the source knows the cluster; "" until the first leader has stored it */
 const char *state_uuid(const struct state *s);
+const struct record_archive *state_archive(const struct state *s); /* never NULL */
+/* the two positions of that record, as numbers in the list of files */
+size_t state_archive_first(const struct state *s);
+size_t state_archive_next(const struct state *s);
 /* Returns the alarm with this id, or NULL. */
 const struct alarm *state_alarm(const struct state *s, uint64_t id);
 /* The alarm of this kind that is not over; NULL: there is none. */

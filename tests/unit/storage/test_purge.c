@@ -32,7 +32,8 @@ static int step(struct telling *t, struct errmsg *em)
     bool more = lives_put(t, files[t->part], binlog_era(t->part), 1000);
     if (t->round == 2 && purge_before[t->part]) {
         size_t to = purge_before[t->part];
-        store_purge(t->store, ++t->index, binlog_era(to), files[to]->name);
+        store_purge(t->store, ++t->index, binlog_era(to), files[to]->name,
+                    (struct filelist_kept){0});
     }
     if (!more) {
         t->part++;
@@ -144,7 +145,8 @@ static void close_fix(struct fix *f)
 
 static void purge_to(struct fix *f, size_t file)
 {
-    store_purge(f->store, ++f->index, binlog_era(file), files[file]->name);
+    store_purge(f->store, ++f->index, binlog_era(file), files[file]->name,
+                (struct filelist_kept){0});
     test_env_run(f->loop);
 }
 
@@ -230,7 +232,7 @@ static void a_purge_between_two_looks_is_no_damage(void)
     bool refused = false;
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
     open_fix(&f, "two-looks", 3);
-    store_purge(f.store, ++f.index, 1, files[2]->name);
+    store_purge(f.store, ++f.index, 1, files[2]->name, (struct filelist_kept){0});
     do { /* after each message, try to start readers */
         int rv = reader_open_position(&f.sub, 1, files[0]->name, 4, &r, &em);
         UNIT_TRUE(refused ? rv == READER_UNKNOWN_FILE : rv == 0 || rv == READER_UNKNOWN_FILE);
@@ -278,7 +280,7 @@ static void a_name_may_come_again(void)
 {
     struct fix f;
     open_fix(&f, "again", 5);
-    store_purge(f.store, ++f.index, 2, files[4]->name);
+    store_purge(f.store, ++f.index, 2, files[4]->name, (struct filelist_kept){0});
     /* The new file comes before the old one of the same name is removed. */
     binlog_put(f.store, files[3], 2, 3000, &f.index);
     test_env_run(f.loop);
@@ -293,7 +295,7 @@ static void a_purge_goes_on_after_a_stop(void)
 {
     struct fix f;
     open_fix(&f, "stop", 6);
-    store_purge(f.store, ++f.index, 2, files[5]->name);
+    store_purge(f.store, ++f.index, 2, files[5]->name, (struct filelist_kept){0});
     close_fix(&f);
     binlog_load_eras(files, N);
     struct env *env = test_env_new(1);
