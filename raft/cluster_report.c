@@ -72,6 +72,7 @@ static const struct field site_fields[] = {F(text, site)};
 static const struct field speed_fields[] = {
     F(u64, speed.disk_us), F(u64, speed.stalled_ms), F(u64, speed.source_us), F(u64, speed.commit_us),
     F(u64, speed.silent_ms), F(u64, speed.heard_ms)};
+static const struct field room_fields[] = {F(u64, need.room)};
 #undef F
 /* clang-format on */
 
@@ -116,6 +117,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(serving_fields));
     fields_put(b, &r, FIELDS(site_fields));
     fields_put(b, &r, FIELDS(speed_fields));
+    fields_put(b, &r, FIELDS(room_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -153,6 +155,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     }
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(speed_fields));
+    }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(room_fields));
     }
     r.incarnation = cluster_incarnation(c, id);
     r.at = env_now(c->loop);

@@ -47,7 +47,7 @@ struct part {
 struct filelist {
     _Atomic unsigned refs;
     size_t n, n_parts, n_bytes;
-    size_t first_local;
+    size_t first_local, after_gap;
     uint32_t sum;
     struct part **parts;
 };
@@ -102,6 +102,11 @@ size_t filelist_count(const struct filelist *list)
 size_t filelist_first_local(const struct filelist *list)
 {
     return list->first_local;
+}
+
+size_t filelist_after_gap(const struct filelist *list)
+{
+    return list->after_gap;
 }
 
 size_t filelist_size(const struct filelist *list)
@@ -575,6 +580,7 @@ static struct filelist *filelist_share_parts(const struct filelist *old, size_t 
 {
     struct filelist *list = filelist_new();
     list->first_local = old->first_local;
+    list->after_gap = old->after_gap;
     for (size_t i = 0; i + without < old->n_parts; i++) {
         atomic_fetch_add(&old->parts[i]->refs, 1);
         filelist_push_part(list, old->parts[i]);
@@ -715,6 +721,7 @@ static bool loading_add_record(struct loading *l, const struct record *r)
         return false;
     }
     l->list->first_local += !is_local;
+    l->list->after_gap = r->flags & LOST ? l->list->first_local : l->list->after_gap;
     if (key) {
         loading_end_part(l, r->bytes);
         l->begun = r->bytes;

@@ -73,6 +73,9 @@ int filelist_purge(const struct filelist *list, size_t at, struct filelist_kept 
 size_t filelist_count(const struct filelist *list);
 size_t filelist_first_local(const struct filelist *list); /* the number of the oldest local file */
 
+/* The number of the file after the newest lost one: from there on the log is complete. */
+size_t filelist_after_gap(const struct filelist *list);
+
 /* ---- reading ---- */
 
 struct filelist_file {

@@ -270,6 +270,10 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             "Look at what the transactions contain, and acknowledge the alarm afterwards "
             "(holdfast alarm list). HOST is the replica's address",
             "holdfast source check HOST --target-user USER");
+    } else if (a->kind == ALARM_ARCHIVE_GAP) {
+        problem_advise(p,
+                       "Repair the archive, take a new base backup, and then acknowledge the alarm",
+                       "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->until) {
         problem_advise(p, "It is over. When you have dealt with it, acknowledge the alarm",
                        "holdfast alarm ack %" PRIu64, a->id);

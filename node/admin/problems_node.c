@@ -1,15 +1,13 @@
 /* problems_node.c: finds the problems that only this node knows: of its disk, its certificates, its
  * secret and its clients. See problems.h. Each function looks at one topic. */
 #include "node/admin/problems.h"
+#include "node/admin/retention.h"
 
 #include "node/admin/handler.h"
 #include "storage/store.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-
-/* The disk is almost full if less than a tenth of it is free, and less than this many bytes. */
-#define LITTLE_ROOM (20ull << 30)
 
 enum { DAY_S = 86400, CERTIFICATE_WARN_DAYS = 14 };
 
@@ -34,9 +32,8 @@ static void find_damaged_files(const struct control *control, const char *node,
 static void find_full_disk(const struct control *control, const char *node,
                            struct problem_list *list)
 {
-    uint64_t left, size;
-    if (env_room(control->loop, control->config->data_dir, &left, &size) && left < size / 10 &&
-        left < LITTLE_ROOM) {
+    uint64_t left;
+    if (disk_lacks(control, &left)) {
         problem_advise(problem_add(list, PROBLEM_disk_almost_full, node,
                                    "the disk of %s is almost full: %" PRIu64 " MiB are left", node,
                                    left >> 20),

@@ -25,6 +25,9 @@
 
 enum { COME_BACK_S = 60 }; /* seconds; by default replicas try to connect again after this time */
 
+/* The disk is almost full if less than a tenth of it is free, and less than this many bytes. */
+#define LITTLE_ROOM (20ull << 30)
+
 struct need_search {
     /* Bytes before a replica's position that it may not have received yet (setting replica_margin).
      * The margin is not applied to a replica that has certainly received everything (`settled`: see
@@ -87,6 +90,16 @@ static void search_own_need(const struct control *control, struct need_search *s
     }
 }
 
+uint64_t disk_lacks(const struct control *control, uint64_t *left)
+{
+    uint64_t size;
+    if (!env_room(control->loop, control->config->data_dir, left, &size)) {
+        return 0;
+    }
+    uint64_t wanted = size / 10 < LITTLE_ROOM ? size / 10 : LITTLE_ROOM;
+    return *left < wanted ? wanted - *left : 0;
+}
+
 void purge_own_need(const struct control *control, struct cluster_need *need)
 {
     struct need_search s;
@@ -99,6 +112,10 @@ void purge_own_need(const struct control *control, struct cluster_need *need)
         *need = s.need;
         need->era = file.era;
         snprintf(need->name, sizeof need->name, "%s", file.name);
+    }
+    uint64_t left;
+    if (state_archive(cluster_state(control->cluster))->url[0]) {
+        need->room = disk_lacks(control, &left);
     }
 }
 
@@ -165,23 +182,32 @@ static void check_member(const struct control *control, const struct cluster_mem
     }
 }
 
-void purge_plan(const struct control *control, size_t wanted, bool force, struct purge_plan *plan)
+void purge_plan(const struct control *control, size_t wanted, enum purge_mode mode,
+                struct purge_plan *plan)
 {
+    const struct state *state = cluster_state(control->cluster);
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     struct filelist_file file;
     struct need_search s;
-    *plan = (struct purge_plan){.wanted = wanted, .n = wanted};
-    if (force) {
-        return;
+    size_t first = filelist_first_local(state->files);
+    wanted = wanted > first ? wanted : first;
+    *plan = (struct purge_plan){.first = first, .wanted = wanted, .n = wanted};
+    if (mode == PURGE_USUAL && state_archive(state)->url[0]) {
+        size_t archived = state_archive_next(state);
+        plan->is_unarchived = archived < wanted;
+        plan->n = plan->is_unarchived ? archived : wanted;
+        snprintf(plan->why, sizeof plan->why, "it is not archived yet (see holdfast archive show)");
+    } else if (mode != PURGE_FORCED) {
+        search_own_need(control, &s);
+        plan_keep(plan, s.at, &s.need, cluster_id(control->cluster), s.margin);
+        size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+        for (size_t i = 0; i < n; i++) {
+            check_member(control, &infos[i], plan);
+        }
     }
-    search_own_need(control, &s);
-    plan_keep(plan, s.at, &s.need, cluster_id(control->cluster), s.margin);
-    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    for (size_t i = 0; i < n; i++) {
-        check_member(control, &infos[i], plan);
-    }
+    plan->n = plan->n > first ? plan->n : first;
     if (plan->n < wanted) {
-        filelist_get(s.files, plan->n, &file);
+        filelist_get(state->files, plan->n, &file);
         snprintf(plan->file, sizeof plan->file, "%s", file.name);
     }
 }
@@ -245,7 +271,8 @@ void purge_entry(const struct state *state, size_t n, struct buf *entry)
  * replica needs stays, and a warning names it once. */
 
 enum {
-    LOOK_S = 10 /* seconds between two checks */
+    LOOK_S = 10,       /* seconds between two checks */
+    HURRIED_LOOK_S = 2 /* the same, while due files are not archived, so that a disk may fill */
 };
 
 struct retention {
@@ -254,6 +281,7 @@ struct retention {
     struct store_age_search older;
     /* busy: a search, a question to the members or a proposal is under way */
     bool leading, busy, stopped;
+    bool waits_for_archive;
     struct filelist_file stays;     /* the oldest file that age and total size allow to stay */
     char warned_of[FILE_NAME_SIZE]; /* the last warning was about this file */
 };
@@ -263,17 +291,17 @@ static const struct state *state_of(const struct retention *r)
     return cluster_state(r->control->cluster);
 }
 
-/* Returns how many of the oldest files must go so that the rest is not larger than `most` bytes.
- * The newest file always stays. */
+/* Returns the number of the oldest file that may stay, if the local files must not be larger than
+ * `most` bytes. The newest file always stays. */
 static size_t count_beyond_size(const struct state *state, uint64_t most)
 {
-    size_t n = filelist_count(state->files), go = 0;
+    size_t n = filelist_count(state->files), go = filelist_first_local(state->files);
     struct filelist_walk w;
     uint64_t sum = n ? state->file.size : 0;
-    for (filelist_walk_begin(&w, state->files, 0); filelist_walk_next(&w);) {
+    for (filelist_walk_begin(&w, state->files, go); filelist_walk_next(&w);) {
         sum += w.file.size;
     }
-    for (filelist_walk_begin(&w, state->files, 0);
+    for (filelist_walk_begin(&w, state->files, go);
          sum > most && go + 1 < n && filelist_walk_next(&w); go++) {
         sum -= w.file.size;
     }
@@ -284,7 +312,7 @@ static void start_next_check(struct retention *r)
 {
     r->busy = false;
     if (r->leading && !r->stopped) {
-        env_timer_start(&r->timer, LOOK_S * ENV_S);
+        env_timer_start(&r->timer, (r->waits_for_archive ? HURRIED_LOOK_S : LOOK_S) * ENV_S);
     }
 }
 
@@ -308,6 +336,36 @@ static void update_held_alarm(struct retention *r, const struct purge_plan *plan
     }
 }
 
+/* The most bytes that have to be freed on the disk of any member. */
+static uint64_t room_needed(const struct control *control)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    uint64_t left, most = disk_lacks(control, &left);
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    for (size_t i = 0; i < n; i++) {
+        /* a member that is copying files gets no purge, so its disk would not get emptier */
+        if (infos[i].polled && !infos[i].to_fetch && infos[i].need.room > most) {
+            most = infos[i].need.room;
+        }
+    }
+    return most;
+}
+
+/* Extends the plan to files that are not archived, if a disk is almost full. Gives up as few of
+ * them as possible, and none that a replica needs. */
+static void plan_for_room(const struct control *control, struct purge_plan *plan)
+{
+    struct purge_plan possible;
+    struct filelist_walk w;
+    uint64_t needed = room_needed(control), freed = 0;
+    purge_plan(control, plan->wanted, PURGE_DESPITE_ARCHIVE, &possible);
+    filelist_walk_begin(&w, cluster_state(control->cluster)->files, plan->first);
+    while (freed < needed && filelist_walk_next(&w) && w.file.at < possible.n) {
+        freed += w.file.size;
+        plan->n = plan->n > w.file.at ? plan->n : w.file.at + 1;
+    }
+}
+
 static void members_reported(void *arg)
 {
     struct retention *r = arg;
@@ -316,8 +374,11 @@ static void members_reported(void *arg)
     size_t wanted;
     if (r->leading && !r->stopped &&
         filelist_find(state_of(r)->files, r->stays.era, r->stays.name, &wanted) && wanted > 0) {
-        purge_plan(r->control, wanted, false, &plan);
-        if (plan.n < plan.wanted && strcmp(r->warned_of, plan.file) != 0) {
+        purge_plan(r->control, wanted, PURGE_USUAL, &plan);
+        r->waits_for_archive = plan.is_unarchived;
+        if (plan.is_unarchived) {
+            plan_for_room(r->control, &plan);
+        } else if (plan.n < plan.wanted && strcmp(r->warned_of, plan.file) != 0) {
             env_log(r->control->loop, ENV_WARN,
                     "retention: cannot purge files that are due file=%s why=\"%s\"", plan.file,
                     plan.why);
@@ -325,13 +386,13 @@ static void members_reported(void *arg)
         }
         update_held_alarm(r, &plan);
     }
-    if (plan.n == 0) {
+    if (plan.n == plan.first) {
         start_next_check(r);
         return;
     }
     filelist_get(state_of(r)->files, plan.n, &file);
     env_log(r->control->loop, ENV_INFO, "retention: purging binlog files files=%zu up_to=%s",
-            plan.n, file.name);
+            plan.n - plan.first, file.name);
     LOCAL_BUF(entry, ENTRY_MAX);
     purge_entry(state_of(r), plan.n, &entry);
     cluster_propose(r->control->cluster, &entry, purge_proposed, r);
@@ -339,7 +400,7 @@ static void members_reported(void *arg)
 
 static void purge_due(struct retention *r, size_t wanted)
 {
-    if (wanted == 0 || !r->leading || r->stopped) {
+    if (wanted <= filelist_first_local(state_of(r)->files) || !r->leading || r->stopped) {
         update_held_alarm(r, &(struct purge_plan){.n = 0});
         start_next_check(r);
         return;
@@ -385,6 +446,7 @@ static void check_retention(struct env_timer *timer)
         return;
     }
     r->busy = true;
+    r->waits_for_archive = false;
     if (age && now > age) {
         r->older = (struct store_age_search){
             .time = now - age > UINT32_MAX ? UINT32_MAX : (uint32_t)(now - age)};

@@ -1,5 +1,6 @@
-/* retention.h: decides which of the oldest binlog files may be removed. A file stays if a replica
- * of any node reads it, or has read it a short time ago.
+/* retention.h: decides which of the oldest binlog files may be removed. Without an archive, a file
+ * stays if a replica of any node reads it, or has read it a short time ago. With one, a file stays
+ * until it is archived; replicas then get it from there.
  *
  * The decision is made anew each time. The serving part knows what the replicas of this node read
  * (node/serve/serve.h). What the replicas of the other members read must be asked just before, with
@@ -9,21 +10,31 @@
 
 #include "node/admin/control.h"
 
-/* the result of purge_plan; files are counted from the oldest one */
+/* The result of purge_plan. The numbers count in the list of files, which may begin with files that
+ * are only in the archive. */
 struct purge_plan {
-    size_t wanted; /* number of files that the caller wants to remove */
-    size_t n;      /* how many of those may be removed now */
+    size_t first;  /* the oldest local file */
+    size_t wanted; /* the file that the caller wants to be the oldest local one; at least `first` */
+    size_t n;      /* the files from `first` to before this one may be removed now */
     /* if n < wanted: the oldest file that must stay; `why` has the reason */
     char file[FILE_NAME_SIZE];
     char why[400];
-    char replica[176]; /* the replica that needs the file; "": there is another reason */
-    bool ends_soon;    /* the reason ends within a minute, so nobody needs to force the purge */
+    char replica[176];  /* the replica that needs the file; "": there is another reason */
+    bool ends_soon;     /* the reason ends within a minute, so nobody needs to force the purge */
+    bool is_unarchived; /* the reason is that the archive does not have the file yet */
 };
 
-/* Decides how many of the oldest `wanted` files may be removed. `wanted` must be less than the
- * number of files. `force`: all `wanted` files may be removed. Otherwise cluster_poll must have
- * just ended; a member that has not answered it counts as unreachable. */
-void purge_plan(const struct control *control, size_t wanted, bool force, struct purge_plan *plan);
+enum purge_mode {
+    PURGE_USUAL,
+    PURGE_DESPITE_ARCHIVE, /* only the needs of replicas count, as if there were no archive */
+    PURGE_FORCED           /* all wanted files may be removed */
+};
+
+/* Decides how many of the files before number `wanted`, which must exist, may be removed. Unless
+ * the purge is forced, cluster_poll must have just ended; a member that has not answered it counts
+ * as unreachable. */
+void purge_plan(const struct control *control, size_t wanted, enum purge_mode mode,
+                struct purge_plan *plan);
 
 /* There is an alarm while a replica keeps more than replica_holds_most bytes of expired files from
  * being purged. Must this alarm begin or end now? True: `e` is the entry to propose. `plan` must be
@@ -32,8 +43,12 @@ void purge_plan(const struct control *control, size_t wanted, bool force, struct
 bool purge_alarm(const struct control *control, const struct purge_plan *plan,
                  struct entry_alarm *e);
 
-/* Appends to `entry` the log entry that removes the oldest n files; n > 0. */
+/* Appends to `entry` the log entry that removes the files before number n. */
 void purge_entry(const struct state *state, size_t n, struct buf *entry);
+
+/* How many bytes have to be freed, so that this node's disk is no longer almost full? *left: the
+ * bytes that are free, if the result is not 0. */
+uint64_t disk_lacks(const struct control *control, uint64_t *left);
 
 /* Writes to *need the oldest file that replicas of this node need. need->era is 0 if they need no
  * file that could be purged. This node's report passes *need on to the other members. */
@@ -43,7 +58,8 @@ void purge_own_need(const struct control *control, struct cluster_need *need);
 
 /* Old binlog files are removed by age and by total size (settings
  * binlog_expire_logs_seconds and max_binlog_total_size). The leader does this. Files that replicas
- * need stay, as with PURGE BINARY LOGS.
+ * need stay, as with PURGE BINARY LOGS. So do files that are not archived yet, but only while all
+ * disks have room: a dead archive must not stop commits.
  *
  * The daemon owns struct retention; everything runs on its loop. */
 

@@ -72,7 +72,10 @@ void sql_show_all_logs(struct sql_call *call)
         bool last = w.file.at + 1 == n;
         uint64_t era = w.file.era;
         TABLE_ROW(table, era, w.file.name, last ? state->boundary : w.file.size,
-                  last ? "written" : "sealed");
+                  last                            ? "written"
+                  : w.file.place == FILE_ARCHIVED ? "archived"
+                  : w.file.place == FILE_LOST     ? "lost"
+                                                  : "sealed");
         put_source(table, state, era);
         (void)filelist_states_next(&states, &after, NULL);
         if (last && state->executed) {
@@ -96,7 +99,8 @@ void sql_show_purged(struct sql_call *call)
     struct errmsg em;
     LOCAL_GTIDS(before) = NULL;
     LOCAL_BUF(text, ENTRY_MAX);
-    if (state_file(state) && filelist_before(state->files, 0, &before, &em)) {
+    if (state_file(state) &&
+        filelist_before(state->files, filelist_after_gap(state->files), &before, &em)) {
         sql_fail(call, "%s", em.text);
         return;
     }

@@ -47,12 +47,14 @@ static bool reply_unknown_file(struct reply *reply, const char *name)
 static void warn_kept_files(struct reply *reply, const struct purge_plan *plan)
 {
     if (plan->n < plan->wanted) {
-        reply_note(reply, "Warning", plan->n ? WARN_PURGE_LOG_IN_USE : ADMIN_NOTHING_PURGED,
-                   "file %s was not purged because %s; purged %zu of %zu files%s", plan->file,
-                   plan->why, plan->n, plan->wanted,
-                   plan->ends_soon
-                       ? ""
-                       : ". PURGE ... FORCE (holdfast log purge --force) purges all of them");
+        reply_note(
+            reply, "Warning", plan->n > plan->first ? WARN_PURGE_LOG_IN_USE : ADMIN_NOTHING_PURGED,
+            "file %s was not purged because %s; purged %zu of %zu files%s", plan->file, plan->why,
+            plan->n - plan->first, plan->wanted - plan->first,
+            plan->ends_soon ? ""
+            : plan->is_unarchived
+                ? ". PURGE ... FORCE (holdfast log purge --force) leaves a gap in the archive"
+                : ". PURGE ... FORCE (holdfast log purge --force) purges all of them");
     }
 }
 
@@ -68,10 +70,10 @@ static bool build_purge(struct control *control, const void *what, struct reply 
     if (!filelist_find(state->files, asked->era, asked->name, &at)) {
         return reply_unknown_file(reply, asked->name);
     }
-    purge_plan(control, at, asked->force, &plan);
+    purge_plan(control, at, asked->force ? PURGE_FORCED : PURGE_USUAL, &plan);
     reply_ok(reply);
     warn_kept_files(reply, &plan);
-    if (plan.n == 0) {
+    if (plan.n == plan.first) {
         return false;
     }
     purge_entry(state, plan.n, entry);
@@ -89,10 +91,10 @@ static void reply_plan(const struct control *control, const struct purge_asked *
         reply_unknown_file(reply, asked->name);
         return;
     }
-    purge_plan(control, at, asked->force, &plan);
+    purge_plan(control, at, asked->force ? PURGE_FORCED : PURGE_USUAL, &plan);
     struct table *table = table_of("#Era Log_name #File_size Fate");
-    filelist_walk_begin(&w, state->files, 0);
-    for (size_t i = 0; i < at && filelist_walk_next(&w); i++) {
+    filelist_walk_begin(&w, state->files, plan.first);
+    for (size_t i = plan.first; i < at && filelist_walk_next(&w); i++) {
         TABLE_ROW(table, w.file.era, w.file.name, w.file.size,
                   w.file.at < plan.n    ? "purged"
                   : w.file.at == plan.n ? plan.why

@@ -500,7 +500,10 @@ static bool is_history_needed(struct control *control, struct reply *reply)
     size_t n = filelist_count(cluster_state(control->cluster)->files);
     struct purge_plan plan = {.n = 0};
     if (n > 1) {
-        purge_plan(control, n - 1, false, &plan);
+        purge_plan(control, n - 1, PURGE_DESPITE_ARCHIVE, &plan);
+    }
+    if (n > 1 && plan.n == plan.wanted) {
+        purge_plan(control, n - 1, PURGE_USUAL, &plan);
     }
     if (plan.n < plan.wanted) {
         reply_fail(

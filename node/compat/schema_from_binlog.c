@@ -235,8 +235,8 @@ static void search_files(struct column_search *s, struct store_sub *files)
     /* keeps this catalog alive: the readers may switch `files` to a newer one */
     struct catalog *catalog = catalog_ref(files->catalog);
     uint64_t newest = end->file->ordinal;
-    for (uint64_t ordinal = newest; ordinal >= catalog->first && s->left > 0 && !s->found.len;
-         ordinal--) {
+    uint64_t oldest = catalog->first + filelist_first_local(catalog->files);
+    for (uint64_t ordinal = newest; ordinal >= oldest && s->left > 0 && !s->found.len; ordinal--) {
         struct catalog_entry entry;
         if (catalog_by_ordinal(catalog, ordinal, &entry, NULL)) {
             break;

@@ -128,7 +128,8 @@ void sql_show_logs(struct sql_call *call)
                                   : table_of("Log_name #File_size Encrypted");
     size_t n = filelist_count(state->files);
     struct filelist_walk w;
-    filelist_walk_begin(&w, state->files, n ? filelist_newest_era(state->files) : 0);
+    size_t era = n ? filelist_newest_era(state->files) : 0, gap = filelist_after_gap(state->files);
+    filelist_walk_begin(&w, state->files, era > gap ? era : gap);
     while (filelist_walk_next(&w)) {
         TABLE_ROW(table, w.file.name, w.file.at + 1 == n ? state->boundary : w.file.size);
         if (!mariadb) {

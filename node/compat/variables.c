@@ -195,7 +195,9 @@ static void get_purged(const struct sql_call *call, struct buf *out)
 {
     const struct state *state = cluster_state(call->control->cluster);
     LOCAL_GTIDS(before) = NULL;
-    if (state_file(state) && filelist_before(state->files, 0, &before, NULL) == 0 && before) {
+    if (state_file(state) &&
+        filelist_before(state->files, filelist_after_gap(state->files), &before, NULL) == 0 &&
+        before) {
         gtid_set_print(before, out);
     }
 }

@@ -126,7 +126,7 @@ void dump_fail_purged(struct dump *d)
     const struct catalog *catalog = d->session->worker->sub.catalog;
     LOCAL_GTIDS(missing) = NULL;
     if (catalog && catalog->n > 0) {
-        (void)filelist_before(catalog->files, 0, &missing, NULL);
+        (void)filelist_before(catalog->files, filelist_after_gap(catalog->files), &missing, NULL);
     }
     missing = missing ? missing : gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_BUF(have, DUMP_ARTIFICIAL_MAX);

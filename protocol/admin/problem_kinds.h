@@ -55,6 +55,7 @@ enum problem_scope {
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
     K(damaged_file, URGENT, NODE, 0, "a node's disk returned wrong data for a binlog file; replicas get none of that data") \
+    K(archive_gap, URGENT, CLUSTER, 0, "binlog files were purged before they were archived, so older backups cannot be restored beyond them; stays until it is acknowledged") \
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
     K(disk_hangs, WEAKENED, CLUSTER, 0, "a write to a member's disk has not returned for two seconds or more; the member stores no commits") \
     K(disk_slow, WEAKENED, CLUSTER, 15, "small writes to a member's disk usually take 50 ms or more; so does each commit that needs this member") \

@@ -520,7 +520,7 @@ void entry_alarm_put(struct buf *b, const struct alarm *a)
 void entry_alarm_get(struct cur *c, struct alarm *a)
 {
     fields_get(c, a, FIELDS(alarm_fields));
-    if (a->kind < ALARM_LOSS_WINDOW || a->kind > ALARM_FILES_HELD) {
+    if (a->kind < ALARM_LOSS_WINDOW || a->kind > ALARM_ARCHIVE_GAP) {
         cur_fail(c);
         a->kind = ALARM_LOSS_WINDOW;
     }

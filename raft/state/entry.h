@@ -165,12 +165,15 @@ struct entry_reset {
  * - ERRANT_REPLICA: a replica has transactions that neither the cluster nor its source has; `from`
  *   names them.
  * - FILES_HELD: many files that are due to be purged stay because a replica needs them; `source`
- *   names the replica. */
+ *   names the replica.
+ * - ARCHIVE_GAP: files were purged before they were archived; `from` and `to` name the first and
+ *   the last one. */
 #define ALARM_KINDS(X) \
     X(LOSS_WINDOW, 1, loss_window) \
     X(OTHER_CLIENT, 2, other_client) \
     X(ERRANT_REPLICA, 3, errant_replica) \
-    X(FILES_HELD, 4, files_held)
+    X(FILES_HELD, 4, files_held) \
+    X(ARCHIVE_GAP, 5, archive_gap)
 
 enum alarm_kind {
 #define ALARM_ENUM(name, number, text) ALARM_##name = number,

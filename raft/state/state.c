@@ -12,6 +12,7 @@
 #include "protocol/binlog/gtid.h"
 #include "storage/store.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { STATE_VERSION = 9 }; /* of the encoded state */
@@ -528,6 +529,71 @@ static void state_drop_eras(struct state *s, uint64_t oldest)
     memmove(s->eras, s->eras + n, s->n_eras * sizeof *s->eras);
 }
 
+/* Makes room for a new alarm. Drops the oldest one that is over and was acknowledged, else the
+ * oldest one that is over, else the oldest. */
+static void state_drop_alarm(struct state *s)
+{
+    size_t at = 0;
+    while (at < s->n_alarms && !(s->alarms[at].acknowledged && s->alarms[at].until)) {
+        at++;
+    }
+    if (at == s->n_alarms) {
+        at = 0;
+        while (at < s->n_alarms && !s->alarms[at].until) {
+            at++;
+        }
+        at = at == s->n_alarms ? 0 : at;
+        s->dropped_alarms++;
+    }
+    memmove(&s->alarms[at], &s->alarms[at + 1], (--s->n_alarms - at) * sizeof *s->alarms);
+}
+
+static void state_add_alarm(struct state *s, const struct alarm *alarm)
+{
+    s->alarms = mem_grow(s->alarms, s->n_alarms + 1, sizeof *s->alarms);
+    s->alarms[s->n_alarms++] = *alarm;
+}
+
+static struct alarm *state_begin_alarm(struct state *s, const struct alarm *alarm)
+{
+    if (s->n_alarms == STATE_ALARMS_MAX) {
+        state_drop_alarm(s);
+    }
+    state_add_alarm(s, alarm);
+    s->alarms[s->n_alarms - 1].id = ++s->last_alarm;
+    return &s->alarms[s->n_alarms - 1];
+}
+
+static void print_file_name(const struct state *s, size_t at, char *text, size_t size)
+{
+    struct filelist_file file;
+    filelist_get(s->files, at, &file);
+    snprintf(text, size, "%llu/%s", (unsigned long long)file.era, file.name);
+}
+
+/* The alarm is part of the purge, so no gap is without one. An unacknowledged alarm grows. */
+static void state_raise_gap(struct state *s, size_t first, size_t last)
+{
+    uint64_t now = (s->last_timestamp ? s->last_timestamp : 1) * UINT64_C(1000000);
+    struct alarm *alarm = NULL;
+    for (size_t i = 0; i < s->n_alarms; i++) {
+        if (s->alarms[i].kind == ALARM_ARCHIVE_GAP && !s->alarms[i].acknowledged) {
+            alarm = &s->alarms[i];
+        }
+    }
+    if (!alarm) {
+        alarm = state_begin_alarm(
+            s, &(struct alarm){.kind = ALARM_ARCHIVE_GAP, .since = now, .source = "archive"});
+        print_file_name(s, first, alarm->from, sizeof alarm->from);
+    }
+    alarm->until = now;
+    print_file_name(s, last, alarm->to, sizeof alarm->to);
+    snprintf(alarm->text, sizeof alarm->text,
+             "the archive has a gap: binlog files from %.150s to %.150s were purged before they "
+             "were archived, because a disk was almost full or the purge was forced",
+             alarm->from, alarm->to);
+}
+
 size_t state_archive_first(const struct state *s)
 {
     const struct record_archive *a = state_archive(s);
@@ -563,6 +629,9 @@ static int state_purge(struct state *s, size_t local, struct state_effect *effec
     int rv = filelist_purge(s->files, local, effect->purge_kept, &files, NULL);
     if (rv) {
         return rv;
+    }
+    if (lost < local) {
+        state_raise_gap(s, lost, local - 1);
     }
     filelist_get(s->files, local, &file);
     effect->purge = true;
@@ -653,31 +722,6 @@ const struct alarm *state_alarm_open(const struct state *s, enum alarm_kind kind
     return NULL;
 }
 
-/* Makes room for a new alarm. Drops the oldest one that is over and was acknowledged, else the
- * oldest one that is over, else the oldest. */
-static void state_drop_alarm(struct state *s)
-{
-    size_t at = 0;
-    while (at < s->n_alarms && !(s->alarms[at].acknowledged && s->alarms[at].until)) {
-        at++;
-    }
-    if (at == s->n_alarms) {
-        at = 0;
-        while (at < s->n_alarms && !s->alarms[at].until) {
-            at++;
-        }
-        at = at == s->n_alarms ? 0 : at;
-        s->dropped_alarms++;
-    }
-    memmove(&s->alarms[at], &s->alarms[at + 1], (--s->n_alarms - at) * sizeof *s->alarms);
-}
-
-static void state_add_alarm(struct state *s, const struct alarm *alarm)
-{
-    s->alarms = mem_grow(s->alarms, s->n_alarms + 1, sizeof *s->alarms);
-    s->alarms[s->n_alarms++] = *alarm;
-}
-
 static int state_apply_alarm(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct entry_alarm e = {0};
@@ -687,11 +731,7 @@ static int state_apply_alarm(struct state *s, struct cur *body, struct state_eff
     }
     if (e.verb == ALARM_BEGIN) {
         if (!state_alarm_open(s, e.alarm.kind)) {
-            if (s->n_alarms == STATE_ALARMS_MAX) {
-                state_drop_alarm(s);
-            }
-            e.alarm.id = ++s->last_alarm;
-            state_add_alarm(s, &e.alarm);
+            state_begin_alarm(s, &e.alarm);
         }
         return 0;
     }

@@ -280,7 +280,7 @@ static void much_that_is_held_back_is_an_alarm(void)
     struct entry_alarm e;
     need_begin(1);
     reads_all_of(&c, 7, true, 0);
-    purge_plan(&node.control, 2, false, &plan);
+    purge_plan(&node.control, 2, PURGE_USUAL, &plan);
     UNIT_UINT(plan.n, 0);
     UNIT_TRUE(!alarm_changes(&plan, &e)); /* it holds back only a few bytes */
     set(SETTING_ID_replica_holds_most, "1000");
@@ -297,7 +297,7 @@ static void much_that_is_held_back_is_an_alarm(void)
     set(SETTING_ID_replica_holds_most, "1000");
     /* now the files stay for replicas that may come back, and not because of this one */
     node.control.started_wall = env_wall(env);
-    purge_plan(&node.control, 2, false, &plan);
+    purge_plan(&node.control, 2, PURGE_USUAL, &plan);
     UNIT_TRUE(plan.n == 0 && !alarm_changes(&plan, &e));
     client_close(&c);
     need_end();
