@@ -12,7 +12,8 @@
 
 /* How an archive is reached. The files are paths; NULL or "": not given. */
 struct archive_access {
-    /* s3://BUCKET/PREFIX[?endpoint=URL&region=NAME] or file:///DIRECTORY */
+    /* s3://BUCKET/PREFIX[?endpoint=URL&region=NAME&profile=NAME&timeout=SECONDS], or
+     * file:///DIRECTORY */
     const char *url;
     const char *credentials_file; /* without it, the credentials come from the environment */
     const char *ca_file;          /* certificates to trust instead of those of the system */
@@ -23,12 +24,21 @@ struct remote;
 
 /* Reads the files, and sends nothing. E_INVALID: the URL or a file is invalid. */
 int remote_open(const struct archive_access *access, struct remote **out, struct errmsg *em);
-void remote_close(struct remote *remote); /* NULL is allowed */
+void remote_close(struct remote *remote);            /* NULL is allowed */
+const char *remote_url(const struct remote *remote); /* for messages: without its parameters */
 /* Limits remote_put and remote_get, in bytes per second; 0: no limit. */
 void remote_limit(struct remote *remote, uint64_t rate);
 /* tick(arg) is called about once a second during a transfer. If it returns false, the call ends
  * with E_CANCELED. */
 void remote_on_tick(struct remote *remote, bool (*tick)(void *arg), void *arg);
+
+/* The bytes sent and received so far. It grows during a transfer too. */
+uint64_t remote_moved(const struct remote *remote);
+
+/* Creates a folder directly below the URL; it may exist. In a directory, the other calls fail if
+ * the first folder of their key is missing. Otherwise an empty mount point would look like an
+ * archive that has nothing, and objects would be written to the disk below it. */
+int remote_create(struct remote *remote, const char *folder, struct errmsg *em);
 
 /* When it returns 0, the object is durable. E_EXISTS: there is one already, and it was left alone,
  * even by a service that ignores If-None-Match. That may be the work of an earlier attempt. */
@@ -36,7 +46,8 @@ int remote_put(struct remote *remote, const char *key, struct span bytes, struct
 
 #define REMOTE_TAIL UINT64_MAX /* as `from`: the last n bytes, or all if there are fewer */
 /* Appends n bytes at offset `from` to `out`; with n = 0, the whole object. E_NOTFOUND: the storage
- * says that there is no such object. E_TOOBIG: `out` is too small. */
+ * says that there is no such object. E_CORRUPT: it ends before these bytes do. E_TOOBIG: `out` is
+ * too small. */
 int remote_get(struct remote *remote, const char *key, uint64_t from, size_t n, struct buf *out,
                struct errmsg *em);
 int remote_delete(struct remote *remote, const char *key, struct errmsg *em); /* missing: fine */
