@@ -66,6 +66,10 @@ const char *archive_key_id(const struct archive *a);
 
 /* ---- writing ---- */
 
+/* Prepares the storage for a new archive (remote_create). Call it only when an operator sets the
+ * archive up. */
+int archive_create(struct archive *a, struct errmsg *em);
+
 /* All of these succeed if the object exists already with the same content, and fail with
  * E_CONTRADICTION if it has another. All but archive_put_piece read the object back. */
 
@@ -84,9 +88,11 @@ struct archive_piece {
     uint64_t from, to;
 };
 
+int archive_get_piece(struct archive *a, const struct archive_piece *piece, struct buf *bytes,
+                      struct errmsg *em);
 int archive_delete_piece(struct archive *a, const struct archive_piece *piece, struct errmsg *em);
-/* Deletes the segments and the index, and last the description, so that an interrupted call can be
- * repeated. It lists only if there is no description. Pieces stay. */
+/* Marks the file as expired, and deletes its segments, its index, its description and the mark. An
+ * interrupted call can be repeated. It lists only if there is no description. Pieces stay. */
 int archive_delete_file(struct archive *a, const struct archive_name *name, struct errmsg *em);
 
 /* Small objects that are not part of the binlog. They are encrypted like all others. */
@@ -111,10 +117,11 @@ int archive_get_frames(struct archive *a, const struct archive_name *name, uint6
 /* The caller frees the arrays with mem_free. Both are in the order of the log. */
 int archive_list_pieces(struct archive *a, struct archive_piece **pieces, size_t *n,
                         struct errmsg *em);
-/* The closed files, and those that have only pieces. */
+/* The closed files, and those that have only pieces; but none that is marked as expired. */
 int archive_list_names(struct archive *a, struct archive_name **names, size_t *n,
                        struct errmsg *em);
-/* Describes a file: the closed one, or else as much of it as the archive has without a hole. */
+/* Describes a file: the closed one, or else as much of it as the archive has without a hole.
+ * E_NOTFOUND: that is nothing. */
 int archive_describe(struct archive *a, const struct archive_name *name, struct archive_file *file,
                      struct errmsg *em);
 /* Gives take() the first file->size bytes of a described file, in order. A running cluster may

@@ -10,6 +10,7 @@
 #ifndef HOLDFAST_TOOLS_CLI_CLI_H
 #define HOLDFAST_TOOLS_CLI_CLI_H
 
+#include "tools/archive/remote.h"
 #include "tools/client/clock.h"
 #include "tools/client/input.h"
 #include "tools/client/quote.h"
@@ -58,6 +59,10 @@ struct command_options {
         const char *data_dir;
         bool force_new_cluster, yes;
     } recover;
+    struct {
+        struct archive_access access; /* without the URL */
+        const char *cluster, *to;
+    } archive;
 
     struct run_options run; /* for all procedures */
     struct protect_options protect;

@@ -1,0 +1,44 @@
+/* archive_impl.h: a struct archive, and its objects, for the files of this folder. */
+#ifndef HOLDFAST_TOOLS_ARCHIVE_ARCHIVE_IMPL_H
+#define HOLDFAST_TOOLS_ARCHIVE_ARCHIVE_IMPL_H
+
+#include "tools/archive/layout.h"
+#include "tools/archive/object.h"
+
+struct archive {
+    struct remote *remote;
+    char *cluster;
+    struct cipher cipher;
+    struct buf stored; /* the object that was read last; its memory is used again */
+};
+
+void archive_drop(struct archive **a);
+#define LOCAL_ARCHIVE(name) __attribute__((cleanup(archive_drop))) struct archive *name = NULL
+#define LOCAL_ARCHIVE_FILE(name) \
+    __attribute__((cleanup(archive_file_free))) struct archive_file name = {0}
+
+/* Reads and verifies a whole object, and appends its content. `file` gets the description that a
+ * piece or a description has. Both may be NULL. */
+int archive_get_object(struct archive *a, const struct layout_object *object, struct buf *content,
+                       struct archive_file *file, struct errmsg *em);
+
+/* ---- archive_list.c ---- */
+
+struct object_list {
+    struct layout_object *items; /* sorted by file, then by `from` */
+    size_t n, room;
+};
+
+void object_list_free(struct object_list *list);
+#define LOCAL_OBJECTS(name) __attribute__((cleanup(object_list_free))) struct object_list name = {0}
+
+/* Adds the objects of layout_folder(kind, name) to the list. */
+int archive_list_objects(struct archive *a, enum layout_kind kind, const struct archive_name *name,
+                         struct object_list *list, struct errmsg *em);
+/* Adds the pieces, the segments and the index of one file. */
+int archive_list_parts(struct archive *a, const struct archive_name *name, struct object_list *list,
+                       struct errmsg *em);
+/* The piece that reaches furthest into a file whose parts these are, with no hole before it. */
+const struct layout_object *archive_last_piece(const struct object_list *parts);
+
+#endif

@@ -1,0 +1,201 @@
+/* archive_list.c: finds out by listings what an archive has, and reads a file from its parts.
+ *
+ * A running cluster replaces pieces by segments and descriptions, and writes those before it
+ * deletes the pieces. So the pieces are always listed first: whatever is gone by then is in the
+ * second listing. A piece that disappears after the listing makes the reader list again. */
+#include "tools/archive/archive_impl.h"
+
+#include "protocol/base/crc.h"
+#include "protocol/base/mem.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum { LISTINGS = 4 }; /* in a row that lead to nothing, before a reader gives up */
+
+void object_list_free(struct object_list *list)
+{
+    mem_free(list->items);
+    *list = (struct object_list){0};
+}
+
+struct object_search {
+    const char *cluster;
+    struct object_list *list;
+};
+
+static void archive_note_object(void *arg, const char *key, uint64_t size)
+{
+    const struct object_search *search = arg;
+    struct object_list *list = search->list;
+    (void)size;
+    if (list->n == list->room) {
+        list->room = 2 * list->room + 16;
+        list->items = mem_grow(list->items, list->room, sizeof *list->items);
+    }
+    list->n += layout_parse(search->cluster, key, &list->items[list->n]);
+}
+
+static int archive_compare_objects(const void *left, const void *right)
+{
+    const struct layout_object *a = left, *b = right;
+    int by_name = layout_compare_names(&a->name, &b->name);
+    return by_name              ? by_name
+           : a->from != b->from ? (a->from < b->from ? -1 : 1)
+           : a->to != b->to     ? (a->to < b->to ? -1 : 1)
+                                : (int)a->kind - (int)b->kind;
+}
+
+int archive_list_objects(struct archive *a, enum layout_kind kind, const struct archive_name *name,
+                         struct object_list *list, struct errmsg *em)
+{
+    LOCAL_STR(folder) = layout_folder(a->cluster, kind, name);
+    struct object_search search = {a->cluster, list};
+    int rv = remote_list(a->remote, folder, true, archive_note_object, &search, em);
+    if (list->n) {
+        qsort(list->items, list->n, sizeof *list->items, archive_compare_objects);
+    }
+    return rv;
+}
+
+int archive_list_parts(struct archive *a, const struct archive_name *name, struct object_list *list,
+                       struct errmsg *em)
+{
+    int rv = archive_list_objects(a, LAYOUT_PIECE, name, list, em);
+    return rv ? rv : archive_list_objects(a, LAYOUT_SEGMENT, name, list, em);
+}
+
+int archive_list_pieces(struct archive *a, struct archive_piece **pieces, size_t *n,
+                        struct errmsg *em)
+{
+    LOCAL_OBJECTS(list);
+    int rv = archive_list_objects(a, LAYOUT_PIECE, NULL, &list, em);
+    *n = rv ? 0 : list.n;
+    *pieces = *n ? mem_array(*n, sizeof **pieces) : NULL;
+    for (size_t i = 0; i < *n; i++) {
+        const struct layout_object *piece = &list.items[i];
+        (*pieces)[i] = (struct archive_piece){piece->name, piece->from, piece->to};
+    }
+    return rv;
+}
+
+int archive_list_names(struct archive *a, struct archive_name **names, size_t *n, struct errmsg *em)
+{
+    LOCAL_OBJECTS(list);
+    int rv = archive_list_objects(a, LAYOUT_PIECE, NULL, &list, em);
+    rv = rv ? rv : archive_list_objects(a, LAYOUT_DESCRIPTION, NULL, &list, em);
+    *n = 0;
+    *names = !rv && list.n ? mem_array(list.n, sizeof **names) : NULL;
+    bool is_expired = false;
+    for (size_t i = 0; !rv && i < list.n; i++) {
+        const struct layout_object *object = &list.items[i];
+        is_expired |= object->kind == LAYOUT_EXPIRED;
+        if (i + 1 == list.n || layout_compare_names(&object->name, &object[1].name) != 0) {
+            (*names)[*n] = object->name;
+            *n += !is_expired;
+            is_expired = false;
+        }
+    }
+    return rv;
+}
+
+const struct layout_object *archive_last_piece(const struct object_list *parts)
+{
+    const struct layout_object *last = NULL;
+    uint64_t end = 0;
+    for (size_t i = 0; i < parts->n && parts->items[i].from <= end; i++) {
+        const struct layout_object *part = &parts->items[i];
+        end = part->to > end ? part->to : end;
+        if (part->kind == LAYOUT_PIECE && (!last || part->to > last->to)) {
+            last = part;
+        }
+    }
+    return last;
+}
+
+int archive_describe(struct archive *a, const struct archive_name *name, struct archive_file *file,
+                     struct errmsg *em)
+{
+    int rv = archive_get_closed(a, name, file, em);
+    for (int i = 0; i < LISTINGS && rv == E_NOTFOUND; i++) {
+        LOCAL_OBJECTS(parts);
+        rv = archive_list_parts(a, name, &parts, em);
+        /* If the file was closed meanwhile, some of its pieces may be gone. */
+        rv = rv ? rv : archive_get_closed(a, name, file, em);
+        const struct layout_object *last = archive_last_piece(&parts);
+        if (rv != E_NOTFOUND || !last) {
+            break;
+        }
+        rv = archive_get_object(a, last, NULL, file, em);
+    }
+    return rv;
+}
+
+/* Of the parts that have the byte at `offset`, the one that reaches furthest. */
+static const struct layout_object *archive_part_at(const struct object_list *parts, uint64_t offset)
+{
+    const struct layout_object *best = NULL;
+    for (size_t i = 0; i < parts->n && parts->items[i].from <= offset; i++) {
+        if (parts->items[i].to > (best ? best->to : offset)) {
+            best = &parts->items[i];
+        }
+    }
+    return best;
+}
+
+/* Reads a part of an open file that has the byte at `offset`. *from: where that part begins. */
+static int archive_get_part(struct archive *a, const struct archive_name *name, uint64_t offset,
+                            struct object_list *parts, struct buf *bytes, uint64_t *from,
+                            struct errmsg *em)
+{
+    for (int i = 0;; i++) {
+        const struct layout_object *part = archive_part_at(parts, offset);
+        int rv = part ? archive_get_object(a, part, bytes, NULL, em) : E_NOTFOUND;
+        if (rv != E_NOTFOUND) {
+            *from = part->from;
+            return rv;
+        }
+        if (i == LISTINGS) {
+            return err_set(em, rv, "the archive lacks %" PRIu64 "/%s from byte %" PRIu64 " on",
+                           name->era, name->file, offset);
+        }
+        object_list_free(parts);
+        rv = archive_list_parts(a, name, parts, em);
+        if (rv) {
+            return rv;
+        }
+    }
+}
+
+int archive_read(struct archive *a, const struct archive_file *file,
+                 int (*take)(void *arg, struct span bytes, struct errmsg *em), void *arg,
+                 struct errmsg *em)
+{
+    LOCAL_OBJECTS(parts);
+    LOCAL_BUF(bytes, OBJECT_MAX);
+    uint32_t sum = 0;
+    for (uint64_t at = 0; at < file->size;) {
+        struct layout_object segment = layout_segment(&file->name, file->size, at);
+        uint64_t from = at;
+        buf_reset(&bytes);
+        int rv = file->is_closed ? archive_get_object(a, &segment, &bytes, NULL, em)
+                                 : archive_get_part(a, &file->name, at, &parts, &bytes, &from, em);
+        if (rv) {
+            return rv;
+        }
+        uint64_t end = from + bytes.len < file->size ? from + bytes.len : file->size;
+        struct span next = {bytes.data + (at - from), (size_t)(end - at)};
+        sum = crc32c_of(sum, next.data, next.len);
+        if (end == file->size && file->is_closed && file->sum && sum != file->sum) {
+            return err_set(em, E_CORRUPT,
+                           "%" PRIu64 "/%s is damaged: checksum mismatch with its description",
+                           file->name.era, file->name.file);
+        }
+        rv = take(arg, next, em);
+        if (rv) {
+            return rv;
+        }
+        at = end;
+    }
+    return 0;
+}
