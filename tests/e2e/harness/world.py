@@ -21,6 +21,7 @@ from .ledger import Ledger, Load
 from .network import Network
 from .node import FAULT
 from .process import CommandFailed, Process, Result
+from .s3 import S3
 from .server import PASSWORD, Server
 from .timing import wait_until
 
@@ -100,6 +101,10 @@ class World:
 
     def network(self):
         return Network(self)
+
+    def s3(self, name="s3", host="127.0.0.1"):
+        """Starts an S3 service with an empty bucket, and a proxy on `host` in front of it."""
+        return S3(self, name, host)
 
     # ---- ports and files
 
