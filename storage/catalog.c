@@ -210,6 +210,19 @@ bool catalog_sealed_size(const struct catalog *catalog, uint64_t ordinal, uint64
     return true;
 }
 
+enum file_place catalog_place(const struct catalog *catalog, uint64_t ordinal)
+{
+    struct filelist_file file;
+    if (ordinal < catalog->first) {
+        return FILE_LOST;
+    }
+    if (ordinal - catalog->first >= filelist_first_local(catalog->files)) {
+        return FILE_LOCAL;
+    }
+    filelist_get(catalog->files, (size_t)(ordinal - catalog->first), &file);
+    return file.place;
+}
+
 int catalog_find(const struct catalog *catalog, uint64_t era, const char *name,
                  struct catalog_entry *entry, struct errmsg *em)
 {
@@ -229,7 +242,10 @@ int catalog_first_of_era(const struct catalog *catalog, uint64_t era, struct cat
         *entry = (struct catalog_entry){.file = NULL};
         return err_set(em, E_NOTFOUND, "unknown era %llu", (unsigned long long)era);
     }
-    return catalog_at(catalog, at, entry, em);
+    /* a gap is like a purge: the era is left from there on */
+    size_t after_gap = filelist_after_gap(catalog->files), after_era = catalog->n;
+    (void)(era && filelist_after_era(catalog->files, era, &after_era));
+    return catalog_at(catalog, at < after_gap && after_gap < after_era ? after_gap : at, entry, em);
 }
 
 /* ---- subscription, storage thread ---- */
@@ -358,6 +374,7 @@ void store_unsubscribe(struct store_sub *sub, void (*left_cb)(struct store_sub *
 {
     CHECK(!sub->leaving && sub->store);
     sub->leaving = true;
+    env_timer_close(&sub->poll);
     store_sub_forget_parts(sub);
     sub->left = left_cb;
     env_post(sub->store->env, &sub->leave_msg);

@@ -20,6 +20,7 @@
 #define HOLDFAST_CATALOG_H
 
 #include "protocol/base/env.h"
+#include "storage/filelist.h"
 
 #include <stdatomic.h>
 
@@ -57,8 +58,6 @@ struct catalog_entry {
     bool sealed;
 };
 
-struct filelist;
-
 struct catalog {
     _Atomic unsigned refs;
     size_t n;
@@ -87,6 +86,8 @@ int catalog_by_ordinal(const struct catalog *catalog, uint64_t ordinal, struct c
 /* The size of a sealed file. Returns false if the file does not exist (any more) or is not
  * sealed. */
 bool catalog_sealed_size(const struct catalog *catalog, uint64_t ordinal, uint64_t *size);
+/* Where a file is now. One that has left the list counts as FILE_LOST. */
+enum file_place catalog_place(const struct catalog *catalog, uint64_t ordinal);
 /* Finds a file by its name. With era 0, finds the newest file of that name. */
 int catalog_find(const struct catalog *catalog, uint64_t era, const char *name,
                  struct catalog_entry *entry, struct errmsg *em);
@@ -119,11 +120,15 @@ struct store_sub {
     /* the parts of files that the subscriber's readers have read last; see storage/reader_run.c */
     struct part *parts[SUB_PARTS];
     size_t next_part;
+    /* for readers that wait for the archive; see storage/cache_file.c */
+    struct env_timer poll;
+    bool polls;
+    uint32_t poll_us;
 };
 
 /* Subscribes on `env`. changed() is called when the first catalog has arrived. Later it is called
- * when there is more to read, and when an index was made again or could not be made. Several such
- * changes may cause only one call. */
+ * when there is more to read, when an index was made again or could not be made, and soon after a
+ * reader had to wait for the archive. Several such changes may cause only one call. */
 void store_subscribe(struct store *store, struct store_sub *sub, struct env *env,
                      void (*changed)(struct store_sub *sub));
 

@@ -165,7 +165,7 @@ struct store {
     uint64_t purged_era;
     char purged_name[STORE_NAME_SIZE];
     /* The next members are constant after store_open. */
-    char *index_dir;
+    char *index_dir, *cache_dir;
     struct store_options options;
     /* The next members are used on any thread. */
     /* Number of jobs that are posted and not started. While it is not 0, the write buffer

@@ -198,12 +198,14 @@ int index_check_sealed(const void *data, size_t n, uint64_t era, const char *nam
     return rv;
 }
 
-bool index_place_fits(struct env_file *file, const struct index_place *place)
+int index_check_place(struct env_file *file, const struct index_place *place, struct errmsg *em)
 {
     uint8_t tail[INDEX_TAIL];
     size_t n = place->offset < INDEX_TAIL ? (size_t)place->offset : INDEX_TAIL, got = 0;
-    return env_pread(file, tail, n, place->offset - n, &got, NULL) == 0 && got == n &&
-           crc32c_of(0, tail, n) == place->tail;
+    int rv = env_pread(file, tail, n, place->offset - n, &got, em);
+    return rv || (got == n && crc32c_of(0, tail, n) == place->tail)
+               ? rv
+               : err_set(em, E_CORRUPT, "the index belongs to another file");
 }
 
 /* ---- searches ---- */

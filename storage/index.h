@@ -38,7 +38,7 @@
  * and the event that they find there. An index that fails a check is made again from its file
  * (storage/rebuild.c).
  *
- * The caller owns the structs and uses them on one thread at a time. Only index_place_fits reads a
+ * The caller owns the structs and uses them on one thread at a time. Only index_check_place reads a
  * file. */
 #ifndef HOLDFAST_STORAGE_INDEX_H
 #define HOLDFAST_STORAGE_INDEX_H
@@ -168,9 +168,9 @@ struct index_place {
     uint32_t tail;
 };
 
-/* Does the index entry belong to this file: do the bytes before place->offset have the CRC
- * place->tail? */
-bool index_place_fits(struct env_file *file, const struct index_place *place);
+/* Checks that the index entry belongs to this file. E_CORRUPT: the bytes before place->offset do
+ * not have the CRC place->tail. */
+int index_check_place(struct env_file *file, const struct index_place *place, struct errmsg *em);
 
 /* Finds the last index entry that points to an offset at or below `limit`. Damage in the index
  * after that entry does not matter. */

@@ -19,6 +19,9 @@
  * A reader by position that came from an older era leaves out the transactions that the cluster had
  * before the new era, by the same rules.
  *
+ * A file that is only in the archive is read in the same way, but any read of it may have to be
+ * repeated later (storage/cache_file.h). So no step changes the reader before it has its bytes.
+ *
  * Failure modes: a file that is too short, an event that passes the limit, a wrong checksum and an
  * impossible sequence of events are READER_CORRUPT, with file and offset. The reader also reports
  * them to the loop. It returns the events before the damage (if they have no checksums, those
@@ -30,6 +33,7 @@
 #include "storage/reader_impl.h"
 
 #include "protocol/base/check.h"
+#include "storage/cache_file.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -38,6 +42,9 @@
  * does not. */
 int reader_at_fault(struct reader *r, int rv, struct errmsg *em)
 {
+    if (reader_may_retry(rv)) {
+        return rv;
+    }
     if (rv == E_MALFORMED || rv == E_UNSUPPORTED || rv == E_INVALID) {
         rv = READER_CORRUPT;
     }
@@ -48,7 +55,7 @@ int reader_at_fault(struct reader *r, int rv, struct errmsg *em)
 
 void reader_tell_damage(const struct reader *r, int rv, const struct errmsg *em)
 {
-    if (rv == READER_CORRUPT) {
+    if (rv == READER_CORRUPT && !cache_file_is(r->handle)) {
         damage_report_file(r->sub->store, r->file->era, r->file->name, em);
     }
 }
@@ -72,19 +79,29 @@ void reader_close_file(struct reader *r)
     r->file = NULL;
 }
 
-/* The file cannot be opened. Either it was purged, so the newest catalog does not have it, or it
- * was lost. */
-static int reader_file_missing(struct reader *r, struct errmsg *em)
+/* Opens the bytes of a file, wherever they are now. */
+static int open_handle(struct reader *r, struct catalog_file *file, struct env_file **handle,
+                       struct errmsg *em)
 {
     const struct catalog_entry *end;
     uint64_t offset;
-    (void)store_sub_visible_end(r->sub, &end, &offset);
-    if (r->file->ordinal < r->sub->catalog->first) {
-        return err_set(em, READER_PURGED, "%s was purged", r->file->path);
+    *handle = NULL;
+    if (catalog_place(r->sub->catalog, file->ordinal) != FILE_ARCHIVED) {
+        int rv = env_open(r->sub->env, file->path, ENV_READ, handle, em);
+        if (rv != E_NOTFOUND) {
+            return rv;
+        }
+        /* Either the file was purged, and the newest catalog says so, or it is missing. */
+        (void)store_sub_visible_end(r->sub, &end, &offset);
     }
-    int rv = err_wrap(em, READER_CORRUPT, "a binlog file is missing");
-    reader_tell_damage(r, rv, em);
-    return rv;
+    switch (catalog_place(r->sub->catalog, file->ordinal)) {
+    case FILE_ARCHIVED: *handle = cache_file_open(r->sub, file, r->handle, r->by_gtid); return 0;
+    case FILE_LOST: return err_set(em, READER_PURGED, "%s was purged", file->path);
+    case FILE_LOCAL: break;
+    }
+    (void)err_wrap(em, READER_CORRUPT, "a binlog file is missing");
+    damage_report_file(r->sub->store, file->era, file->name, em);
+    return READER_CORRUPT;
 }
 
 /* Loads into r->held the GTIDs that the cluster had when the era of the file began: the state
@@ -114,27 +131,29 @@ static int reader_load_held(struct reader *r, struct catalog_file *file, struct 
 /* Opens the file at its first event. The limit is not known yet. */
 int reader_open_file(struct reader *r, struct catalog_file *file, struct errmsg *em)
 {
+    struct env_file *handle;
+    unsigned generation = r->sub->catalog->generation;
+    int rv = open_handle(r, file, &handle, em);
+    if (!rv && (rv = scan_magic(handle, file->path, em)) == READER_CORRUPT &&
+        !cache_file_is(handle)) {
+        damage_report_file(r->sub->store, file->era, file->name, em);
+    }
+    if (rv) {
+        env_close(handle);
+        return rv;
+    }
     catalog_file_ref(file);
     reader_close_file(r);
     r->file = file;
-    r->generation = r->sub->catalog->generation;
+    r->handle = handle;
+    r->generation = generation;
     r->at = r->limit = EVENT_MAGIC_SIZE;
     r->shown = r->landed = false;
     buf_reset(&r->window.bytes);
     buf_reset(&r->fde);
     txn_init(&r->txn);
     event_format_init(&r->format, FLAVOUR_NONE, CHECKSUM_NONE);
-    int rv = reader_load_held(r, file, em);
-    if (rv) {
-        return rv;
-    }
-    rv = env_open(r->sub->env, file->path, ENV_READ, &r->handle, em);
-    if (rv) {
-        return rv == E_NOTFOUND ? reader_file_missing(r, em) : rv;
-    }
-    rv = scan_magic(r->handle, file->path, em);
-    reader_tell_damage(r, rv, em);
-    return rv;
+    return reader_load_held(r, file, em);
 }
 
 /* Opens the file after the current one, and continues there. */
@@ -149,9 +168,11 @@ static int reader_enter_file(struct reader *r, struct catalog_file *next, struct
     int rv = reader_open_file(r, next, em);
     if (!rv && new_era && !r->have) {
         reader_await_held(r);
+    } else if (!rv && r->by_gtid && cache_file_is(r->handle)) {
+        r->look = true; /* waiting for the index is faster than downloading what it can skip */
     } else if (!rv && r->by_gtid) {
         /* use the index to skip what the replica has; if that fails, read event by event */
-        (void)reader_find_jump(r);
+        (void)reader_find_jump(r, NULL);
     }
     return rv;
 }
@@ -164,7 +185,8 @@ static int reader_enter_next_file(struct reader *r, struct errmsg *em)
                                em);
     }
     int rv = catalog_by_ordinal(r->sub->catalog, r->file->ordinal + 1, &next, em);
-    if (rv == E_NOTFOUND) {
+    if (rv == E_NOTFOUND || catalog_place(r->sub->catalog, r->file->ordinal + 1) == FILE_LOST) {
+        catalog_entry_drop(&next);
         return err_set(em, READER_PURGED, "the file after %s was purged", r->file->path);
     }
     rv = rv ? rv : reader_enter_file(r, next.file, em);
@@ -179,13 +201,15 @@ static int reader_reopen_file(struct reader *r, struct errmsg *em)
     if (r->generation == r->sub->catalog->generation) {
         return 0;
     }
-    env_close(r->handle);
-    int rv = env_open(r->sub->env, r->file->path, ENV_READ, &r->handle, em);
-    if (rv) {
-        return rv == E_NOTFOUND ? reader_file_missing(r, em) : rv;
+    struct env_file *handle;
+    unsigned generation = r->sub->catalog->generation;
+    int rv = open_handle(r, r->file, &handle, em);
+    if (!rv) {
+        env_close(r->handle);
+        r->handle = handle;
+        r->generation = generation;
     }
-    r->generation = r->sub->catalog->generation;
-    return 0;
+    return rv;
 }
 
 /* Returns 1 if there is something to read at r->at, 0 at the watermark. */
@@ -291,7 +315,8 @@ static bool mysql_replica_has(void *arg, const struct gtid_set *added)
 }
 
 int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
-                        bool (*passes)(void *arg, const struct gtid_set *set), void *arg)
+                        bool (*passes)(void *arg, const struct gtid_set *set), void *arg,
+                        struct errmsg *em)
 {
     const struct catalog_file *file = r->file;
     const struct catalog_entry *end;
@@ -309,7 +334,7 @@ int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
         return 0;
     }
     LOCAL_BUF(data, INDEX_MAX);
-    int rv = reader_load_index(r, sealed, size, &data);
+    int rv = reader_load_index(r, sealed, size, &data, em);
     if (!rv || !sealed) {
         if (passes) {
             index_find_gtid(data.data, data.len, file->era, file->name, worth, flavour, passes, arg,
@@ -317,30 +342,36 @@ int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
         } else {
             index_find_position(data.data, data.len, file->era, file->name, worth, &r->jump);
         }
-        bool fits = r->jump.offset == 0 || index_place_fits(r->handle, &r->jump);
-        if (!fits) {
+        int fits = r->jump.offset ? index_check_place(r->handle, &r->jump, em) : 0;
+        if (fits) {
             forget_jump(r);
-            rv = E_CORRUPT;
+            rv = fits;
         }
+    }
+    if (cache_file_is(r->handle)) {
+        /* Without the index, a reader by GTID reads the file. But the way to a far position may not
+         * fit into the cache, and would begin anew after each wait. */
+        bool is_far = !passes && worth > store->options.walk_max;
+        return rv == READER_WAITS || (rv == READER_UNAVAILABLE && is_far) ? rv : 0;
     }
     if (rv && sealed && rebuild_ask(r->sub->store, r->file, size) &&
         worth > store->options.walk_max) {
-        return READER_INDEXING;
+        return reader_indexing(r, em);
     }
     return 0;
 }
 
-int reader_find_jump(struct reader *r)
+int reader_find_jump(struct reader *r, struct errmsg *em)
 {
     bool is_mysql = r->have || (r->crossed && gtid_set_flavour(r->held) == FLAVOUR_MYSQL);
     return is_mysql
-               ? reader_search_index(r, UINT64_MAX, FLAVOUR_MYSQL, mysql_replica_has, r)
-               : reader_search_index(r, UINT64_MAX, FLAVOUR_MARIADB, reader_position_passes, r);
+               ? reader_search_index(r, UINT64_MAX, FLAVOUR_MYSQL, mysql_replica_has, r, em)
+               : reader_search_index(r, UINT64_MAX, FLAVOUR_MARIADB, reader_position_passes, r, em);
 }
 
-int reader_find_position(struct reader *r, uint64_t position)
+int reader_find_position(struct reader *r, uint64_t position, struct errmsg *em)
 {
-    return reader_search_index(r, position, FLAVOUR_NONE, NULL, NULL);
+    return reader_search_index(r, position, FLAVOUR_NONE, NULL, NULL, em);
 }
 
 static bool any_passes(void *arg, const struct gtid_set *state)
@@ -350,10 +381,10 @@ static bool any_passes(void *arg, const struct gtid_set *state)
     return true;
 }
 
-int reader_find_state(struct reader *r, uint64_t limit)
+int reader_find_state(struct reader *r, uint64_t limit, struct errmsg *em)
 {
     forget_jump(r);
-    return reader_search_index(r, limit, FLAVOUR_MARIADB, any_passes, NULL);
+    return reader_search_index(r, limit, FLAVOUR_MARIADB, any_passes, NULL, em);
 }
 
 /* Continues at the offset that was found in the index (r->jump); everything before it is left
@@ -441,8 +472,8 @@ int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *sh
         rv = reader_read_gtid_list(r, event, h.size, em);
     }
     if (!rv && r->look && event_is_gtid(h.type)) {
-        if (reader_find_jump(r) == READER_INDEXING) {
-            return reader_indexing(r, em);
+        if (reader_find_jump(r, em)) {
+            return READER_WAITS;
         }
         r->look = false;
     }

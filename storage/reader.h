@@ -24,9 +24,10 @@ enum {
      * the replica lacks transactions from such files. */
     READER_PURGED = E_CANCELED,
     READER_CORRUPT = E_CORRUPT, /* a file does not hold what was written */
-    /* The index of a file is being made again. Try again at the next changed(). A reader that is
-     * already open stays usable. */
-    READER_INDEXING = E_BUSY,
+    /* The index of a file is being made again, or bytes are being downloaded from the archive. Try
+       again at the next changed(). A reader that is already open stays usable. */
+    READER_WAITS = E_BUSY,
+    READER_UNAVAILABLE = E_PEER, /* the same, but the last download has failed */
     /* a reader by position has come to the end of its era, and a newer era follows */
     READER_ERA_END = E_CLOSED,
     /* MariaDB: the replica's GTID is not in the log, which has higher numbers of its domain. See
@@ -36,6 +37,11 @@ enum {
      * that GTID. */
     READER_HOLE = E_EXISTS
 };
+
+static inline bool reader_may_retry(int rv)
+{
+    return rv == READER_WAITS || rv == READER_UNAVAILABLE;
+}
 
 struct reader_event {
     /* The event as it is in the file, with header and checksum. Valid until the next call on the
@@ -129,7 +135,7 @@ void reader_free_buffer(struct reader *reader);
 void reader_close(struct reader *reader); /* NULL is allowed */
 
 /* Returns 1 and the next event; 0 at the watermark (continue after changed()); or an error (see
- * above). After any error but READER_INDEXING, do not call it again. */
+ * above). After an error, call it again only if reader_may_retry says so. */
 int reader_next(struct reader *reader, struct reader_event *event, struct errmsg *em);
 
 /* Whole transactions that follow each other, as they are in the file. */

@@ -104,7 +104,7 @@ struct reader {
 int reader_at_fault(struct reader *r, int rv, struct errmsg *em);
 /* Reports damage to the loop if `rv` is READER_CORRUPT. */
 void reader_tell_damage(const struct reader *r, int rv, const struct errmsg *em);
-/* Opens the file at its first event. */
+/* Opens the file at its first event. If its bytes cannot be read, the reader stays where it is. */
 int reader_open_file(struct reader *r, struct catalog_file *file, struct errmsg *em);
 void reader_close_file(struct reader *r);
 /* Returns 1 if there is something to read at r->at, 0 at the watermark. */
@@ -116,22 +116,23 @@ int reader_load(struct reader *r, bool wanted, struct event_header *h, const uin
 bool reader_replica_has(struct reader *r, const struct gtid *gtid);
 /* Searches the file's index for the last transaction end at or below offset `worth` that passes()
  * accepts, and sets r->jump to it. Without passes() it accepts every one. Does nothing if the jump
- * would save less than the distance between two index entries. READER_INDEXING: the index must be
- * made again first, and the file is too large to be read instead. */
+ * would save less than the distance between two index entries. READER_WAITS: the index must be
+ * downloaded first, or it must be made again and the file is too large to be read instead. */
 int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
-                        bool (*passes)(void *arg, const struct gtid_set *set), void *arg);
+                        bool (*passes)(void *arg, const struct gtid_set *set), void *arg,
+                        struct errmsg *em);
 /* Looks in the index for the last place before which the replica has everything, and sets r->jump.
- * Returns 0 or READER_INDEXING. */
-int reader_find_jump(struct reader *r);
+ * Returns 0 or READER_WAITS. */
+int reader_find_jump(struct reader *r, struct errmsg *em);
 /* Like reader_find_jump, but looks for the last place at or before `position`. */
-int reader_find_position(struct reader *r, uint64_t position);
+int reader_find_position(struct reader *r, uint64_t position, struct errmsg *em);
 /* Continues at r->jump. */
 void reader_jump(struct reader *r);
 int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *show,
                 struct errmsg *em);
 /* Sets r->jump to the last indexed offset at or below `limit`, if there is one, and r->jump_state
- * to the file's GTIDs before it. Returns 0 or READER_INDEXING. */
-int reader_find_state(struct reader *r, uint64_t limit);
+ * to the file's GTIDs before it. Returns 0 or READER_WAITS. */
+int reader_find_state(struct reader *r, uint64_t limit, struct errmsg *em);
 
 /* ---- reader_position.c: MariaDB */
 
@@ -162,8 +163,9 @@ int reader_position_diverged(struct reader *r, struct errmsg *em);
 
 /* Gives the size of the reader's file, which must be sealed. */
 int reader_sealed_size(struct reader *r, uint64_t *size, struct errmsg *em);
-int reader_load_index(struct reader *r, bool sealed, uint64_t size, struct buf *data);
-/* Sets the message and returns READER_INDEXING. */
+int reader_load_index(struct reader *r, bool sealed, uint64_t size, struct buf *data,
+                      struct errmsg *em);
+/* Sets the message and returns READER_WAITS. */
 int reader_indexing(const struct reader *r, struct errmsg *em);
 
 /* Finds the block of the file that has offset `at`. False: its hash is not known. */

@@ -38,11 +38,12 @@ static int reader_walk_to(struct reader *r, uint64_t position, struct errmsg *em
 {
     struct reader_event ev;
     bool show;
-    if (reader_find_position(r, position) == READER_INDEXING) {
-        return reader_indexing(r, em);
+    int rv = reader_find_position(r, position, em);
+    if (rv) {
+        return rv;
     }
     while (r->at < position) {
-        int rv = reader_find_readable(r, em);
+        rv = reader_find_readable(r, em);
         CHECK(rv != 0); /* not 0, because the position is visible */
         rv = rv < 0 ? rv : reader_step(r, false, &ev, &show, em);
         if (rv) {
@@ -95,7 +96,8 @@ static int reader_open_named(struct store_sub *sub, uint64_t era, const char *fi
     bool first = !file || !file[0];
     int rv = first ? catalog_first_of_era(sub->catalog, era, &entry, em)
                    : catalog_find(sub->catalog, era, file, &entry, em);
-    if (!rv && entry.file->ordinal > end->file->ordinal) {
+    if (!rv && (entry.file->ordinal > end->file->ordinal ||
+                catalog_place(sub->catalog, entry.file->ordinal) == FILE_LOST)) {
         catalog_entry_drop(&entry);
         rv = E_NOTFOUND;
     }
@@ -232,8 +234,9 @@ static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
     const struct filelist *files = sub->catalog->files;
     size_t visible = (size_t)(end->file->ordinal - sub->catalog->first) + 1;
     int rv = filelist_search(files, visible, replica_has_all_before, (void *)have, &at, em);
-    if (rv == E_NOTFOUND) {
-        filelist_get(files, 0, &oldest);
+    if (rv == E_NOTFOUND ||
+        (!rv && catalog_place(sub->catalog, sub->catalog->first + at) == FILE_LOST)) {
+        filelist_get(files, filelist_after_gap(files), &oldest);
         return err_set(em, READER_PURGED,
                        "the requested transactions were purged: %s is the oldest file",
                        oldest.name);
@@ -264,8 +267,8 @@ int reader_open_gtid(struct store_sub *sub, const struct gtid_set *have, struct 
         r->arriving = r->file->era > 1;
         reader_await(r, have);
     }
-    if (!rv && !r->arriving && reader_find_jump(r) == READER_INDEXING) {
-        rv = reader_indexing(r, em);
+    if (!rv && !r->arriving) {
+        rv = reader_find_jump(r, em);
     }
     if (rv) {
         reader_close(r);
@@ -338,7 +341,7 @@ int reader_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
     struct gtid_set *set = NULL;
     rv = read_state_at_head(sub, r->file, &set, em);
     set = set ? set : gtid_set_new(FLAVOUR_MARIADB);
-    rv = rv ? rv : reader_find_state(r, position);
+    rv = rv ? rv : reader_find_state(r, position, em);
     if (!rv && r->jump.offset) {
         place = r->jump.offset;
         rv = gtid_set_union(set, r->jump_state);

@@ -21,6 +21,7 @@
 #include "protocol/base/crc.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
+#include "storage/cache_file.h"
 
 #include <string.h>
 
@@ -50,7 +51,8 @@ static int part_read(struct reader *r, uint64_t start, size_t n, struct part **p
     if (!to || got != n) { /* if the file is too short, reader_next says so */
         part_free(*part);
         *part = NULL;
-        return rv ? reader_at_fault(r, rv, em) : 0;
+        /* reader_next waits for the archive only if it has to */
+        return rv && !reader_may_retry(rv) ? reader_at_fault(r, rv, em) : 0;
     }
     (*part)->bytes.len = n;
     return 0;
@@ -85,11 +87,13 @@ static int part_of_events(struct reader *r, struct part **part, struct errmsg *e
     size_t most = r->at < r->hashes.size ? RUN_BYTES / 4 : 2 * RUN_BYTES, at = 0;
     size_t n = left < most ? (size_t)left : most;
     *part = NULL;
-    int rv = r->format.checksum == CHECKSUM_NONE ? 0 : part_read(r, r->at, n, part, em);
+    bool can_check = r->format.checksum != CHECKSUM_NONE || cache_file_is(r->handle);
+    int rv = can_check ? part_read(r, r->at, n, part, em) : 0;
     while (*part && n - at >= EVENT_HEADER_SIZE) {
         const uint8_t *event = (*part)->bytes.data + at;
         size_t size = event_size(event);
-        if (size > n - at || event_crc_check(&r->format, event, size, NULL)) {
+        if (size > n - at || size < EVENT_HEADER_SIZE ||
+            event_crc_check(&r->format, event, size, NULL)) {
             break;
         }
         at += size;

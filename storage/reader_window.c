@@ -12,13 +12,14 @@
  *
  * Failure modes: a different hash is READER_CORRUPT. If nothing else can prove that the bytes are
  * right and the index is missing or damaged, the reader asks for a new index and returns
- * READER_INDEXING; its owner tries again later. The new index is only made if the file has the
+ * READER_WAITS; its owner tries again later. The new index is only made if the file has the
  * checksum that the cluster agreed on. A file that has become shorter, or a wrong checksum, is
  * READER_CORRUPT too. */
 #include "storage/reader_impl.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "storage/cache_file.h"
 
 #include <string.h>
 #include <xxhash.h>
@@ -41,11 +42,13 @@ int reader_sealed_size(struct reader *r, uint64_t *size, struct errmsg *em)
 
 /* Reads the index of the file. With `sealed`, an index that is incomplete or belongs to another
  * file is an error. */
-int reader_load_index(struct reader *r, bool sealed, uint64_t size, struct buf *data)
+int reader_load_index(struct reader *r, bool sealed, uint64_t size, struct buf *data,
+                      struct errmsg *em)
 {
     const struct catalog_file *file = r->file;
     LOCAL_STR(path) = index_path(r->sub->store->index_dir, file->era, file->name);
-    int rv = env_read_file(r->sub->env, path, data, NULL);
+    int rv = cache_file_is(r->handle) ? cache_file_read_index(r->handle, data, em)
+                                      : env_read_file(r->sub->env, path, data, NULL);
     if (!rv && sealed) {
         rv = index_check_sealed(data->data, data->len, file->era, file->name, size, NULL);
     }
@@ -54,7 +57,7 @@ int reader_load_index(struct reader *r, bool sealed, uint64_t size, struct buf *
 
 int reader_indexing(const struct reader *r, struct errmsg *em)
 {
-    return err_set(em, READER_INDEXING, "the index of %s is being rebuilt; try again in a moment",
+    return err_set(em, READER_WAITS, "the index of %s is being rebuilt; try again in a moment",
                    r->file->name);
 }
 
@@ -93,6 +96,10 @@ static int reader_load_hashes(struct reader *r, struct errmsg *em)
     const struct catalog_entry *end;
     uint64_t size;
     bool bare = r->format.checksum == CHECKSUM_NONE;
+    if (cache_file_is(r->handle)) { /* each of its blocks is verified when it is opened */
+        r->hashes.known = true;
+        return 0;
+    }
     /* no file is visible, because a reset has moved them all away */
     if (!store_sub_visible_end(r->sub, &end, &size)) {
         return err_set(em, READER_PURGED, "%s was moved away by a source reset", r->file->path);
@@ -103,11 +110,15 @@ static int reader_load_hashes(struct reader *r, struct errmsg *em)
         return rv;
     }
     LOCAL_BUF(index, INDEX_MAX);
-    int there = reader_load_index(r, sealed, size, &index);
+    int there = reader_load_index(r, sealed, size, &index, NULL);
     if (!there) {
         reader_take_hashes(r, &index, size);
     }
-    if (there && sealed && bare) {
+    if (there && catalog_place(r->sub->catalog, r->file->ordinal) == FILE_ARCHIVED) {
+        /* The file was purged with its index while it was open. The archive has both. */
+        env_close(r->handle);
+        r->handle = cache_file_open(r->sub, r->file, NULL, r->by_gtid);
+    } else if (there && sealed && bare) {
         return rebuild_ask(r->sub->store, r->file, size)
                    ? reader_indexing(r, em)
                    : err_set(em, READER_CORRUPT,
@@ -166,7 +177,7 @@ static int compare_block_hash(struct reader *r, uint64_t block, uint64_t end, st
 }
 
 /* Compares the hashes of all blocks that have some of these bytes. READER_CORRUPT: a block is not
- * what was written. READER_INDEXING: the hashes are not available yet; try again later. */
+ * what was written. READER_WAITS: the hashes are not available yet; try again later. */
 static int reader_check_hashes(struct reader *r, uint64_t at, size_t n, struct errmsg *em)
 {
     int rv = r->hashes.known ? 0 : reader_load_hashes(r, em);

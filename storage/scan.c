@@ -8,6 +8,7 @@
  * Failure modes: invalid data is E_CORRUPT with path and offset. A file that ends inside an event,
  * or inside a transaction (`to` is a transaction end), is E_CORRUPT too. */
 #include "storage/scan.h"
+#include "storage/reader.h"
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
@@ -72,7 +73,10 @@ int scan_window_load(struct scan_window *window, struct env_file *file, uint64_t
     uint8_t *to = buf_reserve(w, want);
     int rv = to ? env_pread(file, to, want, at + w->len, &got, em)
                 : err_set(em, w->err, "cannot allocate %zu bytes", want);
-    w->len += rv ? 0 : got;
+    /* A file in the archive may have only the first of these bytes yet. They stay, so that an event
+     * that is larger than the cache can be read too. */
+    w->len += rv && !reader_may_retry(rv) ? 0 : got;
+    rv = w->len < n ? rv : 0;
     if (!rv && w->len < n) {
         rv = err_set(em, E_CORRUPT, "the file ends before %llu", (unsigned long long)end);
     }

@@ -13,6 +13,7 @@
  * usable index, the result is the beginning of the file. */
 #include "storage/search.h"
 
+#include "storage/cache_file.h"
 #include "storage/reader_impl.h"
 
 #include <stdio.h>
@@ -76,11 +77,10 @@ static int open_place(struct store_sub *sub, const struct search_place *place, s
 }
 
 /* Sets the place to where the reader would jump, or else to the beginning of its file. */
-static int take_jump(struct reader *r, int rv, struct search_place *place, struct errmsg *em)
+static int take_jump(struct reader *r, int rv, struct search_place *place)
 {
     set_place(place, r->file->era, r->file->name,
               r->jump.offset ? r->jump.offset : EVENT_MAGIC_SIZE);
-    rv = rv ? reader_indexing(r, em) : 0;
     reader_close(r);
     return rv;
 }
@@ -90,7 +90,7 @@ static int find_indexed(struct store_sub *sub, uint64_t era, const char *file, u
 {
     struct reader *r;
     int rv = reader_open_position(sub, era, file, EVENT_MAGIC_SIZE, &r, em);
-    return rv ? rv : take_jump(r, reader_find_position(r, position), place, em);
+    return rv ? rv : take_jump(r, reader_find_position(r, position, em), place);
 }
 
 int search_position(struct store_sub *sub, const char *file, uint64_t position,
@@ -145,12 +145,18 @@ int search_gtids(struct store_sub *sub, const struct gtid_set *gtids, struct sea
                        "was purged, or committed before the cluster began to follow the source",
                        file.name);
     }
+    if (file.place == FILE_LOST) {
+        return err_set(
+            em, READER_PURGED,
+            "a transaction that was named is in %s, which was purged before it was archived",
+            file.name);
+    }
     rv = reader_open_position(sub, file.era, file.name, EVENT_MAGIC_SIZE, &r, em);
     if (rv) {
         return rv;
     }
-    rv = reader_search_index(r, UINT64_MAX, gtid_set_flavour(gtids), has_none, (void *)gtids);
-    return take_jump(r, rv, place, em);
+    rv = reader_search_index(r, UINT64_MAX, gtid_set_flavour(gtids), has_none, (void *)gtids, em);
+    return take_jump(r, rv, place);
 }
 
 /* ---- by time ---- */
@@ -168,27 +174,31 @@ struct time_search {
 
 /* The reader is in a transaction that is longer than a step of the index, so the next entry is the
  * end of that transaction. Moves there, if the index has it. */
-static void jump_to_next_entry(struct time_search *s, struct reader *r)
+static int jump_to_next_entry(struct time_search *s, struct reader *r)
 {
     struct index_walk w;
     struct index_record record;
     if (s->index_of != r->file->ordinal) {
         buf_reset(&s->index);
-        (void)reader_load_index(r, false, 0, &s->index);
+        if (reader_load_index(r, false, 0, &s->index, s->em) == READER_WAITS) {
+            return READER_WAITS;
+        }
         s->index_of = r->file->ordinal;
     }
     if (index_walk_begin(&w, s->index.data, s->index.len, r->file->era, r->file->name, NULL)) {
-        return;
+        return 0;
     }
     while (index_walk_next(&w, &record, NULL) == 1 && w.place <= r->limit) {
         if (record.kind == INDEX_ENTRY && w.place >= r->at) {
             r->jump = (struct index_place){.offset = w.place, .tail = record.tail};
-            if (index_place_fits(r->handle, &r->jump)) {
+            int rv = index_check_place(r->handle, &r->jump, s->em);
+            if (!rv) {
                 reader_jump(r);
             }
-            return;
+            return reader_may_retry(rv) ? rv : 0;
         }
     }
+    return 0;
 }
 
 /* Returns 1 with the place and time of the next transaction, and moves past it. 0: the era has no
@@ -202,7 +212,8 @@ static int next_transaction(struct time_search *s, struct reader *r, struct sear
         struct event_gtid g;
         int rv = reader_find_readable(r, s->em);
         if (rv != 1) {
-            return rv == READER_ERA_END ? 0 : rv;
+            bool is_at_gap = rv == READER_PURGED && r->file->ordinal >= s->sub->catalog->first;
+            return rv == READER_ERA_END || is_at_gap ? 0 : rv;
         }
         rv = reader_step(r, false, &ev, &show, s->em);
         if (rv) {
@@ -218,7 +229,9 @@ static int next_transaction(struct time_search *s, struct reader *r, struct sear
         }
         if (ev.inside && !has_jumped && r->txn.size > s->sub->store->options.index_step) {
             has_jumped = true;
-            jump_to_next_entry(s, r);
+            if ((rv = jump_to_next_entry(s, r))) {
+                return rv;
+            }
         }
     }
     return 1;
@@ -248,6 +261,13 @@ static int find_last_early(struct time_search *s, size_t low, size_t high, uint6
 {
     struct filelist_file file;
     struct search_place place;
+    filelist_get(s->files, low, &file);
+    set_place(best, file.era, file.name, EVENT_MAGIC_SIZE);
+    /* In the archive each step is a download. Save them for an era that is too new altogether. */
+    int begins_early = file.place == FILE_ARCHIVED ? is_early(s, best) : 1;
+    if (begins_early <= 0) {
+        return begins_early;
+    }
     while (high - low > 1) {
         size_t middle = low + (high - low) / 2;
         filelist_get(s->files, middle, &file);
@@ -296,9 +316,35 @@ static int find_first_late(struct time_search *s, struct search_place *place, si
     return rv;
 }
 
-static int search_eras(struct time_search *s, struct search_place *result)
+/* Sets *first to the first of the files before number *end that are of one era and have no gap
+ * between them. If there is a gap before *end, moves *end to its beginning and returns true. */
+static bool find_stretch(const struct filelist *files, size_t *first, size_t *end)
 {
     struct filelist_file file;
+    struct filelist_walk w;
+    size_t found = 0, at = *end;
+    *first = 0;
+    if (*end > filelist_after_gap(files)) {
+        *first = filelist_after_gap(files);
+    } else {
+        filelist_walk_begin(&w, files, 0);
+        for (*end = 0; filelist_walk_next(&w) && w.file.at < at;) {
+            if (w.file.place != FILE_LOST) {
+                *first = w.file.at > *end ? w.file.at : *first;
+                *end = w.file.at + 1;
+            }
+        }
+    }
+    if (*end) {
+        filelist_get(files, *end - 1, &file);
+        filelist_find_era(files, file.era, &found);
+        *first = found > *first ? found : *first;
+    }
+    return *end < at;
+}
+
+static int search_eras(struct time_search *s, struct search_place *result)
+{
     size_t first = 0, end;
     uint64_t newest_size = result->offset;
     filelist_find(s->files, result->era, result->file, &end);
@@ -310,8 +356,10 @@ static int search_eras(struct time_search *s, struct search_place *result)
     for (; end > 0 && too_old < 2; end = first) {
         struct search_place place;
         size_t early = 0;
-        filelist_get(s->files, end - 1, &file);
-        filelist_find_era(s->files, file.era, &first);
+        bool is_before_gap = find_stretch(s->files, &first, &end);
+        if (is_before_gap && (has_early || !end)) {
+            break;
+        }
         int rv = find_last_early(s, first, end, newest_size, &place);
         rv = rv ? rv : find_first_late(s, &place, &early);
         if (rv < 0) {
@@ -319,6 +367,8 @@ static int search_eras(struct time_search *s, struct search_place *result)
         }
         if (rv) {
             *result = place;
+        } else if (is_before_gap && early) {
+            break; /* the time is in the gap, so for this search the log begins after the gap */
         }
         has_early = early || (!rv && has_early);
         too_old = rv ? 0 : too_old + (early > 0);
@@ -342,7 +392,7 @@ int search_time(struct store_sub *sub, uint32_t since, struct search_place *plac
         rv = search_eras(&s, place);
     } else {
         struct filelist_file oldest;
-        filelist_get(s.files, 0, &oldest);
+        filelist_get(s.files, filelist_after_gap(s.files), &oldest);
         set_place(place, oldest.era, oldest.name, EVENT_MAGIC_SIZE);
         place->is_first = true;
     }

@@ -15,7 +15,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/gtid.h"
-#include "storage/filelist.h"
+#include "storage/cache.h"
 #include "storage/impl.h"
 
 #include <string.h>
@@ -32,6 +32,7 @@ static void store_free(struct store *store)
     mem_free(store->writer.data_dir);
     mem_free(store->writer.binlog_dir);
     mem_free(store->index_dir);
+    mem_free(store->cache_dir);
     mem_free(store);
 }
 
@@ -59,7 +60,8 @@ int store_open(struct env *loop, const char *data_dir, const struct store_option
     struct store *store = MEM_NEW(struct store, .loop = loop, .writer.env = loop,
                                   .writer.data_dir = mem_str(data_dir),
                                   .writer.binlog_dir = mem_printf("%s/binlog", data_dir),
-                                  .index_dir = mem_printf("%s/index", data_dir));
+                                  .index_dir = mem_printf("%s/index", data_dir),
+                                  .cache_dir = mem_printf("%s/" CACHE_DIR, data_dir));
     *out = NULL;
     store->writer.store = store;
     store->options = options ? *options : (struct store_options){0};

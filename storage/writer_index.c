@@ -163,7 +163,7 @@ static struct index_builder *load_or_begin_index(struct writer *w, const struct 
     }
     struct index_place place = {.offset = b ? index_builder_place(b) : 0,
                                 .tail = b ? index_builder_tail(b) : 0};
-    if (place.offset > STORE_MAGIC && !index_place_fits(bytes, &place)) {
+    if (place.offset > STORE_MAGIC && index_check_place(bytes, &place, NULL)) {
         env_log(
             w->env, ENV_WARN,
             "rebuilding index: it does not match the file, or the file cannot be read file=%s position=%llu",

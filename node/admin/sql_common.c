@@ -1,6 +1,7 @@
 /* sql_common.c: what the handlers of several statements need: roles, values that only the loop
  * knows, times, quoted text. */
 #include "node/admin/handler.h"
+#include "storage/reader.h"
 
 #include <string.h>
 #include <time.h>
@@ -44,6 +45,25 @@ const char *sql_ask(struct sql_call *call, const char *name)
         call->asks = call->failed = true;
     }
     return value;
+}
+
+bool sql_waits_for_file(struct sql_call *call, int rv, const struct errmsg *em)
+{
+    enum { PAUSE_MS = 5, WAIT_S = 8 }; /* less than the timeout of the holdfast command */
+    struct sql_statement *s = call->statement;
+    uint64_t now = env_now(call->env);
+    if (rv != READER_WAITS) {
+        return false;
+    }
+    s->waits_since = s->waits_since ? s->waits_since : now;
+    if (now - s->waits_since > WAIT_S * ENV_S) {
+        sql_fail_as(call, ADMIN_BUSY, "%s; try again", em->text);
+    } else {
+        s->again_at = now + PAUSE_MS * ENV_MS + (now - s->waits_since) / 50;
+        s->asks = s->asks ? s->asks : sql_vars_new();
+        call->asks = call->failed = true;
+    }
+    return true;
 }
 
 bool sql_majority_confirms(struct sql_call *call)

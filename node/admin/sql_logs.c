@@ -158,9 +158,10 @@ void sql_show_start(struct sql_call *call)
              : file   ? search_position(files, file, position, &place, &em)
              : at_end ? search_end(files, &place, &em)
                       : search_time(files, since, &place, &em);
-    if (rv == READER_INDEXING) {
-        sql_fail_as(call, ADMIN_BUSY, "%s", em.text);
-    } else if (rv && rv != READER_NOT_YET) {
+    if (sql_waits_for_file(call, rv, &em)) {
+        return;
+    }
+    if (rv && rv != READER_NOT_YET) {
         sql_fail(call, "%s%s", em.text,
                  rv == READER_UNKNOWN_FILE ? ": it was purged, or has never been here" : "");
     } else {
@@ -303,7 +304,9 @@ static void run_listing(struct event_listing *l, const char *file, uint64_t posi
     if (rv == READER_NOT_YET) {
         rv = 0; /* there is no file, so there are no events */
     }
-    if (rv) {
+    if (sql_waits_for_file(l->call, rv, &em)) {
+        table_free(l->table);
+    } else if (rv) {
         table_free(l->table);
         sql_error(l->call, 1220, "HY000", "Error when executing command SHOW BINLOG EVENTS: %s",
                   rv == READER_UNKNOWN_FILE ? "Could not find target log" : em.text);

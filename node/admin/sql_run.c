@@ -405,6 +405,10 @@ static void send_asked_values(struct sql_call *call)
         wait_on_loop(call, &s->awaited, s->session.wait_until);
         return;
     }
+    if (env_now(call->control->loop) < s->again_at) {
+        wait_on_loop(call, NULL, s->again_at);
+        return;
+    }
     call->reply->loop_values = sql_vars_new();
     sql_vars_allow(call->reply->loop_values, SQL_VALUES_MAX);
     for (size_t i = 0; (name = sql_vars_name(s->asks, i)); i++) {

@@ -91,15 +91,13 @@ static void dump_read_from(struct dump *d, struct reader *next)
  * The sources of both eras may count their files from 1 on. So a file of the new era could
  * overwrite an older one in the copy. If the program asked for ERA.FILE, it gets names in that form
  * for all files. If not, an error tells it to use that form. */
-static int copy_next_era(struct dump *d)
+static int copy_next_era(struct dump *d, struct errmsg *em)
 {
-    struct errmsg em = {""};
     struct reader *next;
     uint64_t era, offset;
     const char *file;
-    int rv = reader_open_next_whole(d->reader, &next, &em);
+    int rv = reader_open_next_whole(d->reader, &next, em);
     if (rv) {
-        dump_drop(d, rv, &em);
         return rv;
     }
     reader_where(next, &era, &file, &offset);
@@ -113,13 +111,11 @@ static int copy_next_era(struct dump *d)
 }
 
 /* A search does not wait at the end of an era: the next one may never get a new transaction. */
-static int search_next_era(struct dump *d)
+static int search_next_era(struct dump *d, struct errmsg *em)
 {
-    struct errmsg em = {""};
     struct reader *next;
-    int rv = reader_open_next_once(d->reader, &next, &em);
+    int rv = reader_open_next_once(d->reader, &next, em);
     if (rv) {
-        dump_drop(d, rv, &em);
         return rv;
     }
     dump_read_from(d, next);
@@ -128,28 +124,25 @@ static int search_next_era(struct dump *d)
 
 /* A dump by position has reached the end of an era. It continues with the first transaction of the
  * next era that is new to the replica. Until there is one, the dump stays at the end of its era. */
-static int cross_era(struct dump *d)
+static int cross_era(struct dump *d, struct errmsg *em)
 {
-    struct errmsg em = {""};
     const char *program = d->session->program;
     if (d->is_search) {
-        return search_next_era(d);
+        return search_next_era(d, em);
     }
     if (!strcmp(program, "mysqlbinlog") || !strcmp(program, "mariadb-binlog")) {
-        return copy_next_era(d);
+        return copy_next_era(d, em);
     }
     if (d->era) {
         /* The client is the leader of another cluster. It copies the files of the next era whole,
          * as a new era, so it has to connect anew. */
-        (void)err_set(&em, E_CLOSED, "the era ends here, and the next one has another source");
-        dump_drop(d, E_CLOSED, &em);
+        (void)err_set(em, E_CLOSED, "the era ends here, and the next one has another source");
+        dump_drop(d, E_CLOSED, em);
         return 0;
     }
-    int rv = d->next_era ? 0 : reader_open_next_era(d->reader, &d->next_era, &em);
-    rv = rv ? rv : reader_find_new(d->next_era, &em);
-    if (rv < 0) {
-        dump_drop(d, rv, &em);
-    } else if (rv > 0) {
+    int rv = d->next_era ? 0 : reader_open_next_era(d->reader, &d->next_era, em);
+    rv = rv ? rv : reader_find_new(d->next_era, em);
+    if (rv > 0) {
         dump_read_from(d, d->next_era);
         d->next_era = NULL;
     }
@@ -223,15 +216,17 @@ static void dump_send_events(struct dump *d)
     }
     int rv = 1;
     size_t max;
+    bool waits = false;
     while (!dump_is_over(d) && rv != 0 && (max = queue_room(d)) > 0) {
         rv = send_next_event(d, max, &em);
         if (rv == READER_ERA_END) {
-            rv = cross_era(d);
+            rv = cross_era(d, &em);
         }
         if (dump_is_over(d)) {
             break;
         }
-        if (rv == READER_INDEXING) { /* dump_changed is called when the index is ready */
+        if (dump_can_wait(d, rv, &em)) {
+            waits = true;
             rv = 0;
             break;
         }
@@ -249,7 +244,7 @@ static void dump_send_events(struct dump *d)
         return;
     }
     dump_enter(d, rv ? DUMP_FULL : DUMP_SENDING);
-    if (rv == 0) {
+    if (rv == 0 && !waits) {
         reader_free_buffer(d->reader);
     }
     dump_flush(d);
@@ -309,7 +304,8 @@ static void send_heartbeat(struct dump *d)
 }
 
 /* Sends heartbeats only while the dump waits for new events. While bytes are queued, they show that
- * the node is alive, and a heartbeat could be in the middle of a transaction. */
+ * the node is alive, and a heartbeat could be in the middle of a transaction. A dump that waits for
+ * the archive gets them too, but not inside an event. */
 static void heartbeat_timer_fired(struct env_timer *timer)
 {
     struct dump *d = CONTAINER_OF(timer, struct dump, timer);
@@ -318,7 +314,7 @@ static void heartbeat_timer_fired(struct env_timer *timer)
         return;
     }
     if (now >= due) {
-        if (d->phase != DUMP_FULL && env_stream_pending(d->session->stream) == 0) {
+        if (d->phase != DUMP_FULL && !d->left && env_stream_pending(d->session->stream) == 0) {
             send_heartbeat(d);
         }
         due = now + d->period;

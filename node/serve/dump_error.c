@@ -215,6 +215,8 @@ void dump_drop(struct dump *d, int code, const struct errmsg *em)
             d->session->wire, ER_UNKNOWN, NULL,
             "A binlog file of this Holdfast node is damaged: %.300s. Nothing from there on is sent. Use another member of the cluster until this one is replaced (holdfast member replace ID)",
             em->text);
+    } else if (code == READER_UNAVAILABLE && !d->left) {
+        put_err(d->session->wire, ER_UNKNOWN, NULL, "%.480s", em->text);
     }
     session_send_and_end(d->session);
 }

@@ -128,6 +128,7 @@ struct dump {
     bool moved;             /* the position has changed since it was last reported to the loop */
     struct env_timer timer; /* for heartbeats */
     uint64_t last_sent;
+    uint64_t warn_at; /* earliest time of the next warning that the archive cannot be read */
     uint64_t events;
     uint64_t since_wall;
 };
@@ -152,6 +153,9 @@ void dump_enter(struct dump *d, enum dump_phase next);
 /* Opens the reader, and tells the replica where it begins. False: the dump has to wait, or is
  * over. */
 bool dump_open(struct dump *d);
+/* Does this error of the reader only mean that dump_changed has to try again? A replica outwaits an
+ * archive that fails, because it would give up after some attempts. A person gets the error. */
+bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em);
 /* For a dump that waits for a file or position which does not exist yet. Before the first
  * heartbeat, puts the format description of another file, if this node has one. */
 void dump_put_stand_in(struct dump *d);

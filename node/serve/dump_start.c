@@ -122,15 +122,32 @@ void dump_put_stand_in(struct dump *d)
     }
 }
 
+bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em)
+{
+    enum { WARN_EVERY_S = 60 };
+    uint64_t now = env_now(d->session->env);
+    if (rv != READER_UNAVAILABLE || d->is_search || d->non_block) {
+        return rv == READER_WAITS;
+    }
+    if (now >= d->warn_at) {
+        d->warn_at = now + WARN_EVERY_S * ENV_S;
+        env_log(d->session->env, ENV_WARN, "dump waits for the archive id=%lu who=%s why=\"%s\"",
+                (unsigned long)d->session->sql.connection_id, session_name(d->session).text,
+                em->text);
+    }
+    return true;
+}
+
 static void reader_not_opened(struct dump *d, int rv, const struct errmsg *em)
 {
     bool wait = false;
+    if (dump_can_wait(d, rv, em)) {
+        return;
+    }
     switch (rv) {
     case READER_NOT_YET: wait = !d->non_block || !d->session->worker->sub.catalog; break;
     case READER_UNKNOWN_FILE: wait = !d->non_block && place_may_come(d, true); break;
     case READER_BEYOND: wait = !d->non_block && place_may_come(d, false); break;
-    /* dump_changed is called when the index is ready */
-    case READER_INDEXING: return;
     default: break;
     }
     if (wait) {

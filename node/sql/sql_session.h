@@ -102,6 +102,8 @@ struct sql_statement {
     /* The loop sends the values when this node holds this GTID, or at session.wait_until. If the
      * GTID is unset (it has no flavour), the loop sends them at once. */
     struct gtid awaited;
+    /* For sql_waits_for_file: the loop sends the values no sooner than `again_at`. */
+    uint64_t waits_since, again_at;
 };
 
 /* Copies everything that the loop needs of the session. */
