@@ -2,7 +2,7 @@
  * operator. One seed decides everything that happens to them.
  *
  *     cluster [--seed] N [--count K] [--nodes 3|5] [--flavour mysql|mariadb]
- *             [--transactions T] [--calm] [--fate F] [--memory] [-v]
+ *             [--transactions T] [--calm] [--fate F] [--memory] [--archive] [-v]
  *     cluster ... --loss               sources die for good, see cluster_loss.c
  *     cluster ... --handover           the same, but eras are closed, and old sources may live on
  *     cluster ... --sick               slow disks and distance; commits go on in time, see
@@ -299,13 +299,13 @@ static void cluster_run_seed(uint64_t seed, const struct world_options *options)
     printf(
         "ok seed=%" PRIu64 " nodes=%u flavour=%s transactions=%zu files=%zu acks=%" PRIu64
         " dumps=%" PRIu64 " writes=%" PRIu64
-        " purged=%zu elections=%u node_crashes=%u source_crashes=%u cuts=%u changes=%u transfers=%u/%u moved=%u/%u faults=%u rots=%u refusals=%u installs=%u orders=%u configurations=%u wipes=%u old_machines=%u/%u/%u virtual_s=%" PRIu64
+        " purged=%zu downloads=%u elections=%u node_crashes=%u source_crashes=%u cuts=%u changes=%u transfers=%u/%u moved=%u/%u faults=%u rots=%u refusals=%u installs=%u orders=%u configurations=%u wipes=%u old_machines=%u/%u/%u virtual_s=%" PRIu64
         " events=%" PRIu64 " hash=%016" PRIx64 "\n",
         seed, w.n_nodes, flavour_name(w.history->flavour), w.history->n_txns, w.history->n_files,
         source_sim_acks(w.source), source_sim_dumps(w.source), w.writes, world_oldest(&w),
-        w.elections, w.node_crashes, w.source_crashes, w.cuts, w.changes, w.planned, w.transfers,
-        w.moved, w.moved + w.not_moved, w.faults, w.rots, w.refusals, w.installs, w.orders_given,
-        w.configurations, w.wipes, w.moves_away, w.meetings, w.untold,
+        w.downloads, w.elections, w.node_crashes, w.source_crashes, w.cuts, w.changes, w.planned,
+        w.transfers, w.moved, w.moved + w.not_moved, w.faults, w.rots, w.refusals, w.installs,
+        w.orders_given, w.configurations, w.wipes, w.moves_away, w.meetings, w.untold,
         (uint64_t)(sim_now(w.sim) / ENV_S), sim_events(w.sim), sim_hash(w.sim));
     fflush(stdout);
     world_free(&w);
@@ -318,7 +318,7 @@ static void cluster_print_usage(FILE *to)
     fprintf(
         to,
         "usage: cluster [--seed] N [--count K] [--nodes 3|5] [--flavour mysql|mariadb] [--transactions T] [--calm] [--loss] [--handover]\n"
-        "               [--sick] [--members] [--old] [--memory] [-v]\n"
+        "               [--sick] [--members] [--old] [--memory] [--archive] [-v]\n"
         "Runs the simulated cluster of seed N (1), or of K seeds from N on. Exit 1: a property does not hold.\n");
 }
 
@@ -388,6 +388,7 @@ static struct plan cluster_read_options(int argc, char **argv)
                                           {"calm", no_argument, NULL, 'q'},
                                           {"sick", no_argument, NULL, 'i'},
                                           {"members", no_argument, NULL, 'j'},
+                                          {"archive", no_argument, NULL, 'r'},
                                           {"memory", no_argument, NULL, 'y'},
                                           {"old", no_argument, NULL, 'e'},
                                           {"fate", required_argument, NULL, 'k'},
@@ -407,6 +408,7 @@ static struct plan cluster_read_options(int argc, char **argv)
         case 't': p.world.transactions = (size_t)cluster_parse_number(optarg); break;
         case 'q': p.world.calm = true; break;
         case 'i': p.world.sick = p.world.calm = true; break;
+        case 'r': p.world.archive = true; break;
         case 'j': p.world.members = true; break;
         case 'y': p.world.memory = true; break;
         case 'e': p.world.old = true; break;

@@ -621,7 +621,7 @@ void cluster_settle_role(struct world *w)
 
 void cluster_purge(struct world *w)
 {
-    if (w->janitor && rng_chance(&w->purge_rng, 60)) {
+    if (w->janitor && (!w->archive || cluster_has_archive(w)) && rng_chance(&w->purge_rng, 60)) {
         admin_sim_repeat(w->janitor);
     }
 }

@@ -190,7 +190,7 @@ size_t world_oldest(void *arg)
  * would change what happens in them. */
 static bool world_has_purges(const struct world *w)
 {
-    return !w->fate && w->seed / 16 % 2 == 1;
+    return w->archive || (!w->fate && w->seed / 16 % 2 == 1);
 }
 
 static size_t world_count_durable(void *arg)
@@ -221,6 +221,9 @@ static void world_make_source(struct world *w, const struct world_options *optio
     o.think_ns = (1ull << rng_below(w->rng, 8)) * ENV_MS;
     o.rotate = (unsigned)rng_below(w->rng, 5);
     o.large = rng_chance(w->rng, 25) ? 8 : 0;
+    if (w->archive && !o.rotate) {
+        o.rotate = 5; /* otherwise there is nothing to archive */
+    }
     if (options->sick) {
         o.clients = 1;
         o.think_ns = 100 * ENV_MS;
@@ -283,7 +286,8 @@ static void world_make_replicas(struct world *w)
                                         .semi_sync = rng_chance(w->rng, 30),
                                         .ceiling = world_count_durable,
                                         .ceiling_arg = w,
-                                        .oldest = world_has_purges(w) ? world_oldest : NULL,
+                                        .oldest = world_has_purges(w) && !w->archive ? world_oldest
+                                                                                     : NULL,
                                         .oldest_arg = w,
                                         /* nodes that crash forget which replicas were connected */
                                         .forced = true};
@@ -300,6 +304,7 @@ void world_make(struct world *w, uint64_t seed, const struct world_options *opti
     w->members = options->members;
     w->memory = options->memory;
     w->old = options->old;
+    w->archive = options->archive;
     w->n_nodes = w->members               ? WORLD_NODES
                  : options->nodes         ? options->nodes
                  : rng_chance(w->rng, 70) ? 3
@@ -323,9 +328,13 @@ void world_make(struct world *w, uint64_t seed, const struct world_options *opti
         rng_init(&w->purge_rng, seed, 31);
         w->janitor_host = sim_host_new(w->sim, "janitor1");
         w->janitor = admin_sim_new(w->janitor_host, SOCKET,
-                                   rng_chance(&w->purge_rng, 50) ? purge_statements
-                                                                 : forced_statements);
+                                   rng_chance(&w->purge_rng, 50) || w->archive ? purge_statements
+                                                                               : forced_statements);
         admin_sim_roam(w->janitor, w->node_hosts, w->n_nodes);
+    }
+    if (w->archive) {
+        rng_init(&w->archive_rng, seed, 41);
+        sim_after(w->sim, 0, cluster_play_archive, w);
     }
     w->moves[0] = w->move;
     w->tool2 = sim_host_new(w->sim, "tool2");

@@ -28,6 +28,7 @@ struct world_options {
     bool memory;
     bool handover; /* cluster_loss.c: the sources change as with holdfast source promote */
     bool sick;     /* cluster_sick.c: slow disks and distance, and limits for the pauses */
+    bool archive;  /* cluster_archive.c: purged files are read from an archive */
     bool verbose;
     unsigned fate; /* 0: all kinds of faults; otherwise only kind fate - 1 (cluster_misfortune) */
 };
@@ -85,7 +86,7 @@ struct world {
     struct rng *rng;
     uint64_t seed;
     unsigned n_nodes, n_replicas, fate;
-    bool members, memory, old;
+    bool members, memory, old, archive;
     unsigned n_first; /* the number of nodes that form the cluster */
     uint64_t next_id;
     bool apart;            /* two hosts are cut off from each other, in both directions */
@@ -112,7 +113,8 @@ struct world {
     /* janitor: the operator who purges files; NULL with some seeds */
     struct admin_sim *admin, *janitor;
     struct sim_host *janitor_host;
-    struct rng purge_rng;
+    struct rng purge_rng, archive_rng;
+    unsigned downloads;      /* blocks from the archive */
     struct admin_sim *mover; /* the operator who asks for leader transfers and changes of roles */
     uint64_t demoted;        /* the member that has to become a voter again; 0: none */
     unsigned changes;
@@ -214,6 +216,10 @@ void cluster_has_moved(struct world *w, size_t i);
 bool cluster_remembers(const struct world *w, size_t i);
 /* checks that the old machines were told, and have ended */
 void cluster_settle_old(struct world *w);
+
+/* cluster_archive.c */
+void cluster_play_archive(void *world); /* goes on by itself */
+bool cluster_has_archive(struct world *w);
 
 /* cluster_disk.c: faults of one node's disk */
 void cluster_bad_disk(struct world *w); /* it is full, read-only, or fails */

@@ -313,7 +313,7 @@ static bool starts_right(struct fix *f, size_t n, uint32_t want, unsigned *waits
     uint32_t crc = 0;
     unsigned events;
     int rv = reader_open_gtid(&f->sub, have, &r, NULL);
-    if (rv == READER_INDEXING) {
+    if (rv == READER_WAITS) {
         unsigned before = f->changes;
         ++*waits;
         test_env_run(f->loop);
@@ -324,7 +324,7 @@ static bool starts_right(struct fix *f, size_t n, uint32_t want, unsigned *waits
     reader_close(rv == 0 ? r : NULL);
     uint64_t at = b->txns[n - 1].end;
     rv = right ? reader_open_position(&f->sub, 1, b->name, at, &r, NULL) : rv;
-    if (rv == READER_INDEXING) {
+    if (rv == READER_WAITS) {
         test_env_run(f->loop);
         rv = reader_open_position(&f->sub, 1, b->name, at, &r, NULL);
     }
@@ -442,7 +442,7 @@ static void a_damaged_file_gets_no_index(void)
     struct gtid_set *have = having(f.b[0], 1);
     flip(path, f.b[0]->txns[6].end + 30, 1);
     UNIT_REQUIRE(unlink(f.path) == 0);
-    UNIT_INT(reader_open_gtid(&f.sub, have, &r, NULL), READER_INDEXING);
+    UNIT_INT(reader_open_gtid(&f.sub, have, &r, NULL), READER_WAITS);
     test_env_run(f.loop);
     UNIT_INT(access(f.path, F_OK), -1);
     UNIT_INT(reader_open_gtid(&f.sub, have, &r, NULL), 0);

@@ -24,6 +24,9 @@ static struct binlog *files[N];
 /* While file i is written, all files before number purge_before[i] are purged (0: none). */
 static const size_t purge_before[N] = {0, 0, 1, 0, 2, STAY};
 
+/* Purged files stay in the list, as with an archive. */
+static bool with_archive;
+
 /* Writes six files in two eras, with the same names in both, and with checkpoints, cuts and
  * three purges. */
 static int step(struct telling *t, struct errmsg *em)
@@ -33,7 +36,7 @@ static int step(struct telling *t, struct errmsg *em)
     if (t->round == 2 && purge_before[t->part]) {
         size_t to = purge_before[t->part];
         store_purge(t->store, ++t->index, binlog_era(to), files[to]->name,
-                    (struct filelist_kept){0});
+                    (struct filelist_kept){.n = with_archive ? (to < 3 ? to : 3) : 0});
     }
     if (!more) {
         t->part++;
@@ -81,6 +84,13 @@ static void a_crash_anywhere_is_mended(void)
     UNIT_TRUE(lives_crash(&purges, &tally));
     UNIT_TRUE(tally.crashed > 1200);
     binlog_free_all(files, N);
+}
+
+static void a_crash_is_mended_with_an_archive_too(void)
+{
+    with_archive = true;
+    a_crash_anywhere_is_mended();
+    with_archive = false;
 }
 
 /* A failed call ends the daemon, or its start, with a message. When the disk works again,
@@ -344,6 +354,7 @@ static void old_files_are_found(void)
 }
 
 UNIT_MAIN("purge", UNIT_TEST(a_crash_anywhere_is_mended),
+          UNIT_TEST(a_crash_is_mended_with_an_archive_too),
           UNIT_TEST(a_failed_call_is_said_and_mended),
           UNIT_TEST(a_reader_of_a_purged_file_reads_on),
           UNIT_TEST(a_start_in_a_purged_file_is_refused),

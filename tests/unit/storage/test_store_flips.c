@@ -143,7 +143,7 @@ static int read_on(struct rig *rig, struct reader *r, uint64_t *bytes, bool *sam
     int rv;
     for (;;) {
         rv = reader_next(r, &ev, em);
-        for (unsigned i = 0; i < 3 && rv == READER_INDEXING; i++) {
+        for (unsigned i = 0; i < 3 && rv == READER_WAITS; i++) {
             /* The reader waits until the index is made again, and then continues. */
             test_env_run(rig->loop);
             rv = reader_next(r, &ev, em);
@@ -211,8 +211,8 @@ static int read_from_middle(struct rig *rig, struct store_sub *sub, size_t file,
             (void)gtid_set_add(have, &b->txns[i].gtid);
         }
     }
-    int rv = READER_INDEXING;
-    for (unsigned i = 0; i < 3 && rv == READER_INDEXING; i++) {
+    int rv = READER_WAITS;
+    for (unsigned i = 0; i < 3 && rv == READER_WAITS; i++) {
         rv = reader_open_gtid(sub, have, &r, em);
         test_env_run(rig->loop);
     }

@@ -788,6 +788,71 @@ static void files_are_purged(void)
     state_free(s);
 }
 
+static void set_archive(struct state *s, const char *url, unsigned first, unsigned next)
+{
+    struct record r = {.kind = RECORD_ARCHIVE, .archive = {.first_era = 1, .next_era = 1}};
+    struct state_effect e;
+    LOCAL_BUF(b, ENTRY_MAX);
+    snprintf(r.archive.url, sizeof r.archive.url, "%s", url);
+    snprintf(r.archive.first_file, FILE_NAME_SIZE, "mysql-bin.%06u", first);
+    snprintf(r.archive.next_file, FILE_NAME_SIZE, "mysql-bin.%06u", next);
+    entry_put_record(&b, &r);
+    UNIT_INT(apply(s, &b, &e), 0);
+}
+
+/* One letter for each listed file: local, archived, or - for lost. It comes from the manifest. */
+static void check_places(const struct state *s, const char *want)
+{
+    struct state *again;
+    struct filelist_walk w;
+    LOCAL_BUF(bytes, 1 << 20);
+    LOCAL_BUF(places, 100);
+    state_encode(s, &bytes);
+    struct cur c = cur_of(bytes.data, bytes.len);
+    UNIT_REQUIRE(state_decode(&c, &again) == 0);
+    for (filelist_walk_begin(&w, again->files, 0); filelist_walk_next(&w);) {
+        buf_u8(&places, (uint8_t) "la-"[w.file.place]);
+    }
+    UNIT_STR(buf_cstr(&places), want);
+    state_free(again);
+}
+
+static void the_archive_decides_what_a_purge_does(void)
+{
+    struct state *s = state_new();
+    struct state_effect e;
+    for (unsigned i = 1; i <= 9; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "mysql-bin.%06u", i);
+        UNIT_INT(begin_file(s, 1, name, FLAVOUR_MYSQL, NULL), 0);
+    }
+    set_archive(s, "file:///a", 2, 4); /* file 1 has expired there, but is still on the nodes */
+    check_places(s, "lllllllll");
+    UNIT_INT(purge(s, 1, "mysql-bin.000004", &e), 0);
+    check_places(s, "aallllll");
+    UNIT_UINT(s->n_alarms, 0);
+
+    UNIT_INT(purge(s, 1, "mysql-bin.000005", &e), 0);
+    UNIT_INT(purge(s, 1, "mysql-bin.000006", &e), 0);
+    check_places(s, "aa--llll");
+    UNIT_REQUIRE(s->n_alarms == 1 && s->alarms[0].kind == ALARM_ARCHIVE_GAP);
+    UNIT_STR(s->alarms[0].from, "1/mysql-bin.000004");
+    UNIT_STR(s->alarms[0].to, "1/mysql-bin.000005");
+
+    set_archive(s, "file:///a", 2, 8); /* passing a lost file does not bring it back */
+    UNIT_INT(purge(s, 1, "mysql-bin.000008", &e), 0);
+    check_places(s, "aa--aall");
+    UNIT_UINT(filelist_after_gap(s->files), 4);
+    UNIT_INT(purge(s, 1, "mysql-bin.000007", &e), 0);
+    UNIT_TRUE(e.status == E_CONTRADICTION && !e.purge);
+
+    set_archive(s, "file:///a", 5, 8);
+    check_places(s, "-aall");
+    set_archive(s, "", 5, 8);
+    check_places(s, "ll");
+    state_free(s);
+}
+
 static void users_can_be_dropped(void)
 {
     struct state *s = state_new();
@@ -1019,6 +1084,7 @@ UNIT_MAIN("state", UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back
           UNIT_TEST(transactions_without_a_gtid_are_remembered),
           UNIT_TEST(a_record_replaces_the_one_with_its_key), UNIT_TEST(a_damaged_record_is_refused),
           UNIT_TEST(manifest_holds_everything), UNIT_TEST(passwords_stay_encrypted),
-          UNIT_TEST(files_are_purged), UNIT_TEST(a_history_is_put_away),
-          UNIT_TEST(users_can_be_dropped), UNIT_TEST(alarms_begin_end_and_are_read),
-          UNIT_TEST(alarms_are_bounded), UNIT_TEST(hostile_entries))
+          UNIT_TEST(files_are_purged), UNIT_TEST(the_archive_decides_what_a_purge_does),
+          UNIT_TEST(a_history_is_put_away), UNIT_TEST(users_can_be_dropped),
+          UNIT_TEST(alarms_begin_end_and_are_read), UNIT_TEST(alarms_are_bounded),
+          UNIT_TEST(hostile_entries))
