@@ -10,6 +10,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { LISTINGS = 4 }; /* in a row that lead to nothing, before a reader gives up */
 
@@ -79,6 +80,76 @@ int archive_list_pieces(struct archive *a, struct archive_piece **pieces, size_t
     return rv;
 }
 
+static bool archive_has_same_base(const char *a, const char *b)
+{
+    const char *dot = strrchr(a, '.');
+    return dot && strncmp(a, b, (size_t)(dot - a) + 1) == 0;
+}
+
+static int archive_compare_names(const void *a, const void *b)
+{
+    return layout_compare_names(a, b);
+}
+
+struct chain_link {
+    struct chain_link *next;
+    bool has_previous, is_placed;
+    uint32_t time;
+};
+
+/* Orders the sorted files of one era by their descriptions. That is needed if the source's log_bin
+ * was changed, because its files then count from 1 again. Chains between gaps go by their times. */
+static int archive_order_by_chain(struct archive *a, struct archive_name *names, size_t n,
+                                  struct errmsg *em)
+{
+    struct archive_name *sorted = mem_dup(names, n * sizeof *names);
+    struct chain_link *links = mem_array(n, sizeof *links);
+    int rv = 0;
+    for (size_t i = 0; !rv && i < n; i++) {
+        LOCAL_ARCHIVE_FILE(file);
+        rv = archive_describe(a, &sorted[i], &file, em);
+        rv = rv == E_NOTFOUND || rv == E_CORRUPT ? 0 : rv;
+        const struct archive_name *previous = bsearch(&file.previous, sorted, n, sizeof *sorted,
+                                                      archive_compare_names);
+        links[i].time = file.first_time;
+        links[i].has_previous = previous != NULL;
+        if (previous) {
+            links[previous - sorted].next = &links[i];
+        }
+    }
+    for (size_t placed = 0; !rv && placed < n;) {
+        struct chain_link *link = NULL;
+        for (struct chain_link *other = links; other < links + n; other++) {
+            if (!other->is_placed &&
+                (!link || (link->has_previous != other->has_previous ? link->has_previous
+                                                                     : other->time < link->time))) {
+                link = other;
+            }
+        }
+        for (; link && !link->is_placed; link = link->next) {
+            link->is_placed = true;
+            names[placed++] = sorted[link - links];
+        }
+    }
+    mem_free(links);
+    mem_free(sorted);
+    return rv;
+}
+
+static int archive_order_eras(struct archive *a, struct archive_name *names, size_t n,
+                              struct errmsg *em)
+{
+    int rv = 0;
+    for (size_t first = 0, end; !rv && first < n; first = end) {
+        bool is_mixed = false;
+        for (end = first + 1; end < n && names[end].era == names[first].era; end++) {
+            is_mixed |= !archive_has_same_base(names[first].file, names[end].file);
+        }
+        rv = is_mixed ? archive_order_by_chain(a, names + first, end - first, em) : 0;
+    }
+    return rv;
+}
+
 int archive_list_names(struct archive *a, struct archive_name **names, size_t *n, struct errmsg *em)
 {
     LOCAL_OBJECTS(list);
@@ -95,6 +166,12 @@ int archive_list_names(struct archive *a, struct archive_name **names, size_t *n
             *n += !is_expired;
             is_expired = false;
         }
+    }
+    rv = rv ? rv : archive_order_eras(a, *names, *n, em);
+    if (rv) {
+        mem_free(*names);
+        *names = NULL;
+        *n = 0;
     }
     return rv;
 }
