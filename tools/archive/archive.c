@@ -90,11 +90,6 @@ void archive_close(struct archive *a)
     }
 }
 
-void archive_drop(struct archive **a)
-{
-    archive_close(*a);
-}
-
 const char *archive_cluster(const struct archive *a)
 {
     return a->cluster;

@@ -12,8 +12,6 @@ struct archive {
     struct buf stored; /* the object that was read last; its memory is used again */
 };
 
-void archive_drop(struct archive **a);
-#define LOCAL_ARCHIVE(name) __attribute__((cleanup(archive_drop))) struct archive *name = NULL
 #define LOCAL_ARCHIVE_FILE(name) \
     __attribute__((cleanup(archive_file_free))) struct archive_file name = {0}
 

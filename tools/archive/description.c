@@ -98,6 +98,13 @@ int description_decode(struct span bytes, struct archive_file *file, struct errm
     return 0;
 }
 
+struct gtid_set *description_without_marks(const struct gtid_set *set, enum flavour flavour)
+{
+    struct gtid_set *copy = set ? gtid_set_copy(set) : gtid_set_new(flavour);
+    gtid_set_free(gtid_unlogged_take(copy));
+    return copy;
+}
+
 struct time_text description_time(uint32_t time)
 {
     struct time_text out = {""};
@@ -113,7 +120,8 @@ static void description_print_set(struct buf *out, const char *title, const stru
 {
     buf_printf(out, "%s: ", title);
     if (set) {
-        gtid_set_print(set, out);
+        LOCAL_GTIDS(gtids) = description_without_marks(set, FLAVOUR_NONE);
+        gtid_set_print(gtids, out);
     }
     buf_str(out, "\n");
 }

@@ -150,6 +150,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(replica_watch) X(topology) \
     X(log_find) X(log_show) X(undo) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
+    X(archive_list) X(archive_verify) X(archive_fetch) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
     X(user_list) X(user_add) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)
 /* clang-format on */

@@ -462,6 +462,29 @@ const struct command COMMANDS_TABLE[] = {
      "Exit status: 0 if it does, 1 if the time is over (--timeout, 10 seconds by default).\n",
      "holdfast gtid wait 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120 --timeout 60\n", "", 1, 1,
      cmd_gtid_wait},
+    {"archive list", TASK_BINLOG, "read an archive, without a node", "URL",
+     "list the files in an archive, and the times that it can restore",
+     "Needs no node. Shows each file with its size, times and GTIDs, each gap, and the first and last recoverable second of each range without a gap. "
+     "It reads only the descriptions of the files; holdfast archive verify reads everything.\n"
+     "\n"
+     "URL is s3://BUCKET/PREFIX, with ?endpoint=https://HOST:PORT for a service other than AWS, or file:///DIRECTORY.\n",
+     "holdfast archive list s3://backups/binlog --credentials-file ~/.aws/credentials\n"
+     "holdfast --format json archive list file:///backup\n",
+     "", 1, 1, cmd_archive_list},
+    {"archive verify", TASK_BINLOG, NULL, "URL", "read a whole archive, and check it for damage",
+     "Needs no node. Checks the hashes of each object, the checksum and the index of each file, and that each file continues the one before it. "
+     "It names each damage and each gap, and then ends with exit status 1. "
+     "The cluster may upload and expire files meanwhile.\n",
+     "holdfast archive verify s3://backups/binlog --key-file /etc/holdfast/archive.key\n", "", 1, 1,
+     cmd_archive_verify},
+    {"archive fetch", TASK_BINLOG, NULL, "URL [[ERA/]FILE...] --to DIR",
+     "download binlog files from an archive",
+     "Needs no node. Writes the files that are named, or else all, to DIR/ERA/FILE. The newest file ends with its last archived transaction. "
+     "A file gets its name only when it is complete and verified. "
+     "Nothing is overwritten, and the command can be repeated after an interruption.\n",
+     "holdfast archive fetch s3://backups/binlog --to /srv/binlog\n"
+     "holdfast archive fetch file:///backup 2/mysql-bin.000017 --to .\n",
+     "", 1, CLI_WORDS_MAX - 2, cmd_archive_fetch},
     {"setting list", TASK_OTHER, "settings of the cluster", "",
      "list the settings of the cluster, with their valid values and meaning", "",
      "holdfast setting list\n", "", 0, 0, cmd_setting_list},

@@ -379,6 +379,7 @@ const struct option_row OPTIONS[] = {
      TEXT(options.archive.access.ca_file)},
     {0, "cluster", "NAME", "the cluster, if the URL has the archives of several", READS_ARCHIVE, "",
      TEXT(options.archive.cluster)},
+    {0, "to", "DIR", "directory for the files", "archive fetch", "", TEXT(options.archive.to)},
     {0, "help", NULL, "show this help, or that of a command", NULL, "", FLAG(help)},
     {'V', "version", NULL, "show the version of this program", NULL, "", FLAG(version)},
 };
