@@ -1,11 +1,12 @@
 """tools/archive against a real S3 service, through a proxy that makes trouble. The files are made up."""
+import json
+import re
 import ssl
 import time
-from xml.etree import ElementTree
 
 import pytest
 
-from harness import limit
+from harness import SOURCES, limit
 from harness.programs import built
 
 pytestmark = pytest.mark.full
@@ -135,12 +136,7 @@ def test_a_stall_ends_and_a_limited_rate_is_no_stall(s3):
 def test_credentials_come_from_the_environment_or_a_profile_and_may_be_renewed(s3):
     assert call(s3, "files", 1, 1, 5000, CREDENTIALS_FILE="", **s3.env) == "OK"
 
-    answer = ElementTree.fromstring(s3.request(
-        "POST", "/", body=b"Action=AssumeRole&Version=2011-06-15", service="sts",
-        headers={"content-type": "application/x-www-form-urlencoded"}))
-    key, secret, token = (answer.findtext(f".//{{*}}{name}") for name in ("AccessKeyId", "SecretAccessKey", "SessionToken"))
-    s3.secrets += [secret, token]
-    profile = f"[role]\r\naws_access_key_id={key}\r\naws_secret_access_key={secret}\r\naws_session_token={token}\r\n"
+    profile = "[role]\r\n" + s3.temporary_credentials().replace("\n", "\r\n")
     file = s3.world.file("several", f"# comment\n[default]\naws_access_key_id=a\naws_secret_access_key=b\n{profile}")
     assert call(s3, "files", 2, 2, 5000, CREDENTIALS_FILE=file, url=s3.url + "&profile=role") == "OK"
 
@@ -165,3 +161,24 @@ def test_the_certificate_of_the_service_is_verified(world, s3):
     assert call(s3, "files", 1, 1, 5000, url=url) == "TLS"
     assert call(s3, "files", 1, 1, 5000, url=url.replace("localhost", "127.0.0.1"), CA_FILE=certificate) == "TLS"
     assert call(s3, "files", 1, 1, 5000, url=url, CA_FILE=certificate) == "OK"
+
+
+def test_the_printed_permissions_are_enough_and_all_needed(world, s3):
+    policy = re.search(r'^    \{"Version".*?\]\}$(?=\n\n)', (SOURCES / "docs/archive.md").read_text(), re.M | re.S)[0]
+
+    def account(*without):
+        limited = json.loads(policy)
+        for statement in limited["Statement"]:
+            statement["Action"] = [action for action in statement["Action"] if action not in without]
+        limited["Statement"] = [statement for statement in limited["Statement"] if statement["Action"]]
+        return world.file("limited", s3.temporary_credentials(json.dumps(limited)))
+
+    def all_calls(credentials):
+        return {call(s3, *words, CREDENTIALS_FILE=credentials) for words in (("piece", 1, 0, 9), ("close", 1, 5000))}
+
+    assert all_calls(account()) == {"OK"}
+    world.run(built("holdfast"), "archive", "verify", s3.url, "--credentials-file", account("s3:PutObject", "s3:DeleteObject"))
+    for action in re.findall(r'"(s3:\w+)"', policy):
+        for key in s3.keys():
+            s3.delete(key)
+        assert "DENIED" in all_calls(account(action))

@@ -6,6 +6,7 @@ import shlex
 import pytest
 
 from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, wait_for, wait_until
+from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
 ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard", "replica watch"}
@@ -141,6 +142,17 @@ def check_lists(contract, source):
     contract.check("setting set", "failover_pause=0")
 
 
+def check_archive_readers(contract, world):
+    url = f"file://{world.dir}"
+    for number in (1, 3):
+        world.run(built("tests/e2e/archive_call"), url, "files", number, number, 5000)
+    words = (url, "--cluster", "made")
+    assert contract.check("archive list", *words)["damages"]
+    assert contract.check("archive fetch", *words, "bin.000003", "--to", world.dir / "fetched")["files"]
+    world.run(built("tests/e2e/archive_call"), url, "expire", 1, 1)
+    contract.check("archive verify", *words)
+
+
 def check_undo(contract, source):
     source.sql("CREATE TABLE hf_load.undone (id INT PRIMARY KEY, a INT)")
     position = source.gtids()
@@ -228,6 +240,7 @@ def check_members(contract, world, cluster):
 def test_every_command_prints_what_the_page_promises(world, topology):
     contract = Contract(topology.cluster)
     check_lists(contract, topology.source)
+    check_archive_readers(contract, world)
     check_undo(contract, topology.source)
     source = check_source_changes(contract, topology)
     check_alarms_and_the_end(contract, topology, source)

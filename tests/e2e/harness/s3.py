@@ -61,6 +61,15 @@ class S3:
         self.world.note(f"{self.name} is killed")
         self.process.kill()
 
+    def temporary_credentials(self, policy=None):
+        """Returns the lines of a credentials file with a session token. `policy` limits what they may do."""
+        form = {"Action": "AssumeRole", "Version": "2011-06-15", **({"Policy": policy} if policy else {})}
+        answer = ElementTree.fromstring(self.request("POST", "/", body=urllib.parse.urlencode(form).encode(), service="sts",
+                                                     headers={"content-type": "application/x-www-form-urlencoded"}))
+        values = [answer.findtext(f".//{{*}}{name}") for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
+        self.secrets += values
+        return "aws_access_key_id={}\naws_secret_access_key={}\naws_session_token={}\n".format(*values)
+
     # ---- objects
 
     def sizes(self, folder=""):
