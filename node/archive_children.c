@@ -67,7 +67,7 @@ static void start_child(struct child *child, const struct command_line *line)
 
 static bool archive_is_wanted(const struct state *state)
 {
-    return state_archive(state)->url[0];
+    return state_archive(state)->running || records_get(&state->records, RECORD_TRIAL)->trial.id;
 }
 
 static void tend_push(struct archive_children *c, const struct state *state)

@@ -99,6 +99,9 @@ int reader_open_once(struct store_sub *sub, uint64_t era, const char *file, uint
                      struct reader **out, struct errmsg *em);
 int reader_open_next_once(const struct reader *ended, struct reader **out, struct errmsg *em);
 
+/* For filelist_search: may a replica with the GTID set `arg` begin at a file with this state? */
+bool reader_has_all_before(void *arg, const struct gtid_set *before);
+
 /* Opens a reader for a replica that has the transactions `have` (copied). For MySQL that is a set;
  * for MariaDB it is a position, with one GTID for each domain. The reader begins at the start of
  * the newest file before which the replica lacks nothing. It leaves out the transactions that the

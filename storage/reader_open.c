@@ -208,7 +208,7 @@ int reader_find_new(struct reader *r, struct errmsg *em)
 }
 
 /* Does a replica with the transactions `have` lack nothing before this place? */
-static bool replica_has_all_before(void *arg, const struct gtid_set *before)
+bool reader_has_all_before(void *arg, const struct gtid_set *before)
 {
     const struct gtid_set *have = arg;
     if (!before) {
@@ -233,7 +233,7 @@ static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
     }
     const struct filelist *files = sub->catalog->files;
     size_t visible = (size_t)(end->file->ordinal - sub->catalog->first) + 1;
-    int rv = filelist_search(files, visible, replica_has_all_before, (void *)have, &at, em);
+    int rv = filelist_search(files, visible, reader_has_all_before, (void *)have, &at, em);
     if (rv == E_NOTFOUND ||
         (!rv && catalog_place(sub->catalog, sub->catalog->first + at) == FILE_LOST)) {
         filelist_get(files, filelist_after_gap(files), &oldest);

@@ -9,6 +9,7 @@
 #include "node/admin/config.h"
 #include "node/admin/roster.h"
 #include "node/admin/sql.h"
+#include "node/admin/uploaders.h"
 #include "node/serve/serve.h"
 
 struct source;
@@ -66,6 +67,7 @@ struct control {
     struct errant *errant;
     struct forward *forward; /* forward.c: statements that the leader runs for this node */
     struct roster roster;
+    struct uploaders uploaders;
 };
 
 /* Opens the serving part, which runs its clients' statements with this control. *serve comes from

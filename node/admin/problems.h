@@ -7,6 +7,7 @@
  *     node/monitor/verdict.c   why commits are not protected      } on the leader; on every node
  *     problems_cluster.c       members, failover, stored alarms   } while there is no leader
  *     problems_replicas.c      stopped and stranded replicas        on the leader
+ *     problems_archive.c       an archive that falls behind         on the leader
  *     problems_node.c          this node's disk, files, logins      on every node
  *
  * protocol/admin/problem_kinds.h has the kinds. The daemon owns struct problems, which remembers
@@ -28,6 +29,8 @@ void problems_find(struct control *control, struct problem_list *list);
 void problems_find_of_cluster(const struct control *control, struct problem_list *list);
 /* problems_replicas.c: the part of those that is about replicas. Only for the leader. */
 void problems_find_of_replicas(const struct control *control, struct problem_list *list);
+/* problems_archive.c: the part that is about the archive. Only for the leader. */
+void problems_find_of_archive(const struct control *control, struct problem_list *list);
 /* problems_node.c: adds the problems with SCOPE_NODE. */
 void problems_find_of_node(const struct control *control, struct problem_list *list);
 

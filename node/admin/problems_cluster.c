@@ -314,6 +314,9 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     }
     find_member_problems(control, list);
     find_stored_alarms(state, list);
+    if (cluster_leading(control->cluster)) {
+        problems_find_of_archive(control, list);
+    }
     if (!cluster_leading(control->cluster) || !state->has_source) {
         return;
     }

@@ -119,6 +119,32 @@ void purge_own_need(const struct control *control, struct cluster_need *need)
     }
 }
 
+static uint64_t silence_of(const struct control *control, const struct cluster_member_info *m)
+{
+    return m->reported ? m->age : (env_wall(control->loop) - control->started_wall) * 1000;
+}
+
+size_t purge_oldest_need(const struct control *control)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX), at;
+    uint64_t grace = setting_number(cluster_state(control->cluster), SETTING_ID_replica_grace);
+    struct need_search s;
+    search_own_need(control, &s);
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        if (m->self || m->role == CLUSTER_INVITED) {
+            continue;
+        }
+        if (!m->polled && silence_of(control, m) <= grace * ENV_S) {
+            return 0;
+        }
+        if (m->polled && m->need.era && filelist_find(s.files, m->need.era, m->need.name, &at)) {
+            s.at = at < s.at ? at : s.at;
+        }
+    }
+    return s.at;
+}
+
 /* The file at place `at` and all later ones stay, because `node` needs them. */
 static void plan_keep(struct purge_plan *plan, size_t at, const struct cluster_need *need,
                       uint64_t node, uint64_t margin)
@@ -151,8 +177,7 @@ static void check_silent_member(const struct control *control, const struct clus
 {
     uint64_t grace = setting_number(cluster_state(control->cluster), SETTING_ID_replica_grace) *
                      ENV_S;
-    uint64_t known_for = (env_wall(control->loop) - control->started_wall) * 1000;
-    uint64_t silent = m->reported ? m->age : known_for;
+    uint64_t silent = silence_of(control, m);
     if (silent > grace || m->role == CLUSTER_INVITED) {
         return;
     }

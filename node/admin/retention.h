@@ -36,6 +36,10 @@ enum purge_mode {
 void purge_plan(const struct control *control, size_t wanted, enum purge_mode mode,
                 struct purge_plan *plan);
 
+/* The number of the oldest file, local or archived, that a replica of any member may need.
+ * cluster_poll must have just ended. */
+size_t purge_oldest_need(const struct control *control);
+
 /* There is an alarm while a replica keeps more than replica_holds_most bytes of expired files from
  * being purged. Must this alarm begin or end now? True: `e` is the entry to propose. `plan` must be
  * for the files that have expired by age or total size (see struct retention), not for those of a

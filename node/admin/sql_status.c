@@ -311,6 +311,17 @@ static void put_progress(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(gtid_executed), buf_cstr(&gtids));
 }
 
+static void put_archive(const struct status_facts *f, struct table *t)
+{
+    const struct record_archive *a = state_archive(f->state);
+    struct archive_lag lag = uploaders_lag(f->control);
+    TABLE_ROW(t, NAME(archive), a->url);
+    put_number_if(t, NAME(archive_first), a->first_time && a->last_time, a->first_time);
+    put_number_if(t, NAME(archive_last), a->last_time, a->last_time);
+    put_number_if(t, NAME(archive_lag_bytes), a->running, lag.bytes);
+    put_number_if(t, NAME(archive_lag_seconds), a->running, lag.seconds);
+}
+
 /* ---- clients ---- */
 
 static void count_replica(void *arg, const struct serve_replica *replica)
@@ -370,6 +381,7 @@ struct table *sql_status_table(struct sql_call *call)
         put_handovers(&f, table);
         put_alarms(&f, table);
         put_progress(&f, table);
+        put_archive(&f, table);
         put_serving(control, table);
     }
     put_server_variables(call, table);

@@ -56,6 +56,8 @@ enum problem_scope {
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
     K(damaged_file, URGENT, NODE, 0, "a node's disk returned wrong data for a binlog file; replicas get none of that data") \
     K(archive_gap, URGENT, CLUSTER, 0, "binlog files were purged before they were archived, so older backups cannot be restored beyond them; stays until it is acknowledged") \
+    K(archive_differs, URGENT, CLUSTER, 0, "the archive has other bytes than the cluster for the same binlog file, so nothing more is archived") \
+    K(archive_stalled, URGENT, CLUSTER, 0, "the archive lacks transactions, and has got nothing for ten minutes") \
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
     K(disk_hangs, WEAKENED, CLUSTER, 0, "a write to a member's disk has not returned for two seconds or more; the member stores no commits") \
     K(disk_slow, WEAKENED, CLUSTER, 15, "small writes to a member's disk usually take 50 ms or more; so does each commit that needs this member") \
@@ -74,6 +76,8 @@ enum problem_scope {
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; stays until it is acknowledged") \
     K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; stays until it is acknowledged") \
     K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than 10 GB of binlog files beyond their retention; stays until it is acknowledged") \
+    K(archive_behind, OTHER, CLUSTER, 15, "the archive lacks transactions that are older than twice archive_interval and ten seconds") \
+    K(archive_unreachable, OTHER, CLUSTER, 15, "a member cannot read the archive, so it can neither upload nor serve files that are only there") \
     K(member_fetching, OTHER, CLUSTER, 15, "a member was away for long, and copies binlog files from the others") \
     K(disk_almost_full, OTHER, NODE, 0, "less than a tenth of a node's disk is free, and less than 20 GB") \
     K(certificate_expiring, OTHER, NODE, 0, "a node's certificate expires within two weeks") \

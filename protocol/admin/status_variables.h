@@ -98,6 +98,11 @@
     V(committed_position, "", false, "binlog position up to which a majority has the events on disk") \
     V(transactions, "holdfast_transactions_total", false, "transactions that this node has stored in the cluster, as its leader") \
     V(gtid_executed, "", false, "GTIDs of the transactions that the cluster holds") \
+    V(archive, "", true, "URL of the archive; empty: there is none") \
+    V(archive_first, "holdfast_archive_first_timestamp_seconds", true, "the first recoverable second: when the oldest transaction after the last gap in the archive was committed") \
+    V(archive_last, "holdfast_archive_last_timestamp_seconds", true, "the last recoverable second: when the newest transaction in the archive was committed") \
+    V(archive_lag_bytes, "holdfast_archive_lag_bytes", true, "binlog that the archive still lacks") \
+    V(archive_lag_seconds, "holdfast_archive_lag_seconds", true, "age of the oldest transaction in that binlog") \
     V(replicas, "holdfast_replicas", false, "replicas that read from this node") \
     V(loop_turn_seconds, "holdfast_loop_turn_seconds", false, "longest time for which the node could not react") \
     V(logins_failed, "holdfast_logins_failed_total", false, "refused logins of clients") \

@@ -44,7 +44,18 @@ static const struct field record_node_fields[] = {F(u64, id), F(text, address), 
 #define F(type, name) FIELD(type, struct record_archive, name)
 static const struct field record_archive_fields[] = {
     F(text, url), F(text, cluster), F(text, credentials_file), F(text, ca_file), F(text, key_file), F(flag, running),
-    F(u64, first_era), F(text, first_file), F(u64, next_era), F(text, next_file)};
+    F(u64, first_era), F(text, first_file), F(u64, next_era), F(text, next_file), F(u64, next_offset),
+    F(u64, epoch), F(text, key_id), F(u64, unbroken_era), F(text, unbroken_file), F(u32, first_time),
+    F(u32, last_time), F(text, expired)};
+#undef F
+#define F(type, name) FIELD(type, struct record_trial, name)
+static const struct field record_trial_fields[] = {
+    F(u64, id), F(u8, step), F(text, url), F(text, cluster), F(text, credentials_file), F(text, ca_file),
+    F(text, key_file)};
+#undef F
+#define F(type, name) FIELD(type, struct record_backup, name)
+static const struct field record_backup_fields[] = {
+    F(u32, slot), F(text, name), F(u64, since), F(text, gtids), F(u64, era), F(text, file)};
 #undef F
 /* clang-format on */
 

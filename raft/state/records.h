@@ -10,6 +10,7 @@
 #ifndef HOLDFAST_RAFT_STATE_RECORDS_H
 #define HOLDFAST_RAFT_STATE_RECORDS_H
 
+#include "protocol/admin/archiving.h"
 #include "raft/state/entry.h"
 
 /* The UUID under which the source knows the cluster as its replica. */
@@ -115,6 +116,37 @@ struct record_archive {
     /* The file that is being uploaded. Those before it are complete, or lost (FILE_LOST). */
     uint64_t next_era;
     char next_file[FILE_NAME_SIZE];
+    uint64_t next_offset; /* bytes of that file that the archive has */
+
+    /* Counts each `archive set` and `archive off`. The work of an uploader that has missed one is
+     * refused. */
+    uint64_t epoch;
+    char key_id[64]; /* identifies the key of the encryption; "": there is none */
+    /* The first file after the last gap, unless that is before the oldest file. */
+    uint64_t unbroken_era;
+    char unbroken_file[FILE_NAME_SIZE];
+    /* the first and the last transaction since then, in seconds since 1970; 0: unknown */
+    uint32_t first_time, last_time;
+    /* Files that have expired and may not be deleted yet: "ERA/NAME/ERA/NAME/". */
+    char expired[2048];
+};
+
+/* A place that all members try before it becomes the archive: see tools/upload/trial.c. */
+struct record_trial {
+    uint64_t id; /* 0: nothing is being tried */
+    enum trial_step step;
+    char url[512], cluster[64], credentials_file[512], ca_file[512], key_file[512];
+};
+
+/* A base backup. No record can be removed, so the slot of a forgotten one is used again. */
+struct record_backup {
+    uint32_t slot;
+    char name[128];   /* "": the slot is free */
+    uint64_t since;   /* when it was recorded, in microseconds since 1970 */
+    char gtids[1024]; /* for people; may be cut */
+    /* the oldest file that a server made from it needs */
+    uint64_t era;
+    char file[FILE_NAME_SIZE];
 };
 
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
@@ -129,7 +161,9 @@ struct record_archive {
     X(EVENTS, events, record_events, 0) \
     X(VARIABLE, variable, record_variable, 1) \
     X(NODE, node, record_node, 1) \
-    X(ARCHIVE, archive, record_archive, 0)
+    X(ARCHIVE, archive, record_archive, 0) \
+    X(TRIAL, trial, record_trial, 0) \
+    X(BACKUP, backup, record_backup, 1)
 
 /* clang-format off */
 enum record_kind {

@@ -696,6 +696,12 @@ static int state_apply_reset(struct state *s, struct cur *body, struct state_eff
     s->last_timestamp = 0;
     s->proof = (struct state_proof){0};
     s->anonymous = s->anonymous_before = false;
+    if (state_archive(s)->url[0]) {
+        /* The archive keeps the old history, but its recoverable range begins anew. */
+        struct record record = *records_get(&s->records, RECORD_ARCHIVE);
+        record.archive.first_time = record.archive.last_time = 0;
+        records_set(&s->records, &record);
+    }
     effect->reset = true;
     return 0;
 }

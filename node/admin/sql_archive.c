@@ -1,0 +1,241 @@
+/* sql_archive.c: the statements that describe the archive, and with which each member's
+ * `holdfast archive push` asks for its work. sql_archive_alter.c has those that change it.
+ *
+ * Happy path: the child reports to the leader every second. The answer says whether it is chosen,
+ * and whether there is work. Then it asks its own node for the next files, and reads their bytes
+ * from the data directory.
+ *
+ * Failure modes: a node that is behind the leader describes no files, so its child reports a
+ * failure and another member is chosen. */
+#include "node/admin/handler.h"
+
+#include "protocol/admin/states.h"
+#include "protocol/base/mem.h"
+#include "raft/state/settings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    FILES_MAX = 64,        /* files in one answer */
+    ANSWER_MAX = 64 << 10, /* bytes after which no further file is added to an answer */
+    SET_MAX = 64 << 20     /* bytes of an encoded GTID set */
+};
+
+static void put_file_name(struct table *t, uint64_t era, const char *name)
+{
+    if (era) {
+        table_printf(t, "%" PRIu64 "/%s", era, name);
+    } else {
+        table_text(t, NULL);
+    }
+}
+
+static void put_second(struct table *t, uint32_t second)
+{
+    char text[SQL_TIME_SIZE];
+    sql_time_text(second * UINT64_C(1000000), text);
+    table_text(t, second ? text : NULL);
+}
+
+void sql_show_archive(struct sql_call *call)
+{
+    const struct record_archive *a = state_archive(cluster_state(call->control->cluster));
+    struct archive_lag lag = uploaders_lag(call->control);
+    struct table *t = table_of("Url Cluster Credentials_file Ca_file Key_file Key_id Running "
+                               "Oldest_file Next_file #Next_offset First_recoverable "
+                               "Last_recoverable #Lag_bytes #Lag_seconds");
+    TABLE_ROW(t, a->url, a->cluster, a->credentials_file, a->ca_file, a->key_file, a->key_id,
+              a->running ? "yes" : "no");
+    put_file_name(t, a->first_era, a->first_file);
+    put_file_name(t, a->next_era, a->next_file);
+    table_number(t, a->next_offset);
+    put_second(t, a->last_time ? a->first_time : 0);
+    put_second(t, a->last_time);
+    table_number(t, lag.bytes);
+    table_number(t, lag.seconds);
+    reply_rows(call->reply, t);
+}
+
+/* ---- the files ---- */
+
+static void put_gtids(struct table *t, const struct gtid_set *set)
+{
+    LOCAL_BUF(bytes, SET_MAX);
+    if (set) {
+        buf_u8(&bytes, (uint8_t)gtid_set_flavour(set));
+        gtid_set_encode(set, &bytes);
+    }
+    table_bytes(t, set ? bytes.data : NULL, bytes.len);
+}
+
+static const struct entry_origin *era_origin(const struct state *state, uint64_t era)
+{
+    size_t i = state->n_eras - 1;
+    while (i > 0 && state->eras[i].id > era) {
+        i--;
+    }
+    return &state->eras[i].origin;
+}
+
+/* `Stored` is the number of bytes of the file that the archive is known to have. */
+static int describe_files(const struct state *state, size_t from, struct table *t,
+                          struct errmsg *em)
+{
+    const struct record_archive *a = state_archive(state);
+    size_t n = filelist_count(state->files), next = state_archive_next(state);
+    struct filelist_file previous = {.era = 0};
+    struct filelist_states states;
+    struct filelist_walk w;
+    LOCAL_GTIDS(before) = NULL;
+    if (from > 0) {
+        filelist_get(state->files, from - 1, &previous);
+    }
+    filelist_walk_begin(&w, state->files, from);
+    filelist_states_begin(&states, state->files, from);
+    int rv = filelist_states_next(&states, &before, em);
+    while (rv > 0 && table_rows(t) < FILES_MAX && table_bytes_held(t) < ANSWER_MAX &&
+           filelist_walk_next(&w)) {
+        const struct filelist_file *f = &w.file;
+        const struct entry_origin *origin = era_origin(state, f->era);
+        bool is_closed = f->at + 1 < n;
+        bool is_next = f->era == a->next_era && !strcmp(f->name, a->next_file);
+        TABLE_ROW(t, f->era, f->name, previous.era, previous.name, is_closed ? "yes" : "no",
+                  f->place == FILE_LOST ? "yes" : "no", is_closed ? f->size : state->boundary,
+                  is_closed ? f->sum : state->proof.boundary_crc,
+                  f->at < next ? f->size
+                  : is_next    ? a->next_offset
+                               : 0);
+        table_number(t, origin->flavour);
+        table_number(t, origin->server_id);
+        table_text(t, origin->uuid);
+        put_gtids(t, before);
+        gtid_set_free(before);
+        before = NULL;
+        rv = is_closed ? filelist_states_next(&states, &before, em) : 0;
+        put_gtids(t, is_closed ? before : state->executed);
+        previous = *f;
+    }
+    filelist_states_end(&states);
+    return rv < 0 ? rv : 0;
+}
+
+static void files_are_written(void *arg)
+{
+    control_reply(arg);
+}
+
+void sql_show_archive_files(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    bool oldest = sql_take_word(call, "OLDEST");
+    uint64_t era = 0;
+    const char *name = !oldest && sql_take_word(call, "FROM") && sql_read_number(call, &era)
+                           ? sql_take_string(call)
+                           : NULL;
+    if (!sql_expect_end(call) || !sql_majority_confirms(call)) {
+        return;
+    }
+    size_t from = oldest ? state_archive_first(state) : state_archive_next(state);
+    if (name && !filelist_find(state->files, era, name, &from)) {
+        sql_fail_as(call, ADMIN_STEP_REFUSED, "unknown binlog file %" PRIu64 "/%.200s", era, name);
+        return;
+    }
+    if (!oldest && !name && from < filelist_first_local(state->files)) {
+        from = filelist_first_local(state->files); /* the files before it are lost */
+    }
+    struct errmsg em;
+    struct table *t = table_of("#Era File #Previous_era Previous_file Closed Lost #Size #Sum "
+                               "#Stored #Flavour #Server_id Server_uuid &Before &After");
+    if (state_file(state) && describe_files(state, from, t, &em)) {
+        table_free(t);
+        sql_fail(call, "%s", em.text);
+        return;
+    }
+    /* The state is ahead of the storage thread. Until that has caught up, the file may be shorter,
+     * or may have an unfinished transaction where other bytes are going to be. */
+    reply_rows(call->reply, t);
+    call->later = true;
+    store_drain(cluster_store(call->control->cluster), files_are_written, call->request);
+}
+
+/* ---- the members ---- */
+
+void sql_show_archive_members(struct sql_call *call)
+{
+    const struct control *control = call->control;
+    const struct record_trial *trial =
+        &records_get(&cluster_state(control->cluster)->records, RECORD_TRIAL)->trial;
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    struct table *t = table_of("#Node State Last_error Up #Trial #Trial_step Trial_error Key_id "
+                               "#Lacking_era Lacking_file");
+    for (size_t i = 0; i < n; i++) {
+        const struct uploader *m = uploaders_find(control, infos[i].id);
+        if (infos[i].role != CLUSTER_INVITED) {
+            TABLE_ROW(t, infos[i].id, UPLOADER_STATE_NAMES[uploaders_state(control, infos[i].id)],
+                      m->error[0] ? m->error : NULL, infos[i].up ? "yes" : "no", trial->id,
+                      m->trial.id == trial->id ? m->trial.step : 0, m->trial.error, m->trial.key_id,
+                      m->trial.era, m->trial.file);
+        }
+    }
+    reply_rows(call->reply, t);
+}
+
+void sql_report_trial(struct sql_call *call)
+{
+    struct trial_result result;
+    uint64_t node;
+    if (sql_read_number(call, &result.id) && sql_read_number(call, &node) &&
+        sql_read_number(call, &result.step) &&
+        sql_read_text(call, "error", result.error, sizeof result.error) &&
+        sql_read_text(call, "key", result.key_id, sizeof result.key_id) &&
+        sql_read_number(call, &result.era) &&
+        sql_read_text(call, "file", result.file, sizeof result.file) && sql_expect_end(call)) {
+        uploaders_slot(call->control, node)->trial = result;
+    }
+}
+
+void sql_report_archive(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    const struct record_archive *a = state_archive(state);
+    const struct record_trial *trial = &records_get(&state->records, RECORD_TRIAL)->trial;
+    uint64_t epoch = 0, node = 0;
+    const char *name = sql_read_number(call, &epoch) && sql_read_number(call, &node)
+                           ? sql_take_string(call)
+                           : NULL;
+    const char *error = name ? sql_take_string(call) : NULL;
+    if (!error || !sql_expect_end(call)) {
+        return;
+    }
+    int said = state_name_find(UPLOADER_STATE_NAMES, UPLOADER_STATE_COUNT, name);
+    if (said < 0) {
+        sql_fail(call, "unknown state '%.64s'", name);
+        return;
+    }
+    uint64_t chosen =
+        uploaders_report(call->control, node,
+                         epoch == a->epoch ? (enum uploader_state)said : UPLOADER_CHECKING, error);
+    struct table *t = table_of(
+        "#Epoch Running Chosen Has_work Url Cluster Credentials_file Ca_file Key_file #Next_era "
+        "Next_file Expired #Interval #Rate #Expire #Untimed_era Untimed_file #Trial #Trial_step "
+        "Trial_url Trial_cluster Trial_credentials_file Trial_ca_file Trial_key_file");
+    TABLE_ROW(t, a->epoch, a->running ? "yes" : "no", chosen == node ? "yes" : "no",
+              uploaders_have_work(state) ? "yes" : "no", a->url, a->cluster, a->credentials_file,
+              a->ca_file, a->key_file, a->next_era, a->next_file, a->expired);
+    table_number(t, setting_number(state, SETTING_ID_archive_interval));
+    table_number(t, setting_number(state, SETTING_ID_archive_rate));
+    table_number(t, setting_number(state, SETTING_ID_archive_expire));
+    /* the file from which the first recoverable second has to be searched */
+    table_number(t, a->last_time && !a->first_time ? a->unbroken_era : 0);
+    table_text(t, a->unbroken_file);
+    table_number(t, trial->id);
+    table_number(t, trial->step);
+    const char *const place[] = {trial->url, trial->cluster, trial->credentials_file,
+                                 trial->ca_file, trial->key_file};
+    for (size_t i = 0; i < sizeof place / sizeof *place; i++) {
+        table_text(t, place[i]);
+    }
+    reply_rows(call->reply, t);
+}

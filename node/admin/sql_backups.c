@@ -1,0 +1,184 @@
+/* sql_backups.c: the base backups that the operator has recorded (struct record_backup).
+ *
+ * Happy path: the GTIDs of a backup are turned into the file at which a replica with these GTIDs
+ * would begin. Neither that file nor a later one expires in the archive.
+ *
+ * Failure modes: a backup is refused if it could not be rolled forward to the present. A backup
+ * whose file has left the list, after `archive off` or `source reset`, keeps nothing. */
+#include "node/admin/handler.h"
+
+#include "storage/reader.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { BACKUPS_MAX = 400 };
+
+static const struct record_backup *backup_next(const struct state *state, size_t *i)
+{
+    while (*i < state->records.n) {
+        const struct record *r = &state->records.all[(*i)++];
+        if (r->kind == RECORD_BACKUP) {
+            return &r->backup;
+        }
+    }
+    return NULL;
+}
+
+/* Looks at no more files than the caller could give up. */
+size_t backups_oldest_need(const struct state *state, size_t from, size_t to)
+{
+    const struct record_backup *b;
+    struct filelist_walk w;
+    filelist_walk_begin(&w, state->files, from);
+    while (filelist_walk_next(&w) && w.file.at < to) {
+        for (size_t i = 0; (b = backup_next(state, &i));) {
+            if (b->era == w.file.era && !strcmp(b->file, w.file.name)) {
+                return w.file.at;
+            }
+        }
+    }
+    return to;
+}
+
+void sql_show_backups(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    struct table *t = table_of("Name Recorded Needs_from Gtids");
+    const struct record_backup *b;
+    for (size_t i = 0; (b = backup_next(state, &i));) {
+        char since[SQL_TIME_SIZE];
+        if (b->name[0]) {
+            sql_time_text(b->since, since);
+            TABLE_ROW(t, b->name, since);
+            table_printf(t, "%" PRIu64 "/%s", b->era, b->file);
+            table_text(t, b->gtids);
+        }
+    }
+    reply_rows(call->reply, t);
+}
+
+/* Finds the backup of that name; "" finds a free slot. Without one, *slot is a new slot. */
+static bool find_backup_slot(const struct state *state, const char *name, uint32_t *slot)
+{
+    const struct record_backup *b;
+    *slot = 0;
+    for (size_t i = 0; (b = backup_next(state, &i)); ++*slot) {
+        if (!strcmp(b->name, name)) {
+            *slot = b->slot;
+            return true;
+        }
+    }
+    return false;
+}
+
+struct backup_asked {
+    struct record_backup backup;
+    const char *gtids; /* in the statement, which lives until the reply */
+};
+
+static bool find_needed_file(const struct state *state, const char *text,
+                             struct filelist_file *file, struct reply *reply)
+{
+    enum flavour flavour = gtid_set_flavour(state->executed);
+    LOCAL_GTIDS(gtids) = gtid_set_new(flavour);
+    struct filelist_walk w;
+    struct errmsg em;
+    size_t at = 0;
+    if (gtid_set_parse(gtids, text, strlen(text), &em)) {
+        return reply_fail(reply, "invalid GTIDs for a %s source: %.300s", flavour_name(flavour),
+                          em.text);
+    }
+    int rv = filelist_search(state->files, filelist_count(state->files), reader_has_all_before,
+                             gtids, &at, &em);
+    if (rv == E_NOTFOUND || (!rv && at < state_archive_first(state))) {
+        return reply_fail(reply, "the transactions after these GTIDs are not in the archive: they "
+                                 "are older than its oldest file. Make a new base backup");
+    }
+    if (rv) {
+        return reply_fail(reply, "%.400s", em.text);
+    }
+    filelist_walk_begin(&w, state->files, at);
+    while (filelist_walk_next(&w) && w.file.place != FILE_LOCAL) {
+        if (w.file.place == FILE_LOST) {
+            return reply_fail(reply,
+                              "the archive has a gap after these GTIDs: %" PRIu64
+                              "/%.200s is missing. Make a new base backup",
+                              w.file.era, w.file.name);
+        }
+    }
+    filelist_get(state->files, at, file);
+    return true;
+}
+
+static bool build_keep(struct control *control, const void *what, struct reply *reply,
+                       struct buf *entry)
+{
+    const struct backup_asked *asked = what;
+    const struct state *state = cluster_state(control->cluster);
+    struct record record = {.kind = RECORD_BACKUP, .backup = asked->backup};
+    struct record_backup *b = &record.backup;
+    struct filelist_file file;
+    if (!state_archive(state)->url[0] || !state->executed) {
+        return reply_fail(reply, "%s",
+                          state->executed ? "there is no archive; run holdfast archive set first"
+                                          : "the cluster has no binlog with GTIDs yet");
+    }
+    size_t n = (size_t)snprintf(b->gtids, sizeof b->gtids, "%s", asked->gtids);
+    if (n >= sizeof b->gtids) {
+        memcpy(b->gtids + sizeof b->gtids - sizeof "...", "...", sizeof "...");
+    }
+    if (find_backup_slot(state, b->name, &b->slot)) {
+        if (strcmp(records_find(&state->records, &record)->backup.gtids, b->gtids) != 0) {
+            return reply_fail(
+                reply, "the base backup '%s' exists with other GTIDs; forget it first", b->name);
+        }
+    } else if (!find_backup_slot(state, "", &b->slot) && b->slot >= BACKUPS_MAX) {
+        return reply_fail(reply, "there are %d base backups already; forget one first",
+                          BACKUPS_MAX);
+    }
+    if (!find_needed_file(state, asked->gtids, &file, reply)) {
+        return false;
+    }
+    b->since = env_wall(control->loop);
+    b->era = file.era;
+    snprintf(b->file, sizeof b->file, "%s", file.name);
+    entry_put_record(entry, &record);
+    return true;
+}
+
+static bool read_backup_name(struct sql_call *call, struct record_backup *b)
+{
+    return sql_read_text(call, "the name", b->name, sizeof b->name) &&
+           (b->name[0] || sql_fail(call, "the name of a base backup must not be empty"));
+}
+
+void sql_keep_backup(struct sql_call *call)
+{
+    struct backup_asked asked = {.gtids = NULL};
+    if (read_backup_name(call, &asked.backup) && (asked.gtids = sql_take_string(call)) &&
+        sql_expect_end(call)) {
+        sql_propose(call, build_keep, &asked, sizeof asked);
+    }
+}
+
+static bool build_forget(struct control *control, const void *what, struct reply *reply,
+                         struct buf *entry)
+{
+    const struct record_backup *b = what;
+    struct record record = {.kind = RECORD_BACKUP};
+    if (!find_backup_slot(cluster_state(control->cluster), b->name, &record.backup.slot)) {
+        return reply_fail(reply, "unknown base backup '%s'; holdfast archive show lists them",
+                          b->name);
+    }
+    entry_put_record(entry, &record);
+    return true;
+}
+
+void sql_forget_backup(struct sql_call *call)
+{
+    struct record_backup backup = {.slot = 0};
+    if (read_backup_name(call, &backup) && sql_expect_end(call)) {
+        sql_propose(call, build_forget, &backup, sizeof backup);
+    }
+}
