@@ -20,6 +20,7 @@
 #include "tools/log/show.h"
 #include "tools/ops/procedures.h"
 #include "tools/undo/undo.h"
+#include "tools/upload/upload.h"
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
 
@@ -63,6 +64,12 @@ struct command_options {
         struct archive_access access; /* without the URL */
         const char *cluster, *to;
     } archive;
+
+    struct {
+        struct set_options set;
+        const char *data_dir;
+        bool yes;
+    } upload;
 
     struct run_options run; /* for all procedures */
     struct protect_options protect;
@@ -150,6 +157,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(replica_watch) X(topology) \
     X(log_find) X(log_show) X(undo) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
+    X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \
     X(archive_list) X(archive_verify) X(archive_fetch) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
     X(user_list) X(user_add) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)

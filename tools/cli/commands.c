@@ -462,7 +462,36 @@ const struct command COMMANDS_TABLE[] = {
      "Exit status: 0 if it does, 1 if the time is over (--timeout, 10 seconds by default).\n",
      "holdfast gtid wait 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120 --timeout 60\n", "", 1, 1,
      cmd_gtid_wait},
-    {"archive list", TASK_BINLOG, "read an archive, without a node", "URL",
+    {"archive set", TASK_BINLOG, "keep the binlog in S3 or a directory",
+     "URL [--credentials-file FILE] [--key-file FILE] [--dry-run]",
+     "begin to archive the binlog, or move the archive",
+     "URL is s3://BUCKET/PREFIX or file:///DIRECTORY. For a service other than AWS, add "
+     "?endpoint=https://HOST. The files are read by each node, on its own machine.\n"
+     "\n"
+     "All members first prove that they reach the same place with the same key. Then the archive "
+     "begins with the oldest local file. If there is an archive already, it goes on with the "
+     "oldest file that the new place lacks.\n",
+     "holdfast archive set s3://backups/binlog --credentials-file /etc/holdfast/s3\n"
+     "holdfast archive set file:///mnt/backup --key-file /etc/holdfast/archive.key\n",
+     "", 1, 1, cmd_archive_set},
+    {"archive show", TASK_BINLOG, NULL, "",
+     "show how far the archive reaches, who uploads, and the base backups", "",
+     "holdfast archive show\n", "", 0, 0, cmd_archive_show},
+    {"archive off", TASK_BINLOG, NULL, "[--yes]", "stop archiving",
+     "The objects stay, and holdfast restore --from can read them. "
+     "The nodes no longer serve files that only the archive has.\n",
+     "holdfast archive off\n", "", 0, 0, cmd_archive_off},
+    {"archive keep", TASK_BINLOG, NULL, "NAME GTIDS",
+     "record a base backup, so that the binlog after it does not expire",
+     "GTIDS are those that the backup has: gtid_executed (MySQL) or gtid_binlog_pos (MariaDB).\n",
+     "holdfast archive keep sunday 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120\n", "", 2, 2,
+     cmd_archive_keep},
+    {"archive forget", TASK_BINLOG, NULL, "NAME", "forget a base backup", "",
+     "holdfast archive forget sunday\n", "", 1, 1, cmd_archive_forget},
+    {"archive push", TASK_BINLOG, NULL, "--data-dir DIR",
+     "upload for one member; each node runs this by itself", "",
+     "holdfast archive push --data-dir /var/lib/holdfast\n", "", 0, 0, cmd_archive_push},
+    {"archive list", TASK_BINLOG, NULL, "URL",
      "list the files in an archive, and the times that it can restore",
      "Needs no node. Shows each file with its size, times and GTIDs, each gap, and the first and last recoverable second of each range without a gap. "
      "It reads only the descriptions of the files; holdfast archive verify reads everything.\n"

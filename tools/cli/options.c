@@ -181,7 +181,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define INSTALLS "server install, server uninstall"
 #define ON_SERVER_MACHINE INSTALLS ", server open, server gate, server guard, server leave"
 #define READS_ARCHIVE "archive list, archive verify, archive fetch"
-#define ARCHIVE_ACCESS READS_ARCHIVE
+#define ARCHIVE_ACCESS "archive set, " READS_ARCHIVE
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 
 const struct option_row OPTIONS[] = {
@@ -324,6 +324,13 @@ const struct option_row OPTIONS[] = {
      FLAG(options.prepare.remove)},
     {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "source rejoin", "",
      FLAG(options.rejoin.no_checksum)},
+    {0, "dry-run", NULL, "only try the place, change nothing", "archive set", "",
+     FLAG(options.upload.set.dry_run)},
+    {0, "force", NULL, "give up the present archive; begin with the oldest local file",
+     "archive set", "", FLAG(options.upload.set.force)},
+    {0, "yes", NULL, "do not ask for confirmation", "archive off", "", FLAG(options.upload.yes)},
+    {0, "data-dir", "DIR", "data directory of the node", "archive push", "",
+     TEXT(options.upload.data_dir)},
     {0, "force-new-cluster", NULL, "make the node a cluster of its own", "recover", "",
      FLAG(options.recover.force_new_cluster)},
     {0, "yes", NULL, "do not ask; answer all questions with yes",
@@ -365,8 +372,8 @@ const struct option_row OPTIONS[] = {
     {0, "target-ssl-cert", "FILE", "client certificate, for a server that requires one",
      LOGS_IN_TO_SERVER, "", TEXT(options.run.cert)},
     {0, "target-ssl-key", "FILE", "its key", LOGS_IN_TO_SERVER, "", TEXT(options.run.key)},
-    {0, "unattended", NULL, "only for a node that runs this command by itself", RUN_BY_NODES, "",
-     FLAG(options.run.unattended)},
+    {0, "unattended", NULL, "only for a node that runs this command by itself",
+     RUN_BY_NODES ", archive push", "", FLAG(options.run.unattended)},
     {0, "result-fd", "N",
      "for such a node: write the error or the final message to this descriptor", RUN_BY_NODES, "",
      option_set_result_fd, 0},

@@ -1,0 +1,145 @@
+/* cmd_upload.c: the commands of `holdfast archive …` that need a cluster. */
+#include "tools/cli/cli.h"
+
+#include <stdio.h>
+
+enum { TITLE_WIDTH = 20, MEMBER_COLUMNS = 3 /* the others are for tools/upload/set.c */ };
+
+int cmd_archive_set(struct cli *cli)
+{
+    const struct set_options *options = &cli->options.upload.set;
+    struct archive_access access = cli->options.archive.access;
+    size_t members = 0;
+    access.url = cli->words[0];
+    int rv = upload_set(&cli->node, &access, options, &members);
+    if (!rv) {
+        LOCAL_BUF(text, 1024);
+        buf_printf(&text, "%s the place%s. %s",
+                   members == 1 ? "The member reaches" : "All members reach",
+                   access.key_file ? ", with the same key" : "",
+                   options->dry_run ? "Nothing was changed."
+                                    : "The binlog is being archived; see holdfast archive show.");
+        cli_done_with(cli, buf_cstr(&text), "changed", !options->dry_run);
+    }
+    return rv;
+}
+
+static void show_archive_json(struct buf *out, const struct result *archive,
+                              const struct result *members, const struct result *backups)
+{
+    struct json j = json_begin(out, '{');
+    if (rows_cell(archive, 0, "Url")[0]) {
+        json_open(&j, "archive", '{');
+        for (size_t i = 0; i < archive->ncols; i++) {
+            char key[64];
+            snprintf(key, sizeof key, "%s", result_column_name(archive, i));
+            key[0] |= 'a' - 'A';
+            json_cell(&j, key, archive, 0, i);
+        }
+        json_close(&j, '}');
+    } else {
+        json_str(&j, "archive", NULL);
+    }
+    json_open(&j, "members", '[');
+    for (size_t row = 0; row < members->nrows; row++) {
+        json_open(&j, NULL, '{');
+        json_cell(&j, "node", members, row, 0);
+        json_cell(&j, "state", members, row, 1);
+        json_cell(&j, "last_error", members, row, 2);
+        json_close(&j, '}');
+    }
+    json_close(&j, ']');
+    json_rows(&j, "backups", backups);
+    json_end(&j, '}');
+}
+
+static void show_archive_text(struct buf *out, const struct result *archive,
+                              const struct result *members, const struct result *backups)
+{
+    static const char *const lines[][2] = {{"archive", "Url"},
+                                           {"folder", "Cluster"},
+                                           {"credentials file", "Credentials_file"},
+                                           {"CA file", "Ca_file"},
+                                           {"key file", "Key_file"},
+                                           {"first recoverable", "First_recoverable"},
+                                           {"last recoverable", "Last_recoverable"},
+                                           {"oldest file", "Oldest_file"},
+                                           {"uploading", "Next_file"},
+                                           {"lag in bytes", "Lag_bytes"},
+                                           {"lag in seconds", "Lag_seconds"}};
+    if (!rows_cell(archive, 0, "Url")[0]) {
+        buf_str(out, "There is no archive. To begin one: holdfast archive set URL\n");
+        return;
+    }
+    for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
+        out_pair(out, 0, TITLE_WIDTH, lines[i][0], rows_cell(archive, 0, lines[i][1]));
+    }
+    if (members->nrows) {
+        buf_str(out, "\n");
+        out_columns(out, members, MEMBER_COLUMNS, TITLES_HUMAN, 0);
+    }
+    if (backups->nrows) {
+        buf_str(out, "\nbase backups:\n");
+        out_table(out, backups, TITLES_HUMAN, 2);
+    } else {
+        buf_str(out, "\nNo base backup is recorded (holdfast archive keep).\n");
+    }
+}
+
+int cmd_archive_show(struct cli *cli)
+{
+    LOCAL_RESULT(archive);
+    LOCAL_RESULT(members);
+    LOCAL_RESULT(backups);
+    /* This one comes first: its answer waits until the node has caught up with the leader. */
+    bool has_leader = !node_try(&cli->node, "SHOW ARCHIVE MEMBERS", &members);
+    int rv = node_query(&cli->node, "SHOW ARCHIVE", &archive);
+    rv = rv ? rv : node_query(&cli->node, "SHOW ARCHIVE BACKUPS", &backups);
+    if (rv) {
+        return rv;
+    }
+    if (!has_leader) {
+        report_warn("no leader answers, so the members are not listed");
+    }
+    (cli->json ? show_archive_json : show_archive_text)(&cli->out, &archive, &members, &backups);
+    return OUTCOME_OK;
+}
+
+int cmd_archive_off(struct cli *cli)
+{
+    LOCAL_RESULT(archive);
+    int rv = node_query(&cli->node, "SHOW ARCHIVE", &archive);
+    const char *url = rows_cell(&archive, 0, "Url");
+    if (!rv && url[0] && !cli->options.upload.yes &&
+        !input_confirm("The objects in %s stay, but nothing is added, and replicas no longer get "
+                       "the files that only the archive has. Stop archiving?",
+                       url)) {
+        return report_error("nothing was changed; --yes stops archiving without a question");
+    }
+    return cli_done(cli, rv ? rv : cli_change(cli, "ALTER ARCHIVE OFF"),
+                    url[0] ? "Archiving is off. The objects stay." : "There is no archive.");
+}
+
+int cmd_archive_keep(struct cli *cli)
+{
+    LOCAL_BUF(sql, CLI_STATEMENT_MAX);
+    sql_literal(&sql, "ALTER ARCHIVE KEEP ", cli->words[0]);
+    sql_literal(&sql, " ", cli->words[1]);
+    return sql.err ? report_usage("archive keep: the GTIDs are too long")
+                   : cli_done(cli, cli_change(cli, buf_cstr(&sql)),
+                              "The base backup is recorded. The binlog after it does not expire.");
+}
+
+int cmd_archive_forget(struct cli *cli)
+{
+    LOCAL_BUF(sql, CLI_STATEMENT_MAX);
+    sql_literal(&sql, "ALTER ARCHIVE FORGET ", cli->words[0]);
+    return cli_done(cli, cli_change(cli, buf_cstr(&sql)), "The base backup is forgotten.");
+}
+
+int cmd_archive_push(struct cli *cli)
+{
+    const char *data_dir = cli->options.upload.data_dir;
+    return data_dir ? upload_push(&cli->node, data_dir)
+                    : report_usage("archive push: --data-dir is missing");
+}

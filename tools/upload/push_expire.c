@@ -1,0 +1,106 @@
+/* push_expire.c: deletes the files that are older than archive_expire.
+ *
+ * Happy path: the descriptions of the oldest files say how old they are. They are remembered, so
+ * nothing is sent to the archive until a file is due. The leader then gives up as many of the due
+ * files as backups and replicas allow, and records their names. Only then are they deleted.
+ *
+ * Failure modes: the names stay in the record until they are deleted, so any member can finish the
+ * work. A file without a time expires together with the next one that has a time. */
+#include "tools/upload/push_impl.h"
+
+#include "tools/client/clock.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { LOOK_S = 10 /* seconds between two looks at the oldest files, at most */ };
+
+/* Takes "ERA/NAME/" from the start of the list. */
+static bool take_expired(const char **list, struct archive_name *name)
+{
+    char *end;
+    name->era = strtoull(*list, &end, 10);
+    size_t n = *end == '/' ? strcspn(end + 1, "/") : 0;
+    if (!n || n >= sizeof name->file || end[1 + n] != '/') {
+        return false;
+    }
+    snprintf(name->file, sizeof name->file, "%.*s", (int)n, end + 1);
+    *list = end + n + 2;
+    return true;
+}
+
+static int delete_expired(struct push *p)
+{
+    char names[sizeof p->orders.expired]; /* the orders change meanwhile */
+    struct archive_name first = {.era = 0}, name;
+    int rv = 0;
+    memcpy(names, p->orders.expired, sizeof names);
+    for (const char *list = names; !rv && take_expired(&list, &name);) {
+        first = first.era ? first : name;
+        rv = push_goes_on(p) ? 0 : err_set(&p->em, E_CANCELED, "canceled");
+        rv = rv ? rv : pieces_delete_all(p, &name);
+        rv = rv ? rv : archive_delete_file(p->archive, &name, &p->em);
+    }
+    return rv ? rv : push_record(p, "DELETED", &first, 0, 0);
+}
+
+/* `i` is the number of the file, counted from the oldest. *time: 0 if it has none. */
+static int find_age(struct push *p, size_t i, const struct archive_name *name, uint32_t *time)
+{
+    if (i >= p->n_ages || !is_same_file(&p->ages[i].name, name)) {
+        struct archive_file file = {.size = 0};
+        int rv = archive_get_closed(p->archive, name, &file, &p->em);
+        p->ages[i].name = *name;
+        p->ages[i].last_time = rv ? 0 : file.last_time;
+        archive_file_free(&file);
+        if (rv && rv != E_NOTFOUND && rv != E_CORRUPT) {
+            p->n_ages = i;
+            return rv;
+        }
+        p->n_ages = i + 1;
+    }
+    *time = p->ages[i].last_time;
+    return 0;
+}
+
+/* *stays: the file after the last one that is due; era 0: none is due. */
+static int find_due(struct push *p, struct archive_name *stays)
+{
+    LOCAL_RESULT(rows);
+    uint64_t now = (uint64_t)time(NULL);
+    uint32_t last = 0;
+    int rv = push_list_files(p, "OLDEST", NULL, &rows);
+    for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
+        struct archive_name name = row_file(&in, "Era", "File");
+        /* so many files without a time have nothing worth keeping */
+        *stays = last || (in.row + 1 == AGES_MAX && !stays->era) ? name : *stays;
+        if (in.row + 1 == AGES_MAX || is_same_file(&name, &p->orders.next) ||
+            !row_is_yes(&in, "Closed")) {
+            break;
+        }
+        rv = find_age(p, in.row, &name, &last);
+        if (last && last + p->orders.expire >= now) {
+            break;
+        }
+    }
+    return rv;
+}
+
+int expire_files(struct push *p, bool *more)
+{
+    struct archive_name stays = {.era = 0};
+    uint64_t expire = p->orders.expire;
+    double now = clock_seconds();
+    if (p->orders.expired[0]) {
+        *more = true;
+        p->expire_at = 0;
+        return delete_expired(p);
+    }
+    if (!expire || now < p->expire_at) {
+        return 0;
+    }
+    p->expire_at = now + (double)(expire < LOOK_S ? expire : LOOK_S);
+    int rv = find_due(p, &stays);
+    *more = *more || stays.era;
+    return rv || !stays.era ? rv : push_record(p, "EXPIRE TO", &stays, 0, 0);
+}

@@ -1,0 +1,199 @@
+/* trial.c: a member's part in `holdfast archive set`. set.c moves all members from step to step
+ * (enum trial_step).
+ *
+ * Happy path: the member writes a note, reads those of the others, and deletes its own. Notes are
+ * encrypted, so that proves the same place and the same key. If there is an archive already, the
+ * member also finds the oldest of its files that the place lacks.
+ *
+ * Failure modes: an error is reported to the leader, where set.c finds it. If set.c has died, the
+ * member ends the trial after a while. */
+#include "tools/upload/push_impl.h"
+
+#include "protocol/base/mem.h"
+#include "tools/client/clock.h"
+#include "tools/client/quote.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { ABANDONED_S = 300 /* seconds after which a trial that stays at one step is ended */ };
+
+static char *note_name(const struct push *p, uint64_t node)
+{
+    return mem_printf("trial-%" PRIu64 "-%" PRIu64, p->trial.id, node);
+}
+
+static struct span text_span(const char *text)
+{
+    return (struct span){(const uint8_t *)text, strlen(text)};
+}
+
+/* Reports during a slow transfer, so that set.c can tell this member from one without a program. */
+static bool trial_goes_on(void *arg)
+{
+    struct push *p = arg;
+    (void)push_goes_on(p);
+    return p->orders.trial == p->trial.id;
+}
+
+static int write_own_note(struct push *p)
+{
+    LOCAL_STR(name) = note_name(p, p->node_id);
+    LOCAL_BUF(note, NOTE_MAX);
+    int rv = place_open(&p->orders.trial_place, &p->trial.archive, &p->em);
+    if (rv) {
+        return rv;
+    }
+    remote_on_tick(archive_remote(p->trial.archive), trial_goes_on, p);
+    rv = archive_create(p->trial.archive, &p->em);
+    rv = rv ? rv : archive_put_note(p->trial.archive, name, text_span(name), &p->em);
+    if (rv) {
+        return rv;
+    }
+    rv = archive_get_note(p->trial.archive, PLACE_NOTE, &note, &p->em);
+    return rv == E_NOTFOUND || !rv
+               ? 0
+               : err_wrap(&p->em, rv, "cannot read what this cluster has archived there before");
+}
+
+static int read_other_notes(struct push *p)
+{
+    LOCAL_RESULT(rows);
+    int rv = push_query(p, "SHOW ARCHIVE MEMBERS", &rows);
+    for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
+        uint64_t node = row_number(&in, "Node");
+        LOCAL_STR(name) = note_name(p, node);
+        LOCAL_BUF(note, NOTE_MAX);
+        rv = archive_get_note(p->trial.archive, name, &note, &p->em);
+        if (rv == E_NOTFOUND) {
+            err_set(&p->em, rv,
+                    "it does not see what node %" PRIu64 " has written; the members must share one "
+                    "storage",
+                    node);
+        } else if (rv) {
+            err_wrap(&p->em, rv, "cannot read what node %" PRIu64 " has written", node);
+        }
+    }
+    return rv;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    const struct archive_name *x = a, *y = b;
+    return x->era != y->era ? (x->era < y->era ? -1 : 1) : strcmp(x->file, y->file);
+}
+
+struct listing {
+    struct archive_name *names; /* sorted */
+    size_t n_names;
+    struct archive_piece *pieces;
+    size_t n_pieces;
+};
+
+/* A file that has pieces is listed even if it is not complete. */
+static int has_closed_file(struct push *p, const struct listing *l, const struct archive_name *name,
+                           bool *has)
+{
+    *has = l->n_names && bsearch(name, l->names, l->n_names, sizeof *name, compare_names);
+    for (size_t i = 0; *has && i < l->n_pieces; i++) {
+        if (is_same_file(&l->pieces[i].name, name)) {
+            struct archive_file file = {.size = 0};
+            int rv = archive_get_closed(p->trial.archive, name, &file, &p->em);
+            archive_file_free(&file);
+            *has = !rv;
+            return rv == E_NOTFOUND ? 0 : rv;
+        }
+    }
+    return 0;
+}
+
+static int find_in_listing(struct push *p, const struct listing *l)
+{
+    struct archive_name *name = &p->trial.lacking;
+    bool has = p->orders.place.url[0];
+    int rv = 0;
+    while (!rv && has) {
+        LOCAL_RESULT(rows);
+        (void)trial_goes_on(p);
+        rv = push_list_files(p, "OLDEST", name->era ? name : NULL, &rows);
+        has = rows.nrows > 0;
+        for (struct row_reader in = {.rows = &rows}; !rv && has && in.row < rows.nrows; in.row++) {
+            *name = row_file(&in, "Era", "File");
+            has = row_is_yes(&in, "Closed") && !is_same_file(name, &p->orders.next);
+            rv = has && !row_is_yes(&in, "Lost") ? has_closed_file(p, l, name, &has) : 0;
+        }
+    }
+    return rv;
+}
+
+/* The listing also proves a permission that each uploader needs. */
+static int find_lacking_file(struct push *p)
+{
+    struct listing l = {.names = NULL};
+    int rv = archive_list_pieces(p->trial.archive, &l.pieces, &l.n_pieces, &p->em);
+    rv = rv ? rv : archive_list_names(p->trial.archive, &l.names, &l.n_names, &p->em);
+    if (!rv && l.n_names) {
+        qsort(l.names, l.n_names, sizeof *l.names, compare_names);
+    }
+    p->trial.lacking.era = 0;
+    rv = rv ? rv : find_in_listing(p, &l);
+    mem_free(l.names);
+    mem_free(l.pieces);
+    return rv;
+}
+
+static int do_trial_step(struct push *p, enum trial_step step)
+{
+    LOCAL_STR(own) = note_name(p, p->node_id);
+    /* a program that was started again has missed the first step */
+    int rv = p->trial.archive ? 0 : write_own_note(p);
+    if (rv || step == TRIAL_WRITE) {
+        return rv;
+    }
+    if (step == TRIAL_READ) {
+        rv = read_other_notes(p);
+        return rv ? rv : find_lacking_file(p);
+    }
+    rv = archive_delete_note(p->trial.archive, own, &p->em);
+    return rv || step == TRIAL_DELETE
+               ? rv
+               : archive_put_note(p->trial.archive, PLACE_NOTE,
+                                  text_span(p->orders.trial_place.cluster), &p->em);
+}
+
+static void report_trial(struct push *p)
+{
+    LOCAL_BUF(sql, 4096);
+    if (clock_seconds() - p->trial.since > ABANDONED_S) {
+        (void)do_trial_step(p, TRIAL_DELETE);
+        buf_printf(&sql, "ALTER ARCHIVE TRIAL %" PRIu64 " END", p->trial.id);
+    } else {
+        buf_printf(&sql, "REPORT ARCHIVE TRIAL %" PRIu64 " %" PRIu64 " %d", p->trial.id, p->node_id,
+                   (int)p->trial.step);
+        sql_literal(&sql, " ", p->trial.error);
+        sql_literal(&sql, " ", p->trial.archive ? archive_key_id(p->trial.archive) : "");
+        buf_printf(&sql, " %" PRIu64, p->trial.lacking.era);
+        sql_literal(&sql, " ", p->trial.lacking.file);
+    }
+    (void)push_query(p, buf_cstr(&sql), NULL); /* the next turn reports again */
+}
+
+void trial_follow(struct push *p)
+{
+    if (p->trial.id != p->orders.trial) {
+        archive_close(p->trial.archive);
+        memset(&p->trial, 0, sizeof p->trial);
+        p->trial.id = p->orders.trial;
+    }
+    if (p->trial.id && p->trial.step != p->orders.trial_step) {
+        enum trial_step step = p->orders.trial_step;
+        int rv = do_trial_step(p, step);
+        snprintf(p->trial.error, sizeof p->trial.error, "%.399s", rv ? p->em.text : "");
+        p->trial.step = step;
+        p->trial.since = clock_seconds();
+    }
+    if (p->trial.id) {
+        report_trial(p);
+    }
+}
