@@ -9,7 +9,7 @@ from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, wait_for, wait_
 from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
-ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard", "replica watch"}
+ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard", "replica watch", "archive push"}
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
 
@@ -153,6 +153,16 @@ def check_archive_readers(contract, world):
     contract.check("archive verify", *words)
 
 
+def check_archive(contract, world):
+    (world.dir / "archive").mkdir()
+    assert contract.check("archive set", f"file://{world.dir}/archive")["changed"]
+    contract.check("archive keep", "sunday", contract.check("gtid show")["executed"])
+    wait_until(lambda: contract.check("status")["archive"]["first_recoverable"])
+    assert contract.check("archive show")["backups"]
+    contract.check("archive forget", "sunday")
+    contract.check("archive off", "--yes")
+
+
 def check_undo(contract, source):
     source.sql("CREATE TABLE hf_load.undone (id INT PRIMARY KEY, a INT)")
     position = source.gtids()
@@ -241,6 +251,7 @@ def test_every_command_prints_what_the_page_promises(world, topology):
     contract = Contract(topology.cluster)
     check_lists(contract, topology.source)
     check_archive_readers(contract, world)
+    check_archive(contract, world)
     check_undo(contract, topology.source)
     source = check_source_changes(contract, topology)
     check_alarms_and_the_end(contract, topology, source)

@@ -13,7 +13,11 @@
 #include "protocol/admin/problem_kinds.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <time.h>
+
+enum { TIME_SIZE = 32 };
 
 /* A part of the status, which has its own statement. */
 struct part {
@@ -98,6 +102,28 @@ static void status_put_node(struct buf *b, const struct result *status)
     out_pair(b, 0, width, "GTIDs", status_shown(status, STATUS_gtid_executed));
 }
 
+/* The variable has seconds since 1970. NULL: it is unknown. */
+static const char *status_time(const struct result *status, enum status_variable variable,
+                               char text[TIME_SIZE])
+{
+    time_t seconds = (time_t)strtoull(status_shown(status, variable), NULL, 10);
+    struct tm tm;
+    return seconds && strftime(text, TIME_SIZE, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm))
+               ? text
+               : NULL;
+}
+
+static void status_put_archive(struct buf *b, const struct result *status)
+{
+    char first[TIME_SIZE], last[TIME_SIZE];
+    const unsigned width = STATUS_TITLE_WIDTH;
+    buf_str(b, "\nArchive:\n");
+    out_pair(b, 2, width, "URL", status_shown(status, STATUS_archive));
+    out_pair(b, 2, width, "restores from", status_time(status, STATUS_archive_first, first));
+    out_pair(b, 2, width, "restores to", status_time(status, STATUS_archive_last, last));
+    out_pair(b, 2, width, "lag (s)", status_shown(status, STATUS_archive_lag_seconds));
+}
+
 static void status_print_text(struct buf *b, const struct report *r)
 {
     status_verdict(b, r->status);
@@ -112,6 +138,9 @@ static void status_print_text(struct buf *b, const struct report *r)
         status_source_text(b, 2, r->status, NULL);
     } else {
         buf_str(b, "  none is set\n");
+    }
+    if (status_shown(r->status, STATUS_archive)[0]) {
+        status_put_archive(b, r->status);
     }
     if (status_begin_part(b, "Replicas", &r->replicas)) {
         out_table(b, &r->replicas.rows, TITLES_HUMAN, 2);
@@ -144,6 +173,22 @@ static void status_json_survival(struct json *j, const struct result *status)
     json_close(j, '}');
 }
 
+static void status_json_archive(struct json *j, const struct result *status)
+{
+    char time[TIME_SIZE];
+    if (!status_shown(status, STATUS_archive)[0]) {
+        json_str(j, "archive", NULL);
+        return;
+    }
+    json_open(j, "archive", '{');
+    status_json_str(j, "url", status, STATUS_archive);
+    json_str(j, "first_recoverable", status_time(status, STATUS_archive_first, time));
+    json_str(j, "last_recoverable", status_time(status, STATUS_archive_last, time));
+    json_number(j, "lag_bytes", status_value(status, STATUS_archive_lag_bytes));
+    json_number(j, "lag_seconds", status_value(status, STATUS_archive_lag_seconds));
+    json_close(j, '}');
+}
+
 static void status_print_json(struct buf *b, const struct report *r)
 {
     const struct result *own = &r->own, *status = r->status;
@@ -168,6 +213,7 @@ static void status_print_json(struct buf *b, const struct report *r)
     } else {
         json_str(&j, "source", NULL);
     }
+    status_json_archive(&j, status);
     status_json_part(&j, "replicas", "replicas_error", &r->replicas);
     json_end(&j, '}');
 }
