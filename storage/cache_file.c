@@ -67,7 +67,11 @@ static void put_request(const struct cache_file *f, const struct filelist_file *
     }
     LOCAL_STR(path) = cache_request_path(f->sub->store->cache_dir, &request);
     LOCAL_FILE(created);
-    (void)env_open(f->sub->env, path, ENV_WRITE | ENV_CREATE, &created, NULL);
+    struct errmsg em;
+    int rv = env_open(f->sub->env, path, ENV_WRITE | ENV_CREATE, &created, &em);
+    if (rv && rv != E_NOTFOUND) { /* the directory appears when the downloads can begin */
+        env_log(f->sub->env, ENV_WARN, "cannot ask for a file of the archive why=\"%s\"", em.text);
+    }
 }
 
 /* Asks for the groups of blocks after the current one. The longer the streak, the more. */

@@ -64,6 +64,9 @@ struct command_options {
         struct archive_access access; /* without the URL */
         const char *cluster, *to;
     } archive;
+    struct {
+        const char *data_dir, *cache_size;
+    } pull;
 
     struct {
         struct set_options set;
@@ -155,7 +158,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
     X(replica_watch) X(topology) \
-    X(log_find) X(log_show) X(undo) \
+    X(log_find) X(log_show) X(undo) X(archive_pull) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
     X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \
     X(archive_list) X(archive_verify) X(archive_fetch) \

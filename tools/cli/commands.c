@@ -491,6 +491,10 @@ const struct command COMMANDS_TABLE[] = {
     {"archive push", TASK_BINLOG, NULL, "--data-dir DIR",
      "upload for one member; each node runs this by itself", "",
      "holdfast archive push --data-dir /var/lib/holdfast\n", "", 0, 0, cmd_archive_push},
+    {"archive pull", TASK_BINLOG, NULL, "URL --data-dir DIR --cache-size BYTES",
+     "download what the readers of a node need of the archive",
+     "Every node runs this command by itself while a binlog file is only in the archive. It runs until it gets a signal.\n",
+     "holdfast archive pull s3://backups/binlog --data-dir /var/lib/holdfast --cache-size 268435456\n", "", 1, 1, cmd_archive_pull},
     {"archive list", TASK_BINLOG, NULL, "URL",
      "list the files in an archive, and the times that it can restore",
      "Needs no node. Shows each file with its size, times and GTIDs, each gap, and the first and last recoverable second of each range without a gap. "

@@ -181,7 +181,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define INSTALLS "server install, server uninstall"
 #define ON_SERVER_MACHINE INSTALLS ", server open, server gate, server guard, server leave"
 #define READS_ARCHIVE "archive list, archive verify, archive fetch"
-#define ARCHIVE_ACCESS "archive set, " READS_ARCHIVE
+#define ARCHIVE_ACCESS "archive set, archive pull, " READS_ARCHIVE
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 
 const struct option_row OPTIONS[] = {
@@ -373,19 +373,23 @@ const struct option_row OPTIONS[] = {
      LOGS_IN_TO_SERVER, "", TEXT(options.run.cert)},
     {0, "target-ssl-key", "FILE", "its key", LOGS_IN_TO_SERVER, "", TEXT(options.run.key)},
     {0, "unattended", NULL, "only for a node that runs this command by itself",
-     RUN_BY_NODES ", archive push", "", FLAG(options.run.unattended)},
+     RUN_BY_NODES ", archive push, archive pull", "", FLAG(options.run.unattended)},
     {0, "result-fd", "N",
      "for such a node: write the error or the final message to this descriptor", RUN_BY_NODES, "",
      option_set_result_fd, 0},
     {0, "credentials-file", "FILE",
      "for S3, in the format of ~/.aws/credentials (AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY)",
      ARCHIVE_ACCESS, "", TEXT(options.archive.access.credentials_file)},
+    {0, "data-dir", "DIR", "data directory of the node", "archive pull", "",
+     TEXT(options.pull.data_dir)},
+    {0, "cache-size", "BYTES", "maximum size of the cache", "archive pull", "",
+     TEXT(options.pull.cache_size)},
     {0, "key-file", "FILE", "key of an encrypted archive", ARCHIVE_ACCESS, "",
      TEXT(options.archive.access.key_file)},
     {0, "ca-file", "FILE", "certificates to trust for S3 (those of the system)", ARCHIVE_ACCESS, "",
      TEXT(options.archive.access.ca_file)},
-    {0, "cluster", "NAME", "the cluster, if the URL has the archives of several", READS_ARCHIVE, "",
-     TEXT(options.archive.cluster)},
+    {0, "cluster", "NAME", "the cluster, if the URL has the archives of several",
+     READS_ARCHIVE ", archive pull", "", TEXT(options.archive.cluster)},
     {0, "to", "DIR", "directory for the files", "archive fetch", "", TEXT(options.archive.to)},
     {0, "help", NULL, "show this help, or that of a command", NULL, "", FLAG(help)},
     {'V', "version", NULL, "show the version of this program", NULL, "", FLAG(version)},

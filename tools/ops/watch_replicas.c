@@ -13,6 +13,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
+#include "tools/client/parent.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/move_replica.h"
 #include "tools/ops/read_only.h"
@@ -21,7 +22,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 
 enum {
@@ -186,14 +186,6 @@ struct watcher {
     char address[SERVER_NAME_SIZE];
 };
 
-static void end_with_parent(pid_t parent)
-{
-    prctl(PR_SET_PDEATHSIG, SIGTERM);
-    if (getppid() != parent) { /* it died before the call */
-        _exit(OUTCOME_OK);
-    }
-}
-
 static void watcher_start(struct run *r, const struct known_server *k, struct watcher *slot)
 {
     pid_t parent = getpid();
@@ -201,7 +193,7 @@ static void watcher_start(struct run *r, const struct known_server *k, struct wa
     pid_t pid = fork();
     if (!pid) {
         struct known_server known = *k; /* the child reads r->servers again */
-        end_with_parent(parent);
+        end_with_parent(parent, SIGTERM);
         if (r->options.password_file) {
             buf_reset(&r->ca);
             buf_reset(&r->cert);
@@ -249,7 +241,7 @@ void watch_replicas(struct run *r)
         return;
     }
     if (r->options.unattended) {
-        end_with_parent(getppid());
+        end_with_parent(getppid(), SIGTERM);
     }
     r->connect_quickly = true;
     r->node->timeout = ANSWER_S;

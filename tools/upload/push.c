@@ -14,11 +14,11 @@
 #include "protocol/admin/status_variables.h"
 #include "protocol/base/mem.h"
 #include "tools/client/clock.h"
+#include "tools/client/parent.h"
 
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/prctl.h>
 
 /* all in seconds */
 enum {
@@ -194,11 +194,8 @@ int upload_push(struct node *node, const char *data_dir)
 {
     static struct push push;
     struct push *p = &push;
-    pid_t parent = getppid();
     *p = (struct push){.node = node, .data_dir = data_dir, .state = UPLOADER_CHECKING};
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) || getppid() != parent) {
-        return report_error("the node has ended");
-    }
+    end_with_parent(getppid(), SIGKILL);
     int outcome = read_node_id(p);
     while (!outcome) {
         double began = clock_seconds();
