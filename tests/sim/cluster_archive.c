@@ -111,6 +111,9 @@ static void play_push(struct world *w)
 void cluster_play_archive(void *world)
 {
     struct world *w = world;
+    if (!w->archive) { /* the world is being freed */
+        return;
+    }
     if (rng_chance(&w->archive_rng, 50)) {
         play_push(w);
     }

@@ -352,6 +352,7 @@ void world_make(struct world *w, uint64_t seed, const struct world_options *opti
 
 void world_free(struct world *w)
 {
+    w->archive = false;
     admin_sim_free(w->steward);
     sim_see_writes(w->sim, NULL, NULL);
     ledger_free(w->ledger);
