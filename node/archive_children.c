@@ -11,7 +11,9 @@
 #include "protocol/base/crc.h"
 #include "raft/state/settings.h"
 
+#include <inttypes.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/resource.h>
@@ -84,9 +86,12 @@ static void tend_push(struct archive_children *c, const struct state *state)
 static void tend_pull(struct archive_children *c, const struct state *state)
 {
     const struct record_archive *a = state_archive(state);
+    char cache_size[24];
+    snprintf(cache_size, sizeof cache_size, "%" PRIu64,
+             setting_number(state, SETTING_ID_archive_cache));
     const char *const words[][2] = {{"archive", "pull"},
                                     {"--data-dir", c->config->data_dir},
-                                    {"--cache-size", setting_text(state, SETTING_ID_archive_cache)},
+                                    {"--cache-size", cache_size},
                                     {"--cluster", a->cluster},
                                     {"--credentials-file", a->credentials_file},
                                     {"--ca-file", a->ca_file},
