@@ -98,6 +98,8 @@ def test_a_range_that_is_ignored_or_cut_is_an_error(s3):
         s3.proxy.ignore_header("Range", after=after)
         assert call(s3, "frames", 1, 3 * MIB, MIB, MIB) == "UNSUPPORTED"
         s3.proxy.mend()
+    s3.proxy.change_status(200)  # as rclone does
+    assert call(s3, "frames", 1, 3 * MIB, MIB, MIB) == "OK"
     s3.proxy.truncate()
     assert call(s3, "frames", 1, 3 * MIB, MIB, MIB) == "RESET"
     s3.proxy.mend()

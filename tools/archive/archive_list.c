@@ -200,10 +200,11 @@ int archive_describe(struct archive *a, const struct archive_name *name, struct 
         /* If the file was closed meanwhile, some of its pieces may be gone. */
         rv = rv ? rv : archive_get_closed(a, name, file, em);
         const struct layout_object *last = archive_last_piece(&parts);
-        if (rv != E_NOTFOUND || !last) {
+        if (rv != E_NOTFOUND || !parts.n) {
             break;
         }
-        rv = archive_get_object(a, last, NULL, file, em);
+        /* A listing may miss both a new piece and those that it has replaced meanwhile. */
+        rv = last ? archive_get_object(a, last, NULL, file, em) : rv;
     }
     return rv;
 }

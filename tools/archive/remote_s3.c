@@ -406,11 +406,11 @@ static int s3_get_once(struct s3_request *q, struct errmsg *em)
     if (rv) {
         return q->answer.status == 416 && q->from == REMOTE_TAIL ? 0 : rv; /* an empty object */
     }
-    /* Status 200 says that this is the whole object. */
-    uint64_t got = q->out->len - q->out_start, first = 0, last = got - 1, size = got;
-    bool ok = q->answer.status == 200 ||
-              (q->n && s3_read_range(q->answer.range, &first, &last, &size) &&
-               last - first + 1 == got);
+    /* Without Content-Range it is the whole object. rclone sends a range with the status 200. */
+    uint64_t got = q->out->len - q->out_start, first = 0, last = 0, size = got;
+    bool ok = q->n && q->answer.range[0]
+                  ? s3_read_range(q->answer.range, &first, &last, &size) && last - first + 1 == got
+                  : q->answer.status == 200;
     if (ok && q->n && q->from == REMOTE_TAIL) {
         ok = first + got == size && (got == q->n || first == 0);
     } else if (ok && q->n) {

@@ -195,6 +195,10 @@ class Proxy:
         """Changes a random byte in the body of a successful answer."""
         return self.add("change a byte", None, method, *which, **when)
 
+    def change_status(self, status, *which, **when):
+        """MinIO's answer gets this status."""
+        return self.add("change the status", status, *which, **when)
+
     def ignore_header(self, name, *which, **when):
         """MinIO does not get this header: "If-None-Match" or "Range"."""
         return self.add("ignore a header", name.lower(), *which, **when)
@@ -285,7 +289,8 @@ class Connection(http.server.BaseHTTPRequestHandler):
         if values("change a byte") and data and answer.status < 300:
             data = bytearray(data)
             data[random.randrange(len(data))] ^= random.randrange(1, 256)
-        self.answer(answer.status, dict(answer.getheaders()), data, whole=not values("truncate"))
+        [status, *_] = *values("change the status"), answer.status
+        self.answer(status, dict(answer.getheaders()), data, whole=not values("truncate"))
 
     def answer(self, status, headers, data, whole=True):
         self.send_response_only(status)
