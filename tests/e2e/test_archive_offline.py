@@ -1,13 +1,15 @@
-"""`holdfast archive list`, `verify` and `fetch`, without a node. The files are made up (archive_call.c)."""
+"""`holdfast archive list`, `verify` and `fetch`, without a node. Most archives here are made up (archive_call.c)."""
 import json
 import os
+import re
 import shutil
 import signal
+import textwrap
 import time
 
 import pytest
 
-from harness import limit, wait_until
+from harness import BOTH, OLDER, SOURCES, flavours, limit, need_program, wait_for, wait_until
 from harness.programs import built
 
 MIB = 1 << 20
@@ -247,3 +249,74 @@ def test_many_files_are_listed_in_parallel(world):
     assert time.monotonic() - began < limit(count * 0.05 / 5)
     assert len(listed["files"]) == count and len(listed["ranges"]) == 1
     assert len(s3.proxy.requests) < count * 1.01 + 10
+
+
+@flavours(full=BOTH, soak=OLDER)
+def test_a_real_archive_is_enough_without_the_cluster(world, topology):
+    need_program("zstd")
+    cluster, s3, first = topology.cluster, world.s3(), topology.source
+    archive = Offline(world, s3)
+    topology.set("archive_interval=1")
+    cluster.holdfast("archive", "set", s3.url, *s3.options)
+
+    def grow(server, mib):
+        server.sql("CREATE TABLE IF NOT EXISTS hf_load.blobs (b LONGBLOB)")
+        for _ in range(mib):
+            server.sql(f"INSERT INTO hf_load.blobs VALUES (REPEAT(UUID(), {MIB // 36}))")
+
+    def wait_archived():
+        cluster.holdfast("gtid", "wait", topology.source.gtids())
+        wait_for(lambda: cluster.leader().json("archive", "show")["archive"]["lag_bytes"], 0)
+
+    wait_archived()
+    load = world.load(first, clients=2)
+    while len(first.binlogs()) < 2:
+        first.sql("FLUSH BINARY LOGS")
+    for _ in range(10):  # pieces are merged, and replaced by segments and files
+        grow(first, 1)
+        archive.json("verify")
+        world.ledger.wait_commits(30)
+    load.stop()
+    first.sql("FLUSH BINARY LOGS")
+    grow(first, 9)
+    world.ledger.check(first)
+    wait_archived()
+    assert [file.name for file in first.binlogs()][-1] == "mysql-bin.000003"
+
+    # The recipe of the page, as it is printed.
+    for key in s3.keys():
+        (archive.dir / key).parent.mkdir(parents=True, exist_ok=True)
+        (archive.dir / key).write_bytes(s3.read(key))
+    [folder] = archive.dir.iterdir()
+    section = (SOURCES / "docs/archive.md").read_text().split("### Read it by hand")[1].split("\n#")[0]
+    recipe = textwrap.dedent("".join(re.findall(r"^    .*\n", section, re.M)))
+    printed = world.run("bash", "-e", "-o", "pipefail", "-c", f"cd {folder}\n{recipe}", quiet=True,
+                        env={"PATH": f"{first.bin}:{os.environ['PATH']}"}).out
+    assert "previous: 1/mysql-bin.000001" in printed and "blobs" in printed
+    for file in cluster.leader().binlogs()[1:]:
+        assert (folder / file.name).read_bytes() == file.read_bytes()
+
+    topology.switch(topology.heir)
+    grow(topology.source, 1)
+    wait_archived()
+    files = cluster.leader().dir / "data/binlog"
+    for node in cluster.nodes:
+        node.kill()
+    [whole] = archive.json("list")["ranges"]
+    assert whole["last_era"] > whole["first_era"]
+    world.run(*archive.argv("list"), env=s3.env)
+    fetched = archive.json("fetch", "--to", world.dir / "fetched")["files"]
+    assert len(fetched) == len(list(files.glob("*/mysql-bin.0*"))) == archive.json("verify")["files"]
+    for file in fetched:
+        name = f"{file['era']}/{file['log_name']}"
+        assert (world.dir / "fetched" / name).read_bytes() == (files / name).read_bytes()
+
+    segment, other, index = archive.keys("/segments/000001/", "bin.000002")
+    s3.write(segment, flipped(s3.read(segment), 100))
+    s3.write(other, s3.read(other)[:-100])
+    s3.delete(index)
+    for key in archive.keys("/000001/", "bin.000003"):
+        s3.delete(key)
+    assert archive.damages() == [
+        ("corrupt", segment), ("corrupt", other), ("missing", index), ("gap", fetched[3]["log_name"])]
+    world.run(*archive.argv("verify"), env=s3.env, check=False)
