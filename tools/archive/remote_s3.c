@@ -202,7 +202,7 @@ static void s3_put_headers(const struct s3_request *q, struct buf *headers)
 }
 
 static CURLcode s3_perform(struct s3_request *q, const char *url, const struct buf *headers,
-                           char reason[CURL_ERROR_SIZE])
+                           char *reason)
 {
     struct s3 *s3 = q->remote->s3;
     struct curl_slist *list = NULL;
