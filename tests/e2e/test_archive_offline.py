@@ -179,6 +179,11 @@ def test_verify_does_not_cry_wolf_while_a_cluster_uploads_and_expires(world):
         s3.proxy.mend()
     assert newest > 15
 
+    # The oldest file expires between the reading of its description and of its segment.
+    s3.proxy.mend()
+    rule = s3.proxy.call(move_on, "GET", f"bin.{newest - 3:06}/0")
+    assert archive.json("verify")["files"] == 4 and rule.hits
+
 
 @pytest.mark.full
 def test_the_leftovers_of_an_interrupted_upload_or_expiry_are_not_damage(world):
