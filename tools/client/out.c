@@ -333,8 +333,8 @@ static bool json_is_number(const char *text)
 static bool json_is_yes_no_column(const char *key)
 {
     static const char *const keys[] = {"acknowledged", "candidate", "known",       "lag_exact",
-                                       "locked",       "refused",   "require_ssl", "scheduler",
-                                       "self",         "stops_old"};
+                                       "locked",       "refused",   "require_ssl", "running",
+                                       "scheduler",    "self",      "stops_old"};
     size_t i = 0;
     while (i < sizeof keys / sizeof *keys && (!key || strcmp(key, keys[i]))) {
         i++;
