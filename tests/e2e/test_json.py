@@ -9,7 +9,7 @@ from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, wait_for, wait_
 from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
-ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard", "replica watch", "archive push"}
+ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard", "replica watch", "archive push", "archive pull"}
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
 
@@ -85,7 +85,7 @@ class Contract:
 
 def commands(node):
     """The commands that --help lists. "user list|add" stands for two."""
-    lines = re.findall(r"^  (?:(\w+) )?([\w|]+)  ", node.holdfast("--help", quiet=True).out, re.M)
+    lines = re.findall(r"^  (?:(\w+) )?([\w|]+)(?:  |$)", node.holdfast("--help", quiet=True).out, re.M)
     return {f"{group} {word}".strip() for group, words in lines for word in words.split("|")}
 
 
