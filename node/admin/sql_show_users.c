@@ -220,6 +220,10 @@ void sql_show_create_user(struct sql_call *call)
             " REQUIRE %s PASSWORD EXPIRE DEFAULT ACCOUNT %s PASSWORD HISTORY DEFAULT PASSWORD REUSE INTERVAL DEFAULT PASSWORD REQUIRE CURRENT DEFAULT",
             a->require_tls ? "SSL" : "NONE", a->locked ? "LOCK" : "UNLOCK");
     }
+    if (a->limit.era) {
+        buf_printf(&text, " UNTIL '%llu/%s' %llu", (unsigned long long)a->limit.era, a->limit.file,
+                   (unsigned long long)a->limit.offset);
+    }
     snprintf(head, sizeof head, "CREATE USER for %s@%s", who.name, who.host);
     struct table *table = table_new();
     table_column(table, head, TABLE_TEXT);

@@ -55,6 +55,7 @@ struct user_change {
     bool mariadb;
     uint32_t roles;
     enum option_change locked, require_tls;
+    struct account_limit limit; /* only CREATE USER can give one */
     size_t n;
     struct user_item items[ITEMS_MAX];
 };
@@ -160,6 +161,9 @@ static void put_changed_account(const struct user_change *change, const struct u
                                                    : u->account.roles | change->roles;
     u->account.locked = apply_option(change->locked, u->account.locked);
     u->account.require_tls = apply_option(change->require_tls, u->account.require_tls);
+    if (change->limit.era) {
+        u->account.limit = change->limit;
+    }
 }
 
 static bool build_users(struct control *control, const void *what, struct reply *reply,
@@ -394,10 +398,26 @@ static void read_accounts(struct sql_call *call, struct user_change *change)
     }
 }
 
+/* Reads 'ERA/FILE' position. */
+static void read_limit(struct sql_call *call, struct account_limit *limit)
+{
+    const char *name = sql_take_string(call);
+    const char *file = name ? store_split_name(name, &limit->era) : NULL;
+    if (file && (!limit->era || !store_name_ok(file))) {
+        sql_fail(call, "UNTIL: invalid file; give it with its era, such as '1/mysql-bin.000007'");
+    } else if (file) {
+        snprintf(limit->file, sizeof limit->file, "%s", file);
+        sql_read_number(call, &limit->offset);
+    }
+}
+
 void sql_create_user(struct sql_call *call)
 {
     struct user_change change = {.verb = USER_CREATE, .tolerant = sql_match(call, "IF NOT EXISTS")};
     read_accounts(call, &change);
+    if (sql_take_word(call, "UNTIL")) {
+        read_limit(call, &change.limit);
+    }
     change_users(call, &change);
 }
 

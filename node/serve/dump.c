@@ -173,7 +173,7 @@ static void dump_reader_failed(struct dump *d, int rv, const struct errmsg *em)
 static int send_next_run(struct dump *d, size_t max, struct errmsg *em)
 {
     struct reader_run run;
-    if (d->left || d->skipped || d->leaving_out || d->until ||
+    if (d->left || d->skipped || d->leaving_out || d->until || d->limit.era ||
         d->mode == DUMP_BY_POSITION_AND_GTIDS) {
         return 0;
     }
@@ -368,7 +368,7 @@ void dump_begin(struct session *s, const struct packet *packet)
     store_sub_pause(&s->worker->sub, false); /* dump_send_events checks for new bytes after this */
     dump_note(d, NOTE_DUMP_BEGINS, NULL);
     if (d->mode == DUMP_BY_GTIDS && s->worker->host->judge && !gtid_set_is_empty(d->have) &&
-        d->server_id) {
+        d->server_id && !d->limit.era) {
         dump_note(d, NOTE_DUMP_ASKS, NULL);
     } else {
         dump_continue(d);
@@ -454,7 +454,7 @@ struct dump *dump_next(struct dump *d)
 void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead)
 {
     const struct session *s = d->session;
-    if (d->is_search && kind != NOTE_DUMP_WAITS) {
+    if ((d->is_search || d->limit.era) && kind != NOTE_DUMP_WAITS) {
         return;
     }
     struct serve_replica r = {.connection_id = s->sql.connection_id,

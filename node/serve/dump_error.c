@@ -197,6 +197,14 @@ void dump_fail_era(struct dump *d, uint64_t next, const char *file)
         (unsigned long long)next, file);
 }
 
+void dump_fail_limit(struct dump *d)
+{
+    fail_with_text(
+        d, PLACE_NONE,
+        "The point of the restore is reached: this account gets nothing after the transaction at %llu/%s:%llu",
+        (unsigned long long)d->limit.era, d->limit.file, (unsigned long long)d->limit.offset);
+}
+
 void dump_finish(struct dump *d)
 {
     put_eof(d->session->wire, STATUS_AUTOCOMMIT, 0);

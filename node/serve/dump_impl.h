@@ -79,6 +79,8 @@ struct dump {
     size_t n_until;
     struct gtid_set *until_all; /* the last GTIDs of all domains, as the replica gave them */
 
+    struct account_limit limit; /* of its account */
+
     /* Event types that this replica may not get as they are stored. Transactions with such events
      * are sent event by event. */
     bool unusual[256];
@@ -204,6 +206,12 @@ bool dump_until_leaves_out(struct dump *d, const struct gtid *gtid);
  * the dump. */
 void dump_until_check(struct dump *d);
 
+/* ---- dump_limit.c */
+
+void dump_limit_set(struct dump *d);
+/* True: the event is beyond the limit of the account. Then the dump is over. */
+bool dump_limit_ends(struct dump *d, const struct reader_event *event);
+
 /* ---- dump_error.c: the last packet, then the end */
 
 /* For each error: its name, whether the text ends with a file and position (enum error_place in
@@ -243,6 +251,7 @@ enum dump_error {
 };
 
 void dump_fail(struct dump *d, enum dump_error error);
+void dump_fail_limit(struct dump *d);
 void dump_fail_purged(struct dump *d);
 /* reader_code: READER_DIVERGED or READER_HOLE */
 void dump_fail_gtid(struct dump *d, int reader_code, const struct gtid *gtid);

@@ -398,6 +398,7 @@ static struct dump *read_request(struct session *s, const struct binlog_dump *as
     struct dump *d = mem_new(sizeof *d);
     const char *state = sql_vars_get(s->sql.vars, "slave_connect_state");
     d->session = s;
+    dump_limit_set(d);
     d->server_id = asked->server_id;
     d->non_block = (asked->flags & DUMP_NON_BLOCK) || asked->server_id == 0;
     d->position = asked->pos;

@@ -28,7 +28,7 @@ enum {
 
 /* With ACCOUNT_MORE, host, plugin and these flags follow. Without it the account is valid from
  * every host and for both plugins. */
-enum { ACCOUNT_LOCKED = 1, ACCOUNT_TLS = 2, ACCOUNT_BITS = 3 };
+enum { ACCOUNT_LOCKED = 1, ACCOUNT_TLS = 2, ACCOUNT_LIMITED = 4, ACCOUNT_BITS = 7 };
 
 enum {
     PACK_LEAST = 512,   /* entries with fewer bytes of events are not compressed */
@@ -396,7 +396,7 @@ static uint8_t entry_account_bits(const struct user_account *a)
 {
     const struct account_secret *s = &a->secret;
     bool more = (a->host[0] && strcmp(a->host, "%") != 0) || a->plugin != AUTH_OTHER || a->locked ||
-                a->require_tls;
+                a->require_tls || a->limit.era;
     unsigned bits = (s->empty ? SECRET_EMPTY : 0u) | (s->cold ? SECRET_COLD : 0u) |
                     (s->native_only ? SECRET_NATIVE_ONLY : 0u) |
                     (s->sha2_only ? SECRET_SHA2_ONLY : 0u) |
@@ -424,7 +424,13 @@ void entry_account_put(struct buf *b, const struct user_account *a)
     if (bits & ACCOUNT_MORE) {
         buf_lenenc_str(b, a->host[0] ? a->host : "%");
         buf_u8(b, (uint8_t)a->plugin);
-        buf_u8(b, (uint8_t)((a->locked ? ACCOUNT_LOCKED : 0) | (a->require_tls ? ACCOUNT_TLS : 0)));
+        buf_u8(b, (uint8_t)((a->locked ? ACCOUNT_LOCKED : 0) | (a->require_tls ? ACCOUNT_TLS : 0) |
+                            (a->limit.era ? ACCOUNT_LIMITED : 0)));
+    }
+    if (a->limit.era) {
+        buf_u64(b, a->limit.era);
+        buf_lenenc_str(b, a->limit.file);
+        buf_u64(b, a->limit.offset);
     }
 }
 
@@ -440,6 +446,11 @@ static void entry_get_account_more(struct cur *c, struct user_account *a)
     a->plugin = (enum auth_plugin)plugin;
     a->locked = bits & ACCOUNT_LOCKED;
     a->require_tls = bits & ACCOUNT_TLS;
+    if (bits & ACCOUNT_LIMITED) {
+        a->limit.era = cur_u64(c);
+        entry_get_text(c, a->limit.file, sizeof a->limit.file);
+        a->limit.offset = cur_u64(c);
+    }
 }
 
 void entry_account_get(struct cur *c, struct user_account *a)

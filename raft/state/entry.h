@@ -122,6 +122,13 @@ enum { ROLE_REPLICA = 1, ROLE_MONITOR = 2, ROLE_ADMIN = 4, ROLE_GATE = 8 };
 
 enum { USER_NAME_SIZE = 97, USER_HOST_SIZE = 96 };
 
+/* The last transaction that the dumps of an account get: see node/serve/dump_limit.c. */
+struct account_limit {
+    uint64_t era; /* 0: the account has no limit */
+    char file[FILE_NAME_SIZE];
+    uint64_t offset; /* where that transaction begins */
+};
+
 /* Name and host pattern together identify an account. */
 struct user_account {
     char name[USER_NAME_SIZE];
@@ -132,6 +139,7 @@ struct user_account {
     bool locked; /* nobody can log in with this account */
     bool require_tls;
     struct account_secret secret;
+    struct account_limit limit;
 };
 
 /* One account of a USER entry. All accounts of the entry take effect together. */
