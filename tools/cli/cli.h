@@ -19,6 +19,7 @@
 #include "tools/log/find.h"
 #include "tools/log/show.h"
 #include "tools/ops/procedures.h"
+#include "tools/restore/restore.h"
 #include "tools/undo/undo.h"
 #include "tools/upload/upload.h"
 
@@ -82,6 +83,7 @@ struct command_options {
     struct rewind_options rewind;
     struct rejoin_options rejoin;
     struct undo_options undo;
+    struct restore_options restore;
     struct {
         struct local_options server;
         const char *unit;
@@ -158,7 +160,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
     X(replica_watch) X(topology) \
-    X(log_find) X(log_show) X(undo) X(archive_pull) \
+    X(log_find) X(log_show) X(undo) X(restore) X(archive_pull) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
     X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \
     X(archive_list) X(archive_verify) X(archive_fetch) \

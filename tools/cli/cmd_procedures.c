@@ -172,6 +172,14 @@ int cmd_source_examine(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+int cmd_restore(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    cli->options.restore.address = cli->words[0];
+    restore_server(r, &cli->options.restore);
+    return procedure_end(cli, r);
+}
+
 int cmd_compensate(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);

@@ -447,6 +447,25 @@ const struct command COMMANDS_TABLE[] = {
      "The command can be repeated: rows that have their old values are done.\n",
      "holdfast undo 0-1-9041 --target-user ops\nholdfast undo 0-1-9041 --target-user ops --apply\nholdfast undo 0-1-9041 --table shop.orders --sql >undo.sql\n",
      "", 1, CLI_WORDS_MAX, cmd_undo},
+    {"restore", TASK_BINLOG, "bring a backup forward to any second",
+     "HOST[:P] --until TIME | --until-gtid G | --before-gtid G [--from URL]",
+     "bring a spare server from a backup to a point in time",
+     "HOST is a spare server with a base backup of any kind. "
+     "The command reads the binlog from that backup up to the point, and shows the transactions around it. "
+     "Then HOST replicates from a node, with relaxed syncing. The node ends the stream at the point, so HOST cannot pass it, even after a restart. "
+     "At the end the GTIDs of HOST are compared with those of the point, its settings are as before, and its channel is gone.\n"
+     "\n"
+     "It refuses the source, the servers that the cluster knows, a backup that is newer than the point, and a binlog with a gap. "
+     "Ctrl-C cleans up. After any interruption the same command continues.\n"
+     "\n"
+     "With --from no node is needed: the binlog comes from that archive, through a temporary holdfastd on this machine. "
+     "Without a point, all that the archive has is restored.\n"
+     "\n"
+     "The account of --target-user must be allowed to control replication, to set global variables, and to flush logs (RELOAD).\n",
+     "holdfast restore db4 --until 14:03:10 --target-user ops --dry-run\n"
+     "holdfast restore db4 --before-gtid 0-1-9041 --target-user ops\n"
+     "holdfast restore db4 --from s3://backups/shop --target-user ops\n",
+     "", 1, 1, cmd_restore},
     {"gtid show", TASK_BINLOG, "the GTIDs that the cluster holds", "",
      "show the GTIDs that the cluster holds", "", "holdfast gtid show\n", "", 0, 0, cmd_gtid_show},
     {"gtid missing", TASK_BINLOG, NULL, "SET", "compare a GTID set with that of the cluster",

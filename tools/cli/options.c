@@ -123,6 +123,13 @@ static int option_set_batch(struct cli *cli, const struct option_row *row, const
     return option_set_number(row, "number of rows", value, INT_MAX, &cli->options.undo.batch);
 }
 
+static int option_set_workers(struct cli *cli, const struct option_row *row, const char *value)
+{
+    enum { WORKERS_MAX = 1024 };
+    return option_set_number(row, "number of appliers", value, WORKERS_MAX,
+                             &cli->options.restore.workers);
+}
+
 static int option_set_rate(struct cli *cli, const struct option_row *row, const char *value)
 {
     cli->options.verify.has_rate = true;
@@ -175,7 +182,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define PREPARE "source prepare"
 #define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin"
 #define LOGS_IN_TO_SERVER \
-    "log find, log show, undo, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
+    "log find, log show, undo, restore, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
 #define RUN_BY_NODES \
     "source resume, source reopen, source rejoin, server check, replica watch, " SWITCH ", " PROMOTE
 #define INSTALLS "server install, server uninstall"
@@ -356,6 +363,25 @@ const struct option_row OPTIONS[] = {
     {0, "wait", "SECONDS", "timeout for the node to catch up with the source (30)", "undo", "",
      SECONDS(options.run.wait)},
     {0, "yes", NULL, "do not ask for confirmation", "undo", "", FLAG(options.run.yes)},
+    {0, "until", "TIME", "restore up to and including the second TIME (UTC), or an age", "restore",
+     "", TIME(options.restore.until)},
+    {0, "until-gtid", "GTID", "restore up to and including this transaction", "restore", "",
+     TEXT(options.restore.until_gtid)},
+    {0, "before-gtid", "GTID", "restore everything before this transaction", "restore", "",
+     TEXT(options.restore.before_gtid)},
+    {0, "workers", "N", "number of parallel appliers (by the cores of the server)", "restore", "",
+     option_set_workers, 0},
+    {0, "accept-crash", NULL, "continue after a crash of the server; its machine kept running",
+     "restore", "", FLAG(options.restore.accept_crash)},
+    {0, "dry-run", NULL, "show the transactions around the point, change nothing", "restore", "",
+     FLAG(options.run.dry_run)},
+    {0, "wait", "SECONDS", "timeout for applying the binlog (none)", "restore", "",
+     SECONDS(options.run.wait)},
+    {0, "yes", NULL, "remove the server's old replication channel without asking", "restore", "",
+     FLAG(options.run.yes)},
+    {0, "via", "HOST[:P]",
+     "address of a member as the server reaches it; with --from: of this machine", "restore", "",
+     TEXT(options.run.via)},
     {0, "yes", NULL, "do not ask for confirmation", "recover", "", FLAG(options.recover.yes)},
     {0, "via", "HOST[:P]", "address of a member as the server reaches it (that of -h)",
      "compensate, source check, source protect, source release", "", TEXT(options.run.via)},

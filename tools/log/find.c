@@ -400,9 +400,8 @@ static void end_search(struct search *s)
     }
 }
 
-void find_transactions(struct run *r, const struct find_options *o)
+static struct search search_new(struct run *r, const struct find_options *o)
 {
-    struct log_item item;
     struct search s = {.r = r,
                        .options = o,
                        .has_filter = o->tables || o->kinds || o->text || o->key || o->min_rows,
@@ -410,6 +409,24 @@ void find_transactions(struct run *r, const struct find_options *o)
                        .table_names.max = NAMES_MAX,
                        .out.max = SIZE_MAX};
     read_kinds(&s);
+    return s;
+}
+
+static void search_free(struct search *s)
+{
+    log_reader_close(s->reader);
+    log_columns_close(s->columns);
+    row_key_free(s->key);
+    summary_free(&s->summary);
+    buf_free(&s->statement);
+    buf_free(&s->table_names);
+    buf_free(&s->out);
+}
+
+void find_transactions(struct run *r, const struct find_options *o)
+{
+    struct log_item item;
+    struct search s = search_new(r, o);
     if (o->until && o->until < o->since) {
         run_fail_usage(r, "--until is before --since");
     }
@@ -425,11 +442,18 @@ void find_transactions(struct run *r, const struct find_options *o)
         }
     }
     end_search(&s);
-    log_reader_close(s.reader);
-    log_columns_close(s.columns);
-    row_key_free(s.key);
-    summary_free(&s.summary);
-    buf_free(&s.statement);
-    buf_free(&s.table_names);
-    buf_free(&s.out);
+    search_free(&s);
+}
+
+void find_put_lines(struct run *r, const struct log_place *from, size_t n, struct buf *out)
+{
+    static const struct find_options all;
+    struct log_item item;
+    struct search s = search_new(r, &all);
+    s.reader = log_reader_open(r, &(struct log_start){.place = from}, false);
+    while (s.reader && s.found < n && log_reader_next(s.reader, &item)) {
+        take_item(&s, &item);
+    }
+    buf_bytes(out, s.out.data, s.out.len);
+    search_free(&s);
 }

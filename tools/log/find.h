@@ -18,4 +18,8 @@ struct find_options {
  */
 void find_transactions(struct run *r, const struct find_options *options);
 
+/* Appends a line of titles, and the lines of at most n transactions from a place on. */
+struct log_place;
+void find_put_lines(struct run *r, const struct log_place *from, size_t n, struct buf *out);
+
 #endif

@@ -286,7 +286,8 @@ static int track_event(struct log_reader *reader, struct errmsg *em)
     }
     struct event_gtid g = {.time = le_u32(event.data)};
     int rv = is_gtid ? event_gtid_read(&s->format, event.data, event.len, &g, em) : 0;
-    reader->txn = (struct log_txn){.gtid = g.gtid, .place = s->next, .time = g.time};
+    reader->txn = (struct log_txn){
+        .gtid = g.gtid, .place = s->next, .server_id = le_u32(event.data + 5), .time = g.time};
     reader->txn.place.offset -= event.len;
     reader->is_in_statement = false;
     return rv ? rv : 1;

@@ -24,6 +24,7 @@ struct log_place {
 struct log_txn {
     struct gtid gtid;       /* FLAVOUR_NONE: it has none */
     struct log_place place; /* where it begins */
+    uint32_t server_id;     /* of the server that committed it first */
     uint32_t time;          /* when it was committed, in seconds since 1970 */
     /* It is the first part of an XA transaction in two phases; another one commits it or rolls it
      * back. Known at LOG_END. */

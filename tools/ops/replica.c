@@ -80,16 +80,11 @@ static bool replica_confirm_relay_log(struct run *r, struct server *s)
 
 /* ---- pointing ---- */
 
-void replica_put_point(const struct server *s, const struct env_addr *node,
-                       const struct replica_account *account, struct buf *sql)
+void replica_put_source(const struct server *s, const struct env_addr *node,
+                        const struct replica_account *account, struct buf *sql)
 {
     const char *p = s->replica_words ? "SOURCE" : "MASTER";
     bool mariadb = s->flavour == FLAVOUR_MARIADB;
-    if (s->channels) {
-        buf_printf(sql, "STOP %s\n", server_replica_word(s));
-    } else if (mariadb) {
-        buf_str(sql, "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos\n");
-    }
     buf_printf(sql, "CHANGE %s TO %s_HOST=", s->replica_words ? "REPLICATION SOURCE" : "MASTER", p);
     sql_literal(sql, "", node->host);
     buf_printf(sql, ", %s_PORT=%u", p, (unsigned)node->port);
@@ -112,6 +107,17 @@ void replica_put_point(const struct server *s, const struct env_addr *node,
         buf_printf(sql, ", %s_CONNECT_RETRY=1, %s_USER='%s', %s_PASSWORD='%s'", p, p, account->user,
                    p, account->password);
     }
+}
+
+void replica_put_point(const struct server *s, const struct env_addr *node,
+                       const struct replica_account *account, struct buf *sql)
+{
+    if (s->channels) {
+        buf_printf(sql, "STOP %s\n", server_replica_word(s));
+    } else if (s->flavour == FLAVOUR_MARIADB) {
+        buf_str(sql, "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos\n");
+    }
+    replica_put_source(s, node, account, sql);
     buf_printf(sql, "\nSTART %s\n", server_replica_word(s));
 }
 

@@ -29,6 +29,9 @@ bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
 /* Appends the statements of that step, each with a newline. */
 void replica_put_point(const struct server *s, const struct env_addr *node,
                        const struct replica_account *account, struct buf *sql);
+/* Appends only the CHANGE statement among them, without a newline. */
+void replica_put_source(const struct server *s, const struct env_addr *node,
+                        const struct replica_account *account, struct buf *sql);
 /* Appends the statements after which a replica can be protected as a source, each with a newline.
  * It stays read-only. */
 void replica_put_detach(const struct server *s, struct buf *sql);

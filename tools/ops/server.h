@@ -74,6 +74,7 @@ struct server {
 /* The first step of a procedure that logs in to servers: checks the addresses that the operator has
  * named, connects to a node, and finds the password of the account on the servers. */
 bool server_prepare_login(struct run *r, struct server_list named);
+bool server_prepare_login_without_node(struct run *r, struct server_list named);
 
 /* ---- server.c: the connection ---- */
 

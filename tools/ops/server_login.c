@@ -90,7 +90,7 @@ static int login_find_password(struct run *r, struct errmsg *em)
     return 0;
 }
 
-bool server_prepare_login(struct run *r, struct server_list named)
+static bool login_prepare(struct run *r, struct server_list named, bool with_node)
 {
     struct env_addr addrs[SERVERS_MAX], via;
     struct errmsg em;
@@ -104,8 +104,10 @@ bool server_prepare_login(struct run *r, struct server_list named)
     if (r->options.via) {
         login_read_address(r, "--via: ", r->options.via, NODE_PORT, &via);
     }
-    run_connect(r); /* connect first, so that nobody types a password in vain */
-    for (size_t i = 0; run_ok(r) && i < named.n; i++) {
+    if (with_node) {
+        run_connect(r); /* connect first, so that nobody types a password in vain */
+    }
+    for (size_t i = 0; with_node && run_ok(r) && i < named.n; i++) {
         login_confirm_unverified(r, &addrs[i]);
     }
     if (run_ok(r) &&
@@ -115,4 +117,14 @@ bool server_prepare_login(struct run *r, struct server_list named)
         run_fail_usage(r, "%s", em.text);
     }
     return run_ok(r);
+}
+
+bool server_prepare_login(struct run *r, struct server_list named)
+{
+    return login_prepare(r, named, true);
+}
+
+bool server_prepare_login_without_node(struct run *r, struct server_list named)
+{
+    return login_prepare(r, named, false);
 }

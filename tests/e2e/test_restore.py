@@ -1,0 +1,318 @@
+"""`holdfast restore` with the nodes of a cluster: each kind of backup, each refusal, and each interruption."""
+import json
+import signal
+import time
+
+from harness import ALL, BOTH, MARIADB, flavours, holds_for, wait_for, wait_until
+from harness.spare import Spare, last_gtid, utc
+
+
+class Shop:
+    """A protected source. Each order is a transaction."""
+
+    def __init__(self, world):
+        self.world, self.cluster = world, world.cluster()
+        self.source = world.protected_source(self.cluster)
+        self.source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(200))")
+        self.count = 0
+
+    def order(self, count=1, before=""):
+        """Returns the GTID of the last order."""
+        first, self.count = self.count + 1, self.count + count
+        with self.source.connect() as session:
+            session.sql(before + "".join(f"INSERT INTO shop.orders VALUES ({n}, REPEAT('x', 200));"
+                                         for n in range(first, self.count + 1)))
+            return last_gtid(self.source, session)
+
+    def spare(self, name="spare", **options):
+        return Spare(self.world, self.cluster, name, **options)
+
+    def accounts(self):
+        return [row["User"] for row in self.cluster.any().rows("SHOW USERS") if row["User"].startswith("restore")]
+
+
+def orders(spare):
+    count, highest = spare.server.sql("SELECT COUNT(*), COALESCE(MAX(id), 0) FROM shop.orders")[0]
+    assert count == highest
+    return count
+
+
+def next_second():
+    """Waits until a new second has begun, and returns the one that has ended."""
+    ended = int(time.time())
+    wait_until(lambda: time.time() > ended + 1.02)
+    return ended
+
+
+@flavours(default=MARIADB, full=BOTH, soak=ALL)
+def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
+    shop = Shop(world)
+    spare = shop.spare()
+    shop.order(2)
+    spare.load_dump(shop.source)
+    third = shop.order()
+    shop.source.sql("FLUSH BINARY LOGS")
+    fifth = shop.order(2)
+    shop.order(3)
+    second = next_second()
+    shop.order(2, before="SET gtid_domain_id = 7;" if shop.source.is_mariadb else "")
+    shop.source.sql("DROP TABLE shop.orders")
+    settings = spare.settings()
+
+    shown = spare.restore("--until", utc(second), "--dry-run").out.split("---- the point")
+    assert "DROP TABLE" in shown[1] and "DROP TABLE" not in shown[0] and fifth not in shown[1]
+    assert orders(spare) == 2
+
+    spare.restore("--before-gtid", fifth)
+    assert orders(spare) == 4
+    result = json.loads(spare.restore("--until-gtid", fifth, "--format", "json").out)
+    assert (orders(spare), result["transactions"], result["last"]["gtid"]) == (5, 1, fifth)
+    spare.restore("--until", utc(second), "--workers", "3")
+    assert orders(spare) == 8
+    spare.restore("--until", utc(second))  # there is nothing to do
+
+    spare.refused("newer than the point", "--until-gtid", third)
+    spare.refused("newer than the point", "--before-gtid", fifth)
+    spare.refused("newer than the point", "--until", utc(second - 3600))
+    assert (spare.settings(), spare.server.replica_status(), shop.accounts()) == (settings, {}, [])
+    assert shop.cluster.any().sql("SHOW CLUSTER REPLICAS") == shop.cluster.any().sql("SHOW ALARMS") == []
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_are_refused(world):
+    shop = Shop(world)
+    source, cluster = shop.source, shop.cluster
+    source.add_admin()
+    replica = world.replica(cluster.any())
+    shop.order(3)
+    replica.catch_up(source)
+    point = ["--until-gtid", shop.order()]
+
+    def refused(reason, server):
+        cluster.refused(reason, "restore", server.address, *point, "--target-user", "ops", "--yes")
+
+    refused("is the source", source)
+    refused("replicates from", replica)
+    replica.catch_up(source)
+    cluster.holdfast("source", "prepare", replica.address, "--target-user", "ops", "--yes")
+    replica.sql("STOP REPLICA")
+    refused("candidate", replica)
+    cluster.holdfast("source", "prepare", "--remove", replica.address, "--target-user", "ops")
+
+    # the copy of a replica has its channel
+    of_replica = shop.spare("of_replica", copy_of=replica, options=["--skip-slave-start" if source.has_old_words else "--skip-replica-start"])
+    # the copy of the source waits for ACKs, and on MariaDB has its position only in its binlog
+    of_source = shop.spare("of_source", copy_of=source, options=source.options[1:])
+    cluster.wait_protected()
+    point = ["--until-gtid", shop.order(2)]
+    shop.order()
+
+    of_replica.refused("stopped replication channel", *point)
+    of_replica.restore(*point, "--yes")
+    assert (orders(of_replica), of_replica.server.replica_status()) == (6, {})
+
+    of_source.server.sql(f"SET GLOBAL server_id = {source.port}")
+    of_source.refused("has its server_id", *point)
+    of_source.server.sql(f"SET GLOBAL server_id = {of_source.server.port}; SET GLOBAL read_only = ON")
+    if source.is_mariadb:
+        of_source.server.sql(f"SET GLOBAL gtid_slave_pos = '0-{source.port}-1'")
+        of_source.refused("position of the backup .* is unclear", *point)
+        of_source.server.sql("SET GLOBAL gtid_slave_pos = ''")
+    settings = of_source.settings()
+    assert of_source.server.semi_sync()["status"] == "ON"
+    of_source.restore(*point)
+    assert (orders(of_source), of_source.settings()) == (6, settings)
+
+    replica.replicate_from(of_source.server, user="ops")
+    wait_until(replica.replicates)
+    of_source.refused("has replicas", *point)
+
+    if not source.is_mariadb:
+        of_replica.server.stop()
+        (of_replica.server.dir / "data/auto.cnf").write_text((source.dir / "data/auto.cnf").read_text())
+        of_replica.server.start()
+        of_replica.refused("server_uuid of a source", *point)
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_a_server_that_would_leave_out_changes_is_refused(world):
+    shop = Shop(world)
+    spare = shop.spare()
+    server = spare.server
+    point = ["--until-gtid", shop.order(2)]
+    skip = "slave" if server.has_old_words else "replica"
+    for option, reason in [(f"--{skip}-skip-errors=1062", "skip_errors"), ("--replicate-ignore-db=shop", "leave out changes")]:
+        server.stop()
+        server.start(option)
+        spare.refused(reason, *point)
+        assert (server.replica_status(), shop.accounts()) == ({}, [])
+    server.restart()
+
+    server.locally("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY)")
+    spare.refused("position of its backup is unknown", *point)
+    server.locally("DROP DATABASE shop")
+    spare.restore(*point)
+
+    # a transaction that came to the source from a server with the id of the spare one
+    server.sql("SET GLOBAL server_id = 77")
+    if server.is_mariadb:
+        spare.refused("its own server_id 77", "--until-gtid", shop.order(before="SET server_id = 77;"))
+    server.sql("SET GLOBAL server_id = 78")
+
+    # a row that does not fit is an error, also on a server that would ignore it
+    server.locally(f"INSERT INTO shop.orders VALUES (4, 'mine'); SET GLOBAL {skip}_exec_mode = 'IDEMPOTENT'")
+    settings = spare.settings()
+    spare.refused("cannot apply a transaction", "--until-gtid", shop.order(3))
+    assert (spare.settings(), server.replica_status(), shop.accounts()) == (settings, {}, [])
+
+
+@flavours(full=BOTH)
+def test_a_time_is_refused_unless_the_log_vouches_for_it(world):
+    shop = Shop(world)
+    spare, source = shop.spare(), shop.source
+    shop.order(2)
+    spare.refused("binlog begins at", "--until", "1h")
+    spare.refused("in the future", "--until", utc(time.time() + 100))
+    spare.refused("no transaction", "--until-gtid", shop.order() + "000")
+    spare.restore("--until", "0s")  # the source is idle, and the cluster knows that
+    assert orders(spare) == 3
+
+    if source.is_mariadb:
+        shop.order(before="SET timestamp = UNIX_TIMESTAMP() + 1000;")
+        last = shop.order(5)
+        spare.refused("do not rise", "--until", "0s")
+        spare.restore("--until-gtid", last)
+    else:
+        shop.order(6, before="SET binlog_transaction_compression = ON;")
+        spare.restore("--until", "0s")
+    assert orders(spare) == 9
+
+    with source.connect() as session:
+        session.sql("XA START 'a'; INSERT INTO shop.orders VALUES (10, 'x'); XA END 'a'; XA PREPARE 'a'")
+        prepared = shop.cluster.holdfast("log", "find", quiet=True).out.splitlines()[-1].split()[2]
+        session.sql("XA COMMIT 'a'")
+    shop.count += 1
+    result = spare.restore("--until-gtid", prepared, "--format", "json")
+    assert (orders(spare), json.loads(result.out)["prepared_xa"]) == (9, 1) and "XA RECOVER" in result.err
+
+    last = shop.order()
+    source.kill()
+    shop.cluster.wait_variable("source_phase", "wait|connecting")
+    spare.refused(f"binlog ends at(.|\n)*--until-gtid {last}", "--until", "0s")
+    spare.restore("--until-gtid", last)
+    assert orders(spare) == 11
+
+
+@flavours(full=BOTH)
+def test_a_backup_from_before_the_oldest_file_is_refused(world):
+    shop = Shop(world)
+    spare = shop.spare()
+    spare.load_dump(shop.source)
+    shop.order()
+    shop.source.sql("FLUSH BINARY LOGS")
+    last = shop.order()
+    shop.cluster.holdfast("log", "purge", "--to", shop.source.binlogs()[-1].name)
+    wait_for(lambda: len(shop.cluster.any().binlogs()), 1)
+    spare.refused("binlog begins after the backup", "--until-gtid", last)
+
+
+class Held:
+    """A restore that applies one order, and then waits: a session on the spare server has locked the next one."""
+
+    def __init__(self, shop, spare, point):
+        self.session = spare.server.connect()
+        self.session.sql(f"SET sql_log_bin = 0; BEGIN; INSERT INTO shop.orders VALUES ({orders(spare) + 2}, 'lock')")
+        before = orders(spare)
+        self.process = shop.world.start(*spare.command(*point), log="restore.log")
+        wait_until(lambda: orders(spare) == before + 1 or not self.process.running)
+        assert self.process.running, self.process.output
+
+    def release(self):
+        self.session.close()
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
+    shop = Shop(world)
+    spare = shop.spare()
+    server = spare.server
+    spare.restore("--until-gtid", shop.order())
+    points = [["--until-gtid", shop.order(4)] for _ in range(6)]  # orders 5, 9, 13, ...
+    shop.source.sql("FLUSH BINARY LOGS; DROP TABLE shop.orders")
+    server.sql("SET GLOBAL sync_binlog = 7")
+    settings = spare.settings()
+
+    def check_clean():
+        assert (spare.settings(), server.replica_status(), shop.accounts()) == (settings, {}, [])
+
+    world.note("Ctrl-C")
+    held = Held(shop, spare, points[0])
+    assert server.sql("SELECT @@sync_binlog, @@innodb_flush_log_at_trx_commit") == [(0, 2)]
+    assert shop.cluster.any().sql("SHOW CLUSTER REPLICAS") == []
+    spare.refused("another holdfast command", *points[0])
+    held.process.signal(signal.SIGINT)
+    held.release()
+    assert held.process.wait() == 1
+    check_clean()
+    spare.restore(*points[0])
+
+    world.note("SIGKILL")
+    held = Held(shop, spare, points[1])
+    held.process.kill()
+    held.release()
+    wait_for(lambda: orders(spare), 9)
+    spare.restore(*points[1])
+    check_clean()
+
+    world.note("SIGKILL, and then the server and the node restart")
+    held = Held(shop, spare, points[2])
+    held.process.kill()
+    held.release()
+    server.sql("FLUSH LOCAL BINARY LOGS")
+    shop.cluster.any().stop()
+    shop.cluster.start()
+    server.restart()
+    wait_for(lambda: server.replica_status()["Last_IO_Errno"] in (1236, 13114), True)
+    wait_for(lambda: orders(spare), 13)
+    holds_for(lambda: orders(spare) == 13, 1)
+    spare.restore(*points[3])
+    assert orders(spare) == 17
+    check_clean()
+
+    world.note("the server crashes")
+    held = Held(shop, spare, points[4])
+    server.kill()
+    assert held.process.wait() == 1
+    server.start()
+    for _ in range(2):
+        spare.refused("has crashed", *points[4])
+    spare.restore(*points[4], "--accept-crash")
+    assert orders(spare) == 21
+    check_clean()
+
+    world.note("somebody writes meanwhile")
+    held = Held(shop, spare, points[5])
+    server.sql("CREATE DATABASE mine")
+    held.release()
+    assert held.process.wait() == 1 and "somebody else has written" in held.process.output
+    check_clean()
+
+
+@flavours(full=BOTH)
+def test_a_restore_goes_on_with_another_node(world):
+    shop = Shop(world)
+    spare = shop.spare(options=["--relay-log-space-limit=100000"])  # so it cannot receive everything at once
+    spare.restore("--until-gtid", shop.order())
+    shop.order(3)
+    for _ in range(40):
+        shop.source.sql("INSERT INTO hf_load.commits WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 400) "
+                        "SELECT UUID_SHORT() % 1000000000000, 0, REPEAT('x', 2000) FROM n")
+    point = ["--until-gtid", shop.order()]
+    shop.order()
+    spare.node = shop.cluster[3]
+    held = Held(shop, spare, point)
+    serving = next(node for node in shop.cluster if node.port == spare.server.replica_status()["Source_Port"])
+    serving.kill()
+    held.release()
+    assert held.process.wait(120) == 0, held.process.output
+    assert "so it tries" in held.process.output and (orders(spare), shop.accounts()) == (5, [])

@@ -1,0 +1,338 @@
+/* point.c: finds the point of a restore, by reading the log from the backup on.
+ *
+ * Happy path: the node names the file in which the backup ends, and the GTIDs before it. Each
+ * transaction is added to them, until the point is reached. For a time, that is before the first
+ * transaction of a later second. So the result is always a prefix of the log, in all domains.
+ *
+ * Reading is much faster than applying, and it finds what would stop or spoil the restore: a gap, a
+ * damaged file, an incident, the server's own server_id.
+ *
+ * Failure modes of a time:
+ * - No later transaction follows. Then the log is complete only if the cluster is up to date with a
+ *   living source.
+ * - No earlier transaction comes before. Then the backup may be newer than that time.
+ * - Times do not rise: MariaDB and MySQL 5.7 log when a statement began, and a client can set that
+ *   time. A few earlier times after the point are normal, and are reported. If most are earlier,
+ *   the time of the transaction at the point is wrong, and the restore is refused. */
+#include "tools/restore/restore_impl.h"
+
+#include "tools/log/find.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { LOOK_AHEAD = 1000 /* transactions */, GTIDS_SHOWN = 500 /* bytes */ };
+
+struct walk {
+    struct restore *x;
+    struct log_reader *reader;
+    struct gtid named; /* FLAVOUR_NONE: the point is a time, or the end of the log */
+    bool is_reached;
+    bool is_current; /* when the walk began, the log had every commit that had returned */
+};
+
+/* ---- where to begin ---- */
+
+static bool walk_read_named(struct walk *w)
+{
+    struct run *r = w->x->r;
+    const struct restore_options *o = w->x->options;
+    const char *text = o->until_gtid ? o->until_gtid : o->before_gtid;
+    struct errmsg em;
+    if (text && gtid_parse(&w->named, w->x->server.flavour, text, &em)) {
+        return run_fail_usage(r, "--%s-gtid: %s", o->until_gtid ? "until" : "before", em.text);
+    }
+    return !text || gtid_set_contains(r->held, &w->named) ||
+           run_fail(r, "the binlog has no transaction %s", text);
+}
+
+static bool walk_open(struct walk *w)
+{
+    struct restore *x = w->x;
+    struct run *r = x->r;
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
+    (void)gtid_set_keep_related(related, r->held);
+    gtid_set_print(related, &text);
+    if (!run_sql(r, "SHOW BINLOG RESTORE '%s'", buf_cstr(&text))) {
+        return false;
+    }
+    if (!r->rows.nrows) {
+        return run_fail(
+            r,
+            "the binlog begins after the backup on %s, which has the GTIDs '%.*s': the transactions between them were purged, or have expired.\nLoad a newer backup",
+            x->server.name, GTIDS_SHOWN, buf_cstr(&text));
+    }
+    struct row_reader in = {.rows = &r->rows};
+    struct log_place place = {.era = row_number(&in, "Era"), .offset = EVENT_MAGIC_SIZE};
+    const char *before = row_text(&in, "Gtids_before"), *lost = row_text(&in, "First_lost");
+    snprintf(place.file, sizeof place.file, "%s", row_text(&in, "Log_name"));
+    if (lost[0]) {
+        snprintf(x->gap, sizeof x->gap, "%s", lost);
+    }
+    x->point.gtids = gtid_set_new(x->server.flavour);
+    if (in.bad || gtid_set_parse(x->point.gtids, before, strlen(before), NULL)) {
+        return run_fail_version(r, in.bad ? in.bad : "Gtids_before");
+    }
+    w->reader = log_reader_open(r, &(struct log_start){.place = &place}, false);
+    return run_ok(r);
+}
+
+/* ---- transactions ---- */
+
+/* Call it before the transaction is added to the point. MariaDB: the backup has everything of a
+ * domain up to its position there. */
+static bool backup_has(const struct restore *x, const struct gtid *gtid)
+{
+    struct gtid position;
+    if (gtid->flavour == FLAVOUR_MYSQL) {
+        return gtid_set_contains(x->backup, gtid);
+    }
+    return gtid_set_newest(x->backup, gtid->domain, &position) &&
+           !gtid_set_contains(x->point.gtids, &position) &&
+           (gtid->server != position.server || gtid->gno <= position.gno);
+}
+
+/* Returns whether the backup lacks the transaction. */
+static bool walk_include(struct walk *w, const struct log_txn *txn)
+{
+    struct restore *x = w->x;
+    struct point *p = &x->point;
+    char name[LOG_NAME_SIZE];
+    bool lacks = !backup_has(x, &txn->gtid);
+    if (gtid_set_add(p->gtids, &txn->gtid)) {
+        log_txn_name(txn, name);
+        run_fail(x->r, "the transaction at %s has no GTID, so it cannot be restored by replication",
+                 name);
+    } else if (lacks && txn->server_id == x->server.server_id) {
+        log_txn_name(txn, name);
+        run_fail(
+            x->r,
+            "%s would skip %s without an error, because that transaction has its own server_id %" PRIu32
+            ".\nStart it with a server_id that no source has had",
+            x->server.name, name, txn->server_id);
+    }
+    p->lacking += lacks;
+    memmove(p->last + 1, p->last, (RESTORE_SHOWN - 1) * sizeof *p->last);
+    p->last[0] = *txn;
+    p->n_last += p->n_last < RESTORE_SHOWN;
+    return lacks;
+}
+
+static void walk_to_point(struct walk *w)
+{
+    const struct restore_options *o = w->x->options;
+    struct point *p = &w->x->point;
+    struct log_item item;
+    char name[LOG_NAME_SIZE];
+    bool is_named = false, lacks = false;
+    while (!w->is_reached && log_reader_next(w->reader, &item)) {
+        if (item.kind == LOG_BEGIN) {
+            is_named = w->named.flavour && gtid_equal(&item.txn->gtid, &w->named);
+            if (o->until ? item.txn->time > o->until : is_named && o->before_gtid) {
+                p->next = *item.txn;
+                p->has_next = w->is_reached = true;
+            } else {
+                lacks = walk_include(w, item.txn);
+            }
+        } else if (item.kind == LOG_INCIDENT && lacks) {
+            log_txn_name(item.txn, name);
+            run_fail(
+                w->x->r,
+                "the binlog has a gap: at %s the source says that it has not logged some changes.\nRestore to a point before it, or load a backup from after it",
+                name);
+        } else if (item.kind == LOG_END) {
+            w->is_reached = is_named;
+        }
+    }
+}
+
+/* ---- is that the point? ---- */
+
+static bool point_check_backup(struct restore *x)
+{
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
+    LOCAL_GTIDS(own) = gtid_set_copy(x->backup);
+    (void)gtid_set_keep_related(related, x->r->held);
+    (void)gtid_set_subtract(own, related);
+    (void)gtid_set_subtract(related, x->point.gtids);
+    if (!gtid_set_is_empty(related)) {
+        gtid_set_print(related, &text);
+        return run_fail(
+            x->r, "the backup on %s is newer than the point: it has %.*s. Load an older backup",
+            x->server.name, GTIDS_SHOWN, buf_cstr(&text));
+    }
+    if (!gtid_set_is_empty(own)) {
+        gtid_set_print(own, &text);
+        report_warn("%s also has transactions that are not in this binlog, and keeps them: %.*s",
+                    x->server.name, GTIDS_SHOWN, buf_cstr(&text));
+    }
+    return true;
+}
+
+static void point_check_times_rise(struct walk *w)
+{
+    struct run *r = w->x->r;
+    struct log_item item;
+    char name[LOG_NAME_SIZE], time[LOG_TIME_SIZE];
+    unsigned seen = 0, earlier = 0;
+    while (seen < LOOK_AHEAD && log_reader_next(w->reader, &item)) {
+        seen += item.kind == LOG_BEGIN;
+        earlier += item.kind == LOG_BEGIN && item.txn->time <= w->x->options->until;
+    }
+    run_recover(r, NULL); /* the restore needs nothing after the point */
+    log_txn_name(&w->x->point.next, name);
+    log_time_text(w->x->point.next.time, time);
+    if (earlier > 1 && earlier > seen / 2) {
+        run_fail(
+            r,
+            "the times in the binlog do not rise: %s has %s UTC, but %u of the next %u transactions are not later than --until.\nFind the point with holdfast log find, and give it with --before-gtid or --until-gtid",
+            name, time, earlier, seen);
+    } else if (earlier) {
+        report_warn(
+            "%u transactions after %s are not later than --until, and are not restored. They were committed after it, but the source logs when a statement began",
+            earlier, name);
+    }
+}
+
+static void point_check_time(struct walk *w)
+{
+    const struct point *p = &w->x->point;
+    struct run *r = w->x->r;
+    char name[LOG_NAME_SIZE], time[LOG_TIME_SIZE];
+    if (!p->n_last && p->has_next) {
+        log_time_text(p->next.time, time);
+        if (point_check_backup(w->x)) {
+            run_fail(
+                r,
+                "the binlog begins at %s UTC, after --until. Give a later time, or load a backup of that time",
+                time);
+        }
+    } else if (!p->n_last) {
+        run_fail(r, "the binlog has no transaction, so it cannot tell how old the backup is");
+    } else if (p->has_next) {
+        point_check_times_rise(w);
+    } else if (!w->is_current) {
+        log_txn_name(&p->last[0], name);
+        log_time_text(p->last[0].time, time);
+        run_fail(
+            r,
+            "the binlog ends at %s UTC, and the source may have committed more up to --until.\nTo restore all that there is: --until-gtid %s",
+            time, name);
+    }
+}
+
+/* A GTID before the first file is the point only if the backup ends with it. MySQL's sets have no
+ * order, so there nobody can tell. */
+static void point_check_named(struct walk *w)
+{
+    struct restore *x = w->x;
+    const char *text = x->options->until_gtid ? x->options->until_gtid : x->options->before_gtid;
+    if (!w->is_reached && gtid_set_contains(x->point.gtids, &w->named)) {
+        run_fail(x->r, "the binlog has no transaction %s", text);
+    } else if (!w->is_reached) {
+        run_fail(x->r, "the binlog ends before %s", text);
+    }
+}
+
+/* The second of --until has to be over, and then the cluster has to be up to date. */
+static void walk_note_if_current(struct walk *w)
+{
+    struct run *r = w->x->r;
+    const struct restore_options *o = w->x->options;
+    if (o->until > time(NULL)) {
+        run_fail_usage(r, "--until is in the future. Times are in UTC, unless an offset follows");
+    }
+    while (o->until == time(NULL)) {
+        clock_nap();
+    }
+    w->is_current =
+        !o->from.url && run_look_at_status(r) && run_source_phase(r) == SOURCE_STREAMING &&
+        (run_status_is_yes(r, STATUS_protected) || !strcmp(run_status(r, STATUS_source_lag), "0"));
+}
+
+bool point_find(struct restore *x)
+{
+    struct run *r = x->r;
+    const struct restore_options *o = x->options;
+    struct walk w = {.x = x};
+    walk_note_if_current(&w);
+    if (run_ok(r) && walk_read_named(&w) && walk_open(&w)) {
+        if (w.named.flavour && gtid_set_contains(x->point.gtids, &w.named)) {
+            run_fail(
+                r,
+                "the backup on %s is newer than the point, or ends there: it has %s. Load an older backup",
+                x->server.name, o->until_gtid ? o->until_gtid : o->before_gtid);
+        }
+        walk_to_point(&w);
+    }
+    if (x->gap[0] && !w.is_reached && r->failure.outcome != OUTCOME_USAGE) {
+        run_fail(r, "the archive is not complete");
+        run_explain(
+            r,
+            "The binlog has a gap: %s is lost. Restore to a point before it, or load a backup from after it",
+            x->gap);
+    }
+    if (run_ok(r) && o->until) {
+        point_check_time(&w);
+    } else if (run_ok(r) && w.named.flavour) {
+        point_check_named(&w);
+    }
+    log_reader_close(w.reader);
+    return run_ok(r) && point_check_backup(x);
+}
+
+/* ---- output ---- */
+
+static void point_put_txn(struct json *j, const char *key, const struct log_txn *txn)
+{
+    char name[LOG_NAME_SIZE], time[LOG_TIME_SIZE + 1];
+    if (!txn) {
+        json_str(j, key, NULL);
+        return;
+    }
+    log_txn_name(txn, name);
+    log_time_json(txn->time, time);
+    json_open(j, key, '{');
+    json_str(j, "gtid", name);
+    json_str(j, "time", time);
+    json_close(j, '}');
+}
+
+static void point_print_around(struct restore *x)
+{
+    const struct point *p = &x->point;
+    LOCAL_BUF(lines, RUN_TEXT_MAX);
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    find_put_lines(x->r, p->n_last ? &p->last[p->n_last - 1].place : &p->next.place,
+                   p->n_last + RESTORE_SHOWN, &lines);
+    run_recover(x->r, NULL); /* a gap may follow the point */
+    const char *all = buf_cstr(&lines), *after = all;
+    for (size_t i = 0; i <= p->n_last && strchr(after, '\n'); i++) { /* the titles come first */
+        after = strchr(after, '\n') + 1;
+    }
+    buf_printf(&text, "%.*s---- the point: %s ----\n%s\n", (int)(after - all), all,
+               after[0] ? "nothing below is restored" : "the binlog ends here", after);
+    run_print(x->r, &text);
+}
+
+void point_show(struct restore *x)
+{
+    struct run *r = x->r;
+    const struct point *p = &x->point;
+    LOCAL_BUF(gtids, RUN_TEXT_MAX);
+    gtid_set_print_position(p->gtids, &gtids);
+    json_str(&r->json, "server", x->server.name);
+    json_str(&r->json, "gtids", buf_cstr(&gtids));
+    json_u64(&r->json, "transactions", p->lacking);
+    point_put_txn(&r->json, "last", p->n_last ? &p->last[0] : NULL);
+    if (!r->options.json && (p->n_last || p->has_next)) {
+        point_print_around(x);
+    }
+    run_say(r, "The point is %s. %s lacks %" PRIu64 " transaction%s up to there.", buf_cstr(&gtids),
+            x->server.name, p->lacking, p->lacking == 1 ? "" : "s");
+}

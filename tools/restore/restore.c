@@ -1,0 +1,169 @@
+/* restore.c: see restore.h.
+ *
+ * Happy path:
+ * - Check that the server is a spare one, and ask what its backup has (spare.c).
+ * - Read the log from there to the point (point.c). That turns a time into GTIDs, and proves that
+ *   the log is whole before anything is changed.
+ * - Let the server replicate with an account that the nodes limit to the point (channel.c), and
+ * with relaxed syncing (tuning.c). Then take all of that back.
+ * - Ask the server again, and compare its GTIDs with those of the point.
+ *
+ * Failure modes: after an error or a signal the server keeps what it has applied, which is a prefix
+ * of the log, and everything else is taken back. After SIGKILL the next run takes it back. In both
+ * cases a new run continues, because the server is then simply a newer backup. */
+#include "tools/restore/restore_impl.h"
+
+#include "tools/ops/replica.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+static bool restore_check_options(struct run *r, const struct restore_options *o)
+{
+    int points = !!o->until + !!o->until_gtid + !!o->before_gtid;
+    if (points > 1 || (!points && !o->from.url)) {
+        run_fail_usage(r, "restore: give one of --until, --until-gtid and --before-gtid");
+    }
+    return run_ok(r);
+}
+
+/* The copy of a replica still knows its source, and would pass the point at its next start. */
+static bool restore_remove_old_channel(struct restore *x)
+{
+    struct run *r = x->r;
+    struct server *s = &x->server;
+    if (!s->channels) {
+        return run_ok(r);
+    }
+    if (!run_confirm(r,
+                     "%s has a stopped replication channel to %s. Remove it, with its relay log?",
+                     s->name, s->source)) {
+        return run_fail(
+            r,
+            "%s has a stopped replication channel to %s, which would take it past the point. Nothing was changed; --yes removes that channel",
+            s->name, s->source);
+    }
+    return server_change(r, s, "RESET %s ALL", server_replica_word(s)) && server_look(r, s);
+}
+
+/* Returns the GTIDs that the server has although they are neither in the backup nor before the
+ * point. `logged`: MariaDB's binlog state before the restore. */
+static struct gtid_set *restore_surplus(const struct restore *x, const struct gtid_set *logged)
+{
+    const struct server *s = &x->server;
+    struct gtid_set *surplus = gtid_set_copy(s->applied ? s->applied : s->has);
+    struct gtid gtid;
+    if (s->applied) { /* a MariaDB position does not show what clients have written */
+        (void)gtid_set_keep_related(surplus, x->point.gtids);
+        for (size_t at = 0; gtid_set_next(s->has, &at, &gtid, NULL);) {
+            if (gtid.server == s->server_id && !gtid_set_contains(logged, &gtid)) {
+                (void)gtid_set_add(surplus, &gtid);
+            }
+        }
+    }
+    (void)gtid_set_subtract(surplus, x->point.gtids);
+    (void)gtid_set_subtract(surplus, x->backup);
+    return surplus;
+}
+
+static bool restore_prove(struct restore *x, const struct gtid_set *logged)
+{
+    struct run *r = x->r;
+    struct server *s = &x->server;
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    if (!server_look(r, s)) {
+        return false;
+    }
+    const struct gtid_set *has = s->applied ? s->applied : s->has;
+    if (s->channels || channel_count_missing(x, has)) {
+        gtid_set_print(has, &text);
+        return run_fail(r, "%s is not at the point: its GTIDs are '%s'%s", s->name, buf_cstr(&text),
+                        s->channels ? ", and it has a replication channel" : "");
+    }
+    LOCAL_GTIDS(surplus) = restore_surplus(x, logged);
+    gtid_set_print(surplus, &text);
+    return gtid_set_is_empty(surplus) ||
+           run_fail(
+               r,
+               "%s has reached the point, but somebody else has written there meanwhile: %s.\nKeep clients away from it, and load the backup again",
+               s->name, buf_cstr(&text));
+}
+
+/* Both wait for a decision that only a person can make. */
+static void restore_warn_of_leftovers(struct restore *x)
+{
+    struct run *r = x->r;
+    struct server *s = &x->server;
+    if (!server_ask(r, s, "XA RECOVER")) {
+        run_recover(r, "cannot look for prepared XA transactions");
+        json_str(&r->json, "prepared_xa", NULL);
+    } else {
+        json_u64(&r->json, "prepared_xa", r->rows.nrows);
+    }
+    if (r->rows.nrows) {
+        report_warn(
+            "%zu XA transactions were prepared at the point, and not committed yet. They hold their locks on %s.\nXA RECOVER lists them; end each with XA COMMIT or XA ROLLBACK",
+            r->rows.nrows, s->name);
+    }
+    if (server_value(
+            r, s,
+            "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND @@GLOBAL.event_scheduler = 'ON' LIMIT 1")
+            [0]) {
+        report_warn(
+            "scheduled events run on %s, and may change its data. To stop them: SET GLOBAL event_scheduler = OFF",
+            s->name);
+    }
+    run_recover(r, "cannot look for scheduled events");
+}
+
+static void restore_apply(struct restore *x)
+{
+    struct run *r = x->r;
+    struct server *s = &x->server;
+    LOCAL_GTIDS(logged) = gtid_set_copy(s->has);
+    LOCAL_BUF(position, RUN_TEXT_MAX);
+    double began = clock_seconds();
+    restore_remove_old_channel(x);
+    if (s->applied && !gtid_set_equal(s->applied, x->backup)) {
+        gtid_set_print(x->backup, &position);
+        server_change(r, s, "SET GLOBAL gtid_slave_pos = '%s'", buf_cstr(&position));
+    }
+    if (x->point.lacking) {
+        channel_run(x);
+        channel_close(x);
+    }
+    if (restore_prove(x, logged)) {
+        restore_warn_of_leftovers(x);
+        run_done(
+            r,
+            "%s is at the point: it has every transaction up to it, and none after it. %" PRIu64
+            " were applied in %.1f s.",
+            s->name, x->point.lacking, clock_seconds() - began);
+    }
+}
+
+static bool restore_open_cluster(struct restore *x)
+{
+    struct run *r = x->r;
+    server_prepare_login(r, (struct server_list){&x->options->address, 1});
+    return run_look(r) && server_open(r, &x->server, x->options->address) && spare_check_unknown(x);
+}
+
+void restore_server(struct run *r, const struct restore_options *options)
+{
+    struct restore x = {.r = r, .options = options};
+    if (restore_check_options(r, options) && restore_open_cluster(&x)) {
+        run_hold_signals();
+        if (server_claim(r, &x.server, false) && channel_close_leftover(&x) && spare_check(&x) &&
+            spare_read_backup(&x) && point_find(&x)) {
+            point_show(&x);
+            if (!r->options.dry_run) {
+                restore_apply(&x);
+            }
+        }
+    }
+    server_close(&x.server);
+    gtid_set_free(x.backup);
+    gtid_set_free(x.point.gtids);
+}

@@ -1,0 +1,165 @@
+/* spare.c: may this server be restored, and which transactions does its backup have?
+ *
+ * The proof of a restore is a comparison of GTIDs. A server counts a GTID as applied also if it has
+ * left the transaction out, because of a filter, an error that it skips, or its own server_id. So
+ * all of these are refused. point.c looks for the server_id, and channel.c for MySQL's filters,
+ * which only a channel shows. */
+#include "tools/restore/restore_impl.h"
+
+#include "tools/ops/known_servers.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define IF_A_COPY \
+    "If it is a copy of that server, start it with another server_id (MySQL: and without the file auto.cnf)"
+
+bool spare_check_unknown(struct restore *x)
+{
+    struct run *r = x->r;
+    const struct server *s = &x->server;
+    if (server_is_source(r, s) || !strcmp(s->name, run_status(r, STATUS_source))) {
+        return run_fail(
+            r,
+            "%s is the source, or has its server_id. A restore needs a spare server.\n" IF_A_COPY,
+            s->name);
+    }
+    for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
+        if (k->address[0] && (k->server_id == s->server_id || !strcmp(k->address, s->name) ||
+                              (s->uuid[0] && !strcmp(k->uuid, s->uuid)))) {
+            return run_fail(
+                r,
+                "%s is the cluster's %s %s, or has its identity. A restore needs a spare server.\n" IF_A_COPY
+                ".\nTo make the cluster forget that server: holdfast source prepare --remove %s",
+                s->name, k->candidate ? "candidate" : "known server", k->address, k->address);
+        }
+    }
+    return run_ok(r);
+}
+
+static void spare_check_unused(struct restore *x)
+{
+    struct run *r = x->r;
+    struct server *s = &x->server;
+    if (s->channels > 1) {
+        run_fail(
+            r,
+            "%s has %zu replication channels. If it is a spare server, run there: STOP %s; RESET %s ALL",
+            s->name, s->channels, server_replica_word(s), server_replica_word(s));
+    } else if (!x->has_channel && (s->receives || s->applies)) {
+        run_fail(r, "%s replicates from %s. If it is a spare server, run STOP %s there at once",
+                 s->name, s->source, server_replica_word(s));
+    } else if (
+        server_value(
+            r, s,
+            "SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%' LIMIT 1")
+            [0]) {
+        run_fail(r, "%s has replicas, or readers of its binlog. A restore needs a spare server",
+                 s->name);
+    }
+}
+
+static void spare_check_skips_nothing(struct restore *x)
+{
+    /* a variable that a version lacks is not in the answer */
+    static const struct {
+        const char *name, *harmless;
+    } variables[] = {{"slave_skip_errors", "OFF"},
+                     {"replica_skip_errors", "OFF"},
+                     {"sql_slave_skip_counter", "0"},
+                     {"replicate_events_marked_for_skip", "REPLICATE"},
+                     {"replicate_do_db", ""},
+                     {"replicate_do_table", ""},
+                     {"replicate_ignore_db", ""},
+                     {"replicate_ignore_table", ""},
+                     {"replicate_rewrite_db", ""},
+                     {"replicate_wild_do_table", ""},
+                     {"replicate_wild_ignore_table", ""}};
+    struct run *r = x->r;
+    server_ask(
+        r, &x->server,
+        "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE '%%skip%%' OR Variable_name LIKE 'replicate%%'");
+    for (size_t i = 0; run_ok(r) && i < sizeof variables / sizeof *variables; i++) {
+        const char *value = rows_find(&r->rows, "", variables[i].name);
+        if (value && value[0] && strcmp(value, variables[i].harmless) != 0) {
+            run_fail(
+                r,
+                "%s would leave out changes without an error: its %s is %s. Start it without that setting",
+                x->server.name, variables[i].name, value);
+        }
+    }
+}
+
+bool spare_check(struct restore *x)
+{
+    spare_check_unused(x);
+    spare_check_skips_nothing(x);
+    return run_ok(x->r);
+}
+
+/* A dump sets gtid_slave_pos, and its load is in the binlog under the server's own server_id. The
+ * copy of a source's data directory has its position only in the binlog.
+ *
+ * If both have a GTID of the cluster, and the binlog has the higher one, only a person knows which
+ * is true. Example: gtid_slave_pos is 0-1-40, and the binlog ends with 0-2-90. That is a copy of
+ * db2 after it became the source; or a dump of db1 that was loaded under db2's server_id. */
+static struct gtid_set *spare_mariadb_position(struct restore *x)
+{
+    const struct server *s = &x->server;
+    struct gtid_set *position = gtid_set_copy(s->applied);
+    struct gtid logged, other;
+    LOCAL_GTIDS(ours) = gtid_set_new(FLAVOUR_MARIADB);
+    for (size_t at = 0; gtid_set_next(s->has, &at, &logged, NULL);) {
+        if (gtid_set_last(x->r->held, logged.domain, logged.server, &other) &&
+            (!gtid_set_newest(ours, logged.domain, &other) || other.gno < logged.gno)) {
+            (void)gtid_set_add(ours, &logged);
+        }
+    }
+    bool is_newest;
+    for (size_t at = 0; gtid_set_next(ours, &at, &logged, &is_newest);) {
+        char one[GTID_TEXT_SIZE], two[GTID_TEXT_SIZE];
+        if (is_newest && !gtid_set_newest(s->applied, logged.domain, &other)) {
+            (void)gtid_set_add(position, &logged);
+        } else if (is_newest && other.gno < logged.gno) {
+            gtid_text(&other, one, sizeof one);
+            gtid_text(&logged, two, sizeof two);
+            run_fail(
+                x->r,
+                "the position of the backup on %s is unclear: gtid_slave_pos has %s, but its binlog has %s.\n"
+                "If it was loaded from a dump, run there: RESET MASTER\n"
+                "If it is a copy of a source's data directory: SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos",
+                s->name, one, two);
+        }
+    }
+    return position;
+}
+
+bool spare_read_backup(struct restore *x)
+{
+    struct run *r = x->r;
+    struct server *s = &x->server;
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    gtid_set_free(x->backup);
+    x->backup = s->applied ? spare_mariadb_position(x) : gtid_set_copy(s->has);
+    gtid_set_print(r->held, &text);
+    if (s->uuid[0] && strstr(buf_cstr(&text), s->uuid)) {
+        return run_fail(
+            r,
+            "%s has the server_uuid of a source, so its own writes could not be told from that source's.\nIf it is a copy, start it without the file auto.cnf",
+            s->name);
+    }
+    LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
+    (void)gtid_set_keep_related(related, r->held);
+    if (gtid_set_is_empty(related) &&
+        server_value(
+            r, s,
+            "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') LIMIT 1")
+            [0]) {
+        run_fail(
+            r,
+            "%s has tables, but no GTID of this binlog, so the position of its backup is unknown.\nSet it there: SET GLOBAL %s = '...'",
+            s->name, s->applied ? "gtid_slave_pos" : "gtid_purged");
+    }
+    return run_ok(r);
+}
