@@ -404,6 +404,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                       .n_initial = config->n_initial,
                                       .snapshot_bytes = config->snapshot_bytes,
                                       .keep_bytes = config->keep_bytes,
+                                      .first_state = config->first_state,
                                       .forgets = config->forgets};
     memcpy(options.initial, config->initial, sizeof options.initial);
     for (size_t i = 0; i < config->n_join; i++) {

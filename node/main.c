@@ -31,7 +31,7 @@ struct program {
     struct config config;
     const char *config_path;
     struct daemon *daemon;
-    bool stopping;
+    bool is_seeded, stopping;
     int exit_code;
 };
 
@@ -51,6 +51,7 @@ static void print_usage(FILE *to)
         "                   must be stopped, into a new cluster (see holdfast recover). Shows what may be\n"
         "                   lost and asks for confirmation; --yes confirms\n"
         "  --inspect FILE   print a file of a data directory as text, and exit (holdfast debug)\n"
+        "  --seed           serve an archive from a temporary data directory; only for holdfast restore\n"
         "  --version        print the version and exit\n"
         "  --help           print this help and exit\n"
         "\n"
@@ -153,7 +154,8 @@ static int run_node(struct program *p)
     }
     raise_descriptor_limit();
     return_large_blocks();
-    if (daemon_start(p->env, &p->config, &p->daemon, &em)) {
+    if ((p->is_seeded && seed_data_dir(p->env, &p->config, &em)) ||
+        daemon_start(p->env, &p->config, &p->daemon, &em)) {
         return report_refusal(em.text);
     }
     daemon_on_refusal(p->daemon, handle_refusal, p);
@@ -178,6 +180,7 @@ int main(int argc, char **argv)
                                             {"data-dir", required_argument, NULL, 'd'},
                                             {"yes", no_argument, NULL, 'y'},
                                             {"inspect", required_argument, NULL, 'i'},
+                                            {"seed", no_argument, NULL, 's'},
                                             {"version", no_argument, NULL, 'v'},
                                             {"help", no_argument, NULL, 'h'},
                                             {NULL, 0, NULL, 0}};
@@ -194,6 +197,7 @@ int main(int argc, char **argv)
         case 'f': force = true; break;
         case 'd': data_dir = optarg; break;
         case 'y': yes = true; break;
+        case 's': p.is_seeded = true; break;
         case 'i': return inspect_file(optarg);
         case 'v': printf("holdfastd %s\n", HOLDFAST_VERSION); return EXIT_SUCCESS;
         case 'h': print_usage(stdout); return EXIT_SUCCESS;

@@ -23,4 +23,8 @@ int inspect_file(const char *path);
  * asks for confirmation unless `yes` is set. Returns an exit status. */
 int recover_data_dir(const char *dir, bool yes);
 
+/* seed.c: --seed: prepares the data directory that `holdfast restore --from` has made, and sets
+ * config->first_state. The node is started afterwards. */
+int seed_data_dir(struct env *env, struct config *config, struct errmsg *em);
+
 #endif

@@ -456,7 +456,7 @@ int cluster_open(const struct cluster_options *o, const struct cluster_handler *
         struct cluster, .loop = o->loop, .id = o->id, .level = o->level ? o->level : MESSAGE_LEVEL,
         .version = o->version ? o->version : "", .handler = handler,
         .serves_at = o->serves_at ? o->serves_at : "", .site = o->site ? o->site : "",
-        .owner = owner, .state = state_new(), .core = core_new());
+        .owner = owner, .state = o->first_state ? o->first_state : state_new(), .core = core_new());
     char dir[PATH_BYTES];
     snprintf(dir, sizeof dir, "%s/raft", o->data_dir);
     /* not in the initializer above: that would leave a copy of the key on the stack */

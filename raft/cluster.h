@@ -140,6 +140,9 @@ struct cluster_options {
      * in. A node has either these or `initial`. */
     const char *join[CLUSTER_MEMBERS_MAX];
     size_t n_join;
+    /* The state before the first entry, which the cluster takes over; NULL: an empty one. Only for
+     * a node that stays alone and is never started again (node/seed.c). */
+    struct state *first_state;
     /* take a snapshot when the log has grown by this many bytes; 0: use the default */
     uint64_t snapshot_bytes;
     /* For tests: do not open the file that remembers how far the other members' logs go

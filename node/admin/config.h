@@ -41,6 +41,7 @@ struct config {
     /* Not in the file. The simulator sets it, because OpenSSL's random numbers cannot be
      * repeated. */
     bool tls_off;
+    struct state *first_state; /* not in the file: see seed_data_dir */
 };
 
 void config_defaults(struct config *config);

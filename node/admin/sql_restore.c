@@ -11,20 +11,11 @@
 
 #include <stdio.h>
 
-/* Does the backup, `arg`, lack nothing of this state? */
-static bool backup_has_all(void *arg, const struct gtid_set *state)
-{
-    const struct gtid_set *backup = arg;
-    return !state ||
-           (gtid_set_flavour(backup) == FLAVOUR_MARIADB ? gtid_set_within_position(state, backup)
-                                                        : gtid_set_subset(state, backup));
-}
-
 static int find_first_file(const struct filelist *files, struct gtid_set *backup, size_t *at,
                            struct gtid_set **before, struct errmsg *em)
 {
     struct filelist_file earlier;
-    int rv = filelist_search(files, filelist_count(files), backup_has_all, backup, at, em);
+    int rv = filelist_search(files, filelist_count(files), reader_has_all_before, backup, at, em);
     rv = rv ? rv : filelist_before(files, *at, before, em);
     while (!rv && *at > 0 && *before && gtid_set_subset(backup, *before)) {
         filelist_get(files, *at - 1, &earlier);

@@ -6,6 +6,7 @@ import shlex
 import pytest
 
 from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, wait_for, wait_until
+from harness.spare import Spare
 from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
@@ -163,6 +164,14 @@ def check_archive(contract, world):
     contract.check("archive off", "--yes")
 
 
+def check_restore(contract, world):
+    spare = Spare(world, contract.cluster)
+    words = [spare.server, "--until", "0s", "--target-user", spare.user]
+    assert contract.check("restore", *words)["transactions"]
+    assert not contract.check("restore", *words, "--dry-run")["transactions"]
+    spare.server.kill()
+
+
 def check_undo(contract, source):
     source.sql("CREATE TABLE hf_load.undone (id INT PRIMARY KEY, a INT)")
     position = source.gtids()
@@ -253,6 +262,7 @@ def test_every_command_prints_what_the_page_promises(world, topology):
     check_archive_readers(contract, world)
     check_archive(contract, world)
     check_undo(contract, topology.source)
+    check_restore(contract, world)
     source = check_source_changes(contract, topology)
     check_alarms_and_the_end(contract, topology, source)
     check_members(contract, world, topology.cluster)

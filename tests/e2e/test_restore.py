@@ -123,8 +123,9 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     of_source.restore(*point)
     assert (orders(of_source), of_source.settings()) == (6, settings)
 
-    replica.replicate_from(of_source.server, user="ops")
-    wait_until(replica.replicates)
+    world.start(source.bin / "mysqlbinlog", "--no-defaults", "-u", "root", "-S", of_source.server.socket,
+                "--read-from-remote-server", "--stop-never", of_source.server.binlogs()[-1].name, log="reader.log")
+    wait_until(lambda: "Binlog Dump" in str(of_source.server.sql("SHOW PROCESSLIST")))
     of_source.refused("has replicas", *point)
 
     if not source.is_mariadb:
@@ -179,7 +180,9 @@ def test_a_time_is_refused_unless_the_log_vouches_for_it(world):
 
     if source.is_mariadb:
         shop.order(before="SET timestamp = UNIX_TIMESTAMP() + 1000;")
-        last = shop.order(5)
+        shop.order(4)
+        source.sql("FLUSH BINARY LOGS")
+        last = shop.order()
         spare.refused("do not rise", "--until", "0s")
         spare.restore("--until-gtid", last)
     else:
@@ -211,7 +214,7 @@ def test_a_backup_from_before_the_oldest_file_is_refused(world):
     shop.order()
     shop.source.sql("FLUSH BINARY LOGS")
     last = shop.order()
-    shop.cluster.holdfast("log", "purge", "--to", shop.source.binlogs()[-1].name)
+    shop.cluster.holdfast("log", "purge", "--to", shop.source.binlogs()[-1].name, "--force")
     wait_for(lambda: len(shop.cluster.any().binlogs()), 1)
     spare.refused("binlog begins after the backup", "--until-gtid", last)
 

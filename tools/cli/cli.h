@@ -62,7 +62,7 @@ struct command_options {
         bool force_new_cluster, yes;
     } recover;
     struct {
-        struct archive_access access; /* without the URL */
+        struct archive_access access; /* the URL only with --from */
         const char *cluster, *to;
     } archive;
     struct {

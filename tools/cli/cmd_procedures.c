@@ -176,6 +176,8 @@ int cmd_restore(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.restore.address = cli->words[0];
+    cli->options.restore.from = cli->options.archive.access;
+    cli->options.restore.cluster = cli->options.archive.cluster;
     restore_server(r, &cli->options.restore);
     return procedure_end(cli, r);
 }

@@ -187,7 +187,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
     "source resume, source reopen, source rejoin, server check, replica watch, " SWITCH ", " PROMOTE
 #define INSTALLS "server install, server uninstall"
 #define ON_SERVER_MACHINE INSTALLS ", server open, server gate, server guard, server leave"
-#define READS_ARCHIVE "archive list, archive verify, archive fetch"
+#define READS_ARCHIVE "archive list, archive verify, archive fetch, restore"
 #define ARCHIVE_ACCESS "archive set, archive pull, " READS_ARCHIVE
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 
@@ -369,6 +369,8 @@ const struct option_row OPTIONS[] = {
      TEXT(options.restore.until_gtid)},
     {0, "before-gtid", "GTID", "restore everything before this transaction", "restore", "",
      TEXT(options.restore.before_gtid)},
+    {0, "from", "URL", "read this archive, and ask no node", "restore", "",
+     TEXT(options.archive.access.url)},
     {0, "workers", "N", "number of parallel appliers (by the cores of the server)", "restore", "",
      option_set_workers, 0},
     {0, "accept-crash", NULL, "continue after a crash of the server; its machine kept running",

@@ -128,7 +128,7 @@ void channel_close(struct restore *x)
         first = r->failure;
         run_recover(r, NULL);
     }
-    if (x->user[0] && !run_change(r, "DROP USER IF EXISTS '%s'", x->user)) {
+    if (x->user[0] && !x->from && !run_change(r, "DROP USER IF EXISTS '%s'", x->user)) {
         run_recover(r, "cannot remove the account of the restore");
         report_note("remove it later: holdfast user drop %s", x->user);
     }

@@ -24,6 +24,9 @@ static bool restore_check_options(struct run *r, const struct restore_options *o
     int points = !!o->until + !!o->until_gtid + !!o->before_gtid;
     if (points > 1 || (!points && !o->from.url)) {
         run_fail_usage(r, "restore: give one of --until, --until-gtid and --before-gtid");
+    } else if (!o->from.url &&
+               (o->cluster || o->from.credentials_file || o->from.ca_file || o->from.key_file)) {
+        run_fail_usage(r, "restore: the options of an archive need --from URL");
     }
     return run_ok(r);
 }
@@ -143,26 +146,33 @@ static void restore_apply(struct restore *x)
     }
 }
 
-static bool restore_open_cluster(struct restore *x)
+/* Connects to the server, and to the cluster or the archive. */
+static bool restore_open(struct restore *x)
 {
     struct run *r = x->r;
-    server_prepare_login(r, (struct server_list){&x->options->address, 1});
-    return run_look(r) && server_open(r, &x->server, x->options->address) && spare_check_unknown(x);
+    struct server_list named = {&x->options->address, 1};
+    if (x->options->from.url) {
+        return server_prepare_login_without_node(r, named) && from_archive_open(x) &&
+               server_open(r, &x->server, x->options->address);
+    }
+    return server_prepare_login(r, named) && run_look(r) &&
+           server_open(r, &x->server, x->options->address) && spare_check_unknown(x);
 }
 
 void restore_server(struct run *r, const struct restore_options *options)
 {
     struct restore x = {.r = r, .options = options};
-    if (restore_check_options(r, options) && restore_open_cluster(&x)) {
+    if (restore_check_options(r, options) && restore_open(&x)) {
         run_hold_signals();
         if (server_claim(r, &x.server, false) && channel_close_leftover(&x) && spare_check(&x) &&
-            spare_read_backup(&x) && point_find(&x)) {
+            spare_read_backup(&x) && (!x.from || from_archive_serve(&x)) && point_find(&x)) {
             point_show(&x);
             if (!r->options.dry_run) {
                 restore_apply(&x);
             }
         }
     }
+    from_archive_close(&x);
     server_close(&x.server);
     gtid_set_free(x.backup);
     gtid_set_free(x.point.gtids);

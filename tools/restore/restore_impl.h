@@ -7,6 +7,9 @@
 #include "tools/ops/server.h"
 #include "tools/restore/restore.h"
 
+#include <limits.h>
+#include <unistd.h>
+
 enum { RESTORE_SHOWN = 3 /* transactions on each side of the point */, RESTORE_USER_SIZE = 97 };
 
 /* The end of a prefix of the log. */
@@ -28,6 +31,8 @@ struct restore {
     struct gtid_set *backup;
     struct point point;
     char gap[LOG_NAME_SIZE]; /* the first file after the backup that is lost; "": none */
+
+    struct from_archive *from; /* NULL without --from */
 
     char user[RESTORE_USER_SIZE]; /* the account on the nodes; "": there is none to remove */
     bool has_channel;             /* the server has, or may have, a channel with that account */
@@ -69,5 +74,30 @@ void channel_close(struct restore *x);
 /* Are some of the point's transactions missing in `has`? Returns how many; for MariaDB, whose
  * numbers may have gaps, at most how many. */
 uint64_t channel_count_missing(const struct restore *x, const struct gtid_set *has);
+
+/* ---- from_archive.c ---- */
+
+/* Opens the archive, and sets r->held. Close it in any case. */
+bool from_archive_open(struct restore *x);
+/* Starts a node that serves the archive from x->backup on. It becomes the node of the run. */
+bool from_archive_serve(struct restore *x);
+void from_archive_close(struct restore *x);
+
+/* ---- temporary_node.c ---- */
+
+/* Begins zeroed. */
+struct temporary_node {
+    char dir[PATH_MAX];         /* its data directory */
+    char via[SERVER_NAME_SIZE]; /* where the server reaches it */
+    pid_t pid, remover;
+    int in_use; /* the directory is removed when this descriptor is closed */
+};
+
+bool temporary_node_make_dir(struct run *r, struct temporary_node *t);
+int temporary_node_write(const struct temporary_node *t, const char *name,
+                         const struct buf *content, struct errmsg *em);
+/* Needs a seed in the directory (storage/seed.h). Points r->node and --via at the node. */
+bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s);
+void temporary_node_end(struct run *r, struct temporary_node *t);
 
 #endif

@@ -1,0 +1,35 @@
+/* holdfastd.c: see holdfastd.h. */
+#include "tools/client/holdfastd.h"
+
+#include "tools/client/report.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Runs the holdfastd that belongs to this program. Returns only if there is none. */
+static void exec_installed(char *const *args)
+{
+    static const char *const places[] = {"holdfastd", "../sbin/holdfastd"};
+    char own[PATH_MAX], path[PATH_MAX + 32];
+    ssize_t n = readlink("/proc/self/exe", own, sizeof own - 1);
+    char *slash = n > 0 ? memrchr(own, '/', (size_t)n) : NULL;
+    if (!slash) {
+        return;
+    }
+    *slash = 0;
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        snprintf(path, sizeof path, "%s/%s", own, places[i]);
+        execv(path, args);
+    }
+}
+
+int holdfastd_exec(const char *command, char *const *args)
+{
+    exec_installed(args);
+    execvp(args[0], args);
+    return report_error("%s: cannot run holdfastd: %s; install it on this machine", command,
+                        strerror(errno));
+}

@@ -1,0 +1,215 @@
+/* temporary_node.c: a holdfastd that lives as long as this command, in a directory below TMPDIR.
+ *
+ * Happy path: the node listens on a free port of the address through which this machine reaches the
+ * server, or on that of --via. It has no account but the one of the restore. At the end it is
+ * killed, and its directory is removed.
+ *
+ * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The directory may hold
+ * gigabytes of decrypted binlog, so a third process removes it: it waits until a pipe from this
+ * one is closed. Both have sessions of their own, so that Ctrl-C reaches only the command. */
+#include "tools/restore/restore_impl.h"
+
+#include "protocol/base/mem.h"
+#include "tools/client/holdfastd.h"
+#include "tools/client/input.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+
+enum { START_S = 600 /* the node reads its newest file first */, OPEN_FOLDERS = 16 };
+
+/* ---- the directory ---- */
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+    (void)st, (void)type, (void)ftw;
+    (void)remove(path);
+    return 0;
+}
+
+/* A child of the node may still write for a moment. */
+static void remove_when_unused(const char *dir, int pipe_end)
+{
+    enum { TRIES = 20, PAUSE_US = 100000 };
+    char byte;
+    while (read(pipe_end, &byte, 1) < 0 && errno == EINTR) {
+    }
+    for (int i = 0; i < TRIES && !nftw(dir, remove_entry, OPEN_FOLDERS, FTW_DEPTH | FTW_PHYS) &&
+                    !access(dir, F_OK);
+         i++) {
+        usleep(PAUSE_US);
+    }
+}
+
+bool temporary_node_make_dir(struct run *r, struct temporary_node *t)
+{
+    const char *parent = getenv("TMPDIR");
+    int ends[2];
+    snprintf(t->dir, sizeof t->dir, "%s/holdfast-restore.XXXXXX",
+             parent && parent[0] == '/' ? parent : "/var/tmp");
+    if (pipe2(ends, O_CLOEXEC) || !mkdtemp(t->dir) || (t->remover = fork()) < 0) {
+        t->remover = 0;
+        return run_fail(r, "cannot make %s: %s. TMPDIR names another place", t->dir,
+                        strerror(errno));
+    }
+    if (!t->remover) {
+        (void)setsid();
+        /* close the pipe's other end, and the connection that holds the lock on the server */
+        (void)dup2(ends[0], STDIN_FILENO);
+        closefrom(STDOUT_FILENO);
+        remove_when_unused(t->dir, STDIN_FILENO);
+        _exit(EXIT_SUCCESS);
+    }
+    close(ends[0]);
+    t->in_use = ends[1];
+    return true;
+}
+
+int temporary_node_write(const struct temporary_node *t, const char *name,
+                         const struct buf *content, struct errmsg *em)
+{
+    LOCAL_STR(path) = mem_printf("%s/%s", t->dir, name);
+    FILE *file = content->err ? NULL : fopen(path, "wxe");
+    bool written = file && fwrite(content->data, 1, content->len, file) == content->len;
+    return (file && fclose(file)) || !written ? err_errno(em, errno, "cannot write %s", path) : 0;
+}
+
+/* ---- addresses ---- */
+
+/* Finds the address from which this machine reaches `host`, and a free port there. Connecting a
+ * datagram socket sends nothing. */
+static bool find_own_address(const char *host, struct env_addr *own)
+{
+    struct addrinfo *found;
+    struct sockaddr_storage addr;
+    socklen_t size = sizeof addr;
+    char port[8];
+    if (getaddrinfo(host, "9", &(struct addrinfo){.ai_socktype = SOCK_DGRAM}, &found)) {
+        return false;
+    }
+    int route = socket(found->ai_family, SOCK_DGRAM, 0),
+        probe = socket(found->ai_family, SOCK_STREAM, 0);
+    bool ok = !connect(route, found->ai_addr, found->ai_addrlen) &&
+              !getsockname(route, (struct sockaddr *)&addr, &size);
+    ((struct sockaddr_in *)&addr)->sin_port = 0; /* IPv6 has it at the same place */
+    ok = ok && !bind(probe, (struct sockaddr *)&addr, size) &&
+         !getsockname(probe, (struct sockaddr *)&addr, &size) &&
+         !getnameinfo((struct sockaddr *)&addr, size, own->host, sizeof own->host, port,
+                      sizeof port, NI_NUMERICHOST | NI_NUMERICSERV);
+    own->port = ok ? (uint16_t)strtoul(port, NULL, 10) : 0;
+    close(route);
+    close(probe);
+    freeaddrinfo(found);
+    return ok;
+}
+
+/* --via may name a router in front of this machine, so then the node listens on all addresses. */
+static bool write_config(struct run *r, struct temporary_node *t, const struct server *s)
+{
+    struct env_addr listen = {.port = 0}, raft = {.port = 0}, via;
+    struct errmsg em;
+    char listen_text[SERVER_NAME_SIZE];
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    if (!find_own_address(s->addr.host, &listen) || !find_own_address("127.0.0.1", &raft)) {
+        return run_fail(r, "cannot find an address of this machine for %s: %s", s->name,
+                        strerror(errno));
+    }
+    via = listen;
+    if (r->options.via && !env_addr_parse(r->options.via, listen.port, &via, NULL)) {
+        listen = via;
+        if (!env_host_is_loopback(via.host)) {
+            snprintf(listen.host, sizeof listen.host, "%s",
+                     strchr(via.host, ':') ? "::" : "0.0.0.0");
+        }
+    }
+    env_addr_format(&via, t->via, sizeof t->via);
+    env_addr_format(&listen, listen_text, sizeof listen_text);
+    buf_printf(
+        &text,
+        "[node]\nid = 1\ndata_dir = %s\n[mysql]\nlisten = %s\nsocket = %s/sock\n"
+        "[raft]\ninitial_cluster = 1@127.0.0.1:%u\nsecret_file = %s/secret\n[log]\nlevel = error\n",
+        t->dir, listen_text, t->dir, raft.port, t->dir);
+    LOCAL_SECRET(secret, RUN_TEXT_MAX);
+    char password[64];
+    if (password_make(password)) {
+        return run_fail(r, "cannot make a password: no random numbers are available");
+    }
+    buf_str(&secret, password);
+    return !(temporary_node_write(t, "holdfast.conf", &text, &em) ||
+             temporary_node_write(t, "secret", &secret, &em)) ||
+           run_fail(r, "%s", em.text);
+}
+
+/* ---- the process ---- */
+
+/* Runs in the child. The node's errors go to our standard error. */
+static void become_node(const struct temporary_node *t, pid_t parent)
+{
+    LOCAL_STR(config) = mem_printf("%s/holdfast.conf", t->dir);
+    sigset_t none;
+    sigemptyset(&none);
+    (void)setsid();
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
+    closefrom(STDERR_FILENO + 1);
+    unsetenv("NOTIFY_SOCKET");
+    if (!prctl(PR_SET_PDEATHSIG, SIGKILL) && getppid() == parent) {
+        (void)holdfastd_exec("restore",
+                             (char *[]){"holdfastd", "--seed", "--config", config, NULL});
+    }
+    _exit(EXIT_FAILURE);
+}
+
+bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s)
+{
+    LOCAL_STR(socket_path) = mem_printf("%s/sock", t->dir);
+    pid_t parent = getpid();
+    struct errmsg em;
+    *r->node = (struct node){.naddrs = 1, .timeout = r->node->timeout};
+    if (env_addr_parse(socket_path, 0, r->node->addrs, &em)) {
+        return run_fail(r, "%s", em.text);
+    }
+    if (!write_config(r, t, s) || (t->pid = fork()) < 0) {
+        t->pid = 0;
+        return run_fail(r, "cannot start a temporary node: %s", strerror(errno));
+    }
+    if (!t->pid) {
+        become_node(t, parent);
+    }
+    r->options.via = t->via;
+    for (double end = clock_seconds() + START_S;
+         run_show_life(r) && !run_try(r, "SHOW SOURCE CHANGES");) {
+        if (waitpid(t->pid, NULL, WNOHANG)) {
+            t->pid = 0;
+            run_fail(r, "the temporary node has ended");
+        } else if (clock_seconds() > end) {
+            run_fail(r, "the temporary node does not answer: %s", r->node->error);
+        }
+        clock_nap();
+    }
+    return run_ok(r);
+}
+
+void temporary_node_end(struct run *r, struct temporary_node *t)
+{
+    if (t->pid) {
+        node_close(r->node);
+        r->options.via = NULL;
+        (void)kill(t->pid, SIGKILL);
+        (void)waitpid(t->pid, NULL, 0);
+    }
+    if (t->remover) {
+        close(t->in_use);
+        (void)waitpid(t->remover, NULL, 0);
+    }
+}
