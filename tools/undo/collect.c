@@ -12,7 +12,7 @@
 
 enum { CATCH_UP_S = 30, STATEMENT_SHOWN = 200 /* bytes */ };
 
-static const char FROM_BACKUP[] = "Restore the rows from a backup";
+static const char FROM_BACKUP[] = "Restore the rows from a backup (holdfast restore)";
 
 static const char *txn_name(const struct log_txn *txn)
 {

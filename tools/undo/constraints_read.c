@@ -193,7 +193,7 @@ static void check_cascades(struct undo *u, const struct table *t, struct constra
         undo_refuse(
             u, "cascade",
             "the mistake has %s rows of %s, to which the foreign key %s of %s refers with ON %s %s. "
-            "The binlog does not show what that did to %s.\nRestore the rows of both tables from a backup. --without-cascades restores only the rows that are logged",
+            "The binlog does not show what that did to %s.\nRestore the rows of both tables from a backup (holdfast restore). --without-cascades restores only the rows that are logged",
             by_delete ? "deleted" : "updated", t->label, name, k->other->label,
             by_delete ? "DELETE" : "UPDATE", by_delete ? on_delete : on_update, k->other->label);
     }
@@ -302,7 +302,7 @@ static void read_constraints_of(struct undo *u, struct table *t)
         undo_refuse(
             u, "cascade",
             "%s may have dropped a foreign key since. If it referred to %s, the mistake has run a cascade that the binlog does not show.\n"
-            "If it did not, give --without-cascades. Otherwise restore the rows from a backup",
+            "If it did not, give --without-cascades. Otherwise restore the rows from a backup (holdfast restore)",
             u->dropped_by, t->label);
     }
     if (u->source.flavour == FLAVOUR_MARIADB && t->has[ROWS_UPDATE]) {
