@@ -49,6 +49,21 @@ static bool walk_read_named(struct walk *w)
            run_fail(r, "the binlog has no transaction %s", text);
 }
 
+/* The log cannot be read up to the point. With --from it simply ends before a gap. */
+static void walk_report_gap(struct restore *x)
+{
+    char text[2 * LOG_NAME_SIZE];
+    snprintf(
+        text, sizeof text,
+        "binlog has a gap: %s is lost. Restore to a point before it, or load a backup from after it",
+        x->gap);
+    if (x->gap[0] && run_ok(x->r)) {
+        run_fail(x->r, "the %s", text);
+    } else if (x->gap[0]) {
+        run_explain(x->r, "The %s", text);
+    }
+}
+
 static bool walk_open(struct walk *w)
 {
     struct restore *x = w->x;
@@ -78,6 +93,9 @@ static bool walk_open(struct walk *w)
         return run_fail_version(r, in.bad ? in.bad : "Gtids_before");
     }
     w->reader = log_reader_open(r, &(struct log_start){.place = &place}, false);
+    if (!w->reader) {
+        walk_report_gap(x);
+    }
     return run_ok(r);
 }
 
@@ -129,7 +147,11 @@ static void walk_to_point(struct walk *w)
     struct log_item item;
     char name[LOG_NAME_SIZE];
     bool is_named = false, lacks = false;
-    while (!w->is_reached && log_reader_next(w->reader, &item)) {
+    while (!w->is_reached && run_ok(w->x->r)) {
+        if (!log_reader_next(w->reader, &item)) {
+            walk_report_gap(w->x);
+            return;
+        }
         if (item.kind == LOG_BEGIN) {
             is_named = w->named.flavour && gtid_equal(&item.txn->gtid, &w->named);
             if (o->until ? item.txn->time > o->until : is_named && o->before_gtid) {
@@ -226,19 +248,6 @@ static void point_check_time(struct walk *w)
     }
 }
 
-/* A GTID before the first file is the point only if the backup ends with it. MySQL's sets have no
- * order, so there nobody can tell. */
-static void point_check_named(struct walk *w)
-{
-    struct restore *x = w->x;
-    const char *text = x->options->until_gtid ? x->options->until_gtid : x->options->before_gtid;
-    if (!w->is_reached && gtid_set_contains(x->point.gtids, &w->named)) {
-        run_fail(x->r, "the binlog has no transaction %s", text);
-    } else if (!w->is_reached) {
-        run_fail(x->r, "the binlog ends before %s", text);
-    }
-}
-
 /* The second of --until has to be over, and then the cluster has to be up to date. */
 static void walk_note_if_current(struct walk *w)
 {
@@ -270,17 +279,11 @@ bool point_find(struct restore *x)
         }
         walk_to_point(&w);
     }
-    if (x->gap[0] && !w.is_reached && r->failure.outcome != OUTCOME_USAGE) {
-        run_fail(r, "the archive is not complete");
-        run_explain(
-            r,
-            "The binlog has a gap: %s is lost. Restore to a point before it, or load a backup from after it",
-            x->gap);
-    }
     if (run_ok(r) && o->until) {
         point_check_time(&w);
-    } else if (run_ok(r) && w.named.flavour) {
-        point_check_named(&w);
+    } else if (w.named.flavour && !w.is_reached) { /* MariaDB's numbers have gaps */
+        run_fail(r, "the binlog has no transaction %s",
+                 o->until_gtid ? o->until_gtid : o->before_gtid);
     }
     log_reader_close(w.reader);
     return run_ok(r) && point_check_backup(x);
@@ -316,7 +319,10 @@ static void point_print_around(struct restore *x)
         after = strchr(after, '\n') + 1;
     }
     buf_printf(&text, "%.*s---- the point: %s ----\n%s\n", (int)(after - all), all,
-               after[0] ? "nothing below is restored" : "the binlog ends here", after);
+               after[0]    ? "nothing below is restored"
+               : x->gap[0] ? "a gap follows"
+                           : "the binlog ends here",
+               after);
     run_print(x->r, &text);
 }
 
