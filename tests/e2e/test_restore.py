@@ -1,40 +1,11 @@
 """`holdfast restore` with the nodes of a cluster: each kind of backup, each refusal, and each interruption."""
 import json
+import re
 import signal
 import time
 
-from harness import ALL, BOTH, MARIADB, flavours, holds_for, wait_for, wait_until
-from harness.spare import Spare, last_gtid, utc
-
-
-class Shop:
-    """A protected source. Each order is a transaction."""
-
-    def __init__(self, world):
-        self.world, self.cluster = world, world.cluster()
-        self.source = world.protected_source(self.cluster)
-        self.source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(200))")
-        self.count = 0
-
-    def order(self, count=1, before=""):
-        """Returns the GTID of the last order."""
-        first, self.count = self.count + 1, self.count + count
-        with self.source.connect() as session:
-            session.sql(before + "".join(f"INSERT INTO shop.orders VALUES ({n}, REPEAT('x', 200));"
-                                         for n in range(first, self.count + 1)))
-            return last_gtid(self.source, session)
-
-    def spare(self, name="spare", **options):
-        return Spare(self.world, self.cluster, name, **options)
-
-    def accounts(self):
-        return [row["User"] for row in self.cluster.any().rows("SHOW USERS") if row["User"].startswith("restore")]
-
-
-def orders(spare):
-    count, highest = spare.server.sql("SELECT COUNT(*), COALESCE(MAX(id), 0) FROM shop.orders")[0]
-    assert count == highest
-    return count
+from harness import ALL, BOTH, MARIADB, SOURCES, flavours, holds_for, wait_for, wait_until
+from harness.spare import Held, Shop, orders, utc
 
 
 def next_second():
@@ -59,7 +30,10 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     shop.source.sql("DROP TABLE shop.orders")
     settings = spare.settings()
 
-    shown = spare.restore("--until", utc(second), "--dry-run").out.split("---- the point")
+    # the commands at the top of the page, as they are printed
+    page = (SOURCES / "docs/point-in-time-recovery.md").read_text().replace("14:03:10", utc(second))
+    dry_run, real = [line.replace("--target-user ops", "").split() for line in re.findall(r"restore db4 (--until .*)", page)]
+    shown = spare.restore(*dry_run).out.split("---- the point")
     assert "DROP TABLE" in shown[1] and "DROP TABLE" not in shown[0] and fifth not in shown[1]
     assert orders(spare) == 2
 
@@ -67,7 +41,7 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     assert orders(spare) == 4
     result = json.loads(spare.restore("--until-gtid", fifth, "--format", "json").out)
     assert (orders(spare), result["transactions"], result["last"]["gtid"]) == (5, 1, fifth)
-    spare.restore("--until", utc(second), "--workers", "3")
+    spare.restore(*real, "--workers", "3")
     assert orders(spare) == 8
     spare.restore("--until", utc(second))  # there is nothing to do
 
@@ -217,21 +191,6 @@ def test_a_backup_from_before_the_oldest_file_is_refused(world):
     shop.cluster.holdfast("log", "purge", "--to", shop.source.binlogs()[-1].name, "--force")
     wait_for(lambda: len(shop.cluster.any().binlogs()), 1)
     spare.refused("binlog begins after the backup", "--until-gtid", last)
-
-
-class Held:
-    """A restore that applies one order, and then waits: a session on the spare server has locked the next one."""
-
-    def __init__(self, shop, spare, point):
-        self.session = spare.server.connect()
-        self.session.sql(f"SET sql_log_bin = 0; BEGIN; INSERT INTO shop.orders VALUES ({orders(spare) + 2}, 'lock')")
-        before = orders(spare)
-        self.process = shop.world.start(*spare.command(*point), log="restore.log")
-        wait_until(lambda: orders(spare) == before + 1 or not self.process.running)
-        assert self.process.running, self.process.output
-
-    def release(self):
-        self.session.close()
 
 
 @flavours(full=BOTH, soak=ALL)

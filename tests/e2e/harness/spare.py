@@ -1,9 +1,10 @@
-"""A spare server for `holdfast restore`, and the backups from which it is made."""
+"""A spare server for `holdfast restore`, the backups from which it is made, and a source for it."""
 import re
 import time
 
 from .programs import built, need
 from .server import PASSWORD, Server
+from .timing import wait_until
 
 
 def utc(seconds):
@@ -60,3 +61,48 @@ class Spare:
         result = self.restore(*words, check=False, **options)
         assert result.status > 0 and re.search(reason, result.err), f"not refused with '{reason}': {result.text}"
         return result
+
+
+class Shop:
+    """A protected source. Each order is a transaction."""
+
+    def __init__(self, world):
+        self.world, self.cluster = world, world.cluster()
+        self.source = world.protected_source(self.cluster)
+        self.source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(200))")
+        self.count = 0
+
+    def order(self, count=1, before=""):
+        """Returns the GTID of the last order."""
+        first, self.count = self.count + 1, self.count + count
+        with self.source.connect() as session:
+            session.sql(before + "".join(f"INSERT INTO shop.orders VALUES ({n}, REPEAT('x', 200));"
+                                         for n in range(first, self.count + 1)))
+            return last_gtid(self.source, session)
+
+    def spare(self, name="spare", **options):
+        return Spare(self.world, self.cluster, name, **options)
+
+    def accounts(self):
+        return [row["User"] for row in self.cluster.any().rows("SHOW USERS") if row["User"].startswith("restore")]
+
+
+def orders(spare):
+    count, highest = spare.server.sql("SELECT COUNT(*), COALESCE(MAX(id), 0) FROM shop.orders")[0]
+    assert count == highest
+    return count
+
+
+class Held:
+    """A restore that applies one order, and then waits: a session on the spare server has locked the next one."""
+
+    def __init__(self, shop, spare, point):
+        self.session = spare.server.connect()
+        self.session.sql(f"SET sql_log_bin = 0; BEGIN; INSERT INTO shop.orders VALUES ({orders(spare) + 2}, 'lock')")
+        before = orders(spare)
+        self.process = shop.world.start(*spare.command(*point), log="restore.log")
+        wait_until(lambda: orders(spare) == before + 1 or not self.process.running)
+        assert self.process.running, self.process.output
+
+    def release(self):
+        self.session.close()

@@ -1,0 +1,212 @@
+"""`holdfast restore` from files that are only in the archive: through the nodes, and with --from after they are lost.
+
+HOLDFAST_MOMENTS is the number of random moments, HOLDFAST_TRANSACTIONS the size of the comparison of speed.
+"""
+import calendar
+import os
+import random
+import re
+import shlex
+import shutil
+import time
+from collections import namedtuple
+
+import pytest
+
+from harness import BOTH, MYSQL_8_4, NEWEST, SOURCES, Topology, flavours, now, wait_for, wait_until
+from harness.ledger import ids_on
+from harness.spare import Held, Shop, Spare, last_gtid, orders, utc
+
+Transaction = namedtuple("Transaction", "gtid server time row")
+
+
+def read_binlog(world, server):
+    """The oracle: the transactions in a server's own binlog, as its mysqlbinlog shows them."""
+    text = world.run(server.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS", *server.binlogs(),
+                     env={"TZ": "UTC"}, quiet=True).out
+    parts = re.split(r"(?m)^#(\d{6} +\d+:\d\d:\d\d) server id (\d+) .*\tGTID[ \t](.*)", text)[1:]
+    for began, origin, head, body in zip(*[iter(parts)] * 4):
+        committed, row = re.search(r"immediate_commit_timestamp=(\d+)", head), re.search(r"`commits`\n### SET\n### +@1=(\d+)", body)
+        yield Transaction(head.split()[0] if server.is_mariadb else re.search(r"GTID_NEXT= '(.*?)'", body)[1], int(origin),
+                          int(committed[1]) // 10**6 if committed else calendar.timegm(time.strptime(began, "%y%m%d %H:%M:%S")),
+                          row and int(row[1]))
+
+
+def start_archive(cluster, url, *options):
+    cluster.holdfast("setting", "set", "archive_interval=1")
+    cluster.holdfast("archive", "set", url, *options)
+
+
+def wait_archived(cluster, source):
+    cluster.holdfast("gtid", "wait", source.gtids())
+    wait_for(lambda: cluster.leader().json("archive", "show")["archive"]["lag_bytes"], 0)
+
+
+def purge_all(cluster, source):
+    cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
+    wait_for(lambda: [len(list(node.dir.glob("data/binlog/*/mysql-bin.[0-9]*"))) for node in cluster], [1, 1, 1])
+
+
+def delete_nodes(cluster):
+    for node in cluster:
+        node.kill()
+        shutil.rmtree(node.dir / "data", ignore_errors=True)
+
+
+@flavours(full=BOTH, soak=NEWEST)
+@pytest.mark.timeout(3600)
+def test_the_server_equals_the_ledger_at_random_moments_also_after_all_nodes_are_deleted(world):
+    seed = int(os.environ.get("HOLDFAST_SEED", random.randrange(10**6)))
+    world.note(f"HOLDFAST_SEED={seed}")
+    rng, s3, topology = random.Random(seed), world.s3(), Topology(world).prepare()
+    cluster, key = topology.cluster, world.file("key", os.urandom(32).hex())
+    start_archive(cluster, s3.url, *s3.options, "--key-file", key)
+    with topology.load(clients=4):
+        for turn in range(4):
+            if turn:
+                topology.switch(topology.heir)
+            for _ in range(2):
+                world.ledger.wait_commits(150)
+                topology.source.sql("FLUSH LOCAL BINARY LOGS")
+            world.ledger.wait_commits(50)
+    topology.check_all_equal()
+    wait_archived(cluster, topology.source)
+    purge_all(cluster, topology.source)
+
+    # The order is that of the last source. Only the server that committed a transaction has its true time.
+    times = {t.gtid: t.time for server in topology.servers for t in read_binlog(world, server) if t.server == server.port}
+    log = [t._replace(time=times[t.gtid]) for t in read_binlog(world, topology.source)]
+    commits = {commit.id: commit for commit in world.ledger.commits()}
+    candidates = [at for at, t in enumerate(log) if t.row and t.time < log[-1].time]
+    assert len({log[at].server for at in candidates}) == 3 and set(commits) <= {t.row for t in log}
+
+    def check(spare, end):
+        rows = [t.row for t in log[:end] if t.row]
+        assert ids_on(spare.server) == set(rows)
+        if rows and rows[-1] in commits:
+            last, have = commits[rows[-1]], set(rows)
+            assert not [c for c in commits.values() if (c.began > last.ended if c.id in have else c.ended < last.began)]
+
+    def restore_moments(name, nodes, *words):
+        """A server goes on from the moment before if that was earlier. Otherwise an empty one begins."""
+        spare, reached = None, 0
+        for number in range(int(os.environ.get("HOLDFAST_MOMENTS", 3))):
+            at = rng.choice(candidates)
+            later = next(n for n, t in enumerate(log) if t.time > log[at].time)
+            option, value, end = [("--until", utc(log[at].time), later), ("--until-gtid", log[at].gtid, at + 1),
+                                  ("--before-gtid", log[at].gtid, at)][number % 3]
+            if spare and end < reached:
+                spare.server.kill()
+                shutil.rmtree(spare.server.dir / "data")
+            if not spare or end < reached:
+                spare = Spare(world, nodes, f"{name}{number}")
+            spare.restore(option, value, *words)
+            check(spare, reached := end)
+        return spare
+
+    restore_moments("spare", cluster).server.kill()
+
+    delete_nodes(cluster)
+    for server in topology.servers:
+        server.kill()
+    objects, requests = s3.sizes(), len(s3.proxy.requests)
+    words = ["--from", s3.url, *s3.options, "--key-file", key]
+    spare = restore_moments("alone", None, *words)
+    spare.refused("key", "--from", s3.url, *s3.options)
+    spare.refused("binlog ends at", "--until", "0s", *words)
+    spare.restore(*words)
+    check(spare, len(log))
+    world.ledger.check(spare.server)
+    assert s3.sizes() == objects and {request.method for request in s3.proxy.requests[requests:]} <= {"GET", "LIST"}
+
+
+@flavours(full=BOTH)
+def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
+    shop = Shop(world)
+    cluster, source = shop.cluster, shop.source
+    archive, away, temporary = world.dir / "archive", world.dir / "away", world.dir / "tmp"
+    archive.mkdir()
+    temporary.mkdir()
+    world.env["TMPDIR"] = str(temporary)
+    url = f"file://{archive}"
+    start_archive(cluster, url)
+    old, new = shop.spare("old"), shop.spare("new")
+    first = shop.order()
+    source.sql("FLUSH BINARY LOGS")
+    third = shop.order(2)
+    source.sql("FLUSH BINARY LOGS")
+    wait_archived(cluster, source)
+
+    archive.rename(away)
+    lost = shop.order()
+    source.sql("FLUSH BINARY LOGS")
+    cluster.holdfast("gtid", "wait", shop.order())
+    purge_all(cluster, source)
+    away.rename(archive)
+    new.load_dump(source)
+    sixth = shop.order()
+    last = shop.order(3)
+    wait_archived(cluster, source)
+
+    old.refused("has a gap", "--until-gtid", last)
+    old.refused("has a gap", "--until", "0s")
+    old.restore("--until-gtid", first)
+    new.restore("--until-gtid", sixth)
+    assert (orders(old), orders(new)) == (1, 6)
+
+    delete_nodes(cluster)
+    old.node = new.node = None
+    for point in ([], ["--until-gtid", lost], ["--until-gtid", last]):
+        old.refused("has a gap", "--from", url, *point)
+    assert orders(old) == 1
+    old.restore("--from", url, "--until-gtid", third, "--via", f"127.0.0.1:{world.port()}")
+    assert orders(old) == 3 and not list(temporary.iterdir())
+
+    settings = new.settings()
+    held = Held(shop, new, ["--from", url])
+    assert list(temporary.iterdir())
+    held.process.kill()
+    held.release()
+    wait_for(lambda: list(temporary.iterdir()), [])
+    wait_until(lambda: new.server.replica_status()["Replica_IO_Running"] != "Yes")
+
+    # the commands at the top of the page, as they are printed
+    page = (SOURCES / "docs/point-in-time-recovery.md").read_text()
+    line, = re.findall(r"\$ holdfast restore db4 (--from .*) --target-user ops", page)
+    new.restore(*shlex.split(line.replace("s3://backups/shop", url)))
+    assert (orders(new), new.settings(), new.server.replica_status()) == (9, settings, {})
+
+
+@flavours(soak=[*BOTH, MYSQL_8_4])
+@pytest.mark.alone
+@pytest.mark.timeout(3600)
+def test_a_restore_is_twice_as_fast_as_piping_mysqlbinlog(world):
+    count = int(os.environ.get("HOLDFAST_TRANSACTIONS", 200_000))
+    relaxed = "SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = 2"  # as the restore sets them
+    source = world.server("source")
+    source.add_user("follower")
+    source.sql(f"{relaxed}; CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(200))")
+    with source.connect() as session:
+        for first in range(1, count + 1, 1000):
+            session.sql("".join(f"INSERT INTO shop.orders VALUES ({n}, 'umbrella');" for n in range(first, min(first + 1000, count + 1))))
+        last = last_gtid(source, session)
+    cluster = world.cluster()
+    cluster.follow(source, "start=oldest")
+    cluster.holdfast("gtid", "wait", source.gtids(), "--timeout", "600", timeout=700)
+
+    piped = Spare(world, cluster, "piped")
+    piped.server.sql(relaxed)
+    began = now()
+    world.run("bash", "-o", "pipefail", "-c", f"{source.bin}/mysqlbinlog --no-defaults {' '.join(map(str, source.binlogs()))} | "
+              f"{source.bin}/mysql --no-defaults -u root -S {piped.server.socket}", timeout=3000)
+    by_pipe = now() - began
+    assert orders(piped) == count
+    piped.server.kill()
+
+    restored = Spare(world, cluster, "restored")
+    began = now()
+    restored.restore("--until-gtid", last, timeout=3000)
+    by_restore = now() - began
+    assert orders(restored) == count
+    world.note(f"{count} transactions: mysqlbinlog | mysql {by_pipe:.1f} s, restore {by_restore:.1f} s, ratio {by_pipe / by_restore:.2f}")
+    assert by_pipe / by_restore >= 2
