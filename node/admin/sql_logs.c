@@ -10,6 +10,7 @@
 #include "node/admin/handler.h"
 
 #include "protocol/admin/errors.h"
+#include "protocol/admin/states.h"
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
 #include "storage/filelist.h"
@@ -59,6 +60,8 @@ static void put_source(struct table *table, const struct state *state, uint64_t 
 
 void sql_show_all_logs(struct sql_call *call)
 {
+    static const enum log_state states_of_places[] = {
+        [FILE_LOCAL] = LOG_IS_SEALED, [FILE_ARCHIVED] = LOG_IS_ARCHIVED, [FILE_LOST] = LOG_IS_LOST};
     const struct state *state = cluster_state(call->control->cluster);
     size_t n = filelist_count(state->files);
     struct table *table = table_of("#Era Log_name #File_size State Source Gtids");
@@ -72,10 +75,7 @@ void sql_show_all_logs(struct sql_call *call)
         bool last = w.file.at + 1 == n;
         uint64_t era = w.file.era;
         TABLE_ROW(table, era, w.file.name, last ? state->boundary : w.file.size,
-                  last                            ? "written"
-                  : w.file.place == FILE_ARCHIVED ? "archived"
-                  : w.file.place == FILE_LOST     ? "lost"
-                                                  : "sealed");
+                  LOG_STATE_NAMES[last ? LOG_IS_WRITTEN : states_of_places[w.file.place]]);
         put_source(table, state, era);
         (void)filelist_states_next(&states, &after, NULL);
         if (last && state->executed) {
@@ -287,14 +287,27 @@ static int open_since(struct event_listing *l, const char *file, uint64_t positi
     return rv ? rv : reader_open_once(files, place.era, place.file, place.offset, &l->reader, em);
 }
 
+/* Without a name, begins at the oldest local file of the newest era. Monitors ask for that all the
+ * time, and must not depend on the archive. */
+static int open_file(struct event_listing *l, const char *file, uint64_t position,
+                     struct errmsg *em)
+{
+    struct store_sub *sub = l->call->session->files;
+    struct search_place end;
+    struct filelist_file oldest;
+    if (!file && !search_end(sub, &end, NULL)) {
+        filelist_get(sub->catalog->files, filelist_first_local(sub->catalog->files), &oldest);
+        file = oldest.era == end.era ? oldest.name : NULL;
+    }
+    return reader_open_position(sub, 0, file, position, &l->reader, em);
+}
+
 static void run_listing(struct event_listing *l, const char *file, uint64_t position)
 {
     struct errmsg em = {""};
     const char *name;
     uint64_t era, offset;
-    int rv = l->has_since ? open_since(l, file, position, &em)
-                          : reader_open_position(l->call->session->files, 0, file, position,
-                                                 &l->reader, &em);
+    int rv = l->has_since ? open_since(l, file, position, &em) : open_file(l, file, position, &em);
     if (!rv) {
         reader_where(l->reader, &era, &name, &offset);
         snprintf(l->file, sizeof l->file, "%s", name);

@@ -39,6 +39,8 @@ const char *const REPLICATION_STATE_NAMES[REPLICATION_STATES] = {
 
 const char *const TOPOLOGY_KIND_NAMES[TOPOLOGY_KINDS] = {"source", "node", "replica"};
 
+const char *const LOG_STATE_NAMES[LOG_STATES] = {"written", "sealed", "archived", "lost"};
+
 const char *const FILE_STATUS_NAMES[FILE_STATUSES] = {"sound", "damaged", "index damaged",
                                                       "index rebuilt", "unreadable"};
 

@@ -110,6 +110,9 @@ enum replication_state {
 /* The column Kind of SHOW TOPOLOGY. */
 enum topology_kind { TOPOLOGY_SOURCE, TOPOLOGY_NODE, TOPOLOGY_REPLICA, TOPOLOGY_KINDS };
 
+/* The column State of SHOW ALL BINARY LOGS. The first two kinds of files are on the nodes. */
+enum log_state { LOG_IS_WRITTEN, LOG_IS_SEALED, LOG_IS_ARCHIVED, LOG_IS_LOST, LOG_STATES };
+
 /* The column State of CHECK BINARY LOGS. */
 enum file_status {
     FILE_IS_SOUND,
@@ -131,6 +134,7 @@ extern const char *const MEMBER_STATUS_NAMES[MEMBER_STATUSES];
 extern const char *const REPLICA_STATUS_NAMES[REPLICA_STATUSES];
 extern const char *const REPLICATION_STATE_NAMES[REPLICATION_STATES];
 extern const char *const TOPOLOGY_KIND_NAMES[TOPOLOGY_KINDS];
+extern const char *const LOG_STATE_NAMES[LOG_STATES];
 extern const char *const FILE_STATUS_NAMES[FILE_STATUSES];
 
 /* Returns the index of `name` in one of the lists above. -1: it is unknown or NULL, which the

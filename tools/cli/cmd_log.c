@@ -175,18 +175,30 @@ static uint64_t log_file_size(const struct result *files, size_t row)
     return strtoull(rows_cell(files, row, "File_size"), NULL, 10);
 }
 
-/* Verifies all files that SHOW ALL BINARY LOGS has listed. *bad: the number of files that are not
- * sound. */
+/* The files before this row are not on the nodes. */
+static size_t log_first_local(const struct result *files)
+{
+    size_t row = 0;
+    while (row < files->nrows &&
+           state_name_find(LOG_STATE_NAMES, LOG_STATES, rows_cell(files, row, "State")) >=
+               LOG_IS_ARCHIVED) {
+        row++;
+    }
+    return row;
+}
+
+/* Verifies the local files that SHOW ALL BINARY LOGS has listed. *bad: the number of files that are
+ * not sound. */
 static int log_verify_files(struct cli *cli, const struct result *files, struct json *j,
                             size_t *bad)
 {
     static const double gib = 1 << 30;
     uint64_t total = 0, done = 0;
     int rv = 0;
-    for (size_t i = 0; i < files->nrows; i++) {
+    for (size_t i = log_first_local(files); i < files->nrows; i++) {
         total += log_file_size(files, i);
     }
-    for (size_t i = 0; !rv && i < files->nrows; i++) {
+    for (size_t i = log_first_local(files); !rv && i < files->nrows; i++) {
         const char *name = rows_cell(files, i, "Log_name");
         bool sound = false;
         progress_show(done, total, "%.1f of %.1f GiB  %s", (double)done / gib, (double)total / gib,
@@ -217,6 +229,10 @@ int cmd_log_verify(struct cli *cli)
         json_open(&j, "files", '[');
     } else if (files.nrows == 0) {
         buf_str(&cli->out, "There are no binlog files yet.\n");
+    } else if (log_first_local(&files)) {
+        buf_printf(&cli->out,
+                   "%zu older files are not on the nodes; for them, run holdfast archive verify.\n",
+                   log_first_local(&files));
     }
     rv = log_verify_files(cli, &files, cli->json ? &j : NULL, &bad);
     if (!rv && bad) {
