@@ -481,6 +481,21 @@ def test_a_disk_that_is_almost_full(world, outputs):
     outputs.expect_end("disk_almost_full")
 
 
+@flavours(full=MARIADB)
+@raises("archive_gap")
+def test_a_file_is_purged_before_it_is_archived(world, outputs):
+    s3, cluster = world.s3(), outputs.new_cluster()
+    source = world.protected_source(cluster)
+    cluster.holdfast("archive", "set", s3.url, *s3.options)
+    s3.proxy.fail()
+    source.sql("FLUSH BINARY LOGS; FLUSH BINARY LOGS")
+    cluster[1].wait_files_equal(source)
+    cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
+    advice = outputs.expect("archive_gap", "archive", "holdfast alarm ack")["command"]
+    cluster.holdfast(*advice.split()[1:])
+    outputs.expect_end("archive_gap")
+
+
 # ---- the list as a whole
 
 @flavours(default=MARIADB)
