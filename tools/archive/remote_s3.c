@@ -120,8 +120,10 @@ static size_t s3_on_send(char *to, size_t size, size_t count, void *arg)
 /* libcurl sends the body again if the service has closed an idle connection. */
 static int s3_on_seek(void *arg, curl_off_t offset, int origin)
 {
-    ((struct s3_request *)arg)->answer.sent = 0;
-    return offset == 0 && origin == SEEK_SET ? CURL_SEEKFUNC_OK : CURL_SEEKFUNC_CANTSEEK;
+    (void)arg, (void)offset, (void)origin;
+    /* libcurl wants to repeat a PUT whose connection has died. The object may be there by now, so
+     * only s3_put may repeat it: that asks first. */
+    return CURL_SEEKFUNC_FAIL;
 }
 
 static size_t s3_on_body(char *data, size_t size, size_t count, void *arg)
