@@ -79,6 +79,7 @@ static bool transfer_goes_on(void *arg)
 static void forget_work(struct push *p)
 {
     files_forget(p);
+    p->searched.era = 0;
     p->has_listed = false;
 }
 
@@ -133,12 +134,25 @@ static int do_chosen_work(struct push *p, bool *more)
     if (!p->has_listed) {
         rv = pieces_list(p);
         p->may_be_ahead = true;
+        if (!rv) {
+            puts("this member uploads from now on");
+            fflush(stdout);
+        }
         rv = rv ? rv : pieces_sweep(p);
     }
     if (!rv && p->orders.has_work) {
         rv = files_upload(p, more);
     }
-    if (!rv && !push_report(p) && is_still_wanted(p) && p->orders.untimed.era) {
+    if (rv && rv != E_CANCELED && rv != E_AGAIN && rv != E_CONTRADICTION && is_still_wanted(p)) {
+        /* The storage may be full, and then only the expiry makes room. */
+        struct errmsg why = p->em;
+        if (!expire_files(p, more) && !push_report(p) && is_still_wanted(p)) {
+            (void)expire_files(p, more); /* deletes the files that have just been given up */
+        }
+        return err_set(&p->em, rv, "%s", why.text);
+    }
+    if (!rv && !push_report(p) && is_still_wanted(p) && p->orders.untimed.era &&
+        !is_same_file(&p->orders.untimed, &p->searched)) {
         rv = files_find_beginning(p);
     }
     return rv || !is_still_wanted(p) ? rv : expire_files(p, more);
@@ -174,9 +188,11 @@ static bool take_turn(struct push *p)
     }
     if (rv && rv != E_CANCELED && rv != E_AGAIN) {
         rest_after_failure(p, rv == E_CONTRADICTION ? UPLOADER_DIFFERS : UPLOADER_FAILED);
-    } else if (rv || p->state != UPLOADER_READY) {
+    } else if (p->state != UPLOADER_READY) { /* a transfer has stalled */
+        err_set(&p->em, E_TIMEOUT, "%s", p->error);
+        rest_after_failure(p, UPLOADER_FAILED);
+    } else if (rv) {
         forget_work(p);
-        p->state = UPLOADER_READY;
     }
     return more && !rv;
 }

@@ -31,7 +31,10 @@ struct progress {
 static int record_progress(struct push *p, struct progress *g)
 {
     int rv = g->name.era ? push_record(p, "STORED", &g->name, g->offset, g->time) : 0;
-    p->failures = g->name.era && !rv ? 0 : p->failures;
+    if (g->name.era && !rv) {
+        p->failures = 0;
+        p->searched.era = 0;
+    }
     g->name.era = 0;
     g->recorded_at = clock_seconds();
     return rv;
@@ -244,6 +247,9 @@ int files_find_beginning(struct push *p)
             time = is_same_file(&name, &p->name) ? p->first_time : file.first_time;
             goes_on = goes_on && !time;
         }
+    }
+    if (!rv && !time) {
+        p->searched = untimed;
     }
     return rv || !time ? rv : push_record(p, "BEGINS", &untimed, 0, time);
 }

@@ -69,6 +69,8 @@ struct push {
     uint32_t first_time;      /* of that file */
     bool may_be_ahead;        /* the archive may have more than the cluster has recorded */
     double piece_at;
+    struct archive_name
+        searched; /* no time was found from this file on, and nothing is new since */
 
     /* push_expire.c */
     double expire_at;
