@@ -34,24 +34,20 @@ static void find_lag(const struct control *control, const struct uploaders *u,
     uint64_t interval = setting_number(cluster_state(control->cluster),
                                        SETTING_ID_archive_interval);
     struct archive_lag lag = uploaders_lag(control);
-    uint64_t late = lag.seconds, idle = lag.seconds;
-    const struct uploader *failed = u ? last_failure(u, false) : NULL;
+    const struct uploader *failed = last_failure(u, false);
     char why[512] = "";
-    if (u) {
-        /* The files that were there before `archive set` are old, but are not late at once. */
-        uint64_t now = env_now(control->loop), watched = (now - u->began_at) / ENV_S;
-        uint64_t rested = u->progress_at ? (now - u->progress_at) / ENV_S : watched;
-        late = late < watched || failed ? late : watched;
-        idle = idle < rested ? idle : rested;
-    }
+    /* The files that were there before `archive set` are old, but are not late at once. */
+    uint64_t now = env_now(control->loop), watched = (now - u->began_at) / ENV_S;
+    uint64_t late = failed || lag.seconds < watched ? lag.seconds : watched;
+    uint64_t idle = u->progress_at ? (now - u->progress_at) / ENV_S : watched;
+    idle = idle < lag.seconds ? idle : lag.seconds;
     if (late <= 2 * interval + TAKEOVER_S) {
         return;
     }
     if (failed) {
         snprintf(why, sizeof why, "; node %" PRIu64 ": %s", failed->id, failed->error);
     }
-    bool is_stalled = (failed || !u || !u->chosen) &&
-                      (idle > interval + STALLED_S || idle > STALLED_INTERVALS * interval);
+    bool is_stalled = idle > interval + STALLED_S || idle > STALLED_INTERVALS * interval;
     struct problem *p =
         problem_add(list, is_stalled ? PROBLEM_archive_stalled : PROBLEM_archive_behind, SUBJECT,
                     "the archive lacks the binlog of the last %" PRIu64 " s (%" PRIu64 " KiB)%s",
@@ -78,11 +74,11 @@ static void find_unreachable(const struct control *control, struct problem_list 
 
 void problems_find_of_archive(const struct control *control, struct problem_list *list)
 {
-    if (!state_archive(cluster_state(control->cluster))->running) {
+    const struct uploaders *u = uploaders_known(control);
+    if (!u || !state_archive(cluster_state(control->cluster))->running) {
         return;
     }
-    const struct uploaders *u = uploaders_known(control);
-    const struct uploader *differs = u ? last_failure(u, true) : NULL;
+    const struct uploader *differs = last_failure(u, true);
     if (differs) {
         problem_advise(problem_add(list, PROBLEM_archive_differs, SUBJECT,
                                    "the archive contradicts the cluster: %s", differs->error),

@@ -27,7 +27,7 @@ const struct uploaders *uploaders_known(const struct control *control)
     return is_current ? u : NULL;
 }
 
-static struct uploaders *uploaders_current(struct control *control)
+struct uploaders *uploaders_current(struct control *control)
 {
     if (!uploaders_known(control)) {
         control->uploaders =

@@ -41,6 +41,8 @@ struct uploaders {
 
 /* NULL: nothing is known in this term of this archive. */
 const struct uploaders *uploaders_known(const struct control *control);
+/* Like uploaders_known, but begins anew instead of returning NULL. */
+struct uploaders *uploaders_current(struct control *control);
 /* Never NULL: a member that has not reported is all zeros. */
 const struct uploader *uploaders_find(const struct control *control, uint64_t id);
 enum uploader_state uploaders_state(const struct control *control, uint64_t id);
