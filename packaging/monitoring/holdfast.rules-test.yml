@@ -94,3 +94,11 @@ tests:
       - {series: 'holdfast_leader{instance="b"}', values: '0x20'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="HoldfastCommitsWait",alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: one archive is too slow, and the source of another is idle
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_archive_lag_seconds{cluster="east"}', values: '3600+10x40'}
+      - {series: 'holdfast_archive_lag_seconds{cluster="west"}', values: '0x40'}
+      - {series: 'holdfast_archive_last_timestamp_seconds{cluster="west"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (cluster) (ALERTS{alertname="HoldfastArchiveLag",alertstate="firing"})', eval_time: 8m, exp_samples: [{labels: '{cluster="east"}', value: 1}]}

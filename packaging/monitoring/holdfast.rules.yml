@@ -52,3 +52,11 @@ groups:
         annotations:
           summary: The replica with server_id {{ $labels.replica }} has not read the binlog of the last {{ $value }} s.
           action: Look at its I/O thread, its disk and its network.
+      # An archive that gets nothing is a critical problem by itself. One that is merely too slow is only a warning there.
+      - alert: HoldfastArchiveLag
+        expr: max by (cluster) (holdfast_archive_lag_seconds) > 3600
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The archive lacks the binlog of the last {{ $value }} s.
+          action: "Run: holdfast archive show"

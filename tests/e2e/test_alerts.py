@@ -7,7 +7,7 @@ import re
 import urllib.parse
 import urllib.request
 
-from harness import MARIADB, MYSQL, SOURCES, SmallDisk, flavours, holds_for, need, wait_for, wait_until
+from harness import MARIADB, MYSQL, SOURCES, SmallDisk, Uploads, flavours, holds_for, need, wait_for, wait_until
 
 MONITORING = SOURCES / "packaging/monitoring"
 
@@ -87,6 +87,7 @@ def test_every_query_of_the_dashboard_gets_data(world):
     cluster = world.cluster(http=True)
     source = world.protected_source(cluster)
     world.replica(cluster[1])
+    Uploads(world, cluster).set()
     prometheus = Prometheus(world, cluster)
     panels = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
     queries = [target["expr"] for panel in panels for target in panel["targets"]]
