@@ -8,8 +8,8 @@ import secrets
 
 import pytest
 
-from harness import (BOTH, BUILD, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, flavours,
-                     holds_for, wait_for, wait_until)
+from harness import (BOTH, BUILD, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
+                     flavours, holds_for, wait_for, wait_until)
 
 raises = pytest.mark.raises_problems
 
@@ -494,6 +494,57 @@ def test_a_file_is_purged_before_it_is_archived(world, outputs):
     advice = outputs.expect("archive_gap", "archive", "holdfast alarm ack")["command"]
     cluster.holdfast(*advice.split()[1:])
     outputs.expect_end("archive_gap")
+
+
+@flavours(full=MARIADB)
+@raises("archive_behind", "archive_stalled", "archive_unreachable")
+def test_an_archive_that_refuses_everything(world, outputs):
+    s3, cluster = world.s3(), outputs.new_cluster()
+    source = world.protected_source(cluster)
+    uploads = Uploads(world, cluster, s3).set()
+    uploads.wait_caught_up()
+    shown = cluster.any().status()["archive"]
+    page = outputs.browser.text(cluster[1])
+    assert all(shown[second].replace("T", " ").rstrip("Z") in page for second in ("first_recoverable", "last_recoverable"))
+
+    s3.proxy.fail(status=403, code="AccessDenied")
+    with world.load(source):
+        assert "AccessDenied" in outputs.expect("archive_behind", command="holdfast archive show")["text"]
+        outputs.expect("archive_unreachable", "node 3")
+    assert outputs.expect("archive_stalled", seconds=90)["severity"] == "critical"
+    s3.proxy.mend()
+    outputs.expect_end("archive_stalled")
+    outputs.expect_end("archive_unreachable")
+    uploads.check()
+
+
+@flavours(full=MARIADB)
+@raises("archive_differs")
+def test_an_archive_that_has_what_a_recovered_cluster_lacks(world, outputs):
+    s3, cluster = world.s3(), outputs.new_cluster()
+    source = world.protected_source(cluster)
+    heir = world.replica(cluster[3], "heir")
+    heir.catch_up(source)
+    uploads = Uploads(world, cluster, s3).set()
+    uploads.wait_caught_up()
+    cluster[3].kill()
+    heir.sql("STOP REPLICA")
+    source.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'only in the archive')")
+    uploads.wait_caught_up()
+    source.kill()
+    uploads.recover_from(cluster[3])
+    before = s3.sizes()
+
+    cluster.holdfast("source", "stop", "--yes")
+    cluster.follow(heir)
+    outputs.expect("archive_differs", command="holdfast archive set")
+    assert s3.sizes() == before
+
+    elsewhere = world.dir / "elsewhere"
+    elsewhere.mkdir()
+    cluster.holdfast("archive", "set", f"file://{elsewhere}")
+    outputs.expect_end("archive_differs")
+    uploads.wait_caught_up()
 
 
 # ---- the list as a whole

@@ -12,11 +12,13 @@ from .tiers import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0,
 from .timing import check_times, holds_for, limit, now, wait_for, wait_until
 from .topology import Topology
 from .unattended import Unattended
+from .uploads import Uploads
 from .world import World
 
 __all__ = [
     "ALL", "BOTH", "BUILD", "Browser", "BusySource", "Clients", "CommandFailed", "Haproxy", "MARIADB", "MARIADB_11",
     "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "SOURCES", "SickDisk",
-    "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "World", "check_times", "flavours", "holds_for",
+    "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
+    "check_times", "flavours", "holds_for",
     "limit", "need", "need_program", "now", "rounds", "wait_for", "wait_until", "with_slack",
 ]

@@ -1,0 +1,337 @@
+"""holdfast archive set, the uploads that follow, and their expiry. test_archive_faults.py makes trouble for them."""
+import calendar
+import json
+import re
+import secrets
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+
+from harness import BOTH, MARIADB, MYSQL, OLDER, SOURCES, Uploads, flavours, holds_for, now, wait_for, wait_until
+
+
+def commit(source, filler=""):
+    source.sql(f"INSERT INTO hf_load.commits SELECT COALESCE(MAX(id), 0) + 1, 0, '{filler}' FROM hf_load.commits")
+
+
+def add_files(source, count):
+    for _ in range(count):
+        commit(source)
+        source.sql("FLUSH BINARY LOGS")
+
+
+def seconds(text):
+    return calendar.timegm(time.strptime(text, "%Y-%m-%dT%H:%M:%SZ"))
+
+
+def times_in_the_log(cluster):
+    found = cluster.holdfast("--format", "json", "log", "find", "--since", "1h", quiet=True).out.splitlines()
+    return [json.loads(line)["time"] for line in found]
+
+
+def purge(cluster):
+    cluster.holdfast("log", "purge", "--to", cluster.json("log", "list")[-1]["log_name"])
+
+
+@flavours(full=BOTH, soak=OLDER)
+def test_the_archive_follows_the_log_and_rests_with_it(world):
+    s3, cluster = world.s3(), world.cluster(http=True)
+    source = world.protected_source(cluster)
+    add_files(source, 2)
+    key = world.file("key", secrets.token_hex(32))
+    uploads = Uploads(world, cluster, s3, ["--key-file", key]).set()
+    uploads.wait_caught_up()
+    assert uploads.uploader() is not cluster.leader()
+    s3.proxy.requests.clear()
+
+    # One transaction crosses two segments, which are written although the file stays open.
+    source.sql("CREATE TABLE hf_load.large (b LONGBLOB); BEGIN;" +
+               "INSERT INTO hf_load.large VALUES (REPEAT('x', 1000000));" * 18 + "COMMIT")
+    with world.load(source):
+        for _ in range(3):
+            uploads.wait_progress()
+    uploads.check()
+    assert len(s3.keys("mysql-bin.000003/")) == 2 + len(s3.keys("/pieces/"))
+    assert all(int(re.search(r"/(\d+)-\d+\.zst", key)[1]) >= 16 << 20 for key in s3.keys("/pieces/"))
+    add_files(source, 1)
+    commit(source)
+    uploads.check()
+    assert not s3.proxy.seen("LIST")
+
+    times, shown = times_in_the_log(cluster), cluster.any().status()["archive"]
+    assert (shown["first_recoverable"], shown["last_recoverable"]) == (min(times), max(times))
+    assert f"holdfast_archive_last_timestamp_seconds {seconds(max(times))}\n" in cluster.leader().get("/metrics").text
+    assert max(times) in cluster.holdfast("status").out
+
+    requests, entries = len(s3.proxy.requests), cluster.variable("applied_index")
+    holds_for(lambda: len(s3.proxy.requests) == requests and cluster.variable("applied_index") == entries, 4)
+
+    shown = [cluster.log_text(), cluster.holdfast("archive", "show").text, str(cluster.any().variables()),
+             *(Path(f"/proc/{uploads.program(node).pid}/cmdline").read_text() for node in cluster),
+             *(path.read_text(errors="replace") for path in cluster[1].dir.glob("data/raft/*"))]
+    assert not [secret for secret in [*s3.secrets, key.read_text()] for text in shown if secret in text]
+
+
+@flavours(full=MARIADB)
+def test_a_trickle_leaves_few_pieces_and_none_before_its_time(world):
+    s3, cluster = world.s3(), world.cluster(1)
+    source = world.server("source")
+    source.add_user("follower")
+    world.ledger.prepare(source)
+    cluster.follow(source)
+    cluster.wait_variable("gtid_executed", source.gtids())
+    uploads = Uploads(world, cluster, s3).set()
+    most = 0
+    while len(s3.proxy.seen("PUT", "/pieces/")) < 24:
+        commit(source)
+        uploads.wait_progress()
+        most = max(most, len(s3.keys("/pieces/")))
+    uploads.check()
+    assert most <= 9
+    ranges = [re.search(r"/(\d+)-(\d+)\.zst", put.key) for put in s3.proxy.seen("PUT", "/pieces/")]
+    assert sum(int(found[2]) - int(found[1]) for found in ranges) < 4 * uploads.position()[1]
+
+    cluster.holdfast("setting", "set", "archive_interval=3600")
+    holds_for(uploads.uploader, 2)  # it has heard of the setting
+    position = uploads.position()
+    commit(source)
+    holds_for(lambda: uploads.position() == position, 3)
+
+
+@pytest.mark.full
+def test_set_names_the_member_and_the_cause_and_changes_nothing(world):
+    s3, cluster = world.s3(), world.cluster(start=False)
+    own = world.dir / "own"  # each node sees another directory here
+    own.mkdir()
+    if world.run("unshare", "--mount", "true", check=False).status:
+        pytest.skip("no right to mount")
+    for node in cluster:
+        (node.dir / "own").mkdir()
+        (node.dir / "own/key").write_text(secrets.token_hex(32))
+        node.wrapper = ["unshare", "--mount", "sh", "-c", f'mount --bind "$0" {own} && exec "$@"', node.dir / "own"]
+    for node in (cluster[1], cluster[3]):
+        shutil.copy(s3.credentials, node.dir / "own/credentials")
+    cluster.start()
+
+    def refused(reason, *words):
+        result = cluster.refused(reason, "archive", "set", *words)
+        assert cluster.json("archive", "show")["archive"] is None
+        assert not s3.keys() and not list(world.dir.glob("node*/own/**/*.zst"))
+        return result.text
+
+    refused("node 1: it does not see what node 2 has written", f"file://{own}")
+    assert "node 1" not in refused("node 2: .*own/credentials", s3.url, "--credentials-file", own / "credentials")
+    refused("node 1 and node 2 have different key files", s3.url, *s3.options, "--key-file", own / "key")
+    assert "s3cret" not in refused("invalid URL", "s3://user:s3cret@bucket/prefix")
+    refused("not an absolute path", s3.url, "--credentials-file", "credentials")
+    s3.proxy.fail("LIST", status=403, code="AccessDenied")
+    refused("node 3: .*AccessDenied", s3.url, *s3.options)
+    s3.proxy.mend()
+    cluster[3].kill()
+    cluster.leader()
+    refused("node 3 is unreachable", s3.url, *s3.options)
+    cluster.start()
+
+    wait_until(lambda: all(member["state"] != "unreachable" for member in cluster.json("member", "list")))
+    assert not cluster.json("archive", "set", s3.url, *s3.options, "--dry-run")["changed"]
+    assert cluster.json("archive", "show")["archive"] is None and not s3.keys()
+    uploads = Uploads(world, cluster, s3)
+    wait_until(lambda: not any(uploads.program(node) for node in cluster))
+
+    # A member that has lost its access is a problem, although nothing is to be uploaded.
+    shutil.copy(s3.credentials, cluster[2].dir / "own/credentials")
+    cluster.holdfast("archive", "set", s3.url, "--credentials-file", own / "credentials")
+    (cluster[2].dir / "own/credentials").unlink()
+    cluster[2].stop()
+    cluster[2].start()
+    wait_until(lambda: ("archive_unreachable", "node 2") in
+               [(problem["kind"], problem["subject"]) for problem in cluster.any().status()["problems"]])
+
+
+@flavours(full=MARIADB)
+def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    key, other_key = (world.file(name, secrets.token_hex(32)) for name in ("key", "other-key"))
+    add_files(source, 2)
+    uploads = Uploads(world, cluster, options=["--key-file", key]).set()
+    uploads.wait_caught_up()
+    purge(cluster)
+    copy, empty = world.dir / "copy", world.dir / "empty"
+    empty.mkdir()
+    shutil.copytree(uploads.dir, copy)
+    add_files(source, 2)  # the copy lacks these, but the nodes have them
+    uploads.wait_caught_up()
+    files, first = uploads.files(), uploads.show()["archive"]["first_recoverable"]
+
+    cluster.refused("has archived there before", "archive", "set", uploads.url, "--key-file", other_key, "--force")
+    cluster.refused("has archived there before", "archive", "set", uploads.url)
+    cluster.refused("the present archive is encrypted", "archive", "set", f"file://{empty}")
+    for dry_run in ([], ["--dry-run"]):
+        cluster.refused("lacks 1/mysql-bin.000001", "archive", "set", f"file://{empty}", "--key-file", key, *dry_run)
+    assert uploads.show()["archive"]["url"] == uploads.url
+
+    stale = cluster.leader().rows("REPORT ARCHIVE 0 9 'checking' ''")[0]["Epoch"]
+    uploads.url = uploads.direct_url = f"file://{copy}"
+    uploads.set().wait_caught_up()
+    assert uploads.files() == files and uploads.offline("verify")["ok"]
+    assert uploads.show()["archive"]["first_recoverable"] == first
+    assert cluster.json("log", "list")[0]["log_name"] == "mysql-bin.000001"
+
+    # An uploader that has been suspended cannot move the record.
+    position = uploads.position()
+    cluster.refused("changed meanwhile", "sql", f"ALTER ARCHIVE {stale} STORED 1 'mysql-bin.000005' OFFSET 99999")
+    cluster.holdfast("sql", f"ALTER ARCHIVE {int(stale) + 1} STORED 1 'mysql-bin.000004' OFFSET 99999")
+    cluster.holdfast("sql", f"ALTER ARCHIVE {int(stale) + 1} STORED 1 'mysql-bin.000005' OFFSET 5")
+    assert uploads.position() == position
+
+    cluster.refused("--yes", "archive", "off")
+    cluster.holdfast("archive", "off", "--yes")
+    assert cluster.json("log", "list")[0]["log_name"] == "mysql-bin.000003" and uploads.files() == files
+    wait_until(lambda: not any(uploads.program(node) for node in cluster))
+    add_files(source, 1)
+    uploads.set().wait_caught_up()  # file 3 is the oldest one now, and is there with its predecessor
+    assert uploads.files() == [*files, "1/mysql-bin.000006"] and uploads.offline("verify")["ok"]
+
+    purge(cluster)
+    cluster.holdfast("archive", "set", f"file://{empty}", "--force")
+    assert [file["log_name"] for file in cluster.json("log", "list")] == ["mysql-bin.000006"]
+
+
+@flavours(full=BOTH)
+def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
+    s3, cluster = world.s3(), topology.cluster
+    topology.set("replica_grace=3")
+    topology.set("replica_margin=0")
+    add_files(topology.source, 1)
+    too_old = topology.source.gtids()
+    add_files(topology.source, 1)
+    commit(topology.source)
+    sunday = topology.source.gtids()
+    add_files(topology.source, 2)
+    cluster.refused("there is no archive", "archive", "keep", "sunday", sunday)
+    topology.prepare()
+    topology.switch(topology.heir)
+    add_files(topology.source, 2)
+    commit(topology.source)
+    monday = topology.source.gtids()
+    add_files(topology.source, 3)
+    commit(topology.source)
+    uploads = Uploads(world, cluster, s3).set()
+    uploads.wait_caught_up()
+    files = uploads.files()
+
+    def keep(name, gtids):
+        cluster.holdfast("archive", "keep", name, gtids)
+        return next(backup["needs_from"] for backup in uploads.show()["backups"] if backup["name"] == name)
+
+    def wait_oldest(name):
+        wait_for(uploads.files, files[files.index(name):])
+        holds_for(lambda: uploads.show()["archive"]["oldest_file"] == name, 3)
+        assert not s3.keys(".expired") and len(s3.keys("/index")) == len(files) - files.index(name) - 1
+        assert uploads.show()["archive"]["first_recoverable"] == uploads.offline("list")["ranges"][0]["first_time"]
+
+    assert keep("monday", monday) == files[-4] and files[-4].startswith("2/")
+    assert keep("sunday", sunday) == files[files.index(next(name for name in files if name.startswith("2/"))) - 3]
+    cluster.refused("exists with other GTIDs", "archive", "keep", "sunday", monday)
+    other_flavour = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5" if topology.source.is_mariadb else "0-1-5"
+    cluster.refused("invalid GTIDs", "archive", "keep", "other", other_flavour)
+
+    # The first deletion is interrupted, and another member finishes it.
+    s3.proxy.call(lambda request: uploads.program(uploads.uploader()).signal(9), "DELETE", "/index")
+    topology.set("archive_expire=1")
+    wait_oldest(keep("sunday", sunday))
+    cluster.refused("older than its oldest file", "archive", "keep", "late", too_old)
+    purge(cluster)
+    cluster.holdfast("archive", "forget", "sunday")
+    cluster.refused("unknown base backup", "archive", "forget", "sunday")
+    wait_oldest(files[-4])
+    assert cluster.json("log", "list")[0]["log_name"] == files[-4].split("/")[1]
+
+    # A replica that has left keeps its file for replica_grace.
+    topology.set("replica_grace=3600")
+    topology.third.catch_up(topology.source)
+    topology.third.sql("STOP REPLICA")
+    wait_until(lambda: "gone" in [replica["state"] for replica in cluster.json("replica", "list")["replicas"]])
+    needed = files[-1]
+    add_files(topology.source, 2)
+    commit(topology.source)
+    uploads.wait_caught_up()
+    files = uploads.files()
+    cluster.holdfast("archive", "forget", "monday")
+    wait_until(lambda: uploads.files()[0] == needed, 100)  # a node that has just started keeps all for a minute
+    wait_oldest(needed)
+    topology.set("replica_grace=0")
+    wait_oldest(files[-1])
+    uploads.check()
+
+
+@flavours(full=MARIADB)
+def test_the_recoverable_range_begins_anew_after_a_gap_and_after_a_reset(world):
+    s3, cluster = world.s3(), world.cluster()
+    source = world.protected_source(cluster)
+    uploads = Uploads(world, cluster, s3).set()
+    uploads.wait_caught_up()
+    before_the_gap = source.gtids()
+
+    def wait_new_range():
+        uploads.wait_caught_up()
+        ranges = uploads.offline("list")["ranges"]
+        assert ranges[-1]["first_time"] > ranges[-2]["first_time"]
+        wait_for(lambda: uploads.show()["archive"]["first_recoverable"], ranges[-1]["first_time"])
+
+    s3.proxy.fail("PUT", status=507, code="XMinioStorageFull")
+    add_files(source, 3)
+    wait_until(lambda: all(member["last_error"] for member in uploads.show()["members"]))
+    cluster.holdfast("log", "purge", "--to", "mysql-bin.000004", "--force")
+    commit(source)
+    s3.proxy.mend()
+    wait_new_range()
+    cluster.refused("gap after these GTIDs", "archive", "keep", "old", before_the_gap)
+
+    old = s3.keys()
+    cluster.holdfast("source", "stop", "--yes")
+    cluster.holdfast("source", "reset", "--keep-old", "before", "--force")
+    assert uploads.show()["archive"]["last_recoverable"] is None
+    source.sql("RESET MASTER")
+    cluster.holdfast("source", "start")
+    cluster.wait_protected()
+    cluster.holdfast("setting", "set", "replica_grace=0")
+    cluster.holdfast("setting", "set", "archive_expire=1")
+    add_files(source, 1)
+    commit(source)
+    wait_for(lambda: uploads.show()["archive"]["oldest_file"], "2/mysql-bin.000002")
+    wait_new_range()
+    assert set(old) <= set(s3.keys())
+
+
+@flavours(full=MARIADB)
+def test_many_small_files_need_few_log_entries(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    source.sql("FLUSH BINARY LOGS;" * 300)
+    cluster.wait_variable("committed_position", "000301")
+    entries, began = int(cluster.variable("applied_index")), now()
+    uploads = Uploads(world, cluster, world.s3())
+    uploads.url = uploads.direct_url
+    uploads.set().wait_caught_up()
+    print(f"300 files in {now() - began:.1f} s")
+    assert int(cluster.variable("applied_index")) - entries < 20 + now() - began
+    assert len(uploads.files()) == 301 and uploads.offline("verify")["ok"]
+
+
+@flavours(full=MYSQL)
+def test_the_commands_at_the_top_of_the_page_work(world):
+    s3, cluster = world.s3(), world.cluster()
+    source = world.protected_source(cluster)
+    page = (SOURCES / "docs/archive.md").read_text()
+    commands = re.search(r"\n\n((?:    .*\n)+)", page)[1]
+    for printed, real in {"s3://backups/binlog": f"'{s3.url}'", "/etc/holdfast/s3": s3.credentials,
+                          re.search(r"[0-9a-f-]{36}:1-\d+", commands)[0]: source.gtids()}.items():
+        commands = commands.replace(printed, str(real))
+    world.run("sh", "-ec", f'holdfast() {{ {" ".join(map(str, cluster[1].command()))} "$@"; }}\n{commands}')
+    uploads = Uploads(world, cluster, s3)
+    uploads.check()
+    assert uploads.show()["backups"]
