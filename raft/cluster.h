@@ -33,15 +33,20 @@ enum cluster_need_cause {
     NEED_JUST_STARTED /* the member does not know yet which replicas will come back */
 };
 
+/* Bytes that have to be freed on a member's disk, so that it is no longer almost full, and so that
+ * it has at least half of that room. */
+struct disk_need {
+    uint64_t wanted, urgent;
+};
+
 /* The oldest binlog file that the replicas of a member need, and its need of disk space. */
 struct cluster_need {
     uint64_t era; /* era of the file; 0: the replicas need no file */
     char name[FILE_NAME_SIZE];
     enum cluster_need_cause cause;
-    char who[176]; /* name of the replica that needs the file; "" with NEED_JUST_STARTED */
-    uint32_t up_s; /* NEED_JUST_STARTED: seconds since the member's start */
-    /* With an archive: bytes that have to be freed, because the member's disk is almost full. */
-    uint64_t room;
+    char who[176];         /* name of the replica that needs the file; "" with NEED_JUST_STARTED */
+    uint32_t up_s;         /* NEED_JUST_STARTED: seconds since the member's start */
+    struct disk_need disk; /* only with an archive */
 };
 
 /* Can a member reach the source? UNKNOWN: there is no result yet, or the member does not try, for

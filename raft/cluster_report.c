@@ -72,7 +72,7 @@ static const struct field site_fields[] = {F(text, site)};
 static const struct field speed_fields[] = {
     F(u64, speed.disk_us), F(u64, speed.stalled_ms), F(u64, speed.source_us), F(u64, speed.commit_us),
     F(u64, speed.silent_ms), F(u64, speed.heard_ms)};
-static const struct field room_fields[] = {F(u64, need.room)};
+static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need.disk.urgent)};
 #undef F
 /* clang-format on */
 

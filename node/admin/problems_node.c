@@ -33,7 +33,7 @@ static void find_full_disk(const struct control *control, const char *node,
                            struct problem_list *list)
 {
     uint64_t left;
-    if (disk_lacks(control, &left)) {
+    if (disk_lacks(control, &left).wanted) {
         problem_advise(problem_add(list, PROBLEM_disk_almost_full, node,
                                    "the disk of %s is almost full: %" PRIu64 " MiB are left", node,
                                    left >> 20),

@@ -90,14 +90,15 @@ static void search_own_need(const struct control *control, struct need_search *s
     }
 }
 
-uint64_t disk_lacks(const struct control *control, uint64_t *left)
+struct disk_need disk_lacks(const struct control *control, uint64_t *left)
 {
     uint64_t size;
     if (!env_room(control->loop, control->config->data_dir, left, &size)) {
-        return 0;
+        return (struct disk_need){0};
     }
-    uint64_t wanted = size / 10 < LITTLE_ROOM ? size / 10 : LITTLE_ROOM;
-    return *left < wanted ? wanted - *left : 0;
+    uint64_t least = size / 10 < LITTLE_ROOM ? size / 10 : LITTLE_ROOM;
+    return (struct disk_need){.wanted = *left < least ? least - *left : 0,
+                              .urgent = *left < least / 2 ? least / 2 - *left : 0};
 }
 
 void purge_own_need(const struct control *control, struct cluster_need *need)
@@ -115,7 +116,7 @@ void purge_own_need(const struct control *control, struct cluster_need *need)
     }
     uint64_t left;
     if (state_archive(cluster_state(control->cluster))->url[0]) {
-        need->room = disk_lacks(control, &left);
+        need->disk = disk_lacks(control, &left);
     }
 }
 
@@ -296,8 +297,9 @@ void purge_entry(const struct state *state, size_t n, struct buf *entry)
  * replica needs stays, and a warning names it once. */
 
 enum {
-    LOOK_S = 10,       /* seconds between two checks */
-    HURRIED_LOOK_S = 2 /* the same, while due files are not archived, so that a disk may fill */
+    LOOK_S = 10,          /* seconds between two checks */
+    HURRIED_LOOK_S = 2,   /* the same, while a disk may fill soon */
+    ARCHIVE_BEHIND_S = 10 /* seconds in which a working archive takes a closed file */
 };
 
 struct retention {
@@ -306,7 +308,9 @@ struct retention {
     struct store_age_search older;
     /* busy: a search, a question to the members or a proposal is under way */
     bool leading, busy, stopped;
-    bool waits_for_archive;
+    bool is_hurried; /* the archive is behind, or there is one and a disk is almost full */
+    struct filelist_file awaited; /* the newest file at the time `awaited_since` */
+    uint64_t awaited_since;
     struct filelist_file stays;     /* the oldest file that age and total size allow to stay */
     char warned_of[FILE_NAME_SIZE]; /* the last warning was about this file */
 };
@@ -337,7 +341,7 @@ static void start_next_check(struct retention *r)
 {
     r->busy = false;
     if (r->leading && !r->stopped) {
-        env_timer_start(&r->timer, (r->waits_for_archive ? HURRIED_LOOK_S : LOOK_S) * ENV_S);
+        env_timer_start(&r->timer, (r->is_hurried ? HURRIED_LOOK_S : LOOK_S) * ENV_S);
     }
 }
 
@@ -361,33 +365,64 @@ static void update_held_alarm(struct retention *r, const struct purge_plan *plan
     }
 }
 
-/* The most bytes that have to be freed on the disk of any member. */
-static uint64_t room_needed(const struct control *control)
+/* The most that the disk of any member lacks. */
+static struct disk_need room_needed(const struct control *control)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
-    uint64_t left, most = disk_lacks(control, &left);
+    struct cluster_need own;
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    for (size_t i = 0; i < n; i++) {
+    purge_own_need(control, &own);
+    struct disk_need most = own.disk;
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         /* a member that is copying files gets no purge, so its disk would not get emptier */
-        if (infos[i].polled && !infos[i].to_fetch && infos[i].need.room > most) {
-            most = infos[i].need.room;
+        if (!m->self && m->reported && m->age < HURRIED_LOOK_S * ENV_S && !m->to_fetch) {
+            most.wanted = m->need.disk.wanted > most.wanted ? m->need.disk.wanted : most.wanted;
+            most.urgent = m->need.disk.urgent > most.urgent ? m->need.disk.urgent : most.urgent;
         }
     }
     return most;
 }
 
-/* Extends the plan to files that are not archived, if a disk is almost full. Gives up as few of
- * them as possible, and none that a replica needs. */
-static void plan_for_room(const struct control *control, struct purge_plan *plan)
+/* Has a closed file been waiting for the archive for long? A working archive must not get a gap
+ * only because a check came just after a rotation. */
+static bool archive_is_behind(struct retention *r)
 {
-    struct purge_plan possible;
+    const struct state *state = state_of(r);
+    uint64_t now = env_now(r->control->loop);
+    size_t at;
+    if (!r->awaited.era || !filelist_find(state->files, r->awaited.era, r->awaited.name, &at) ||
+        state_archive_next(state) >= at) {
+        filelist_get(state->files, filelist_count(state->files) - 1, &r->awaited);
+        r->awaited_since = now;
+    }
+    return now - r->awaited_since >= ARCHIVE_BEHIND_S * ENV_S;
+}
+
+/* Extends the plan until it frees `bytes`, but not beyond file number `end`. */
+static void plan_for_room(const struct state *state, uint64_t bytes, size_t end,
+                          struct purge_plan *plan)
+{
     struct filelist_walk w;
-    uint64_t needed = room_needed(control), freed = 0;
-    purge_plan(control, plan->wanted, PURGE_DESPITE_ARCHIVE, &possible);
-    filelist_walk_begin(&w, cluster_state(control->cluster)->files, plan->first);
-    while (freed < needed && filelist_walk_next(&w) && w.file.at < possible.n) {
+    uint64_t freed = 0;
+    filelist_walk_begin(&w, state->files, plan->first);
+    while (freed < bytes && filelist_walk_next(&w) && w.file.at < end) {
         freed += w.file.size;
         plan->n = plan->n > w.file.at ? plan->n : w.file.at + 1;
+    }
+}
+
+/* Makes room on a disk that is almost full, whatever the settings say: somebody who purges by hand
+ * is held back by the archive too. Archived files go first, which loses nothing. Others are given
+ * up only if it is urgent, as few as possible, and none that a replica needs. */
+static void make_room(struct retention *r, struct purge_plan *plan)
+{
+    const struct state *state = state_of(r);
+    struct disk_need need = room_needed(r->control);
+    struct purge_plan possible;
+    plan_for_room(state, need.wanted, state_archive_next(state), plan);
+    if (need.urgent && archive_is_behind(r)) {
+        purge_plan(r->control, filelist_count(state->files) - 1, PURGE_DESPITE_ARCHIVE, &possible);
+        plan_for_room(state, need.urgent, possible.n, plan);
     }
 }
 
@@ -398,11 +433,10 @@ static void members_reported(void *arg)
     struct filelist_file file;
     size_t wanted;
     if (r->leading && !r->stopped &&
-        filelist_find(state_of(r)->files, r->stays.era, r->stays.name, &wanted) && wanted > 0) {
+        filelist_find(state_of(r)->files, r->stays.era, r->stays.name, &wanted)) {
         purge_plan(r->control, wanted, PURGE_USUAL, &plan);
-        r->waits_for_archive = plan.is_unarchived;
-        if (plan.is_unarchived) {
-            plan_for_room(r->control, &plan);
+        if (state_archive(state_of(r))->url[0]) {
+            make_room(r, &plan);
         } else if (plan.n < plan.wanted && strcmp(r->warned_of, plan.file) != 0) {
             env_log(r->control->loop, ENV_WARN,
                     "retention: cannot purge files that are due file=%s why=\"%s\"", plan.file,
@@ -425,7 +459,8 @@ static void members_reported(void *arg)
 
 static void purge_due(struct retention *r, size_t wanted)
 {
-    if (wanted <= filelist_first_local(state_of(r)->files) || !r->leading || r->stopped) {
+    bool is_due = r->is_hurried || wanted > filelist_first_local(state_of(r)->files);
+    if (!is_due || !r->leading || r->stopped || !state_file(state_of(r))) {
         update_held_alarm(r, &(struct purge_plan){.n = 0});
         start_next_check(r);
         return;
@@ -471,7 +506,8 @@ static void check_retention(struct env_timer *timer)
         return;
     }
     r->busy = true;
-    r->waits_for_archive = false;
+    r->is_hurried = state_archive(state_of(r))->running && state_file(state_of(r)) &&
+                    (archive_is_behind(r) || room_needed(r->control).wanted);
     if (age && now > age) {
         r->older = (struct store_age_search){
             .time = now - age > UINT32_MAX ? UINT32_MAX : (uint32_t)(now - age)};

@@ -50,9 +50,8 @@ bool purge_alarm(const struct control *control, const struct purge_plan *plan,
 /* Appends to `entry` the log entry that removes the files before number n. */
 void purge_entry(const struct state *state, size_t n, struct buf *entry);
 
-/* How many bytes have to be freed, so that this node's disk is no longer almost full? *left: the
- * bytes that are free, if the result is not 0. */
-uint64_t disk_lacks(const struct control *control, uint64_t *left);
+/* Says whether this node's disk is almost full. If it is, *left are the bytes that are free. */
+struct disk_need disk_lacks(const struct control *control, uint64_t *left);
 
 /* Writes to *need the oldest file that replicas of this node need. need->era is 0 if they need no
  * file that could be purged. This node's report passes *need on to the other members. */

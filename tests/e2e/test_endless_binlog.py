@@ -194,23 +194,31 @@ def test_a_dead_archive_keeps_files_until_a_disk_fills_and_never_stops_commits(w
     if cluster.leader() is small:
         cluster.holdfast("member", "lead", "1")
     source = world.protected_source(cluster, options=["--max-binlog-size=2M"])
-    cluster.holdfast("setting", "set", "max_binlog_total_size=3M")
     cluster.holdfast("setting", "set", "replica_grace=0")
     start_archive(world, cluster, s3)
     fill(source, 5)
-    leave_one_local_file(cluster, source)
+
+    disk.fill(free=0.04)  # with a working archive, that costs only files that it has
+    for _ in range(8):
+        source.sql("FLUSH BINARY LOGS")
+        time.sleep(0.4)
+    wait_for(lambda: set(states(small)[:-1]), {"archived"})
+    disk.empty()
     archived = len(states(small)) - 1
 
     s3.proxy.fail()
     fill(source, 20)
     assert "not archived" in cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, check=False).text
-    holds_for(lambda: "lost" not in states(small), 11)
+    disk.fill(free=0.07)
+    holds_for(lambda: "lost" not in states(small), 14)
+    disk.empty()
     with world.load(source):
-        disk.fill(free=0.09)
+        disk.fill(free=0.04)
         gap = wait_until(lambda: [p for p in small.status()["problems"] if p["kind"] == "archive_gap"])[0]
         world.ledger.wait_commits()
     assert gap["severity"] == "critical"
     holds_for(lambda: 0 < states(small).count("lost") <= 5, 5)  # of ten: only as many as give room
+    disk.empty()
 
     replica = world.server("replica")
     replica.replicate_from(cluster.leader())
