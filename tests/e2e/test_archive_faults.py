@@ -1,10 +1,11 @@
 """Whatever happens to the uploader, the members and the storage: nothing is missing or overwritten."""
 import os
+import re
 import signal
 
 import pytest
 
-from harness import BOTH, MARIADB, Uploads, flavours, holds_for, limit, need_program, now, wait_for, wait_until
+from harness import BOTH, MARIADB, SickDisk, Uploads, flavours, holds_for, limit, need_program, now, wait_for, wait_until
 
 
 def archiving(world, size=3):
@@ -206,6 +207,48 @@ def test_rotten_bytes_are_left_to_another_member(world):
     need_program("zstd")
     world.run("zstd", "-d", stored)
     assert stored.with_suffix("").read_bytes() == index
+
+
+@flavours(full=MARIADB)
+def test_a_slow_disk_does_not_look_like_damage(world):
+    cluster = world.cluster(start=False)
+    disks = [SickDisk(world, node) for node in cluster]
+    cluster.start()
+    source = world.protected_source(cluster)
+    uploads = Uploads(world, cluster).set()
+    for disk in disks:
+        disk.slow(0.05)  # each new file keeps the storage thread busy, so it is behind the replicated state
+    began = now()
+    while now() < began + 10:
+        source.sql("FLUSH BINARY LOGS; DO SLEEP(0.15)")
+    uploads.check()
+    assert not re.findall("archive: .*(?:is damaged|cannot open).*", cluster.log_text())
+
+
+@flavours(full=BOTH)
+def test_the_half_of_a_transaction_that_a_dead_source_leaves_is_not_archived(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster, cable=True)
+    heir = world.replica(cluster[1], "heir")
+    source.sql("CREATE TABLE hf_load.large (b LONGBLOB)")
+    heir.catch_up(source)
+    uploads = Uploads(world, cluster).set()
+    uploads.wait_caught_up()
+    source.cable.delay = 0.01
+    world.background(source.sql, "BEGIN;" + "INSERT INTO hf_load.large VALUES (REPEAT('x', 100000));" * 600 + "COMMIT")
+    wait_until(lambda: int(cluster.variable("committed_position").split(":")[1]) > 9 << 20)
+    source.cable.cut()
+    source.kill()
+    cluster.holdfast("archive", "set", uploads.url)  # now there is work, and the file reaches beyond a segment
+    uploads.wait_caught_up()
+    assert not uploads.keys("/segments/") and "is damaged" not in cluster.log_text()
+
+    cluster.holdfast("source", "stop", "--yes")
+    heir.sql("STOP REPLICA; INSERT INTO hf_load.large VALUES ('instead')")
+    cluster.follow(heir)
+    wait_until(lambda: uploads.position()[0].startswith("2/"))
+    cluster.holdfast("gtid", "wait", heir.gtids())
+    uploads.check()
 
 
 @flavours(full=MARIADB)

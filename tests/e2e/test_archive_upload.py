@@ -76,7 +76,10 @@ def test_the_archive_follows_the_log_and_rests_with_it(world):
 
 @flavours(full=MARIADB)
 def test_a_trickle_leaves_few_pieces_and_none_before_its_time(world):
-    s3, cluster = world.s3(), world.cluster(1)
+    s3 = world.s3()
+    world.env.update(s3.env)  # instead of a file
+    s3.options = []
+    cluster = world.cluster(1)
     source = world.server("source")
     source.add_user("follower")
     world.ledger.prepare(source)

@@ -220,7 +220,7 @@ int files_upload(struct push *p, bool *more)
     return rv ? err_set(&p->em, rv, "%s", why.text) : recorded;
 }
 
-/* Files without a transaction have no time. So has the newest file, until it is scanned. */
+/* Skips files without a transaction. The newest file has no description, so it is scanned. */
 int files_find_beginning(struct push *p)
 {
     const struct archive_name untimed = p->orders.untimed;
