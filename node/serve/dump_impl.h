@@ -80,6 +80,7 @@ struct dump {
     struct gtid_set *until_all; /* the last GTIDs of all domains, as the replica gave them */
 
     struct account_limit limit; /* of its account */
+    bool has_sent_gtid;         /* kept only with a limit */
 
     /* Event types that this replica may not get as they are stored. Transactions with such events
      * are sent event by event. */
@@ -209,8 +210,8 @@ void dump_until_check(struct dump *d);
 /* ---- dump_limit.c */
 
 void dump_limit_set(struct dump *d);
-/* True: the event is beyond the limit of the account. Then the dump is over. */
-bool dump_limit_ends(struct dump *d, const struct reader_event *event);
+/* True: the event is not sent. If it is beyond the limit of the account, the dump is over. */
+bool dump_limit_withholds(struct dump *d, const struct reader_event *event);
 
 /* ---- dump_error.c: the last packet, then the end */
 

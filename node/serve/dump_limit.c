@@ -26,7 +26,7 @@ void dump_limit_set(struct dump *d)
     }
 }
 
-bool dump_limit_ends(struct dump *d, const struct reader_event *ev)
+bool dump_limit_withholds(struct dump *d, const struct reader_event *ev)
 {
     const struct account_limit *limit = &d->limit;
     const struct filelist *files = d->session->worker->sub.catalog->files;
@@ -49,5 +49,9 @@ bool dump_limit_ends(struct dump *d, const struct reader_event *ev)
     if (is_beyond) {
         dump_fail_limit(d);
     }
-    return is_beyond;
+    /* An incident has no GTID, so it would stop a server whose backup is from after it. The restore
+     * has checked that none lies between the backup and the point. */
+    d->has_sent_gtid = d->has_sent_gtid || event_is_gtid(ev->type);
+    return is_beyond ||
+           (ev->type == EVENT_INCIDENT && !d->has_sent_gtid && d->mode == DUMP_BY_GTIDS);
 }

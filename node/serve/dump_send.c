@@ -259,11 +259,11 @@ void dump_put_event(struct dump *d, const struct reader_event *ev)
     size_t n;
     const struct event_format *format = reader_format(d->reader, &fde, &n);
     CHECK(format); /* the reader returns no event before it has a format description */
-    if (d->limit.era && dump_limit_ends(d, ev)) {
-        return;
-    }
     if (ev->skipped) {
         dump_take_skipped(d, ev->skipped_file, ev->skipped_end);
+    }
+    if (d->limit.era && dump_limit_withholds(d, ev)) {
+        return;
     }
     if (d->until && event_is_gtid(ev->type)) {
         dump_until_check(d);

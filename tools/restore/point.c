@@ -31,6 +31,9 @@ struct walk {
     struct log_reader *reader;
     struct gtid named; /* FLAVOUR_NONE: the point is a time, or the end of the log */
     bool is_reached;
+    /* An incident, or a transaction without a GTID; "": none. It does not matter if the backup has
+     * a later transaction. */
+    char hole[LOG_NAME_SIZE];
     bool is_current; /* when the walk began, the log had every commit that had returned */
 };
 
@@ -114,17 +117,34 @@ static bool backup_has(const struct restore *x, const struct gtid *gtid)
            (gtid->server != position.server || gtid->gno <= position.gno);
 }
 
+static void walk_check_complete(struct walk *w)
+{
+    if (w->hole[0]) {
+        run_fail(
+            w->x->r,
+            "the binlog has a gap: %s is an incident, at which the source has not logged some changes, or a transaction without a GTID.\nRestore to a point before it, or load a backup from after it",
+            w->hole);
+    }
+}
+
 /* Returns whether the backup lacks the transaction. */
 static bool walk_include(struct walk *w, const struct log_txn *txn)
 {
     struct restore *x = w->x;
     struct point *p = &x->point;
     char name[LOG_NAME_SIZE];
+    if (!txn->gtid.flavour) {
+        log_txn_name(txn, w->hole);
+        p->n_last = 0; /* those in p->last follow each other */
+        return true;
+    }
     bool lacks = !backup_has(x, &txn->gtid);
+    if (lacks) {
+        walk_check_complete(w);
+    }
+    w->hole[0] = 0;
     if (gtid_set_add(p->gtids, &txn->gtid)) {
-        log_txn_name(txn, name);
-        run_fail(x->r, "the transaction at %s has no GTID, so it cannot be restored by replication",
-                 name);
+        run_fail(x->r, "the binlog has too many GTIDs, or an invalid one");
     } else if (lacks && txn->server_id == x->server.server_id) {
         log_txn_name(txn, name);
         run_fail(
@@ -145,7 +165,6 @@ static void walk_to_point(struct walk *w)
     const struct restore_options *o = w->x->options;
     struct point *p = &w->x->point;
     struct log_item item;
-    char name[LOG_NAME_SIZE];
     bool is_named = false, lacks = false;
     while (!w->is_reached && run_ok(w->x->r)) {
         if (!log_reader_next(w->reader, &item)) {
@@ -161,11 +180,7 @@ static void walk_to_point(struct walk *w)
                 lacks = walk_include(w, item.txn);
             }
         } else if (item.kind == LOG_INCIDENT && lacks) {
-            log_txn_name(item.txn, name);
-            run_fail(
-                w->x->r,
-                "the binlog has a gap: at %s the source says that it has not logged some changes.\nRestore to a point before it, or load a backup from after it",
-                name);
+            log_txn_name(item.txn, w->hole);
         } else if (item.kind == LOG_END) {
             w->is_reached = is_named;
         }
@@ -278,6 +293,7 @@ bool point_find(struct restore *x)
                 x->server.name, o->until_gtid ? o->until_gtid : o->before_gtid);
         }
         walk_to_point(&w);
+        walk_check_complete(&w);
     }
     if (run_ok(r) && o->until) {
         point_check_time(&w);

@@ -19,21 +19,24 @@ bool spare_check_unknown(struct restore *x)
 {
     struct run *r = x->r;
     const struct server *s = &x->server;
-    if (server_is_source(r, s) || !strcmp(s->name, run_status(r, STATUS_source))) {
-        return run_fail(
-            r,
-            "%s is the source, or has its server_id. A restore needs a spare server.\n" IF_A_COPY,
-            s->name);
-    }
+    const struct known_server *same = NULL;
     for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
         if (k->address[0] && (k->server_id == s->server_id || !strcmp(k->address, s->name) ||
                               (s->uuid[0] && !strcmp(k->uuid, s->uuid)))) {
-            return run_fail(
-                r,
-                "%s is the cluster's %s %s, or has its identity. A restore needs a spare server.\n" IF_A_COPY
-                ".\nTo make the cluster forget that server: holdfast source prepare --remove %s",
-                s->name, k->candidate ? "candidate" : "known server", k->address, k->address);
+            same = k;
         }
+    }
+    if (server_is_source(r, s) || !strcmp(s->name, run_status(r, STATUS_source)) ||
+        (same && known_server_is_source(r, same))) {
+        run_fail(
+            r, "%s is the source, or has its identity. A restore needs a spare server.\n" IF_A_COPY,
+            s->name);
+    } else if (same) {
+        run_fail(
+            r,
+            "%s is the cluster's %s %s, or has its identity. A restore needs a spare server.\n" IF_A_COPY
+            ".\nTo make the cluster forget that server: holdfast source prepare --remove %s",
+            s->name, same->candidate ? "candidate" : "known server", same->address, same->address);
     }
     return run_ok(r);
 }
