@@ -4,7 +4,9 @@ import re
 import signal
 import time
 
-from harness import ALL, BOTH, MARIADB, SOURCES, flavours, holds_for, wait_for, wait_until
+import pytest
+
+from harness import ALL, BOTH, MARIADB, SOURCES, SqlError, flavours, holds_for, wait_for, wait_until
 from harness.spare import Held, Shop, orders, utc
 
 
@@ -86,7 +88,7 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     assert (orders(of_replica), of_replica.server.replica_status()) == (6, {})
 
     of_source.server.sql(f"SET GLOBAL server_id = {source.port}")
-    of_source.refused("has its server_id", *point)
+    of_source.refused("is the source", *point)
     of_source.server.sql(f"SET GLOBAL server_id = {of_source.server.port}; SET GLOBAL read_only = ON")
     if source.is_mariadb:
         of_source.server.sql(f"SET GLOBAL gtid_slave_pos = '0-{source.port}-1'")
@@ -106,7 +108,7 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
         of_replica.server.stop()
         (of_replica.server.dir / "data/auto.cnf").write_text((source.dir / "data/auto.cnf").read_text())
         of_replica.server.start()
-        of_replica.refused("server_uuid of a source", *point)
+        of_replica.refused("is the source", *point)
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -178,6 +180,23 @@ def test_a_time_is_refused_unless_the_log_vouches_for_it(world):
     spare.refused(f"binlog ends at(.|\n)*--until-gtid {last}", "--until", "0s")
     spare.restore("--until-gtid", last)
     assert orders(spare) == 11
+
+
+@flavours(full=MARIADB)
+def test_an_incident_is_a_gap(world):
+    shop = Shop(world)
+    old, new, source = shop.spare("old"), shop.spare("new"), shop.source
+    source.sql("CREATE TABLE shop.notes (note LONGTEXT) ENGINE=MyISAM; SET GLOBAL max_binlog_stmt_cache_size = 4096")
+    before = shop.order()
+    with pytest.raises(SqlError):
+        source.sql("INSERT INTO shop.notes VALUES (REPEAT('x', 100000))")
+    shop.order()
+    new.load_dump(source)
+    after = shop.order()
+    old.refused("has a gap.*incident", "--until-gtid", after)
+    old.restore("--until-gtid", before)
+    new.restore("--until-gtid", after)
+    assert (orders(old), orders(new)) == (1, 3)
 
 
 @flavours(full=BOTH)

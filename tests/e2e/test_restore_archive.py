@@ -162,6 +162,12 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
     old.restore("--from", url, "--until-gtid", third, "--via", f"127.0.0.1:{world.port()}")
     assert orders(old) == 3 and not list(temporary.iterdir())
 
+    if not source.is_mariadb:
+        old.server.stop()
+        shutil.copy(source.dir / "data/auto.cnf", old.server.dir / "data")
+        old.server.start()
+        old.refused("server_uuid of a source", "--from", url)
+
     settings = new.settings()
     held = Held(shop, new, ["--from", url])
     assert list(temporary.iterdir())
