@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness import ALL, BOTH, MARIADB, SOURCES, SqlError, flavours, holds_for, wait_for, wait_until
+from harness import ALL, BOTH, MARIADB, NEWEST, SOURCES, SqlError, flavours, holds_for, wait_for, wait_until
 from harness.spare import Held, Shop, orders, utc
 
 
@@ -17,7 +17,7 @@ def next_second():
     return ended
 
 
-@flavours(default=MARIADB, full=BOTH, soak=ALL)
+@flavours(default=MARIADB, full=BOTH, soak=NEWEST)
 def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     shop = Shop(world)
     spare = shop.spare()

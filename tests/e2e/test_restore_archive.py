@@ -145,7 +145,9 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
     away.rename(archive)
     new.load_dump(source)
     sixth = shop.order()
-    last = shop.order(3)
+    for _ in range(3):  # each in a piece of its own
+        wait_archived(cluster, source)
+        last = shop.order()
     wait_archived(cluster, source)
 
     old.refused("has a gap", "--until-gtid", last)
@@ -167,6 +169,12 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
         shutil.copy(source.dir / "data/auto.cnf", old.server.dir / "data")
         old.server.start()
         old.refused("server_uuid of a source", "--from", url)
+
+    # without a piece in the middle, the archive has more than can be read
+    pieces = sorted(archive.glob(f"*/pieces/*/*{source.binlogs()[-1].name}/*"))
+    pieces[-2].rename(away)
+    new.refused("has a gap", "--from", url)
+    away.rename(pieces[-2])
 
     settings = new.settings()
     held = Held(shop, new, ["--from", url])

@@ -161,8 +161,8 @@ bool channel_close_leftover(struct restore *x)
         return run_fail(
             r,
             "%s has crashed during a restore, while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
-            "Load the backup again. If only the server has crashed, and its machine kept running, nothing is lost: give --accept-crash",
-            s->name);
+            "Load the backup again, after STOP %s and RESET %s ALL. If only the server has crashed, and its machine kept running, nothing is lost: give --accept-crash",
+            s->name, server_replica_word(s), server_replica_word(s));
     }
     run_say(r, "An earlier restore of %s was interrupted. This one continues it.", s->name);
     x->has_channel = true;
