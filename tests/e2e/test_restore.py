@@ -50,7 +50,8 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     spare.refused("newer than the point", "--until-gtid", third)
     spare.refused("newer than the point", "--before-gtid", fifth)
     spare.refused("newer than the point", "--until", utc(second - 3600))
-    assert (spare.settings(), spare.server.replica_status(), shop.accounts()) == (settings, {}, [])
+    assert set(spare.settings().items()) == set(settings.items())
+    assert (spare.server.replica_status(), shop.accounts()) == ({}, [])
     assert shop.cluster.any().sql("SHOW CLUSTER REPLICAS") == shop.cluster.any().sql("SHOW ALARMS") == []
 
 
@@ -228,7 +229,7 @@ def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
 
     world.note("Ctrl-C")
     held = Held(shop, spare, points[0])
-    assert server.sql("SELECT @@sync_binlog, @@innodb_flush_log_at_trx_commit") == [(0, 2)]
+    assert server.sql("SELECT @@sync_binlog, @@innodb_flush_log_at_trx_commit") == [(0, 0 if server.is_mariadb else 2)]
     assert shop.cluster.any().sql("SHOW CLUSTER REPLICAS") == []
     spare.refused("another holdfast command", *points[0])
     held.process.signal(signal.SIGINT)
@@ -260,23 +261,26 @@ def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
     assert orders(spare) == 17
     check_clean()
 
-    world.note("the server crashes")
-    held = Held(shop, spare, points[4])
-    server.kill()
-    assert held.process.wait() == 1
-    server.start()
-    for _ in range(2):
-        spare.refused("has crashed", *points[4])
-    spare.restore(*points[4], "--accept-crash")
-    assert orders(spare) == 21
-    check_clean()
-
     world.note("somebody writes meanwhile")
-    held = Held(shop, spare, points[5])
+    held = Held(shop, spare, points[4])
     server.sql("CREATE DATABASE mine")
     held.release()
     assert held.process.wait() == 1 and "somebody else has written" in held.process.output
     check_clean()
+
+    world.note("the server crashes")
+    held = Held(shop, spare, points[5])
+    server.kill()
+    assert held.process.wait() == 1
+    server.start()
+    for _ in range(2):
+        spare.refused("has crashed", *points[5])
+    if server.is_mariadb:
+        spare.refused("has crashed", *points[5], "--accept-crash")
+    else:
+        spare.restore(*points[5], "--accept-crash")
+        assert orders(spare) == 25
+        check_clean()
 
 
 @flavours(full=BOTH)

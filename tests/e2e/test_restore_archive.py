@@ -196,8 +196,9 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
 @pytest.mark.timeout(3600)
 def test_a_restore_is_twice_as_fast_as_piping_mysqlbinlog(world):
     count = int(os.environ.get("HOLDFAST_TRANSACTIONS", 200_000))
-    relaxed = "SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = 2"  # as the restore sets them
     source = world.server("source")
+    # as the restore sets them
+    relaxed = f"SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = {0 if source.is_mariadb else 2}"
     source.add_user("follower")
     source.sql(f"{relaxed}; CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(200))")
     with source.connect() as session:

@@ -373,7 +373,7 @@ const struct option_row OPTIONS[] = {
      TEXT(options.archive.access.url)},
     {0, "workers", "N", "number of parallel appliers (by the cores of the server)", "restore", "",
      option_set_workers, 0},
-    {0, "accept-crash", NULL, "continue after a crash of the server; its machine kept running",
+    {0, "accept-crash", NULL, "continue after a crash of MySQL; its machine kept running",
      "restore", "", FLAG(options.restore.accept_crash)},
     {0, "dry-run", NULL, "show the transactions around the point, change nothing", "restore", "",
      FLAG(options.run.dry_run)},

@@ -15,7 +15,7 @@
  * Failure modes:
  * - The node does not deliver: the server is pointed at the next one.
  * - The server cannot be reached. Then its channel stays, and only the account is removed.
- * - The server has crashed since. If its machine did, its binlog may have commits that InnoDB has
+ * - The server has crashed since. Its binlog may have commits that InnoDB has
  *   lost, and its GTIDs prove nothing. So the channel stays, and each run is refused. */
 #include "tools/restore/restore_impl.h"
 
@@ -157,12 +157,16 @@ bool channel_close_leftover(struct restore *x)
     char *rest;
     uint64_t started = strtoull(note_of(user) + 1, &rest, 10);
     uint64_t file = rest[0] == '_' ? strtoull(rest + 1, NULL, 10) : 0;
-    if (!x->options->accept_crash && has_crashed_since(r, s, started, file)) {
+    bool may_accept = s->flavour == FLAVOUR_MYSQL; /* see tuning.c */
+    if (!(may_accept && x->options->accept_crash) && has_crashed_since(r, s, started, file)) {
         return run_fail(
             r,
             "%s has crashed during a restore, while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
-            "Load the backup again, after STOP %s and RESET %s ALL. If only the server has crashed, and its machine kept running, nothing is lost: give --accept-crash",
-            s->name, server_replica_word(s), server_replica_word(s));
+            "Load the backup again, after STOP %s and RESET %s ALL%s",
+            s->name, server_replica_word(s), server_replica_word(s),
+            may_accept
+                ? ". If only the server has crashed, and its machine kept running, nothing is lost: give --accept-crash"
+                : "");
     }
     run_say(r, "An earlier restore of %s was interrupted. This one continues it.", s->name);
     x->has_channel = true;

@@ -18,22 +18,24 @@ enum { PARALLEL_FROM_CORES = 4, WORKERS_MAX = 16 };
 /* The first of the names that the server knows counts. */
 static const struct setting {
     const char *names[3];
-    const char *value; /* NULL: the number of parallel appliers */
+    const char *value;      /* NULL: the number of parallel appliers */
+    const char *on_mariadb; /* NULL: the same */
 } SETTINGS[] = {
     /* nobody else may write */
-    {{"event_scheduler"}, "OFF"},
-    {{"read_only"}, "ON"},
+    {{"event_scheduler"}, "OFF", NULL},
+    {{"read_only"}, "ON", NULL},
     /* the copy of a source would wait for ACKs */
-    {{"rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled"}, "OFF"},
+    {{"rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled"}, "OFF", NULL},
     /* a row that does not fit is an error, and no trigger runs a second time */
-    {{"replica_exec_mode", "slave_exec_mode"}, "STRICT"},
-    {{"slave_run_triggers_for_rbr"}, "NO"},
+    {{"replica_exec_mode", "slave_exec_mode"}, "STRICT", NULL},
+    {{"slave_run_triggers_for_rbr"}, "NO", NULL},
     /* the load of a dump may have used higher sequence numbers than those that come now */
-    {{"gtid_strict_mode"}, "OFF"},
-    /* speed; with these values a crash of the server alone still loses nothing */
-    {{"sync_binlog"}, "0"},
-    {{"innodb_flush_log_at_trx_commit"}, "2"},
-    {{"replica_parallel_workers", "slave_parallel_workers"}, NULL},
+    {{"gtid_strict_mode"}, "OFF", NULL},
+    /* Speed. With 2, a crash of MySQL alone still loses nothing. MariaDB writes its redo log past
+     * the page cache, so with 2 each commit would still wait for the disk. */
+    {{"sync_binlog"}, "0", NULL},
+    {{"innodb_flush_log_at_trx_commit"}, "2", "0"},
+    {{"replica_parallel_workers", "slave_parallel_workers"}, NULL, NULL},
 };
 enum { N_SETTINGS = sizeof SETTINGS / sizeof *SETTINGS };
 
@@ -89,6 +91,9 @@ bool tuning_plan(struct restore *x, struct buf *note, struct buf *sql)
     server_query(x->r, &x->server, "SHOW GLOBAL VARIABLES", &variables);
     for (size_t i = 0; i < N_SETTINGS; i++) {
         const char *wanted = SETTINGS[i].value ? SETTINGS[i].value : workers, *now;
+        if (x->server.flavour == FLAVOUR_MARIADB && SETTINGS[i].on_mariadb) {
+            wanted = SETTINGS[i].on_mariadb;
+        }
         const char *name = setting_find(&variables, &SETTINGS[i], &now);
         if (name && wanted[0] && strcmp(now, wanted) != 0 && strcmp(now, "DISABLED") != 0 &&
             !now[strspn(now, VALUE_CHARACTERS)]) {
