@@ -218,18 +218,23 @@ void purge_plan(const struct control *control, size_t wanted, enum purge_mode mo
     size_t first = filelist_first_local(state->files);
     wanted = wanted > first ? wanted : first;
     *plan = (struct purge_plan){.first = first, .wanted = wanted, .n = wanted};
-    if (mode == PURGE_USUAL && state_archive(state)->url[0]) {
-        size_t archived = state_archive_next(state);
-        plan->is_unarchived = archived < wanted;
-        plan->n = plan->is_unarchived ? archived : wanted;
-        snprintf(plan->why, sizeof plan->why, "it is not archived yet (see holdfast archive show)");
-    } else if (mode != PURGE_FORCED) {
+    if (mode != PURGE_FORCED) {
         search_own_need(control, &s);
         plan_keep(plan, s.at, &s.need, cluster_id(control->cluster), s.margin);
         size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
         for (size_t i = 0; i < n; i++) {
             check_member(control, &infos[i], plan);
         }
+    }
+    /* A replica can get its file from the archive, unless that has expired there. */
+    if (mode == PURGE_USUAL && state_archive(state)->url[0] &&
+        plan->n >= state_archive_first(state)) {
+        size_t archived = state_archive_next(state);
+        *plan = (struct purge_plan){.first = first,
+                                    .wanted = wanted,
+                                    .n = archived < wanted ? archived : wanted,
+                                    .why = "it is not archived yet (see holdfast archive show)",
+                                    .is_unarchived = archived < wanted};
     }
     plan->n = plan->n > first ? plan->n : first;
     if (plan->n < wanted) {
@@ -413,16 +418,17 @@ static void plan_for_room(const struct state *state, uint64_t bytes, size_t end,
 
 /* Makes room on a disk that is almost full, whatever the settings say: somebody who purges by hand
  * is held back by the archive too. Archived files go first, which loses nothing. Others are given
- * up only if it is urgent, as few as possible, and none that a replica needs. */
+ * up only if it is urgent, and as few as possible. Replicas cannot prevent that: one that waits for
+ * the same dead archive would otherwise stop the commits. */
 static void make_room(struct retention *r, struct purge_plan *plan)
 {
     const struct state *state = state_of(r);
     struct disk_need need = room_needed(r->control);
-    struct purge_plan possible;
-    plan_for_room(state, need.wanted, state_archive_next(state), plan);
+    struct purge_plan harmless;
+    purge_plan(r->control, filelist_count(state->files) - 1, PURGE_USUAL, &harmless);
+    plan_for_room(state, need.wanted, harmless.n, plan);
     if (need.urgent && archive_is_behind(r)) {
-        purge_plan(r->control, filelist_count(state->files) - 1, PURGE_DESPITE_ARCHIVE, &possible);
-        plan_for_room(state, need.urgent, possible.n, plan);
+        plan_for_room(state, need.urgent, filelist_count(state->files) - 1, plan);
     }
 }
 
