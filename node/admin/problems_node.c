@@ -131,6 +131,21 @@ static void find_refused_replicas(const struct control *control, const char *nod
     }
 }
 
+static void find_starved_replicas(const struct control *control, const char *node,
+                                  struct problem_list *list)
+{
+    enum { SEEN_S = 2 }; /* a dump that waits tries again several times a second */
+    uint64_t seen = control->counters.starved_at;
+    if (seen && seen + SEEN_S * ENV_S > env_now(control->loop) &&
+        filelist_first_local(cluster_state(control->cluster)->files) > 0) {
+        problem_advise(
+            problem_add(list, PROBLEM_replica_waits_for_archive, node,
+                        "a replica of %s waits for a binlog file from the archive", node),
+            "Read the reason in that node's log, at \"dump waits for the archive\". To look for damage",
+            "holdfast archive verify URL");
+    }
+}
+
 void problems_find_of_node(const struct control *control, struct problem_list *list)
 {
     struct node_subject node = problem_node(cluster_id(control->cluster));
@@ -139,4 +154,5 @@ void problems_find_of_node(const struct control *control, struct problem_list *l
     find_old_certificates(control, node.text, list);
     find_unreadable_passwords(control, node.text, list);
     find_refused_replicas(control, node.text, list);
+    find_starved_replicas(control, node.text, list);
 }

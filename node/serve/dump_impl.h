@@ -131,7 +131,8 @@ struct dump {
     bool moved;             /* the position has changed since it was last reported to the loop */
     struct env_timer timer; /* for heartbeats */
     uint64_t last_sent;
-    uint64_t warn_at; /* earliest time of the next warning that the archive cannot be read */
+    uint64_t waits_since; /* the reader has had no event since; 0: it does not wait for a file */
+    uint64_t warn_at;     /* earliest time of the next warning that the archive cannot be read */
     uint64_t events;
     uint64_t since_wall;
 };

@@ -124,12 +124,18 @@ void dump_put_stand_in(struct dump *d)
 
 bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em)
 {
-    enum { WARN_EVERY_S = 60 };
-    uint64_t now = env_now(d->session->env);
-    if (rv != READER_UNAVAILABLE || d->is_search || d->non_block) {
-        return rv == READER_WAITS;
+    enum { WARN_EVERY_S = 60, STARVED_S = 10 };
+    if (rv != READER_WAITS && (rv != READER_UNAVAILABLE || d->is_search || d->non_block)) {
+        d->waits_since = 0;
+        return false;
     }
-    if (now >= d->warn_at) {
+    uint64_t now = env_now(d->session->env);
+    d->waits_since = d->waits_since ? d->waits_since : now;
+    bool is_starved = now - d->waits_since > STARVED_S * ENV_S;
+    if (is_starved) {
+        d->session->worker->host->counters->starved_at = now;
+    }
+    if ((is_starved || rv == READER_UNAVAILABLE) && now >= d->warn_at) {
         d->warn_at = now + WARN_EVERY_S * ENV_S;
         env_log(d->session->env, ENV_WARN, "dump waits for the archive id=%lu who=%s why=\"%s\"",
                 (unsigned long)d->session->sql.connection_id, session_name(d->session).text,

@@ -51,7 +51,9 @@ struct serve_counters {
     _Atomic uint64_t logins_failed;  /* refused: unknown account or wrong password */
     _Atomic uint64_t logins_delayed; /* failed logins whose refusal was delayed (throttle.h) */
     _Atomic uint64_t questions;      /* statements from clients */
-    _Atomic size_t queued;           /* bytes that wait for replicas now, on all workers */
+    /* when a dump was last seen that had been waiting for the archive for long, in ns; 0: never */
+    _Atomic uint64_t starved_at;
+    _Atomic size_t queued; /* bytes that wait for replicas now, on all workers */
 };
 
 /* The services that the serving part needs from the rest of the node. node/admin/control.c fills

@@ -77,6 +77,7 @@ enum problem_scope {
     K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; stays until it is acknowledged") \
     K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than 10 GB of binlog files beyond their retention; stays until it is acknowledged") \
     K(archive_behind, OTHER, CLUSTER, 15, "the archive lacks transactions that are older than twice archive_interval and ten seconds") \
+    K(replica_waits_for_archive, OTHER, NODE, 0, "a replica has been waiting for ten seconds for a binlog file that only the archive has; its own status shows no error") \
     K(archive_unreachable, OTHER, CLUSTER, 15, "a member cannot read the archive, so it can neither upload nor serve files that are only there") \
     K(member_fetching, OTHER, CLUSTER, 15, "a member was away for long, and copies binlog files from the others") \
     K(disk_almost_full, OTHER, NODE, 0, "less than a tenth of a node's disk is free, and less than 20 GB") \

@@ -482,6 +482,25 @@ def test_a_disk_that_is_almost_full(world, outputs):
 
 
 @flavours(full=MARIADB)
+@raises("replica_waits_for_archive")
+def test_a_replica_whose_file_the_archive_does_not_deliver(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    uploads = Uploads(world, cluster).set()
+    source.sql("FLUSH BINARY LOGS")
+    cluster[1].wait_files_equal(source)
+    uploads.wait_caught_up()
+    cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name)
+    segment = next(uploads.dir.glob("*/segments/*/*/*.zst"))
+    away = segment.rename(world.dir / "segment")
+    replica = world.replica(cluster[2])
+    outputs.expect("replica_waits_for_archive", "node 2", "holdfast archive verify")
+    away.rename(segment)
+    replica.catch_up(source)
+    outputs.expect_end("replica_waits_for_archive")
+
+
+@flavours(full=MARIADB)
 @raises("archive_gap")
 def test_a_file_is_purged_before_it_is_archived(world, outputs):
     s3, cluster = world.s3(), outputs.new_cluster()
