@@ -10,6 +10,7 @@
 #include "tools/upload/push_impl.h"
 
 #include "protocol/base/mem.h"
+#include "tools/archive/layout.h"
 #include "tools/client/clock.h"
 #include "tools/client/quote.h"
 
@@ -78,34 +79,48 @@ static int read_other_notes(struct push *p)
     return rv;
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    const struct archive_name *x = a, *y = b;
-    return x->era != y->era ? (x->era < y->era ? -1 : 1) : strcmp(x->file, y->file);
-}
-
-struct listing {
-    struct archive_name *names; /* sorted */
-    size_t n_names;
-    struct archive_piece *pieces;
-    size_t n_pieces;
+/* How much of a file the place has. */
+struct found_file {
+    struct archive_name name;
+    bool has_description, has_index;
+    uint64_t bytes; /* in its segments */
 };
 
-/* A file that has pieces is listed even if it is not complete. */
-static int has_closed_file(struct push *p, const struct listing *l, const struct archive_name *name,
-                           bool *has)
+struct listing {
+    struct push *push;
+    struct found_file *files; /* sorted by name */
+    size_t n;
+};
+
+static int compare_names(const void *a, const void *b)
 {
-    *has = l->n_names && bsearch(name, l->names, l->n_names, sizeof *name, compare_names);
-    for (size_t i = 0; *has && i < l->n_pieces; i++) {
-        if (is_same_file(&l->pieces[i].name, name)) {
-            struct archive_file file = {.size = 0};
-            int rv = archive_get_closed(p->trial.archive, name, &file, &p->em);
-            archive_file_free(&file);
-            *has = !rv;
-            return rv == E_NOTFOUND ? 0 : rv;
-        }
+    return layout_compare_names(a, b);
+}
+
+static struct found_file *find_file(const struct listing *l, const struct archive_name *name)
+{
+    return l->n ? bsearch(name, l->files, l->n, sizeof *l->files, compare_names) : NULL;
+}
+
+static void count_object(void *arg, const char *key, uint64_t size)
+{
+    const struct listing *l = arg;
+    struct layout_object object;
+    struct found_file *file;
+    (void)trial_goes_on(l->push);
+    if (size && layout_parse(l->push->orders.trial_place.cluster, key, &object) &&
+        (file = find_file(l, &object.name))) {
+        file->has_description = file->has_description || object.kind == LAYOUT_DESCRIPTION;
+        file->has_index = file->has_index || object.kind == LAYOUT_INDEX;
+        file->bytes += object.kind == LAYOUT_SEGMENT ? object.to - object.from : 0;
     }
-    return 0;
+}
+
+/* A copy of the archive may have been interrupted, so each object of the file counts. */
+static bool has_whole_file(const struct listing *l, const struct archive_name *name, uint64_t size)
+{
+    const struct found_file *file = find_file(l, name);
+    return file && file->has_description && file->has_index && file->bytes == size;
 }
 
 static int find_in_listing(struct push *p, const struct listing *l)
@@ -121,7 +136,8 @@ static int find_in_listing(struct push *p, const struct listing *l)
         for (struct row_reader in = {.rows = &rows}; !rv && has && in.row < rows.nrows; in.row++) {
             *name = row_file(&in, "Era", "File");
             has = row_is_yes(&in, "Closed") && !is_same_file(name, &p->orders.next);
-            rv = has && !row_is_yes(&in, "Lost") ? has_closed_file(p, l, name, &has) : 0;
+            has = has &&
+                  (row_is_yes(&in, "Lost") || has_whole_file(l, name, row_number(&in, "Size")));
         }
     }
     return rv;
@@ -130,16 +146,24 @@ static int find_in_listing(struct push *p, const struct listing *l)
 /* The listing also proves a permission that each uploader needs. */
 static int find_lacking_file(struct push *p)
 {
-    struct listing l = {.names = NULL};
-    int rv = archive_list_pieces(p->trial.archive, &l.pieces, &l.n_pieces, &p->em);
-    rv = rv ? rv : archive_list_names(p->trial.archive, &l.names, &l.n_names, &p->em);
-    if (!rv && l.n_names) {
-        qsort(l.names, l.n_names, sizeof *l.names, compare_names);
+    struct archive *archive = p->trial.archive;
+    struct archive_name *names = NULL;
+    struct listing l = {.push = p};
+    int rv = archive_list_names(archive, &names, &l.n, &p->em);
+    l.n = rv ? 0 : l.n;
+    l.files = mem_array(l.n + 1, sizeof *l.files);
+    for (size_t i = 0; i < l.n; i++) {
+        l.files[i].name = names[i];
+    }
+    qsort(l.files, l.n, sizeof *l.files, compare_names);
+    if (!rv && p->orders.place.url[0]) {
+        LOCAL_STR(folder) = mem_printf("%s/", archive_cluster(archive));
+        rv = remote_list(archive_remote(archive), folder, true, count_object, &l, &p->em);
     }
     p->trial.lacking.era = 0;
     rv = rv ? rv : find_in_listing(p, &l);
-    mem_free(l.names);
-    mem_free(l.pieces);
+    mem_free(names);
+    mem_free(l.files);
     return rv;
 }
 
