@@ -105,18 +105,25 @@ static void rest_after_failure(struct push *p, enum uploader_state state)
     (void)push_report(p);
 }
 
-static void reach_archive(struct push *p)
+int place_check(struct push *p)
 {
     LOCAL_BUF(note, NOTE_MAX);
+    int rv = archive_get_note(p->archive, PLACE_NOTE, &note, &p->em);
+    return rv != E_NOTFOUND
+               ? rv
+               : err_wrap(
+                     &p->em, rv,
+                     "this is not the place that holdfast archive set has prepared, or its objects were deleted");
+}
+
+static void reach_archive(struct push *p)
+{
     p->state = p->state == UPLOADER_UNREACHABLE ? p->state : UPLOADER_CHECKING;
     int rv = place_open(&p->orders.place, &p->archive, &p->em);
     if (!rv) {
         p->moved = 0;
         remote_on_tick(archive_remote(p->archive), transfer_goes_on, p);
-        rv = archive_get_note(p->archive, PLACE_NOTE, &note, &p->em);
-    }
-    if (rv == E_NOTFOUND && p->archive) {
-        err_wrap(&p->em, rv, "this is not the place that holdfast archive set has prepared");
+        rv = place_check(p);
     }
     if (rv == E_CANCELED) {
         leave_archive(p);

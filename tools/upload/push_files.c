@@ -30,7 +30,13 @@ struct progress {
 
 static int record_progress(struct push *p, struct progress *g)
 {
-    int rv = g->name.era ? push_record(p, "STORED", &g->name, g->offset, g->time) : 0;
+    /* Progress lets the nodes purge files. So look first whether the place still has its oldest
+     * object: somebody may have emptied it, or a lifecycle rule may be at work. */
+    bool has_closed = g->name.era && !is_same_file(&g->name, &p->orders.next);
+    int rv = has_closed ? place_check(p) : 0;
+    if (!rv && g->name.era) {
+        rv = push_record(p, "STORED", &g->name, g->offset, g->time);
+    }
     if (g->name.era && !rv) {
         p->failures = 0;
         p->searched.era = 0;
@@ -104,6 +110,27 @@ static int compare_with_closed(struct push *p, const struct archive_file *file)
                    there.size, file->size);
 }
 
+/* A recovered cluster may begin an era where the archive goes on with another file. */
+static int check_era_begins(struct push *p, const struct archive_file *file)
+{
+    struct archive_name *names = NULL;
+    size_t n = 0;
+    if (!file->previous.era || file->previous.era == file->name.era) {
+        return 0;
+    }
+    int rv = archive_list_names(p->archive, &names, &n, &p->em);
+    for (size_t i = 1; !rv && i < n; i++) {
+        if (is_same_file(&names[i - 1], &file->previous) && !is_same_file(&names[i], &file->name)) {
+            rv = err_set(&p->em, E_CONTRADICTION,
+                         "the archive goes on with %" PRIu64 "/%s, but the cluster with %" PRIu64
+                         "/%s",
+                         names[i].era, names[i].file, file->name.era, file->name.file);
+        }
+    }
+    mem_free(names);
+    return rv;
+}
+
 /* Lets the node look at the file itself, so that it has the problem damaged_file. */
 static void tell_of_damage(struct push *p)
 {
@@ -132,7 +159,7 @@ static int scan_file(struct push *p, struct archive_file *file, uint32_t sum, ui
     if (!rv && is_new && p->may_be_ahead) {
         rv = compare_with_closed(p, file);
         p->may_be_ahead = rv != E_NOTFOUND;
-        rv = rv == E_NOTFOUND ? 0 : rv;
+        rv = rv == E_NOTFOUND ? check_era_begins(p, file) : rv;
     }
     p->first_time = file->first_time;
     return rv || !is_new ? rv : pieces_adopt(p, file);
@@ -195,7 +222,9 @@ static int upload_file(struct push *p, struct row_reader *in, struct progress *g
     if (rv) {
         return rv;
     }
-    g->time = file.last_time > g->time ? file.last_time : g->time;
+    if (file.last_time > g->time && file.last_time < time(NULL) + ARCHIVE_FUTURE_S) {
+        g->time = file.last_time;
+    }
     if (file.is_closed) {
         struct row_reader after = {.rows = in->rows, .row = in->row + 1};
         struct archive_name next = row_file(&after, "Era", "File");

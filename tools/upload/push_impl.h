@@ -119,6 +119,7 @@ struct archive_name row_file(struct row_reader *in, const char *era, const char 
 /* ---- push.c ---- */
 
 int place_open(const struct place *place, struct archive **out, struct errmsg *em);
+int place_check(struct push *p); /* reads PLACE_NOTE */
 /* For long work, with a struct push: reports every second. False: the work is to be given up. */
 bool push_goes_on(void *arg);
 

@@ -171,15 +171,14 @@ static bool is_replaced(const struct archive_piece *piece, const struct archive_
            (piece->from >= by->from || piece->to <= segment_before(by->to));
 }
 
-static int delete_replaced(struct push *p, struct span segment)
+static int delete_replaced(struct push *p)
 {
     int rv = 0;
     for (size_t i = p->n_pieces; !rv && i-- > 0;) {
-        for (struct known_piece *by = p->pieces; by < p->pieces + p->n_pieces; by++) {
-            if (is_same_file(&by->piece.name, &p->name) && by->piece.from >= p->segments_end &&
-                is_replaced(&p->pieces[i].piece, &by->piece)) {
-                rv = by->is_verified ? 0 : verify_piece(p, by, segment);
-                rv = rv ? rv : delete_piece(p, i);
+        for (const struct known_piece *by = p->pieces; by < p->pieces + p->n_pieces; by++) {
+            if (by->is_verified && is_same_file(&by->piece.name, &p->name) &&
+                by->piece.from >= p->segments_end && is_replaced(&p->pieces[i].piece, &by->piece)) {
+                rv = delete_piece(p, i);
                 break;
             }
         }
@@ -197,6 +196,8 @@ int pieces_extend(struct push *p, const struct archive_file *file)
         struct span bytes = {segment.data + (piece.from - start), (size_t)(piece.to - piece.from)};
         add_piece(p, &piece); /* first: it may be there although the call fails */
         rv = archive_put_piece(p->archive, file, bytes, &p->em);
+        /* the last recoverable second rests on it, and so does each later piece */
+        rv = rv ? rv : verify_piece(p, &p->pieces[p->n_pieces - 1], segment);
     }
-    return rv ? rv : delete_replaced(p, segment);
+    return rv ? rv : delete_replaced(p);
 }
