@@ -12,6 +12,7 @@
 #include "node/admin/retention.h"
 
 #include "protocol/base/mem.h"
+#include "raft/state/settings.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -236,13 +237,14 @@ static size_t least(size_t a, size_t b)
 static bool apply_expire(struct control *control, const struct archive_step *step, size_t at,
                          struct record_archive *a)
 {
-    (void)step;
     const struct state *state = cluster_state(control->cluster);
+    uint64_t expire = setting_number(state, SETTING_ID_archive_expire);
     size_t first = state_archive_first(state), end = first, used = 0, unbroken;
     size_t limit = least(least(at, state_archive_next(state)), purge_oldest_need(control));
-    limit = backups_oldest_need(state, first, least(limit, first + EXPIRE_AT_ONCE));
+    limit = backups_oldest_need(state, least(limit, first + EXPIRE_AT_ONCE));
     struct filelist_walk w;
-    if (a->expired[0]) {
+    /* The uploader has judged the age already. But one wrong clock must not empty the archive. */
+    if (a->expired[0] || !expire || step->time + expire >= env_wall(control->loop) / 1000000) {
         return false;
     }
     for (filelist_walk_begin(&w, state->files, first); end < limit && filelist_walk_next(&w);

@@ -4,7 +4,8 @@
  * would begin. Neither that file nor a later one expires in the archive.
  *
  * Failure modes: a backup is refused if it could not be rolled forward to the present. A backup
- * whose file has left the list, after `archive off` or `source reset`, keeps nothing. */
+ * whose file has left the list, after `archive off` or `source reset`, is older than all listed
+ * files. It keeps them all, and whatever the archive has from before. */
 #include "node/admin/handler.h"
 
 #include "storage/reader.h"
@@ -25,20 +26,17 @@ static const struct record_backup *backup_next(const struct state *state, size_t
     return NULL;
 }
 
-/* Looks at no more files than the caller could give up. */
-size_t backups_oldest_need(const struct state *state, size_t from, size_t to)
+size_t backups_oldest_need(const struct state *state, size_t most)
 {
     const struct record_backup *b;
-    struct filelist_walk w;
-    filelist_walk_begin(&w, state->files, from);
-    while (filelist_walk_next(&w) && w.file.at < to) {
-        for (size_t i = 0; (b = backup_next(state, &i));) {
-            if (b->era == w.file.era && !strcmp(b->file, w.file.name)) {
-                return w.file.at;
-            }
+    size_t at;
+    for (size_t i = 0; (b = backup_next(state, &i));) {
+        if (b->name[0] && !filelist_find(state->files, b->era, b->file, &at)) {
+            return 0;
         }
+        most = b->name[0] && at < most ? at : most;
     }
-    return to;
+    return most;
 }
 
 void sql_show_backups(struct sql_call *call)
@@ -88,6 +86,13 @@ static bool find_needed_file(const struct state *state, const char *text,
     if (gtid_set_parse(gtids, text, strlen(text), &em)) {
         return reply_fail(reply, "invalid GTIDs for a %s source: %.300s", flavour_name(flavour),
                           em.text);
+    }
+    LOCAL_GTIDS(related) = gtid_set_copy(gtids);
+    (void)gtid_set_keep_related(related, state->executed);
+    if (!gtid_set_subset(related, state->executed) ||
+        (gtid_set_is_empty(related) && !gtid_set_is_empty(gtids))) {
+        return reply_fail(
+            reply, "the cluster does not hold these GTIDs; compare them with holdfast gtid show");
     }
     int rv = filelist_search(state->files, filelist_count(state->files), reader_has_all_before,
                              gtids, &at, &em);

@@ -61,8 +61,8 @@ struct archive_lag {
 };
 struct archive_lag uploaders_lag(const struct control *control);
 
-/* sql_backups.c: the number of the oldest file from `from` on at which a base backup begins, or
- * `to` if that is lower. */
-size_t backups_oldest_need(const struct state *state, size_t from, size_t to);
+/* sql_backups.c: the number of the oldest file that a base backup needs, or `most` if that is
+ * lower. */
+size_t backups_oldest_need(const struct state *state, size_t most);
 
 #endif

@@ -88,8 +88,9 @@ def test_a_trickle_leaves_few_pieces_and_none_before_its_time(world):
     uploads = Uploads(world, cluster, s3).set()
     most = 0
     while len(s3.proxy.seen("PUT", "/pieces/")) < 24:
+        before = uploads.position()
         commit(source)
-        uploads.wait_progress()
+        wait_until(lambda: uploads.position() != before)
         most = max(most, len(s3.keys("/pieces/")))
     uploads.check()
     assert most <= 9
@@ -302,12 +303,13 @@ def test_the_recoverable_range_begins_anew_after_a_gap_and_after_a_reset(world):
     cluster.holdfast("source", "start")
     cluster.wait_protected()
     cluster.holdfast("setting", "set", "replica_grace=0")
-    cluster.holdfast("setting", "set", "archive_expire=1")
     add_files(source, 1)
-    commit(source)
-    wait_for(lambda: uploads.show()["archive"]["oldest_file"], "2/mysql-bin.000002")
+    wait_archived(uploads, source)
     wait_new_range()
     assert set(old) <= set(s3.keys())
+    cluster.holdfast("setting", "set", "archive_expire=1")
+    wait_for(uploads.files, ["2/mysql-bin.000002"])
+    uploads.offline("verify")
 
 
 @flavours(full=MARIADB)
@@ -338,3 +340,139 @@ def test_the_commands_at_the_top_of_the_page_work(world):
     uploads = Uploads(world, cluster, s3)
     uploads.check()
     assert uploads.show()["backups"]
+
+
+def begin_archive(world, s3=None):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    cluster.holdfast("setting", "set", "replica_grace=0")
+    return cluster, source, Uploads(world, cluster, s3).set()
+
+
+def wait_archived(uploads, source):
+    commit(source)
+    uploads.cluster.wait_variable("gtid_executed", source.gtids())
+    uploads.wait_caught_up()
+
+
+@flavours(full=MARIADB)
+def test_forgotten_files_expire_too_but_not_while_a_backup_needs_them(world):
+    cluster, source, uploads = begin_archive(world)
+    add_files(source, 1)
+    commit(source)
+    cluster.holdfast("archive", "keep", "sunday", source.gtids())
+    for foreign in ("0-77-99999", "5-77-1"):
+        cluster.refused("does not hold", "archive", "keep", "typo", foreign)
+    add_files(source, 2)
+    wait_archived(uploads, source)
+    purge(cluster)
+    cluster.holdfast("archive", "off", "--yes")
+    uploads.set()
+    add_files(source, 2)
+    wait_archived(uploads, source)
+    files = uploads.files()
+    cluster.holdfast("setting", "set", "archive_expire=1")
+    holds_for(lambda: uploads.files() == files, 5)
+    cluster.holdfast("archive", "forget", "sunday")
+    wait_for(uploads.files, files[-1:])
+    uploads.check()
+
+
+@flavours(full=MARIADB)
+def test_a_copy_that_lacks_a_segment_does_not_become_the_archive(world):
+    cluster, source, uploads = begin_archive(world)
+    add_files(source, 3)
+    wait_archived(uploads, source)
+    purge(cluster)
+    copy = shutil.copytree(uploads.dir, world.dir / "copy")
+    next(copy.glob("*/segments/*/*000002/*.zst")).unlink()
+    cluster.refused("lacks 1/mysql-bin.000002", "archive", "set", f"file://{copy}")
+
+
+@flavours(full=MARIADB)
+def test_times_that_a_client_has_set_neither_stop_the_expiry_nor_are_recoverable(world):
+    cluster, source, uploads = begin_archive(world)
+    odd = "SET TIMESTAMP = {}; INSERT INTO hf_load.commits VALUES ({}, 0, '');"
+    source.sql(odd.format(2100000000, -1) + odd.format(1000000000, -2))
+    add_files(source, 1)
+    source.sql(odd.format(2100000000, -3))
+    source.sql("FLUSH BINARY LOGS")
+    add_files(source, 1)
+    wait_archived(uploads, source)
+    shown, listed = uploads.show()["archive"], uploads.offline("list")["ranges"][0]
+    for text in (shown["first_recoverable"], shown["last_recoverable"], listed["first_time"], listed["last_time"]):
+        assert abs(seconds(text) - time.time()) < 300
+    cluster.holdfast("setting", "set", "archive_expire=1")
+    wait_for(lambda: len(uploads.files()), 1)
+
+
+@flavours(full=MARIADB)
+def test_storage_that_loses_what_it_has_taken_is_noticed(world):
+    s3 = world.s3()
+    cluster, source, uploads = begin_archive(world, s3)
+    wait_archived(uploads, source)
+    dropped = s3.proxy.fail("PUT", "/pieces/", status=200, times=1)
+    for _ in range(3):
+        wait_archived(uploads, source)
+    assert dropped.hits
+    uploads.check()
+
+    before = uploads.position()[0]
+    for key in s3.keys():
+        s3.delete(key)
+    add_files(source, 2)
+    wait_until(lambda: "archive_unreachable" in [problem["kind"] for problem in cluster.any().status()["problems"]])
+    assert uploads.position()[0] == before  # so the nodes keep that file
+
+
+@flavours(full=MARIADB)
+def test_a_replica_keeps_a_local_file_that_has_expired_in_the_archive(world):
+    cluster, source, uploads = begin_archive(world)
+    replica = world.replica(cluster[2])
+    replica.catch_up(source)
+    replica.sql("STOP REPLICA")
+    add_files(source, 2)
+    wait_archived(uploads, source)
+    cluster.holdfast("setting", "set", "archive_expire=1")
+    wait_for(lambda: len(uploads.files()), 1)
+    cluster.holdfast("setting", "set", "replica_grace=3600")
+    purge(cluster)
+    replica.sql("START REPLICA")
+    replica.catch_up(source, 20)
+
+
+@flavours(full=MARIADB)
+def test_an_uploader_with_a_wrong_clock_cannot_expire_files(world):
+    cluster, source, uploads = begin_archive(world)
+    add_files(source, 2)
+    wait_archived(uploads, source)
+    cluster.holdfast("setting", "set", "archive_expire=86400")
+    expire = "ALTER ARCHIVE 1 EXPIRE TO 1 'mysql-bin.000003' TIME {:.0f}"
+    cluster.leader().sql(expire.format(time.time()))
+    assert uploads.show()["archive"]["oldest_file"] == "1/mysql-bin.000001"
+    cluster.leader().sql(expire.format(time.time() - 90000))
+    assert uploads.show()["archive"]["oldest_file"] == "1/mysql-bin.000003"
+
+
+@flavours(full=MARIADB)
+def test_a_recovered_cluster_does_not_archive_past_a_file_that_it_never_had(world):
+    cluster, source, uploads = begin_archive(world)
+    heir = world.replica(cluster[3], "heir")
+    wait_archived(uploads, source)
+    heir.catch_up(source)
+    heir.sql("STOP REPLICA; RESET REPLICA ALL")
+    cluster[3].kill()
+    source.kill()
+    source.start()
+    cluster.wait_protected()
+    wait_archived(uploads, source)
+    source.kill()
+    files = uploads.files()
+
+    uploads.recover_from(cluster[3])
+    cluster.holdfast("source", "stop", "--yes")
+    heir.sql("SET GLOBAL read_only = OFF")
+    cluster.follow(heir)
+    commit(heir)
+    wait_until(lambda: "archive_differs" in [problem["kind"] for problem in cluster.any().status()["problems"]])
+    assert uploads.files() == files

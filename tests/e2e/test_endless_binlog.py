@@ -207,6 +207,7 @@ def test_a_dead_archive_keeps_files_until_a_disk_fills_and_never_stops_commits(w
     archived = len(states(small)) - 1
 
     s3.proxy.fail()
+    replica = world.replica(cluster.leader())  # it waits for the archive, and must not hold the files
     fill(source, 20)
     assert "not archived" in cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, check=False).text
     disk.fill(free=0.07)
@@ -220,10 +221,7 @@ def test_a_dead_archive_keeps_files_until_a_disk_fills_and_never_stops_commits(w
     holds_for(lambda: 0 < states(small).count("lost") <= 5, 5)  # of ten: only as many as give room
     disk.empty()
 
-    replica = world.server("replica")
-    replica.replicate_from(cluster.leader())
     s3.proxy.mend()
-    replica.sql("STOP REPLICA; START REPLICA")
     wait_until(lambda: replica.replica_status()["Last_IO_Errno"] in (1236, 13114))  # MySQL wraps the first
     leave_one_local_file(cluster, source)
     assert states(small)[:archived + 1] == ["archived"] * archived + ["lost"] and states(small)[-2] == "archived"

@@ -21,7 +21,9 @@
 enum {
     ARCHIVE_FRAME = 1 << 20, /* bytes of binlog that are compressed and verified together */
     ARCHIVE_SEGMENT = 8 * ARCHIVE_FRAME,
-    ARCHIVE_NAME_SIZE = 256
+    ARCHIVE_NAME_SIZE = 256,
+    /* A time that is more seconds ahead is not from a wrong clock, but from SET TIMESTAMP. */
+    ARCHIVE_FUTURE_S = 86400
 };
 
 struct archive_name {

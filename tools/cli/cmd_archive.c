@@ -8,6 +8,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <time.h>
 
 enum { GTIDS_SHOWN = 100, GTIDS_MAX = 64 << 20 }; /* bytes: in the table; in JSON */
 
@@ -113,7 +114,8 @@ static bool next_range(const struct survey *s, size_t *at, struct unbroken_range
             range->first = range->first ? range->first : file;
             range->last = file;
             range->first_time = range->first_time ? range->first_time : file->file.first_time;
-            if (file->file.last_time > range->last_time) {
+            if (file->file.last_time > range->last_time &&
+                file->file.last_time < time(NULL) + ARCHIVE_FUTURE_S) {
                 range->last_time = file->file.last_time;
             }
         }

@@ -26,7 +26,7 @@ struct local_file {
     struct event_format format;
     struct txn txn;
     struct index_builder *index;
-    uint32_t first_time, last_time;
+    uint32_t begun, first_time, last_time; /* `begun`: the time of its format description */
 
     struct buf segment;
 };
@@ -121,10 +121,13 @@ static int note_time(struct local_file *f, const struct event_header *h, const u
 {
     struct event_gtid g = {.time = h->timestamp};
     int rv = event_is_gtid(h->type) ? event_gtid_read(&f->format, event, h->size, &g, em) : 0;
-    if (g.time && (!f->first_time || g.time < f->first_time)) {
+    bool is_far_back = (uint64_t)g.time + ARCHIVE_FUTURE_S < f->first_time;
+    if (g.time && (!f->first_time || (g.time < f->first_time && !is_far_back))) {
         f->first_time = g.time;
     }
-    f->last_time = g.time > f->last_time ? g.time : f->last_time;
+    /* A time far ahead was set by a client. It must not hide the times that follow. */
+    bool was_set = (uint64_t)g.time + ARCHIVE_FUTURE_S < f->last_time && g.time >= f->begun;
+    f->last_time = g.time > f->last_time || was_set ? g.time : f->last_time;
     return rv;
 }
 
@@ -141,6 +144,7 @@ static int scan_local_event(struct local_file *f, uint64_t end, bool check, stru
     bool was_open = txn_is_open(&f->txn);
     rv = check ? event_crc_check(&f->format, event, h.size, em) : 0;
     if (!rv && h.type == EVENT_FORMAT_DESCRIPTION) {
+        f->begun = h.timestamp;
         rv = event_format_read(event, h.size, &f->format, em);
     }
     int where = rv ? rv : txn_feed(&f->txn, &f->format, event, h.size, em);

@@ -5,9 +5,11 @@
  * files as backups and replicas allow, and records their names. Only then are they deleted.
  *
  * Failure modes: the names stay in the record until they are deleted, so any member can finish the
- * work. A file without a time expires together with the next one that has a time. */
+ * work. A file without a time expires together with the next one that has a time. So does one whose
+ * time a client has set to the future. */
 #include "tools/upload/push_impl.h"
 
+#include "protocol/base/mem.h"
 #include "tools/client/clock.h"
 
 #include <stdio.h>
@@ -29,6 +31,40 @@ static bool take_expired(const char **list, struct archive_name *name)
     return true;
 }
 
+static int delete_file(struct push *p, const struct archive_name *name)
+{
+    int rv = push_goes_on(p) ? 0 : err_set(&p->em, E_CANCELED, "canceled");
+    rv = rv ? rv : pieces_delete_all(p, name);
+    return rv ? rv : archive_delete_file(p->archive, name, &p->em);
+}
+
+/* The archive may have files that the cluster has forgotten, from before a `source reset` or an
+ * `archive off`. They are older than `first`, which has expired, and no base backup needs them. */
+static int delete_forgotten(struct push *p, const struct archive_name *first)
+{
+    struct archive_file file = {.size = 0};
+    int rv = archive_get_closed(p->archive, first, &file, &p->em);
+    struct archive_name previous = file.previous, *names = NULL;
+    size_t n = 0, end = 0;
+    archive_file_free(&file);
+    if (!rv && previous.era) { /* normally it has expired, and nothing has to be listed */
+        rv = archive_get_closed(p->archive, &previous, &file, &p->em);
+        archive_file_free(&file);
+    }
+    if (rv) {
+        return rv == E_NOTFOUND || rv == E_CORRUPT ? 0 : rv;
+    }
+    rv = archive_list_names(p->archive, &names, &n, &p->em);
+    while (end < n && !is_same_file(&names[end], first)) {
+        end++;
+    }
+    for (size_t i = 0; !rv && end < n && i < end; i++) {
+        rv = delete_file(p, &names[i]);
+    }
+    mem_free(names);
+    return rv;
+}
+
 static int delete_expired(struct push *p)
 {
     char names[sizeof p->orders.expired]; /* the orders change meanwhile */
@@ -36,10 +72,9 @@ static int delete_expired(struct push *p)
     int rv = 0;
     memcpy(names, p->orders.expired, sizeof names);
     for (const char *list = names; !rv && take_expired(&list, &name);) {
+        rv = first.era ? 0 : delete_forgotten(p, &name);
+        rv = rv ? rv : delete_file(p, &name);
         first = first.era ? first : name;
-        rv = push_goes_on(p) ? 0 : err_set(&p->em, E_CANCELED, "canceled");
-        rv = rv ? rv : pieces_delete_all(p, &name);
-        rv = rv ? rv : archive_delete_file(p->archive, &name, &p->em);
     }
     return rv ? rv : push_record(p, "DELETED", &first, 0, 0);
 }
@@ -63,8 +98,9 @@ static int find_age(struct push *p, size_t i, const struct archive_name *name, u
     return 0;
 }
 
-/* *stays: the file after the last one that is due; era 0: none is due. */
-static int find_due(struct push *p, struct archive_name *stays)
+/* *stays: the file after the last one that is due; era 0: none is due. *newest: the latest time in
+ * the files before it. */
+static int find_due(struct push *p, struct archive_name *stays, uint32_t *newest)
 {
     LOCAL_RESULT(rows);
     uint64_t now = (uint64_t)time(NULL);
@@ -79,9 +115,11 @@ static int find_due(struct push *p, struct archive_name *stays)
             break;
         }
         rv = find_age(p, in.row, &name, &last);
+        last = last > now + ARCHIVE_FUTURE_S ? 0 : last;
         if (last && last + p->orders.expire >= now) {
             break;
         }
+        *newest = last > *newest ? last : *newest;
     }
     return rv;
 }
@@ -100,7 +138,8 @@ int expire_files(struct push *p, bool *more)
         return 0;
     }
     p->expire_at = now + (double)(expire < LOOK_S ? expire : LOOK_S);
-    int rv = find_due(p, &stays);
+    uint32_t newest = 0;
+    int rv = find_due(p, &stays, &newest);
     *more = *more || stays.era;
-    return rv || !stays.era ? rv : push_record(p, "EXPIRE TO", &stays, 0, 0);
+    return rv || !stays.era ? rv : push_record(p, "EXPIRE TO", &stays, 0, newest);
 }

@@ -96,12 +96,13 @@ static void a_backup_must_reach_the_archive(void)
         {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-9'", "OK"},
         {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-9'", "OK"},
         {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-10'", "1105 the base backup 'a' exists"},
-        {"ALTER ARCHIVE KEEP 'b' '" CONTROL_UUID ":1-10'", "OK"},
+        {"ALTER ARCHIVE KEEP 'b' '" CONTROL_UUID ":1-10'", "1105 the cluster does not hold"},
+        {"ALTER ARCHIVE KEEP 'b' '" CONTROL_UUID ":1-9'", "OK"},
         {"ALTER ARCHIVE FORGET 'a'", "OK"},
         {"ALTER ARCHIVE FORGET 'a'", "1105 unknown base backup"},
         {"SHOW ARCHIVE BACKUPS", "Name,Recorded,Needs_from,Gtids|b,"},
-        {"ALTER ARCHIVE KEEP 'c' '" CONTROL_UUID ":1-11'", "OK"},
-        {"SHOW ARCHIVE BACKUPS", "*:1-11|b,"},
+        {"ALTER ARCHIVE KEEP 'c' '" CONTROL_UUID ":1-9'", "OK"},
+        {"SHOW ARCHIVE BACKUPS", "*:1-9|b,"},
     };
     static const char *const mariadb[][2] = {
         SET_ARCHIVE,
