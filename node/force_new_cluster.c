@@ -190,6 +190,9 @@ static void show_loss(const struct recover *r)
         "  The source sees a new replica (with a new server_id and server_uuid). Members of the old cluster %s are refused if they come\n"
         "  back: empty their data directories first. New members join with: holdfast member add ID ADDR\n",
         r->formation.self, r->formation.cluster);
+    if (state_archive(r->state)->url[0]) {
+        printf("  The archive is only read, until you run holdfast archive set again.\n");
+    }
 }
 
 /* ---- the question ---- */

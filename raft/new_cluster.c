@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { PATH_BYTES = 4096, RECORDS = 2 };
+enum { PATH_BYTES = 4096, RECORDS = 3 };
 
 /* ---- reading the log ---- */
 
@@ -203,12 +203,25 @@ static void recover_put_plan(const struct formation_member *me, struct buf *b,
     *record = (struct wal_record){.type = RAFT_COMMAND, .data = b->data, .len = b->len};
 }
 
+/* The old cluster may still be running, for example if this is a rehearsal on a copy. Two clusters
+ * must not write to one archive, let alone delete from it. */
+static void recover_pause_archive(const struct state *state, struct buf *b,
+                                  struct wal_record *record)
+{
+    struct record paused = {.kind = RECORD_ARCHIVE, .archive = *state_archive(state)};
+    paused.archive.running = false;
+    entry_put_record(b, &paused);
+    CHECK(!b->err);
+    *record = (struct wal_record){.type = RAFT_COMMAND, .data = b->data, .len = b->len};
+}
+
 int recover_finish(struct rio *rio, struct formation *f, struct errmsg *em)
 {
     struct recover log = {.rio = rio};
     struct wal_record records[RECORDS];
     struct raft_buffer bytes = {0};
     LOCAL_BUF(plan, ENTRY_MAX);
+    LOCAL_BUF(pause, ENTRY_MAX);
     size_t n = 0;
     char address[FORMATION_ADDRESS + 32];
     if (f->phase != FORMATION_ALONE) {
@@ -229,6 +242,9 @@ int recover_finish(struct rio *rio, struct formation *f, struct errmsg *em)
     }
     if (log.state->members.counter < INCARNATION_COUNTER(me->incarnation)) {
         recover_put_plan(me, &plan, &records[n++]);
+    }
+    if (state_archive(log.state)->running) {
+        recover_pause_archive(log.state, &pause, &records[n++]);
     }
     if (rv) {
         err_set(em, rv, "cannot build the configuration of the new cluster");

@@ -75,7 +75,16 @@ static void find_unreachable(const struct control *control, struct problem_list 
 void problems_find_of_archive(const struct control *control, struct problem_list *list)
 {
     const struct uploaders *u = uploaders_known(control);
-    if (!u || !state_archive(cluster_state(control->cluster))->running) {
+    const struct state *state = cluster_state(control->cluster);
+    const struct record_archive *a = state_archive(state);
+    if (a->url[0] && !a->running && state->has_source) {
+        problem_advise(
+            problem_add(list, PROBLEM_archive_paused, SUBJECT,
+                        "nothing is archived since holdfast recover"),
+            "If the old cluster is gone for good, set the archive again, with the files that holdfast archive show names",
+            "holdfast archive set URL");
+    }
+    if (!u || !a->running) {
         return;
     }
     const struct uploader *differs = last_failure(u, true);

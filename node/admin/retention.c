@@ -512,7 +512,7 @@ static void check_retention(struct env_timer *timer)
         return;
     }
     r->busy = true;
-    r->is_hurried = state_archive(state_of(r))->running && state_file(state_of(r)) &&
+    r->is_hurried = state_archive(state_of(r))->url[0] && state_file(state_of(r)) &&
                     (archive_is_behind(r) || room_needed(r->control).wanted);
     if (age && now > age) {
         r->older = (struct store_age_search){

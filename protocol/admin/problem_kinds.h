@@ -57,6 +57,7 @@ enum problem_scope {
     K(damaged_file, URGENT, NODE, 0, "a node's disk returned wrong data for a binlog file; replicas get none of that data") \
     K(archive_gap, URGENT, CLUSTER, 0, "binlog files were purged before they were archived, so older backups cannot be restored beyond them; stays until it is acknowledged") \
     K(archive_differs, URGENT, CLUSTER, 0, "the archive has other bytes than the cluster for the same binlog file, so nothing more is archived") \
+    K(archive_paused, URGENT, CLUSTER, 0, "the cluster was recovered from one node, and only reads its archive until that is set again") \
     K(archive_stalled, URGENT, CLUSTER, 0, "the archive lacks transactions, and has got nothing for ten minutes, or for 60 times archive_interval if that is shorter") \
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
     K(disk_hangs, WEAKENED, CLUSTER, 0, "a write to a member's disk has not returned for two seconds or more; the member stores no commits") \

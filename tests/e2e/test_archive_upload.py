@@ -470,6 +470,7 @@ def test_a_recovered_cluster_does_not_archive_past_a_file_that_it_never_had(worl
     files = uploads.files()
 
     uploads.recover_from(cluster[3])
+    uploads.set()
     cluster.holdfast("source", "stop", "--yes")
     heir.sql("SET GLOBAL read_only = OFF")
     cluster.follow(heir)

@@ -538,7 +538,7 @@ def test_an_archive_that_refuses_everything(world, outputs):
 
 
 @flavours(full=MARIADB)
-@raises("archive_differs")
+@raises("archive_paused", "archive_differs")
 def test_an_archive_that_has_what_a_recovered_cluster_lacks(world, outputs):
     s3, cluster = world.s3(), outputs.new_cluster()
     source = world.protected_source(cluster)
@@ -552,6 +552,10 @@ def test_an_archive_that_has_what_a_recovered_cluster_lacks(world, outputs):
     uploads.wait_caught_up()
     source.kill()
     uploads.recover_from(cluster[3])
+    outputs.expect("archive_paused", command="holdfast archive set")
+    assert not uploads.program(cluster[3])
+    uploads.set()
+    outputs.expect_end("archive_paused")
     before = s3.sizes()
 
     cluster.holdfast("source", "stop", "--yes")
