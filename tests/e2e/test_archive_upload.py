@@ -477,3 +477,19 @@ def test_a_recovered_cluster_does_not_archive_past_a_file_that_it_never_had(worl
     commit(heir)
     wait_until(lambda: "archive_differs" in [problem["kind"] for problem in cluster.any().status()["problems"]])
     assert uploads.files() == files
+
+
+@flavours(full=MARIADB)
+def test_the_newest_transactions_do_not_wait_for_a_long_expiry(world):
+    s3 = world.s3()
+    cluster, source, uploads = begin_archive(world, s3)
+    add_files(source, 25)
+    wait_archived(uploads, source)
+    time.sleep(2)
+    s3.proxy.call(lambda request: time.sleep(0.1), "DELETE", times=1000)
+    with world.load(source, clients=1, pause=0.1):
+        cluster.holdfast("setting", "set", "archive_expire=1")
+        wait_for(lambda: len(s3.keys("/files/")), 0)
+    story = "".join({"PUT": "p", "DELETE": "d"}.get(request.method, "") for request in s3.proxy.requests
+                    if ("/pieces/" in request.key) == (request.method == "PUT"))
+    assert story.count("d") >= 75 and "d" * 50 not in story

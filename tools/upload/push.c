@@ -176,7 +176,7 @@ static bool take_turn(struct push *p)
         p->epoch = p->orders.epoch;
         p->state = UPLOADER_CHECKING;
         p->error[0] = '\0';
-        p->n_pieces = p->n_ages = p->failures = 0;
+        p->n_pieces = p->n_ages = p->deleted = p->failures = 0;
         p->resume_at = 0;
     }
     if (!p->orders.running || clock_seconds() < p->resume_at) {

@@ -15,7 +15,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LOOK_S = 10 /* seconds between two looks at the oldest files, at most */ };
+enum {
+    LOOK_S = 10,  /* seconds between two looks at the oldest files, at most */
+    DELETE_S = 1, /* seconds after which no further file is deleted in this turn */
+    PAUSED = 1    /* in place of an error: the next turn goes on */
+};
 
 /* Takes "ERA/NAME/" from the start of the list. */
 static bool take_expired(const char **list, struct archive_name *name)
@@ -40,7 +44,7 @@ static int delete_file(struct push *p, const struct archive_name *name)
 
 /* The archive may have files that the cluster has forgotten, from before a `source reset` or an
  * `archive off`. They are older than `first`, which has expired, and no base backup needs them. */
-static int delete_forgotten(struct push *p, const struct archive_name *first)
+static int delete_forgotten(struct push *p, const struct archive_name *first, double until)
 {
     struct archive_file file = {.size = 0};
     int rv = archive_get_closed(p->archive, first, &file, &p->em);
@@ -59,24 +63,33 @@ static int delete_forgotten(struct push *p, const struct archive_name *first)
         end++;
     }
     for (size_t i = 0; !rv && end < n && i < end; i++) {
-        rv = delete_file(p, &names[i]);
+        rv = i && clock_seconds() > until ? PAUSED : delete_file(p, &names[i]);
     }
     mem_free(names);
     return rv;
 }
 
+/* Deletes for a moment only, so that the newest transactions do not wait for a large expiry. */
 static int delete_expired(struct push *p)
 {
     char names[sizeof p->orders.expired]; /* the orders change meanwhile */
-    struct archive_name first = {.era = 0}, name;
-    int rv = 0;
-    memcpy(names, p->orders.expired, sizeof names);
-    for (const char *list = names; !rv && take_expired(&list, &name);) {
-        rv = first.era ? 0 : delete_forgotten(p, &name);
-        rv = rv ? rv : delete_file(p, &name);
-        first = first.era ? first : name;
+    struct archive_name first, name;
+    double until = clock_seconds() + DELETE_S;
+    const char *list = memcpy(names, p->orders.expired, sizeof names);
+    if (!take_expired(&list, &first)) {
+        return err_set(&p->em, E_MALFORMED, "the node's list of expired files is invalid");
     }
-    return rv ? rv : push_record(p, "DELETED", &first, 0, 0);
+    if (!is_same_file(&first, &p->deleting)) {
+        p->deleting = first;
+        p->deleted = 0;
+    }
+    int rv = p->deleted ? 0 : delete_forgotten(p, &first, until);
+    for (list = names + p->deleted; !rv && take_expired(&list, &name);) {
+        rv = delete_file(p, &name);
+        p->deleted = rv ? p->deleted : (size_t)(list - names);
+        rv = !rv && list[0] && clock_seconds() > until ? PAUSED : rv;
+    }
+    return rv == PAUSED ? 0 : rv ? rv : push_record(p, "DELETED", &first, 0, 0);
 }
 
 /* `i` is the number of the file, counted from the oldest. *time: 0 if it has none. */

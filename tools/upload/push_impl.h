@@ -74,6 +74,8 @@ struct push {
 
     /* push_expire.c */
     double expire_at;
+    struct archive_name deleting; /* the first file of the list that `deleted` is about */
+    size_t deleted;               /* bytes of orders.expired whose files are deleted */
     struct {
         struct archive_name name;
         uint32_t last_time;
