@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from harness import ALL, BOTH, MARIADB, NEWEST, SOURCES, SqlError, flavours, holds_for, wait_for, wait_until
-from harness.spare import Held, Shop, orders, utc
+from harness import ALL, BOTH, BUILD, MARIADB, NEWEST, SOURCES, SqlError, Uploads, flavours, holds_for, wait_for, wait_until
+from harness.spare import Held, Shop, Spare, orders, utc
 
 
 def next_second():
@@ -92,9 +92,10 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     of_source.refused("is the source", *point)
     of_source.server.sql(f"SET GLOBAL server_id = {of_source.server.port}; SET GLOBAL read_only = ON")
     if source.is_mariadb:
-        of_source.server.sql(f"SET GLOBAL gtid_slave_pos = '0-{source.port}-1'")
-        of_source.refused("position of the backup .* is unclear", *point)
-        of_source.server.sql("SET GLOBAL gtid_slave_pos = ''")
+        for position in ("", f"0-{source.port}-1"):
+            of_source.server.sql(f"SET GLOBAL gtid_slave_pos = '{position}'")
+            advice = of_source.refused("position of the backup .* is unclear", *point).err.splitlines()[-1]
+        of_source.server.sql(advice.split(": ")[-1])
     settings = of_source.settings()
     assert of_source.server.semi_sync()["status"] == "ON"
     of_source.restore(*point)
@@ -301,3 +302,89 @@ def test_a_restore_goes_on_with_another_node(world):
     held.release()
     assert held.process.wait(120) == 0, held.process.output
     assert "so it tries" in held.process.output and (orders(spare), shop.accounts()) == (5, [])
+
+
+@flavours(full=MARIADB)
+def test_a_backup_whose_last_commit_is_not_in_the_log_is_refused(world):
+    """Its server wrote higher numbers later, so by MariaDB's GTIDs the log seems to have that commit."""
+    shop = Shop(world)
+    spare, me = shop.spare(), shop.source.port
+    shop.order()
+    spare.load_dump(shop.source)
+    number = int(shop.source.gtids().split("-")[-1])
+    spare.server.sql(f"SET GLOBAL gtid_slave_pos = '0-{me}-{number + 1}'")
+    shop.order(3, before="SET server_id = 77;")
+    spare.refused("not in the binlog", "--until-gtid", shop.order(2))
+
+
+@flavours(full=MARIADB)
+def test_an_unprotected_source_may_have_more_than_the_log(world):
+    cluster, source = world.cluster(), world.server("source")
+    cable = world.cable(source)
+    source.add_user("follower")
+    world.ledger.prepare(source)
+    cluster.follow(source, "start=oldest")
+    cluster.holdfast("gtid", "wait", source.gtids())
+    spare = Spare(world, cluster)
+    cable.cut()
+    source.sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")
+    spare.refused("may have committed more", "--until", "0s")
+
+
+@flavours(full=MARIADB)
+def test_what_a_replica_does_not_keep_is_named(world):
+    shop = Shop(world)
+    spare = shop.spare()
+    with shop.source.connect() as session:
+        session.sql("CREATE EVENT shop.nightly ON SCHEDULE EVERY 1 DAY DO SELECT 1")
+        session.sql("SET binlog_format = STATEMENT; CREATE TEMPORARY TABLE shop.work (n INT)")
+        warnings = spare.restore("--until-gtid", shop.order()).err
+    assert "temporary tables" in warnings and "ALTER EVENT" in warnings
+
+
+@flavours(full=BOTH)
+def test_a_copy_of_the_source_goes_on_after_a_kill_and_a_restart(world):
+    shop = Shop(world)
+    shop.source.add_admin()
+    shop.order()
+    spare = shop.spare(copy_of=shop.source, options=shop.source.options[1:])
+    server = spare.server
+    if server.is_mariadb:
+        server.sql("SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos")
+    shop.cluster.wait_protected()
+    point = ["--until-gtid", shop.order(6)]
+    held = Held(shop, spare, point)
+    held.process.kill()
+    stopping = world.background(server.sql, "STOP REPLICA")  # so that work is left
+    wait_until(lambda: re.search("STOP (SLAVE|REPLICA)", str(server.sql("SHOW PROCESSLIST"))))
+    held.release()
+    stopping.result(70)
+    server.restart()
+    wait_until(lambda: int(server.semi_sync()["wait_sessions"]))
+    spare.restore(*point, timeout=40)
+    assert (orders(spare), server.semi_sync()["status"]) == (7, "ON")
+
+
+@flavours(full=MARIADB)
+def test_without_a_binlog_a_restart_counts_as_a_crash(world):
+    shop = Shop(world)
+    spare = shop.spare(options=["--skip-log-bin"])
+    spare.restore("--until-gtid", shop.order())
+    point = ["--until-gtid", shop.order(4)]
+    held = Held(shop, spare, point)
+    spare.server.kill()
+    assert held.process.wait() == 1
+    spare.server.start()
+    spare.refused("has crashed", *point)
+
+
+@flavours(full=MARIADB)
+def test_from_refuses_the_servers_of_the_cluster_too(world, topology):
+    cluster = topology.prepare().cluster
+    uploads = Uploads(world, cluster).set()
+    uploads.wait_caught_up()
+    topology.heir.sql("STOP REPLICA")
+    words = ["--from", uploads.url, "--target-user", "ops", "--yes"]
+    cluster.refused("candidate", "restore", topology.heir.address, *words)
+    refusal = world.run(BUILD / "holdfast", "restore", topology.source.address, *words, check=False)
+    assert refusal.status == 1 and "last source" in refusal.err

@@ -79,14 +79,17 @@ static bool file_ends_with(struct run *r, struct server *s, const struct result 
     return false;
 }
 
-/* A server that is shut down in order ends its binlog file with a STOP event. Without a binlog, its
- * GTIDs are in InnoDB with the data, so a crash cannot make them wrong. */
+/* A server that is shut down in order ends its binlog file with a STOP event. Without a binlog,
+ * each restart may have been a crash. */
 static bool has_crashed_since(struct run *r, struct server *s, uint64_t started, uint64_t file)
 {
     enum { ROTATE_POSITION = 8 /* bytes before the name of the next file */ };
     LOCAL_RESULT(files);
-    if (server_start_time(r, s) == started || !file || !read_binlog_files(r, s, &files)) {
+    if (server_start_time(r, s) == started) {
         return false;
+    }
+    if (!file || !read_binlog_files(r, s, &files)) {
+        return true;
     }
     size_t row = 0;
     while (row < files.nrows && file_number(rows_cell(&files, row, "Log_name")) != file) {
@@ -109,6 +112,17 @@ static const char *note_of(const char *user)
     return user + strlen(USER_PREFIX) + RANDOM_DIGITS;
 }
 
+/* The channel's temporary tables end with it. Statements later in the log may read them. */
+static void warn_of_temporary_tables(struct run *r, struct server *s)
+{
+    if (server_ask(r, s, "SHOW GLOBAL STATUS LIKE '%%\\_open\\_temp\\_tables'") &&
+        strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10) > 0) {
+        report_warn(
+            "sessions of the source had temporary tables at this point, which %s now loses.\nDo not continue from here to a later point: load the backup again for that",
+            s->name);
+    }
+}
+
 void channel_close(struct restore *x)
 {
     struct run *r = x->r;
@@ -119,7 +133,10 @@ void channel_close(struct restore *x)
     s->extra_time = SLOW_S;
     progress_clear();
     if (x->has_channel && s->conn) {
-        x->has_channel = !(replica_stop(r, s) && tuning_take_back(x, note_of(x->user)) &&
+        tuning_release_commits(x, note_of(x->user));
+        replica_stop(r, s);
+        warn_of_temporary_tables(r, s);
+        x->has_channel = !(tuning_take_back(x, note_of(x->user)) &&
                            server_change(r, s, "RESET %s ALL", server_replica_word(s)));
     }
     if (failed) {
@@ -161,7 +178,7 @@ bool channel_close_leftover(struct restore *x)
     if (!(may_accept && x->options->accept_crash) && has_crashed_since(r, s, started, file)) {
         return run_fail(
             r,
-            "%s has crashed during a restore, while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
+            "%s has crashed during a restore (without a binlog: or was restarted), while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
             "Load the backup again, after STOP %s and RESET %s ALL%s",
             s->name, server_replica_word(s), server_replica_word(s),
             may_accept
@@ -317,6 +334,22 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
     }
 }
 
+/* With parallel appliers, the status of MySQL says only that one of them has failed. */
+static void fail_to_apply(struct run *r, struct server *s)
+{
+    const char *why =
+        s->flavour == FLAVOUR_MARIADB
+            ? ""
+            : server_value(
+                  r, s,
+                  "SELECT MAX(LAST_ERROR_MESSAGE) FROM performance_schema.replication_applier_status_by_worker");
+    run_recover(r, NULL);
+    run_fail(
+        r,
+        "%s cannot apply a transaction: %s\nDoes its backup have all tables, and the right GTID position? Does it have an account or a table that the log creates?",
+        s->name, why[0] ? why : s->stop_error);
+}
+
 static bool channel_await_point(struct restore *x, struct watch *w, const char *password)
 {
     struct run *r = x->r;
@@ -333,10 +366,7 @@ static bool channel_await_point(struct restore *x, struct watch *w, const char *
             w->connected_at = clock_seconds();
         }
         if (s->apply_failed) {
-            run_fail(
-                r,
-                "%s cannot apply a transaction: %s\nDoes its backup have all tables, and the right GTID position?",
-                s->name, s->stop_error);
+            fail_to_apply(r, s);
         } else if (!s->applies) {
             run_fail(r, "somebody has stopped the replication of %s", s->name);
         } else if (r->options.wait && clock_seconds() > w->began + r->options.wait) {

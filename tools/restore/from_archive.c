@@ -115,6 +115,15 @@ bool from_archive_open(struct restore *x)
     return run_ok(r);
 }
 
+bool from_archive_check_server(struct restore *x)
+{
+    return x->server.server_id != x->from->files->server_id ||
+           run_fail(
+               x->r,
+               "%s is the last source of that archive, or has its server_id. A restore needs a spare server.\n" IF_A_COPY,
+               x->server.name);
+}
+
 /* Reads on until the oldest file has the last transaction of the backup, or follows it directly
  * with nothing readable before. */
 static bool find_needed_files(struct restore *x)

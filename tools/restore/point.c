@@ -8,8 +8,7 @@
  * damaged file, an incident, the server's own server_id.
  *
  * Failure modes of a time:
- * - No later transaction follows. Then the log is complete only if the cluster is up to date with a
- *   living source.
+ * - No later transaction follows. Then the log is complete only if commits wait for the cluster.
  * - No earlier transaction comes before. Then the backup may be newer than that time.
  * - Times do not rise: MariaDB and MySQL 5.7 log when a statement began, and a client can set that
  *   time. A few earlier times after the point are normal, and are reported. If most are earlier,
@@ -105,16 +104,25 @@ static bool walk_open(struct walk *w)
 /* ---- transactions ---- */
 
 /* Call it before the transaction is added to the point. MariaDB: the backup has everything of a
- * domain up to its position there. */
+ * domain up to its position there, if that is in the log at all. It is not if the backup is a copy
+ * of a source with commits that were never acknowledged. */
 static bool backup_has(const struct restore *x, const struct gtid *gtid)
 {
     struct gtid position;
+    char text[GTID_TEXT_SIZE];
     if (gtid->flavour == FLAVOUR_MYSQL) {
         return gtid_set_contains(x->backup, gtid);
     }
-    return gtid_set_newest(x->backup, gtid->domain, &position) &&
-           !gtid_set_contains(x->point.gtids, &position) &&
-           (gtid->server != position.server || gtid->gno <= position.gno);
+    if (!gtid_set_newest(x->backup, gtid->domain, &position) ||
+        gtid_set_contains(x->point.gtids, &position)) {
+        return false;
+    }
+    gtid_text(&position, text, sizeof text);
+    return gtid->server != position.server || gtid->gno <= position.gno ||
+           run_fail(
+               x->r,
+               "the backup on %s ends with %s, which is not in the binlog: it has transactions that the cluster never held. Load another backup",
+               x->server.name, text);
 }
 
 static void walk_check_complete(struct walk *w)
@@ -263,7 +271,8 @@ static void point_check_time(struct walk *w)
     }
 }
 
-/* The second of --until has to be over, and then the cluster has to be up to date. */
+/* The second of --until has to be over, and then commits have to be protected. A lag of 0 proves
+ * nothing: the source may just have been cut off. */
 static void walk_note_if_current(struct walk *w)
 {
     struct run *r = w->x->r;
@@ -274,9 +283,7 @@ static void walk_note_if_current(struct walk *w)
     while (o->until == time(NULL)) {
         clock_nap();
     }
-    w->is_current =
-        !o->from.url && run_look_at_status(r) && run_source_phase(r) == SOURCE_STREAMING &&
-        (run_status_is_yes(r, STATUS_protected) || !strcmp(run_status(r, STATUS_source_lag), "0"));
+    w->is_current = !o->from.url && run_look_at_status(r) && run_status_is_yes(r, STATUS_protected);
 }
 
 bool point_find(struct restore *x)

@@ -93,7 +93,7 @@ static bool restore_prove(struct restore *x, const struct gtid_set *logged)
                s->name, buf_cstr(&text));
 }
 
-/* Both wait for a decision that only a person can make. */
+/* These wait for a decision that only a person can make. */
 static void restore_warn_of_leftovers(struct restore *x)
 {
     struct run *r = x->r;
@@ -117,6 +117,14 @@ static void restore_warn_of_leftovers(struct restore *x)
             "scheduled events run on %s, and may change its data. To stop them: SET GLOBAL event_scheduler = OFF",
             s->name);
     }
+    if (server_value(
+            r, s,
+            "SELECT 1 FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED' LIMIT 1")
+            [0]) {
+        report_warn(
+            "scheduled events that came by replication are disabled on %s. If it is to become a source, find them in information_schema.EVENTS, and run ALTER EVENT ... ENABLE",
+            s->name);
+    }
     run_recover(r, "cannot look for scheduled events");
 }
 
@@ -125,13 +133,8 @@ static void restore_apply(struct restore *x)
     struct run *r = x->r;
     struct server *s = &x->server;
     LOCAL_GTIDS(logged) = gtid_set_copy(s->has);
-    LOCAL_BUF(position, RUN_TEXT_MAX);
     double began = clock_seconds();
     restore_remove_old_channel(x);
-    if (s->applied && !gtid_set_equal(s->applied, x->backup)) {
-        gtid_set_print(x->backup, &position);
-        server_change(r, s, "SET GLOBAL gtid_slave_pos = '%s'", buf_cstr(&position));
-    }
     if (x->point.lacking) {
         channel_run(x);
         channel_close(x);
@@ -146,6 +149,26 @@ static void restore_apply(struct restore *x)
     }
 }
 
+/* --from needs no cluster. But if one answers, its servers are refused as without --from. */
+static bool restore_ask_any_cluster(struct restore *x)
+{
+    struct run *r = x->r;
+    struct gtid_set *archived = r->held;
+    if (!run_ok(r) || node_open(r->node)) {
+        return run_ok(r);
+    }
+    r->held = NULL;
+    if (run_look(r)) {
+        spare_check_unknown(x);
+    } else {
+        run_recover(r, "the cluster does not say which servers it knows");
+    }
+    gtid_set_free(r->held);
+    r->held = archived;
+    node_close(r->node);
+    return run_ok(r);
+}
+
 /* Connects to the server, and to the cluster or the archive. */
 static bool restore_open(struct restore *x)
 {
@@ -153,7 +176,8 @@ static bool restore_open(struct restore *x)
     struct server_list named = {&x->options->address, 1};
     if (x->options->from.url) {
         return server_prepare_login_without_node(r, named) && from_archive_open(x) &&
-               server_open(r, &x->server, x->options->address);
+               server_open(r, &x->server, x->options->address) && from_archive_check_server(x) &&
+               restore_ask_any_cluster(x);
     }
     return server_prepare_login(r, named) && run_look(r) &&
            server_open(r, &x->server, x->options->address) && spare_check_unknown(x);

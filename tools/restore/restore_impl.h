@@ -12,6 +12,9 @@
 
 enum { RESTORE_SHOWN = 3 /* transactions on each side of the point */, RESTORE_USER_SIZE = 97 };
 
+#define IF_A_COPY \
+    "If it is a copy of that server, start it with another server_id (MySQL: and without the file auto.cnf)"
+
 /* The end of a prefix of the log. */
 struct point {
     struct gtid_set *gtids; /* all transactions up to it; MariaDB: a state */
@@ -59,6 +62,9 @@ void point_show(struct restore *x);
 /* Decides which settings to change. Appends their present values to `note`, as letters, digits and
  * underscores. Appends the statements that change them to `sql`, each with a newline. */
 bool tuning_plan(struct restore *x, struct buf *note, struct buf *sql);
+/* A restart brings back the semi-sync of a source's copy, and its applier then waits for an ACK and
+ * cannot be stopped. Switches it off, if tuning_take_back will switch it on. */
+bool tuning_release_commits(struct restore *x, const char *note);
 /* Sets the values of a note again, and makes all commits durable. */
 bool tuning_take_back(struct restore *x, const char *note);
 
@@ -79,6 +85,8 @@ uint64_t channel_count_missing(const struct restore *x, const struct gtid_set *h
 
 /* Opens the archive, and sets r->held. Close it in any case. */
 bool from_archive_open(struct restore *x);
+/* Refuses the server that wrote the newest file. */
+bool from_archive_check_server(struct restore *x);
 /* Starts a node that serves the archive from x->backup on. It becomes the node of the run. */
 bool from_archive_serve(struct restore *x);
 void from_archive_close(struct restore *x);

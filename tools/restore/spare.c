@@ -12,9 +12,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define IF_A_COPY \
-    "If it is a copy of that server, start it with another server_id (MySQL: and without the file auto.cnf)"
-
 bool spare_check_unknown(struct restore *x)
 {
     struct run *r = x->r;
@@ -101,41 +98,29 @@ bool spare_check(struct restore *x)
     return run_ok(x->r);
 }
 
-/* A dump sets gtid_slave_pos, and its load is in the binlog under the server's own server_id. The
- * copy of a source's data directory has its position only in the binlog.
+/* The position of a MariaDB backup is gtid_slave_pos, and nothing else. If the server's binlog has
+ * a later GTID of one of the cluster's sources, only a person knows what that means.
  *
- * If both have a GTID of the cluster, and the binlog has the higher one, only a person knows which
- * is true. Example: gtid_slave_pos is 0-1-40, and the binlog ends with 0-2-90. That is a copy of
- * db2 after it became the source; or a dump of db1 that was loaded under db2's server_id. */
-static struct gtid_set *spare_mariadb_position(struct restore *x)
+ * Example: gtid_slave_pos is empty, and the binlog ends with 0-2-90. That is a copy of the data
+ * directory of db2. Or it is a dump without a position that was loaded under db2's server_id, or
+ * the binlog is left from an earlier restore. */
+static void spare_check_mariadb_position(struct restore *x)
 {
     const struct server *s = &x->server;
-    struct gtid_set *position = gtid_set_copy(s->applied);
     struct gtid logged, other;
-    LOCAL_GTIDS(ours) = gtid_set_new(FLAVOUR_MARIADB);
     for (size_t at = 0; gtid_set_next(s->has, &at, &logged, NULL);) {
+        char text[GTID_TEXT_SIZE];
         if (gtid_set_last(x->r->held, logged.domain, logged.server, &other) &&
-            (!gtid_set_newest(ours, logged.domain, &other) || other.gno < logged.gno)) {
-            (void)gtid_set_add(ours, &logged);
-        }
-    }
-    bool is_newest;
-    for (size_t at = 0; gtid_set_next(ours, &at, &logged, &is_newest);) {
-        char one[GTID_TEXT_SIZE], two[GTID_TEXT_SIZE];
-        if (is_newest && !gtid_set_newest(s->applied, logged.domain, &other)) {
-            (void)gtid_set_add(position, &logged);
-        } else if (is_newest && other.gno < logged.gno) {
-            gtid_text(&other, one, sizeof one);
-            gtid_text(&logged, two, sizeof two);
+            (!gtid_set_newest(s->applied, logged.domain, &other) || other.gno < logged.gno)) {
+            gtid_text(&logged, text, sizeof text);
             run_fail(
                 x->r,
-                "the position of the backup on %s is unclear: gtid_slave_pos has %s, but its binlog has %s.\n"
+                "the position of the backup on %s is unclear: its binlog has %s, which is beyond its gtid_slave_pos.\n"
                 "If it was loaded from a dump, run there: RESET MASTER\n"
                 "If it is a copy of a source's data directory: SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos",
-                s->name, one, two);
+                s->name, text);
         }
     }
-    return position;
 }
 
 bool spare_read_backup(struct restore *x)
@@ -144,7 +129,10 @@ bool spare_read_backup(struct restore *x)
     struct server *s = &x->server;
     LOCAL_BUF(text, RUN_TEXT_MAX);
     gtid_set_free(x->backup);
-    x->backup = s->applied ? spare_mariadb_position(x) : gtid_set_copy(s->has);
+    x->backup = gtid_set_copy(s->applied ? s->applied : s->has);
+    if (s->applied) {
+        spare_check_mariadb_position(x);
+    }
     gtid_set_print(r->held, &text);
     if (s->uuid[0] && strstr(buf_cstr(&text), s->uuid)) {
         return run_fail(

@@ -37,7 +37,7 @@ static const struct setting {
     {{"innodb_flush_log_at_trx_commit"}, "2", "0"},
     {{"replica_parallel_workers", "slave_parallel_workers"}, NULL, NULL},
 };
-enum { N_SETTINGS = sizeof SETTINGS / sizeof *SETTINGS };
+enum { N_SETTINGS = sizeof SETTINGS / sizeof *SETTINGS, SEMI_SYNC_ROW = 2 };
 
 /* Returns the name that this server uses, and the value. NULL: it lacks the setting. */
 static const char *setting_find(const struct result *variables, const struct setting *setting,
@@ -100,6 +100,16 @@ bool tuning_plan(struct restore *x, struct buf *note, struct buf *sql)
             buf_printf(note, "_%c%s", (char)('a' + i), now);
             buf_printf(sql, "SET GLOBAL %s = %s\n", name, wanted);
         }
+    }
+    return run_ok(x->r);
+}
+
+bool tuning_release_commits(struct restore *x, const char *note)
+{
+    struct server *s = &x->server;
+    if (strstr(note, (char[]){'_', 'a' + SEMI_SYNC_ROW, 0}) && server_find_plugin(x->r, s) &&
+        s->semi_sync_on) {
+        server_change(x->r, s, "SET GLOBAL %s_enabled = OFF", s->plugin);
     }
     return run_ok(x->r);
 }
