@@ -13,7 +13,7 @@ from collections import namedtuple
 
 import pytest
 
-from harness import BOTH, MYSQL_8_4, NEWEST, SOURCES, Topology, flavours, now, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL_8_4, NEWEST, SOURCES, Topology, flavours, now, wait_for, wait_until
 from harness.ledger import ids_on
 from harness.spare import Held, Shop, Spare, last_gtid, orders, utc
 
@@ -225,3 +225,31 @@ def test_a_restore_is_twice_as_fast_as_piping_mysqlbinlog(world):
     assert orders(restored) == count
     world.note(f"{count} transactions: mysqlbinlog | mysql {by_pipe:.1f} s, restore {by_restore:.1f} s, ratio {by_pipe / by_restore:.2f}")
     assert by_pipe / by_restore >= 2
+
+
+@flavours(full=MARIADB)
+def test_after_a_reset_a_person_says_from_which_history_the_backup_is(world):
+    shop = Shop(world)
+    source, cluster = shop.source, shop.cluster
+    s3 = world.s3()
+    start_archive(cluster, s3.url, *s3.options)
+    spare = shop.spare()
+    shop.order(2)
+    spare.load_dump(source)
+    shop.order(3)
+    wait_archived(cluster, source)
+    cluster.holdfast("source", "stop", "--yes")
+    source.sql("SET GLOBAL rpl_semi_sync_master_enabled = OFF; RESET MASTER")
+    cluster.holdfast("source", "reset", "--keep-old", "before", "--force")
+    cluster.follow(source, "start=oldest")
+    shop.order(20)
+    wait_archived(cluster, source)
+    delete_nodes(cluster)
+    spare.node = None
+
+    spare.refused("--era N.* eras 1 to 1, 2 to 2", "--from", s3.url, *s3.options)
+    spare.refused("--era N", "--from", s3.url, *s3.options, "--era", 3)
+    spare.server.sql("SET GLOBAL wait_timeout = 1, GLOBAL interactive_timeout = 1")  # as if the log were long
+    s3.proxy.call(lambda request: time.sleep(0.3), "GET", times=100)
+    spare.restore("--from", s3.url, *s3.options, "--era", 1)
+    assert orders(spare) == 5

@@ -130,6 +130,11 @@ static int option_set_workers(struct cli *cli, const struct option_row *row, con
                              &cli->options.restore.workers);
 }
 
+static int option_set_era(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return option_set_number(row, "era", value, LONG_MAX, &cli->options.restore.era);
+}
+
 static int option_set_rate(struct cli *cli, const struct option_row *row, const char *value)
 {
     cli->options.verify.has_rate = true;
@@ -373,6 +378,8 @@ const struct option_row OPTIONS[] = {
      TEXT(options.archive.access.url)},
     {0, "workers", "N", "number of parallel appliers (by the cores of the server)", "restore", "",
      option_set_workers, 0},
+    {0, "era", "N", "with --from, after a source reset: the history that has this era", "restore",
+     "", option_set_era, 0},
     {0, "accept-crash", NULL, "continue after a crash of MySQL; its machine kept running",
      "restore", "", FLAG(options.restore.accept_crash)},
     {0, "dry-run", NULL, "show the transactions around the point, change nothing", "restore", "",

@@ -78,6 +78,58 @@ static void take_older_file(struct restore *x)
     f->files[f->n++] = file;
 }
 
+/* Did the GTIDs begin anew with file number `at`? A file that cannot be read is found later. */
+static bool follows_reset(struct restore *x, size_t at)
+{
+    struct from_archive *f = x->from;
+    struct archive_file file = {.size = 0}, older = {.size = 0};
+    struct errmsg em;
+    if (f->names[at].era == f->names[at - 1].era) {
+        return false;
+    }
+    int rv = archive_describe(f->archive, &f->names[at], &file, &em);
+    if (!rv && !file.previous.era) {
+        rv = archive_describe(f->archive, &f->names[at - 1], &older, &em);
+    }
+    if (rv && rv != E_NOTFOUND && rv != E_CORRUPT) {
+        run_fail(x->r, "%s", em.text);
+    }
+    bool is_reset = older.after && (!file.before || !gtid_set_subset(older.after, file.before));
+    archive_file_free(&file);
+    archive_file_free(&older);
+    return is_reset;
+}
+
+/* After a source reset the same GTID may name two transactions. So the GTIDs of a backup do not
+ * tell of which history it is, and a person has to. Keeps the names of that history. */
+static void choose_history(struct restore *x)
+{
+    struct from_archive *f = x->from;
+    uint64_t wanted = x->options->era;
+    size_t begin = 0, histories = 0, chosen = 0, n = 0;
+    LOCAL_BUF(eras, RUN_TEXT_MAX);
+    for (size_t end = 1; end <= f->n_names && run_show_life(x->r); end++) {
+        if (end == f->n_names || follows_reset(x, end)) {
+            uint64_t first = f->names[begin].era, last = f->names[end - 1].era;
+            buf_printf(&eras, "%s%" PRIu64 " to %" PRIu64, histories++ ? ", " : "", first, last);
+            if (!wanted || (first <= wanted && wanted <= last)) {
+                chosen = begin;
+                n = end - begin;
+            }
+            begin = end;
+        }
+    }
+    if (wanted ? !n : histories > 1) {
+        run_fail_usage(
+            x->r,
+            "say with --era N from which history the backup is. The archive has one for each source reset: eras %s.\nholdfast archive list shows their times",
+            buf_cstr(&eras));
+    } else if (n) {
+        memmove(f->names, f->names + chosen, n * sizeof *f->names);
+        f->n_names = n;
+    }
+}
+
 static bool goes_on(void *r)
 {
     return run_show_life(r);
@@ -95,6 +147,7 @@ bool from_archive_open(struct restore *x)
         archive_list_names(f->archive, &f->names, &f->n_names, &em)) {
         run_fail(r, "%s", em.text);
     }
+    choose_history(x);
     while (run_ok(r) && !f->n && f->n_names) {
         take_older_file(x);
     }

@@ -19,13 +19,15 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { IDLE_MAX_S = 2147483 }; /* the highest wait_timeout that all servers accept */
+
 static bool restore_check_options(struct run *r, const struct restore_options *o)
 {
     int points = !!o->until + !!o->until_gtid + !!o->before_gtid;
     if (points > 1 || (!points && !o->from.url)) {
         run_fail_usage(r, "restore: give one of --until, --until-gtid and --before-gtid");
-    } else if (!o->from.url &&
-               (o->cluster || o->from.credentials_file || o->from.ca_file || o->from.key_file)) {
+    } else if (!o->from.url && (o->cluster || o->era || o->from.credentials_file ||
+                                o->from.ca_file || o->from.key_file)) {
         run_fail_usage(r, "restore: the options of an archive need --from URL");
     }
     return run_ok(r);
@@ -149,6 +151,13 @@ static void restore_apply(struct restore *x)
     }
 }
 
+/* The connection is idle while the log is read. */
+static bool restore_open_server(struct restore *x)
+{
+    return server_open(x->r, &x->server, x->options->address) &&
+           server_ask(x->r, &x->server, "SET SESSION wait_timeout = %d", IDLE_MAX_S);
+}
+
 /* --from needs no cluster. But if one answers, its servers are refused as without --from. */
 static bool restore_ask_any_cluster(struct restore *x)
 {
@@ -176,11 +185,10 @@ static bool restore_open(struct restore *x)
     struct server_list named = {&x->options->address, 1};
     if (x->options->from.url) {
         return server_prepare_login_without_node(r, named) && from_archive_open(x) &&
-               server_open(r, &x->server, x->options->address) && from_archive_check_server(x) &&
-               restore_ask_any_cluster(x);
+               restore_open_server(x) && from_archive_check_server(x) && restore_ask_any_cluster(x);
     }
-    return server_prepare_login(r, named) && run_look(r) &&
-           server_open(r, &x->server, x->options->address) && spare_check_unknown(x);
+    return server_prepare_login(r, named) && run_look(r) && restore_open_server(x) &&
+           spare_check_unknown(x);
 }
 
 void restore_server(struct run *r, const struct restore_options *options)

@@ -13,7 +13,8 @@ struct restore_options {
     const char *until_gtid, *before_gtid;
     unsigned long workers;
     bool accept_crash;
-    struct archive_access from; /* with a URL, no node of the cluster is asked */
+    struct archive_access from; /* with a URL, no node of the cluster is needed */
+    unsigned long era;          /* of the archive's histories, use the one with this era */
     const char *cluster;        /* see archive_open */
 };
 

@@ -108,18 +108,24 @@ static void spare_check_mariadb_position(struct restore *x)
 {
     const struct server *s = &x->server;
     struct gtid logged, other;
+    LOCAL_GTIDS(position) = gtid_set_copy(s->applied);
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    bool is_beyond = false;
     for (size_t at = 0; gtid_set_next(s->has, &at, &logged, NULL);) {
-        char text[GTID_TEXT_SIZE];
         if (gtid_set_last(x->r->held, logged.domain, logged.server, &other) &&
-            (!gtid_set_newest(s->applied, logged.domain, &other) || other.gno < logged.gno)) {
-            gtid_text(&logged, text, sizeof text);
-            run_fail(
-                x->r,
-                "the position of the backup on %s is unclear: its binlog has %s, which is beyond its gtid_slave_pos.\n"
-                "If it was loaded from a dump, run there: RESET MASTER\n"
-                "If it is a copy of a source's data directory: SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos",
-                s->name, text);
+            (!gtid_set_newest(position, logged.domain, &other) || other.gno < logged.gno)) {
+            (void)gtid_set_add(position, &logged);
+            is_beyond = true;
         }
+    }
+    if (is_beyond) {
+        gtid_set_print_position(position, &text);
+        run_fail(
+            x->r,
+            "the position of the backup on %s is unclear: its binlog has GTIDs of the cluster beyond its gtid_slave_pos.\n"
+            "If it was loaded from a dump, run there: RESET MASTER\n"
+            "If it is a copy of a source's data directory: SET GLOBAL gtid_strict_mode = OFF; SET GLOBAL gtid_slave_pos = '%s'",
+            s->name, buf_cstr(&text));
     }
 }
 
