@@ -279,7 +279,7 @@ def test_ten_thousand_archived_files_are_entered_and_read_fast(world):
 
     def empty_cache():
         for file in cache_files(node):
-            file.unlink()
+            file.unlink(missing_ok=True)
 
     last_small, last = int(small.split("-")[-1]), int(all_gtids.split("-")[-1])
     waits = []
