@@ -97,10 +97,12 @@ static void play_push(struct world *w)
     struct record record = {.kind = RECORD_ARCHIVE, .archive = {.url = "file:///archive"}};
     struct filelist_file next;
     size_t at = state_archive_next(state), newest = filelist_count(state->files) - 1;
-    if (state_archive(state)->url[0] && at == newest) {
+    if ((state_archive(state)->url[0] && at == newest) || w->archived > newest) {
         return;
     }
-    filelist_get(state->files, (size_t)rng_between(&w->archive_rng, at, newest), &next);
+    /* not from `at` on: a record that is still on its way may be further, and none may go back */
+    w->archived = (size_t)rng_between(&w->archive_rng, w->archived, newest);
+    filelist_get(state->files, w->archived, &next);
     record.archive.next_era = next.era;
     memcpy(record.archive.next_file, next.name, sizeof next.name);
     LOCAL_BUF(entry, ENTRY_MAX);

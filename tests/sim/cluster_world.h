@@ -114,6 +114,7 @@ struct world {
     struct admin_sim *admin, *janitor;
     struct sim_host *janitor_host;
     struct rng purge_rng, archive_rng;
+    size_t archived;         /* files that the archive has */
     unsigned downloads;      /* blocks from the archive */
     struct admin_sim *mover; /* the operator who asks for leader transfers and changes of roles */
     uint64_t demoted;        /* the member that has to become a voter again; 0: none */
