@@ -73,7 +73,7 @@ int filelist_purge(const struct filelist *list, size_t at, struct filelist_kept 
 size_t filelist_count(const struct filelist *list);
 size_t filelist_first_local(const struct filelist *list); /* the number of the oldest local file */
 
-/* The number of the file after the newest lost one: from there on the log is complete. */
+/* The number of the first file after the last gap (FILE_LOST); 0 if there is no gap. */
 size_t filelist_after_gap(const struct filelist *list);
 
 /* ---- reading ---- */

@@ -1,7 +1,7 @@
 /* archive_call.c: makes one call of tools/archive for the cluster "made", with the files of
  * made_archive.h. It prints "OK", or the name of the error and its message.
  *
- *     archive_call URL files FIRST LAST SIZE     writes closed files
+ *     archive_call URL files FIRST LAST SIZE     writes the files FIRST to LAST, of SIZE bytes each
  *     archive_call URL piece FILE FROM TO
  *     archive_call URL frames FILE SIZE FROM N   reads them, and compares them with the right bytes
  *     archive_call URL expire FIRST LAST

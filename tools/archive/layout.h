@@ -8,8 +8,8 @@
  *     CLUSTER/notes/NAME.zst
  *
  * FILE is the number at the end of the file's name, a dash, and the name. All numbers are padded
- * with zeros, so the keys sort in the order of the log. In a name, "_XX" stands for the byte with
- * that hexadecimal code. */
+ * with zeros, so the keys sort in the order of the log. In a name, a special character is written
+ * as "_XX", where XX is its hexadecimal code. */
 #ifndef HOLDFAST_TOOLS_ARCHIVE_LAYOUT_H
 #define HOLDFAST_TOOLS_ARCHIVE_LAYOUT_H
 

@@ -37,7 +37,7 @@ struct s3 {
     struct s3_url url;
     char *credentials_file, *ca_file;
     struct s3_credentials credentials;
-    bool refuses_condition; /* the service has answered If-None-Match with "not implemented" */
+    bool refuses_condition; /* the service has answered If-None-Match with HTTP status 501 */
     CURL *curl;
 };
 

@@ -1,5 +1,5 @@
-/* verify.c: reads each object that a file needs, for `holdfast archive verify`. It goes on after a
- * damaged one.
+/* verify.c: reads and checks all objects of each archived binlog file, for `holdfast archive
+ * verify`. A damaged object is reported, and the check goes on.
  *
  * Objects that no file needs are not damage, and are not read: the segments of an upload that was
  * interrupted, the pieces of a closed file, and what is left of an expired one. */

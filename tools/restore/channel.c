@@ -35,7 +35,7 @@ enum {
     PASSWORD_MAX = 32, /* the longest that a MySQL replica can store */
     RANDOM_DIGITS = 6,
     SLOW_S = 600,     /* more time for statements that wait for the server's disk */
-    NEXT_NODE_S = 3,  /* without a connection for so long, the server gets another node */
+    NEXT_NODE_S = 3,  /* seconds without a connection, after which another node is tried */
     GIVE_UP_S = 60,   /* without a connection to any node */
     SAY_EVERY_S = 10, /* progress, where there is no terminal */
     POLL_US = 50000

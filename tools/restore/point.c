@@ -51,7 +51,9 @@ static bool walk_read_named(struct walk *w)
            run_fail(r, "the binlog has no transaction %s", text);
 }
 
-/* The log cannot be read up to the point. With --from it simply ends before a gap. */
+/* Call it when reading has stopped before the point. If a binlog file is lost, names it in the
+ * error. With --from there is no error yet, because the temporary node has only the files before
+ * the gap. */
 static void walk_report_gap(struct restore *x)
 {
     char text[2 * LOG_NAME_SIZE];

@@ -22,7 +22,7 @@
 
 /* all in seconds */
 enum {
-    STALLED_S = 8,  /* a transfer has moved no byte for so long: let another member try */
+    STALLED_S = 8,  /* without progress of a transfer, after which another member takes over */
     REST_MAX_S = 30 /* the rest after a failure doubles up to this */
 };
 

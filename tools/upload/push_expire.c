@@ -121,7 +121,8 @@ static int find_due(struct push *p, struct archive_name *stays, uint32_t *newest
     int rv = push_list_files(p, "OLDEST", NULL, &rows);
     for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
         struct archive_name name = row_file(&in, "Era", "File");
-        /* so many files without a time have nothing worth keeping */
+        /* A file without a time normally waits for a later one that has a time. If none of AGES_MAX
+         * files has one, they expire anyway. */
         *stays = last || (in.row + 1 == AGES_MAX && !stays->era) ? name : *stays;
         if (in.row + 1 == AGES_MAX || is_same_file(&name, &p->orders.next) ||
             !row_is_yes(&in, "Closed")) {

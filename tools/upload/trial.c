@@ -1,9 +1,10 @@
 /* trial.c: a member's part in `holdfast archive set`. set.c moves all members from step to step
  * (enum trial_step).
  *
- * Happy path: the member writes a note, reads those of the others, and deletes its own. Notes are
- * encrypted, so that proves the same place and the same key. If there is an archive already, the
- * member also finds the oldest of its files that the place lacks.
+ * Happy path: the member writes a small object (a note) into the archive, reads the notes of the
+ * other members, and deletes its own. That proves that all reach the same storage, and with
+ * encryption that they have the same key. If there is an archive already, the member also finds the
+ * oldest of its files that the place lacks.
  *
  * Failure modes: an error is reported to the leader, where set.c finds it. If set.c has died, the
  * member ends the trial after a while. */
