@@ -158,9 +158,3 @@ int pull_cache_open(struct pull_cache *c, const char *data_dir, uint64_t limit, 
     int rv = make_empty_dir(c->dir, em);
     return rv ? rv : make_empty_dir(wanted, em);
 }
-
-void pull_cache_close(struct pull_cache *c)
-{
-    pull_cache_expire(c, clock_seconds() + 2 * BLOCK_KEPT_S);
-    mem_free(c->dir);
-}

@@ -29,7 +29,6 @@ struct pull_cache {
 /* Creates the directories, and removes the files of an earlier run. */
 int pull_cache_open(struct pull_cache *cache, const char *data_dir, uint64_t limit,
                     struct errmsg *em);
-void pull_cache_close(struct pull_cache *cache); /* removes its files */
 /* Writes a file that readers see either whole or not at all. A block gets its checksum. */
 int pull_cache_put(struct pull_cache *cache, enum cached_kind kind, const char *path,
                    struct span bytes, struct errmsg *em);
