@@ -18,6 +18,8 @@
 #include "protocol/binlog/gtid.h"
 #include "tools/archive/remote.h"
 
+#include <string.h>
+
 enum {
     ARCHIVE_FRAME = 1 << 20, /* bytes of binlog that are compressed and verified together */
     ARCHIVE_SEGMENT = 8 * ARCHIVE_FRAME,
@@ -30,6 +32,11 @@ struct archive_name {
     uint64_t era; /* 0: no file */
     char file[ARCHIVE_NAME_SIZE];
 };
+
+static inline bool archive_same_name(const struct archive_name *a, const struct archive_name *b)
+{
+    return a->era == b->era && strcmp(a->file, b->file) == 0;
+}
 
 /* A closed file, or an open one up to the end of a piece. */
 struct archive_file {

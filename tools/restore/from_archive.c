@@ -46,11 +46,6 @@ static void note_gap(struct restore *x, const char *how, const struct archive_na
     forget_files(x->from);
 }
 
-static bool names_are_equal(const struct archive_name *a, const struct archive_name *b)
-{
-    return a->era == b->era && !strcmp(a->file, b->file);
-}
-
 /* Describes the next older file. */
 static void take_older_file(struct restore *x)
 {
@@ -69,7 +64,7 @@ static void take_older_file(struct restore *x)
         return;
     }
     const struct archive_name *previous = f->n ? &f->files[f->n - 1].previous : NULL;
-    if (previous && !names_are_equal(previous, name)) {
+    if (previous && !archive_same_name(previous, name)) {
         note_gap(x, previous->era ? "" : "the binlog after ", previous->era ? previous : name);
     } else if (previous && !file.is_closed) {
         note_gap(x, "the end of ", name);
@@ -153,7 +148,7 @@ bool from_archive_open(struct restore *x)
     }
     const struct archive_file *newest = f->n ? f->files : NULL;
     for (size_t i = 0; newest && i < n_pieces; i++) { /* a piece after a missing one */
-        if (names_are_equal(&pieces[i].name, &newest->name) && pieces[i].to > newest->size) {
+        if (archive_same_name(&pieces[i].name, &newest->name) && pieces[i].to > newest->size) {
             snprintf(x->gap, sizeof x->gap, "a part of %" PRIu64 "/%s", newest->name.era,
                      newest->name.file);
         }
@@ -188,7 +183,7 @@ static bool find_needed_files(struct restore *x)
         const struct archive_file *oldest = f->n ? &f->files[f->n - 1] : NULL;
         if (oldest && reader_has_all_before(backup, oldest->before) &&
             (!oldest->before || !gtid_set_subset(backup, oldest->before) ||
-             !names_are_equal(&oldest->previous, &f->names[f->n_names - 1]))) {
+             !archive_same_name(&oldest->previous, &f->names[f->n_names - 1]))) {
             break;
         }
         take_older_file(x);

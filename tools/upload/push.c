@@ -159,7 +159,7 @@ static int do_chosen_work(struct push *p, bool *more)
         return err_set(&p->em, rv, "%s", why.text);
     }
     if (!rv && !push_report(p) && is_still_wanted(p) && p->orders.untimed.era &&
-        !is_same_file(&p->orders.untimed, &p->searched)) {
+        !archive_same_name(&p->orders.untimed, &p->searched)) {
         rv = files_find_beginning(p);
     }
     return rv || !is_still_wanted(p) ? rv : expire_files(p, more);
@@ -191,7 +191,7 @@ static bool take_turn(struct push *p)
     } else {
         /* This member may have written a piece after its successor had listed them. */
         forget_work(p);
-        rv = is_same_file(&p->swept_at, &p->orders.next) ? 0 : pieces_sweep(p);
+        rv = archive_same_name(&p->swept_at, &p->orders.next) ? 0 : pieces_sweep(p);
     }
     if (rv && rv != E_CANCELED && rv != E_AGAIN) {
         rest_after_failure(p, rv == E_CONTRADICTION ? UPLOADER_DIFFERS : UPLOADER_FAILED);

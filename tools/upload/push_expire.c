@@ -59,7 +59,7 @@ static int delete_forgotten(struct push *p, const struct archive_name *first, do
         return rv == E_NOTFOUND || rv == E_CORRUPT ? 0 : rv;
     }
     rv = archive_list_names(p->archive, &names, &n, &p->em);
-    while (end < n && !is_same_file(&names[end], first)) {
+    while (end < n && !archive_same_name(&names[end], first)) {
         end++;
     }
     for (size_t i = 0; !rv && end < n && i < end; i++) {
@@ -79,7 +79,7 @@ static int delete_expired(struct push *p)
     if (!take_expired(&list, &first)) {
         return err_set(&p->em, E_MALFORMED, "the node's list of expired files is invalid");
     }
-    if (!is_same_file(&first, &p->deleting)) {
+    if (!archive_same_name(&first, &p->deleting)) {
         p->deleting = first;
         p->deleted = 0;
     }
@@ -95,7 +95,7 @@ static int delete_expired(struct push *p)
 /* `i` is the number of the file, counted from the oldest. *time: 0 if it has none. */
 static int find_age(struct push *p, size_t i, const struct archive_name *name, uint32_t *time)
 {
-    if (i >= p->n_ages || !is_same_file(&p->ages[i].name, name)) {
+    if (i >= p->n_ages || !archive_same_name(&p->ages[i].name, name)) {
         struct archive_file file = {.size = 0};
         int rv = archive_get_closed(p->archive, name, &file, &p->em);
         p->ages[i].name = *name;
@@ -124,7 +124,7 @@ static int find_due(struct push *p, struct archive_name *stays, uint32_t *newest
         /* A file without a time normally waits for a later one that has a time. If none of AGES_MAX
          * files has one, they expire anyway. */
         *stays = last || (in.row + 1 == AGES_MAX && !stays->era) ? name : *stays;
-        if (in.row + 1 == AGES_MAX || is_same_file(&name, &p->orders.next) ||
+        if (in.row + 1 == AGES_MAX || archive_same_name(&name, &p->orders.next) ||
             !row_is_yes(&in, "Closed")) {
             break;
         }

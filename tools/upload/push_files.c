@@ -32,7 +32,7 @@ static int record_progress(struct push *p, struct progress *g)
 {
     /* Progress lets the nodes purge files. So look first whether the place still has its oldest
      * object: somebody may have emptied it, or a lifecycle rule may be at work. */
-    bool has_closed = g->name.era && !is_same_file(&g->name, &p->orders.next);
+    bool has_closed = g->name.era && !archive_same_name(&g->name, &p->orders.next);
     int rv = has_closed ? place_check(p) : 0;
     if (!rv && g->name.era) {
         rv = push_record(p, "STORED", &g->name, g->offset, g->time);
@@ -120,7 +120,8 @@ static int check_era_begins(struct push *p, const struct archive_file *file)
     }
     int rv = archive_list_names(p->archive, &names, &n, &p->em);
     for (size_t i = 1; !rv && i < n; i++) {
-        if (is_same_file(&names[i - 1], &file->previous) && !is_same_file(&names[i], &file->name)) {
+        if (archive_same_name(&names[i - 1], &file->previous) &&
+            !archive_same_name(&names[i], &file->name)) {
             rv = err_set(&p->em, E_CONTRADICTION,
                          "the archive goes on with %" PRIu64 "/%s, but the cluster with %" PRIu64
                          "/%s",
@@ -144,7 +145,7 @@ static void tell_of_damage(struct push *p)
 
 static int scan_file(struct push *p, struct archive_file *file, uint32_t sum, uint64_t stored)
 {
-    bool is_new = !is_same_file(&p->name, &file->name);
+    bool is_new = !archive_same_name(&p->name, &file->name);
     int rv = 0;
     if (is_new) {
         files_forget(p);
@@ -208,7 +209,7 @@ static int upload_file(struct push *p, struct row_reader *in, struct progress *g
     double now = clock_seconds();
     bool is_due = !p->piece_at || now - p->piece_at > (double)p->orders.interval - 0.5;
     uint64_t end = file.is_closed ? file.size : segment_before(file.size);
-    bool is_open_here = is_same_file(&p->name, &file.name);
+    bool is_open_here = archive_same_name(&p->name, &file.name);
     if (!file.is_closed && (file.size <= stored || file.size <= 4 ||
                             (!is_due && end <= (is_open_here ? p->segments_end : 0)))) {
         return 0;
@@ -264,16 +265,16 @@ int files_find_beginning(struct push *p)
              in.row++) {
             LOCAL_DESCRIPTION(file);
             name = row_file(&in, "Era", "File");
-            goes_on = !is_same_file(&name, &p->orders.next) && row_is_yes(&in, "Closed");
+            goes_on = !archive_same_name(&name, &p->orders.next) && row_is_yes(&in, "Closed");
             if (goes_on) {
                 rv = archive_get_closed(p->archive, &name, &file, &p->em);
                 rv = rv == E_NOTFOUND || rv == E_CORRUPT ? 0 : rv;
-            } else if (!is_same_file(&name, &p->name) && row_number(&in, "Stored") > 0) {
+            } else if (!archive_same_name(&name, &p->name) && row_number(&in, "Stored") > 0) {
                 read_description(&in, &file);
                 rv = scan_file(p, &file, (uint32_t)row_number(&in, "Sum"),
                                row_number(&in, "Stored"));
             }
-            time = is_same_file(&name, &p->name) ? p->first_time : file.first_time;
+            time = archive_same_name(&name, &p->name) ? p->first_time : file.first_time;
             goes_on = goes_on && !time;
         }
     }

@@ -93,11 +93,6 @@ struct push {
     } trial;
 };
 
-static inline bool is_same_file(const struct archive_name *a, const struct archive_name *b)
-{
-    return a->era == b->era && !strcmp(a->file, b->file);
-}
-
 /* The start of the segment that has the last byte before `end`. */
 static inline uint64_t segment_before(uint64_t end)
 {

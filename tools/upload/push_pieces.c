@@ -55,7 +55,7 @@ int pieces_delete_all(struct push *p, const struct archive_name *name)
 {
     int rv = 0;
     for (size_t i = p->n_pieces; !rv && i-- > 0;) {
-        rv = is_same_file(&p->pieces[i].piece.name, name) ? delete_piece(p, i) : 0;
+        rv = archive_same_name(&p->pieces[i].piece.name, name) ? delete_piece(p, i) : 0;
     }
     return rv;
 }
@@ -68,10 +68,10 @@ int pieces_sweep(struct push *p)
     p->swept_at = p->orders.next;
     for (size_t i = p->n_pieces; !rv && i-- > 0;) {
         const struct archive_piece *piece = &p->pieces[i].piece;
-        if (is_same_file(&piece->name, &p->swept_at)) {
+        if (archive_same_name(&piece->name, &p->swept_at)) {
             continue;
         }
-        if (!is_same_file(&piece->name, &asked)) {
+        if (!archive_same_name(&piece->name, &asked)) {
             struct archive_file file = {.size = 0};
             asked = piece->name;
             rv = archive_get_closed(p->archive, &asked, &file, &p->em);
@@ -111,7 +111,7 @@ int pieces_adopt(struct push *p, const struct archive_file *file)
     for (size_t i = p->n_pieces; !rv && i-- > 0;) {
         const struct archive_piece *piece = &p->pieces[i].piece;
         struct span segment;
-        if (!is_same_file(&piece->name, &file->name)) {
+        if (!archive_same_name(&piece->name, &file->name)) {
             continue;
         }
         if (piece->to > file->size) {
@@ -137,7 +137,7 @@ static uint64_t pieces_reach(const struct push *p, uint64_t from)
 {
     for (size_t i = 0; i < p->n_pieces;) {
         const struct archive_piece *piece = &p->pieces[i++].piece;
-        if (is_same_file(&piece->name, &p->name) && piece->from <= from && piece->to > from) {
+        if (archive_same_name(&piece->name, &p->name) && piece->from <= from && piece->to > from) {
             from = piece->to;
             i = 0;
         }
@@ -151,12 +151,13 @@ static uint64_t merged_start(const struct push *p, uint64_t from, uint64_t to)
     uint64_t segment = segment_before(to);
     size_t n = 0;
     for (size_t i = 0; i < p->n_pieces; i++) {
-        n += is_same_file(&p->pieces[i].piece.name, &p->name) && p->pieces[i].piece.from >= segment;
+        n += archive_same_name(&p->pieces[i].piece.name, &p->name) &&
+             p->pieces[i].piece.from >= segment;
     }
     for (size_t i = 0; n >= MERGE_FROM && i < p->n_pieces;) {
         const struct archive_piece *piece = &p->pieces[i++].piece;
-        if (is_same_file(&piece->name, &p->name) && piece->from >= segment && piece->from < from &&
-            piece->to >= from && from - piece->from <= 2 * (to - from)) {
+        if (archive_same_name(&piece->name, &p->name) && piece->from >= segment &&
+            piece->from < from && piece->to >= from && from - piece->from <= 2 * (to - from)) {
             from = piece->from;
             i = 0;
         }
@@ -167,7 +168,7 @@ static uint64_t merged_start(const struct push *p, uint64_t from, uint64_t to)
 /* Both are pieces of the open local file, and the archive has the segments before `by`. */
 static bool is_replaced(const struct archive_piece *piece, const struct archive_piece *by)
 {
-    return piece != by && is_same_file(&piece->name, &by->name) && piece->to <= by->to &&
+    return piece != by && archive_same_name(&piece->name, &by->name) && piece->to <= by->to &&
            (piece->from >= by->from || piece->to <= segment_before(by->to));
 }
 
@@ -176,7 +177,7 @@ static int delete_replaced(struct push *p)
     int rv = 0;
     for (size_t i = p->n_pieces; !rv && i-- > 0;) {
         for (const struct known_piece *by = p->pieces; by < p->pieces + p->n_pieces; by++) {
-            if (by->is_verified && is_same_file(&by->piece.name, &p->name) &&
+            if (by->is_verified && archive_same_name(&by->piece.name, &p->name) &&
                 by->piece.from >= p->segments_end && is_replaced(&p->pieces[i].piece, &by->piece)) {
                 rv = delete_piece(p, i);
                 break;

@@ -136,7 +136,7 @@ static int find_in_listing(struct push *p, const struct listing *l)
         has = rows.nrows > 0;
         for (struct row_reader in = {.rows = &rows}; !rv && has && in.row < rows.nrows; in.row++) {
             *name = row_file(&in, "Era", "File");
-            has = row_is_yes(&in, "Closed") && !is_same_file(name, &p->orders.next);
+            has = row_is_yes(&in, "Closed") && !archive_same_name(name, &p->orders.next);
             has = has &&
                   (row_is_yes(&in, "Lost") || has_whole_file(l, name, row_number(&in, "Size")));
         }
