@@ -16,7 +16,7 @@
 #include "tools/client/progress.h"
 #include "tools/log/columns.h"
 #include "tools/log/key.h"
-#include "tools/log/pattern.h"
+#include "protocol/binlog/pattern.h"
 #include "tools/log/summary.h"
 
 #include <inttypes.h>

@@ -11,7 +11,7 @@
 #include "tools/log/charset.h"
 #include "tools/log/columns.h"
 #include "tools/log/key.h"
-#include "tools/log/pattern.h"
+#include "protocol/binlog/pattern.h"
 #include "tools/log/shown.h"
 
 #include <inttypes.h>

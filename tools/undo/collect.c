@@ -8,7 +8,7 @@
  * Failure modes: the binlog does not tell enough, or a table was altered: the undo is refused. */
 #include "tools/undo/undo_impl.h"
 
-#include "tools/log/pattern.h"
+#include "protocol/binlog/pattern.h"
 
 enum { CATCH_UP_S = 30, STATEMENT_SHOWN = 200 /* bytes */ };
 

@@ -4,7 +4,7 @@
  * So the columns must be exactly those of the binlog, and must stay so while rows are restored. */
 #include "tools/undo/undo_impl.h"
 
-#include "tools/log/pattern.h"
+#include "protocol/binlog/pattern.h"
 
 #include <strings.h>
 

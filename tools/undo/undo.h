@@ -8,7 +8,7 @@
 struct undo_options {
     char *const *names; /* of the transactions; see tools/log/names.h */
     size_t n_names;
-    const char *tables;         /* see tools/log/pattern.h; NULL: all */
+    const char *tables;         /* see protocol/binlog/pattern.h; NULL: all */
     const char *ignore_columns; /* a list with commas of COLUMN or TABLE.COLUMN; NULL: none */
     bool apply, sql, skip_conflicts;
     bool without_cascades; /* restore the logged rows although a cascade may have changed others */

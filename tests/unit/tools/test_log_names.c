@@ -4,7 +4,7 @@
 
 #include "protocol/base/mem.h"
 #include "tests/unit/unit.h"
-#include "tools/log/pattern.h"
+#include "protocol/binlog/pattern.h"
 #include "tools/log/summary.h"
 #include "tools/log/when.h"
 

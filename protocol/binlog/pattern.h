@@ -1,0 +1,28 @@
+/* pattern.h: lists of tables with wildcards, as the options --table and --tables take them. */
+#ifndef HOLDFAST_PROTOCOL_BINLOG_PATTERN_H
+#define HOLDFAST_PROTOCOL_BINLOG_PATTERN_H
+
+#include "protocol/base/err.h"
+
+#include <stdbool.h>
+
+/* `patterns` is a list with commas, such as "shop.orders,shop.item*,audit". A pattern without a dot
+ * means tables of any database. * and % match any text, ? one character. NULL matches every table,
+ * and "" none. */
+struct table_list {
+    const char *patterns;
+    bool ignores_case; /* of the letters A to Z */
+};
+
+/* If `table` is NULL: may a table of this database match? */
+bool table_list_has(const struct table_list *list, const char *db, const char *table);
+
+/* The same for a list that does not ignore case. */
+bool pattern_matches(const char *patterns, const char *db, const char *table);
+bool pattern_may_match_in(const char *patterns, const char *db);
+
+/* E_INVALID unless each pattern names both a database and a table. A list that grants access must
+ * do so: somebody who writes "shop" means that database, and not a table of every database. */
+int pattern_check_qualified(const char *patterns, struct errmsg *em);
+
+#endif
