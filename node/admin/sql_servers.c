@@ -59,6 +59,7 @@ static void put_server(struct table *table, const struct control *control,
     TABLE_10(table, s->replaced_by, yes_no(s->interrupted), s->starts, yes_no(s->crashed),
              s->checked_start, yes_no(s->relaxed), yes_no(s->starts_read_only),
              s->max_user_connections, s->accepted, s->uuid);
+    table_text(table, yes_no(s->filtered));
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -75,14 +76,14 @@ void sql_show_servers(struct sql_call *call)
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
-        "#Max_user_connections Accepted Uuid");
+        "#Max_user_connections Accepted Uuid Filtered");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
         put_server(table, call->control, &wanted);
     }
     for (size_t at = 0; !one && (s = servers_next(state, &at));) {
-        if (s->address[0] || s->gate) {
+        if (s->address[0] || s->gate || s->filtered) {
             put_server(table, call->control, s);
         }
     }
@@ -123,8 +124,9 @@ enum server_verb {
 
 static const struct field settable[] = {
 #define F(type, name) FIELD(type, struct record_server, name)
-    F(text, address),  F(flag, candidate),        F(u32, priority), F(u32, version),
-    F(text, accepted), F(flag, starts_read_only), F(flag, relaxed), F(text, uuid),
+    F(text, address), F(flag, candidate), F(u32, priority),
+    F(u32, version),  F(text, accepted),  F(flag, starts_read_only),
+    F(flag, relaxed), F(text, uuid),      F(flag, filtered),
 #undef F
 };
 enum { N_SETTABLE = sizeof settable / sizeof *settable };
@@ -214,13 +216,13 @@ static bool build_cut(const struct state *state, const struct server_change *cha
     return true;
 }
 
-static bool has_room(const struct state *state, const struct record *record)
+static bool has_room(const struct state *state, const struct record *record, size_t most)
 {
     size_t n = 0;
     for (size_t at = 0; servers_next(state, &at);) {
         n++;
     }
-    return n < SERVERS_MAX || records_find(&state->records, record);
+    return n < most || records_find(&state->records, record);
 }
 
 static bool build_server(struct control *control, const void *what, struct reply *reply,
@@ -235,8 +237,10 @@ static bool build_server(struct control *control, const void *what, struct reply
         return reply_fail_as(reply, ADMIN_NO_LEADER,
                              "this node is not the leader any more; try again");
     }
-    if (!has_room(state, &record)) {
-        return reply_fail(reply, "the cluster knows %d servers already", SERVERS_MAX);
+    /* Readers with a limited account must leave room for the servers of a failover. */
+    size_t most = change->with.filtered ? SERVERS_MAX / 2 : SERVERS_MAX;
+    if (!has_room(state, &record, most)) {
+        return reply_fail(reply, "the cluster knows %zu servers already", most);
     }
     switch (change->verb) {
     case VERB_STARTS:
@@ -263,6 +267,11 @@ static bool build_server(struct control *control, const void *what, struct reply
                 memcpy((char *)s + settable[i].at, (const char *)&change->with + settable[i].at,
                        settable[i].size);
             }
+        }
+        if (s->filtered && (s->candidate || s->server_id == servers_source_id(state))) {
+            return reply_fail_as(
+                reply, ADMIN_STEP_REFUSED,
+                "a server that reads only some tables can be neither the source nor a candidate");
         }
         break;
     case VERB_CHECKED:

@@ -24,6 +24,7 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
         .crashed = row_is_yes(&in, "Crashed"),
         .relaxed = row_is_yes(&in, "Relaxed"),
         .starts_read_only = row_is_yes(&in, "Starts_read_only"),
+        .filtered = row_is_yes(&in, "Filtered"),
         .leaving = (enum leave_state)row_state(&in, "Leaving", LEAVE_STATE_NAMES, LEAVE_STATES),
         .priority = (uint32_t)row_number(&in, "Priority"),
         .version = (uint32_t)row_number(&in, "Version"),
@@ -76,6 +77,12 @@ const struct known_server *known_server_with_same_uuid(const struct run *r, cons
         }
     }
     return NULL;
+}
+
+bool known_server_is_filtered(const struct run *r, const struct server *s)
+{
+    return known_server_find(r, s->server_id).filtered ||
+           (s->channels && known_server_find(r, s->source_id).filtered);
 }
 
 bool known_server_is_source(struct run *r, const struct known_server *k)

@@ -9,7 +9,7 @@ struct known_server {
     uint32_t server_id;
     char address[SERVER_NAME_SIZE];
     enum server_role role;
-    bool candidate, gate, must_end, interrupted, crashed, relaxed, starts_read_only;
+    bool candidate, gate, must_end, interrupted, crashed, relaxed, starts_read_only, filtered;
     enum leave_state leaving;
     uint32_t priority, version, max_user_connections;
     uint64_t replaced_by, starts, checked_start;
@@ -25,6 +25,9 @@ struct known_server known_server_find(const struct run *r, uint32_t server_id);
 /* Returns another server of r->servers that has the server_uuid of `s`, as a copy of its data
  * directory does. NULL: none has. */
 const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s);
+/* Does the server lack rows, because it or its source has read through an account that is limited
+ * to tables? Then it must be neither a candidate nor a donor, and nothing is restored to it. */
+bool known_server_is_filtered(const struct run *r, const struct server *s);
 /* Needs the status. The role does not tell this during a source change, or without protection. */
 bool known_server_is_source(struct run *r, const struct known_server *k);
 
