@@ -23,6 +23,7 @@
 #include "node/monitor/failover.h"
 #include "node/monitor/lag.h"
 #include "node/monitor/monitor.h"
+#include "node/monitor/source_variables.h"
 #include "node/source/source.h"
 #include "node/source/schema_query.h"
 #include "node/sql/view.h"
@@ -110,6 +111,9 @@ static struct view *new_view(const struct daemon *d)
                 .users = mem_dup(state->users, state->n_users * sizeof *state->users),
                 .n_users = state->n_users, .records = records_copy(&state->records),
                 .tls = tls_ctx_ref(d->certificate.tls), .rsa = auth_rsa_ref(d->certificate.rsa));
+    const char *lower_case = source_variable(&state->records,
+                                             SOURCE_VARIABLE_lower_case_table_names);
+    view->names_ignore_case = lower_case && strcmp(lower_case, "0") != 0;
     put_server_version(state, view->version, sizeof view->version);
     snprintf(view->server_uuid, sizeof view->server_uuid, "%s", d->identity.server_uuid);
     LOCAL_BUF(cuts, ENTRY_MAX);

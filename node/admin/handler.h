@@ -14,7 +14,7 @@
  * logged in may run it. */
 #define SQL_ANYBODY 0u
 #define SQL_REPLICA (ROLE_REPLICA | ROLE_MONITOR | ROLE_ADMIN)
-/* these accounts may read the rows of all tables, because they may read the binlog */
+/* these accounts may read the rows of tables, because they may read the binlog */
 #define SQL_READER (ROLE_REPLICA | ROLE_ADMIN)
 #define SQL_MONITOR (ROLE_MONITOR | ROLE_ADMIN)
 #define SQL_ADMIN ((uint32_t)ROLE_ADMIN)
@@ -33,9 +33,13 @@ enum sql_where {
     AT_LEADER = 4,
     ON_LEADER = ON_LOOP | AT_LEADER,
     /* may be added, too: other words may follow the statement, although HELP shows none */
-    MORE_WORDS = 8
+    MORE_WORDS = 8,
+    /* May be added, too: an account that is limited to tables may run it, if it has the role. Other
+     * statements that need a role are refused. They could show events, or quote rows in the error
+     * of a replica. */
+    IF_LIMITED = 16
 };
-#define ON_WHICH(where) ((where)&3) /* removes AT_LEADER and MORE_WORDS */
+#define ON_WHICH(where) ((where)&3) /* removes what may be added */
 
 struct sql_call;
 

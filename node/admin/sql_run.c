@@ -123,6 +123,10 @@ static bool start_statement(struct sql_statement *s, struct sql_session *session
     if (s->row->roles && !sql_require_role(&call, s->row->roles)) {
         return false;
     }
+    if (s->row->roles && !(s->row->where & IF_LIMITED) && sql_session_tables(session).patterns) {
+        return sql_error(&call, 1227, "42000",
+                         "Access denied; this account is limited to some tables");
+    }
     if (ON_WHICH(s->row->where) != ON_LOOP && ON_WHICH(s->row->where) != ON_BOTH &&
         !run_handler(&call)) {
         return false;

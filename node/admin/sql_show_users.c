@@ -18,7 +18,7 @@ static const struct {
     {ROLE_GATE, "gate", "SERVER_GATE", "SERVER_GATE"},
 };
 
-enum { N_ROLES = sizeof roles_table / sizeof *roles_table, TEXT_MAX = 4096 };
+enum { N_ROLES = sizeof roles_table / sizeof *roles_table, TEXT_MAX = 8192 };
 
 /* An account may be allowed to use any plugin. Returns the plugin that SHOW CREATE USER names for
  * such an account. */
@@ -38,7 +38,7 @@ static enum auth_plugin default_plugin(const struct state *state)
 void sql_show_users(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
-    struct table *table = table_of("User Host Roles Plugin Locked Require_ssl");
+    struct table *table = table_of("User Host Roles Plugin Locked Require_ssl Tables Unpack");
     for (size_t i = 0; i < state->n_users; i++) {
         const struct user_account *a = &state->users[i];
         LOCAL_BUF(roles, 256);
@@ -49,7 +49,8 @@ void sql_show_users(struct sql_call *call)
         }
         TABLE_ROW(table, a->name, a->host, buf_cstr(&roles),
                   a->plugin == AUTH_OTHER ? "any" : auth_plugin_name(a->plugin),
-                  a->locked ? "yes" : "no", a->require_tls ? "yes" : "no");
+                  a->locked ? "yes" : "no", a->require_tls ? "yes" : "no",
+                  a->filter.tables[0] ? a->filter.tables : "all", a->filter.unpack ? "yes" : "no");
     }
     reply_rows(call->reply, table);
 }
@@ -220,6 +221,10 @@ void sql_show_create_user(struct sql_call *call)
             " REQUIRE %s PASSWORD EXPIRE DEFAULT ACCOUNT %s PASSWORD HISTORY DEFAULT PASSWORD REUSE INTERVAL DEFAULT PASSWORD REQUIRE CURRENT DEFAULT",
             a->require_tls ? "SSL" : "NONE", a->locked ? "LOCK" : "UNLOCK");
     }
+    if (a->filter.tables[0]) {
+        buf_printf(&text, " TABLES '%s'", a->filter.tables); /* the list cannot have quotes */
+    }
+    buf_str(&text, a->filter.unpack ? " UNPACK" : "");
     if (a->limit.era) {
         buf_printf(&text, " UNTIL '%llu/%s' %llu", (unsigned long long)a->limit.era, a->limit.file,
                    (unsigned long long)a->limit.offset);

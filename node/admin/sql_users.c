@@ -11,6 +11,7 @@
  * - An account exists, or does not exist, when the statement needs the opposite: errors 1396, 1410,
  *   1141. With IF [NOT] EXISTS this is only a note.
  * - A host that no client can have is refused.
+ * - An account that is limited to tables cannot be an administrator, who could lift the limit.
  * - A hash that is invalid is error 1827.
  * - Account options of other servers that Holdfast does not have are refused (1235), unless they
  *   have their default value. So the output of SHOW CREATE USER of a real server can be pasted
@@ -21,6 +22,7 @@
 
 #include "protocol/base/cursor.h"
 #include "protocol/base/err.h"
+#include "protocol/binlog/pattern.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -54,8 +56,10 @@ struct user_change {
     bool tolerant; /* the statement has IF EXISTS or IF NOT EXISTS */
     bool mariadb;
     uint32_t roles;
-    enum option_change locked, require_tls;
-    struct account_limit limit; /* only CREATE USER can give one */
+    enum option_change locked, require_tls, unpack;
+    enum option_change is_limited;
+    char tables[ACCOUNT_TABLES_SIZE]; /* if is_limited is TURN_ON */
+    struct account_limit limit;       /* only CREATE USER can give one */
     size_t n;
     struct user_item items[ITEMS_MAX];
 };
@@ -164,6 +168,20 @@ static void put_changed_account(const struct user_change *change, const struct u
     if (change->limit.era) {
         u->account.limit = change->limit;
     }
+    if (change->is_limited != AS_IT_IS) {
+        memcpy(u->account.filter.tables, change->tables, sizeof change->tables);
+    }
+    u->account.filter.unpack = apply_option(change->unpack, u->account.filter.unpack);
+}
+
+static void check_limited_roles(const struct user_account *account, struct reply *reply)
+{
+    if (account->filter.tables[0] && account->roles & (ROLE_ADMIN | ROLE_GATE)) {
+        reply_free(reply);
+        reply_fail(reply,
+                   "'%s'@'%s' cannot both be limited to tables and have the role admin or gate",
+                   account->name, account->host);
+    }
 }
 
 static bool build_users(struct control *control, const void *what, struct reply *reply,
@@ -176,6 +194,7 @@ static bool build_users(struct control *control, const void *what, struct reply 
     for (size_t i = 0; i < change->n && reply->kind != REPLY_ERROR; i++) {
         if (match_account(change, &change->items[i], state, reply)) {
             put_changed_account(change, &change->items[i], state, users, &n);
+            check_limited_roles(&users[n - 1].account, reply);
         }
     }
     if (reply->kind == REPLY_ERROR) {
@@ -346,8 +365,29 @@ static bool read_identified(struct sql_call *call, struct user_item *item)
     return password && set_new_password(call, item, password);
 }
 
-/* Reads one REQUIRE, ACCOUNT or PASSWORD option. Only REQUIRE NONE|SSL and ACCOUNT LOCK|UNLOCK have
- * an effect. The others are accepted if they ask for the default behaviour. */
+/* Reads what follows TABLES: ALL, or a list in quotes. */
+static bool read_tables(struct sql_call *call, struct user_change *change)
+{
+    struct errmsg em;
+    memset(change->tables, 0, sizeof change->tables);
+    change->is_limited = sql_take_word(call, "ALL") ? TURN_OFF : TURN_ON;
+    if (change->is_limited == TURN_OFF) {
+        return true;
+    }
+    const char *list = sql_take_string(call);
+    if (!list) {
+        return false;
+    }
+    if (strlen(list) >= sizeof change->tables) {
+        return sql_fail(call, "the list of tables is longer than %zu bytes; use wildcards",
+                        sizeof change->tables - 1);
+    }
+    memcpy(change->tables, list, strlen(list));
+    return !pattern_check_qualified(list, &em) || sql_fail(call, "%s", em.text);
+}
+
+/* Reads one option of an account. The PASSWORD options of other servers have no effect, and are
+ * accepted if they ask for the default behaviour. */
 static bool read_account_option(struct sql_call *call, struct user_change *change)
 {
     static const char *const without_effect[] = {
@@ -369,6 +409,12 @@ static bool read_account_option(struct sql_call *call, struct user_change *chang
         change->locked = TURN_ON;
     } else if (sql_match(call, "ACCOUNT UNLOCK")) {
         change->locked = TURN_OFF;
+    } else if (sql_match(call, "TABLES")) {
+        return read_tables(call, change);
+    } else if (sql_match(call, "UNPACK")) {
+        change->unpack = TURN_ON;
+    } else if (sql_match(call, "NO UNPACK")) {
+        change->unpack = TURN_OFF;
     } else if (sql_match(call, "REQUIRE|PASSWORD|ACCOUNT")) {
         return sql_error(
             call, 1235, "42000",
@@ -421,12 +467,17 @@ void sql_create_user(struct sql_call *call)
     change_users(call, &change);
 }
 
+static bool changes_option(const struct user_change *change)
+{
+    return change->locked != AS_IT_IS || change->require_tls != AS_IT_IS ||
+           change->is_limited != AS_IT_IS || change->unpack != AS_IT_IS;
+}
+
 /* Without CLUSTER_ADMIN, users may change their own password and nothing else. */
 static void check_own_password(struct sql_call *call, const struct user_change *change)
 {
     bool own = change->n == 1 && sql_is_own(call, &change->items[0].who) &&
-               change->items[0].has_secret && change->locked == AS_IT_IS &&
-               change->require_tls == AS_IT_IS;
+               change->items[0].has_secret && !changes_option(change);
     if (!own) {
         sql_require_role(call, SQL_ADMIN);
     }
@@ -436,7 +487,7 @@ void sql_alter_user(struct sql_call *call)
 {
     struct user_change change = {.verb = USER_ALTER, .tolerant = sql_match(call, "IF EXISTS")};
     read_accounts(call, &change);
-    bool does = change.locked != AS_IT_IS || change.require_tls != AS_IT_IS;
+    bool does = changes_option(&change);
     for (size_t i = 0; i < change.n; i++) {
         does = does || change.items[i].has_secret;
     }

@@ -103,6 +103,18 @@ void sql_session_read(struct sql_session *session, struct cur *c)
     session->connection_id = cur_u32(c);
 }
 
+struct table_list sql_session_tables(const struct sql_session *session)
+{
+    if (session->by_socket) {
+        return (struct table_list){.patterns = NULL};
+    }
+    const struct user_account *account = view_account(session->view, session->user,
+                                                      session->account_host);
+    const char *tables = account ? account->filter.tables : ""; /* it was dropped: no table */
+    return (struct table_list){.patterns = account && !tables[0] ? NULL : tables,
+                               .ignores_case = session->view->names_ignore_case};
+}
+
 size_t sql_split(const char *text, size_t n, size_t **ends)
 {
     struct sql_tokens tokens;

@@ -11,6 +11,7 @@
 #include "node/sql/view.h"
 
 #include "protocol/base/env.h"
+#include "protocol/binlog/pattern.h"
 
 struct control;
 struct sql_row;
@@ -75,6 +76,10 @@ enum sql_outcome {
  * after a successful USE. */
 void sql_session_noted(struct sql_session *session, struct reply *reply);
 void sql_session_free(struct sql_session *session); /* frees its variables and notes */
+
+/* The tables that the session's account may see. `patterns` is NULL if it is not limited, and
+ * belongs to session->view otherwise. */
+struct table_list sql_session_tables(const struct sql_session *session);
 
 /* For a statement that another member runs for a client of this node. sql_session_put writes the
  * client's account. On the other member, sql_session_read looks up the roles of this account in

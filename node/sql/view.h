@@ -21,6 +21,7 @@ struct view {
     char server_uuid[UUID_TEXT_SIZE]; /* of this node, not of the cluster */
     uint32_t server_id;               /* of this node, not of the cluster */
     bool gtids_off;                   /* the source seems to be a MySQL server without GTIDs */
+    bool names_ignore_case;           /* the source has lower_case_table_names */
     struct user_account *users;
     size_t n_users;
     struct records records; /* for the source's variables, see node/monitor/source_variables.h */

@@ -28,7 +28,14 @@ enum {
 
 /* With ACCOUNT_MORE, host, plugin and these flags follow. Without it the account is valid from
  * every host and for both plugins. */
-enum { ACCOUNT_LOCKED = 1, ACCOUNT_TLS = 2, ACCOUNT_LIMITED = 4, ACCOUNT_BITS = 7 };
+enum {
+    ACCOUNT_LOCKED = 1,
+    ACCOUNT_TLS = 2,
+    ACCOUNT_LIMITED = 4,
+    ACCOUNT_TABLES = 8,
+    ACCOUNT_UNPACK = 16,
+    ACCOUNT_BITS = 31
+};
 
 enum {
     PACK_LEAST = 512,   /* entries with fewer bytes of events are not compressed */
@@ -396,7 +403,7 @@ static uint8_t entry_account_bits(const struct user_account *a)
 {
     const struct account_secret *s = &a->secret;
     bool more = (a->host[0] && strcmp(a->host, "%") != 0) || a->plugin != AUTH_OTHER || a->locked ||
-                a->require_tls || a->limit.era;
+                a->require_tls || a->limit.era || a->filter.tables[0] || a->filter.unpack;
     unsigned bits = (s->empty ? SECRET_EMPTY : 0u) | (s->cold ? SECRET_COLD : 0u) |
                     (s->native_only ? SECRET_NATIVE_ONLY : 0u) |
                     (s->sha2_only ? SECRET_SHA2_ONLY : 0u) |
@@ -425,12 +432,17 @@ void entry_account_put(struct buf *b, const struct user_account *a)
         buf_lenenc_str(b, a->host[0] ? a->host : "%");
         buf_u8(b, (uint8_t)a->plugin);
         buf_u8(b, (uint8_t)((a->locked ? ACCOUNT_LOCKED : 0) | (a->require_tls ? ACCOUNT_TLS : 0) |
-                            (a->limit.era ? ACCOUNT_LIMITED : 0)));
+                            (a->limit.era ? ACCOUNT_LIMITED : 0) |
+                            (a->filter.tables[0] ? ACCOUNT_TABLES : 0) |
+                            (a->filter.unpack ? ACCOUNT_UNPACK : 0)));
     }
     if (a->limit.era) {
         buf_u64(b, a->limit.era);
         buf_lenenc_str(b, a->limit.file);
         buf_u64(b, a->limit.offset);
+    }
+    if (a->filter.tables[0]) {
+        buf_lenenc_str(b, a->filter.tables);
     }
 }
 
@@ -451,6 +463,10 @@ static void entry_get_account_more(struct cur *c, struct user_account *a)
         entry_get_text(c, a->limit.file, sizeof a->limit.file);
         a->limit.offset = cur_u64(c);
     }
+    if (bits & ACCOUNT_TABLES) {
+        entry_get_text(c, a->filter.tables, sizeof a->filter.tables);
+    }
+    a->filter.unpack = bits & ACCOUNT_UNPACK;
 }
 
 void entry_account_get(struct cur *c, struct user_account *a)

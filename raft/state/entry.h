@@ -129,6 +129,14 @@ struct account_limit {
     uint64_t offset; /* where that transaction begins */
 };
 
+enum { ACCOUNT_TABLES_SIZE = 2048 };
+
+/* How the binlog is changed for the readers of an account: see protocol/binlog/filter.h. */
+struct account_filter {
+    char tables[ACCOUNT_TABLES_SIZE]; /* see protocol/binlog/pattern.h; "": all tables */
+    bool unpack;                      /* compressed events are sent as plain ones */
+};
+
 /* Name and host pattern together identify an account. */
 struct user_account {
     char name[USER_NAME_SIZE];
@@ -140,6 +148,7 @@ struct user_account {
     bool require_tls;
     struct account_secret secret;
     struct account_limit limit;
+    struct account_filter filter;
 };
 
 /* One account of a USER entry. All accounts of the entry take effect together. */

@@ -138,6 +138,7 @@ def check_lists(contract, source):
     assert contract.check("sql", "SHOW BINARY LOGS")["rows"]
     assert contract.check("sql", "SET GLOBAL holdfast_max_connections = 0")["ok"]
     contract.check("user add", "somebody", input=PASSWORD)
+    contract.check("user set", "somebody", "--unpack")
     contract.check("user passwd", "somebody", input=PASSWORD)
     contract.check("user drop", "somebody")
     contract.check("setting set", "failover_pause=0")

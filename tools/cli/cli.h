@@ -32,8 +32,9 @@ struct command_options {
         bool check;
     } status;
     struct {
-        const char *role, *auth;
-    } user_add;
+        const char *role, *auth, *tables;
+        bool unpack, no_unpack;
+    } user;
     struct {
         const char *to;
         uint32_t before;
@@ -165,7 +166,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \
     X(archive_list) X(archive_verify) X(archive_fetch) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
-    X(user_list) X(user_add) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)
+    X(user_list) X(user_add) X(user_set) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)
 /* clang-format on */
 
 #define CLI_COMMAND(name) int cmd_##name(struct cli *cli);

@@ -9,6 +9,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/admin/states.h"
+#include "protocol/binlog/pattern.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -70,9 +71,9 @@ static int user_read_roles(const char *text, unsigned *grants)
 }
 
 /* Runs a statement about an account. `verb`: the text before the name. `plugin` and `password` may
- * be NULL. */
+ * be NULL. `options`: the text at its end. */
 static int user_run_statement(struct cli *cli, const char *verb, const struct account_name *account,
-                              const char *plugin, const char *password)
+                              const char *plugin, const char *password, const char *options)
 {
     LOCAL_SECRET(sql, SQL_MAX);
     buf_printf(&sql, "%s ", verb);
@@ -83,6 +84,7 @@ static int user_run_statement(struct cli *cli, const char *verb, const struct ac
                    plugin ? " " : "");
         sql_literal(&sql, "", password);
     }
+    buf_str(&sql, options);
     return cli_change(cli, buf_cstr(&sql));
 }
 
@@ -95,14 +97,14 @@ static int user_grant_roles(struct cli *cli, const struct account_name *account,
         }
     }
     buf_str(&verb, " ON *.* TO");
-    return user_run_statement(cli, buf_cstr(&verb), account, NULL, NULL);
+    return user_run_statement(cli, buf_cstr(&verb), account, NULL, NULL, "");
 }
 
 /* Reads --auth. *plugin: NULL: the node's setting default_auth decides. */
 static int user_read_auth(const struct cli *cli, const char **plugin)
 {
-    *plugin = cli->options.user_add.auth && strcmp(cli->options.user_add.auth, "default") != 0
-                  ? cli->options.user_add.auth
+    *plugin = cli->options.user.auth && strcmp(cli->options.user.auth, "default") != 0
+                  ? cli->options.user.auth
                   : NULL;
     return !*plugin || !strcmp(*plugin, "caching_sha2_password") ||
                    !strcmp(*plugin, "mysql_native_password")
@@ -112,10 +114,45 @@ static int user_read_auth(const struct cli *cli, const char **plugin)
                      *plugin);
 }
 
+/* Turns the options that `user add` and `user set` share into the end of their statement. */
+static int user_read_options(const struct cli *cli, struct buf *sql)
+{
+    const char *tables = cli->options.user.tables;
+    struct errmsg em;
+    if (cli->options.user.unpack && cli->options.user.no_unpack) {
+        return report_usage("--unpack and --no-unpack exclude each other");
+    }
+    if (tables && !strcmp(tables, "all")) {
+        buf_str(sql, " TABLES ALL");
+    } else if (tables && pattern_check_qualified(tables, &em)) {
+        return report_usage("--tables: %s", em.text);
+    } else if (tables) {
+        sql_literal(sql, " TABLES ", tables);
+    }
+    buf_str(sql, cli->options.user.unpack      ? " UNPACK"
+                 : cli->options.user.no_unpack ? " NO UNPACK"
+                                               : "");
+    return sql->err ? report_usage("--tables: the list is too long; use wildcards") : OUTCOME_OK;
+}
+
+static void user_warn_of_statements(struct cli *cli)
+{
+    LOCAL_RESULT(r);
+    const char *tables = cli->options.user.tables;
+    if (tables && strcmp(tables, "all") != 0) {
+        (void)node_try(&cli->node, "SELECT @@binlog_format AS format", &r);
+    }
+    if (r.nrows && strcmp(rows_cell(&r, 0, "format"), "ROW") != 0) {
+        report_note(
+            "the source has binlog_format=%s. The account gets no statement texts, so its readers stop at the first change of their tables that is logged as a statement. Set binlog_format=ROW there",
+            rows_cell(&r, 0, "format"));
+    }
+}
+
 /* Asks for a password, and runs the statement with it. Connects first, so that nobody types a
  * password in vain. */
 static int user_set_password(struct cli *cli, const char *verb, const struct account_name *account,
-                             const char *plugin)
+                             const char *plugin, const char *options)
 {
     char password[PASSWORD_SIZE] = "", prompt[128];
     struct errmsg em;
@@ -124,7 +161,7 @@ static int user_set_password(struct cli *cli, const char *verb, const struct acc
     if (!rv && password_ask_new(prompt, password, &em)) {
         rv = report_usage("%s", em.text);
     }
-    rv = rv ? rv : user_run_statement(cli, verb, account, plugin, password);
+    rv = rv ? rv : user_run_statement(cli, verb, account, plugin, password, options);
     explicit_bzero(password, sizeof password);
     return rv;
 }
@@ -139,23 +176,44 @@ int cmd_user_add(struct cli *cli)
     struct account_name account;
     unsigned grants;
     const char *plugin;
+    LOCAL_BUF(options, SQL_MAX / 2);
     int rv = user_read_name(cli->words[0], &account);
-    rv = rv ? rv : user_read_roles(cli->options.user_add.role, &grants);
+    rv = rv ? rv : user_read_options(cli, &options);
+    rv = rv ? rv : user_read_roles(cli->options.user.role, &grants);
     rv = rv ? rv : user_read_auth(cli, &plugin);
-    rv = rv ? rv : user_set_password(cli, "CREATE USER", &account, plugin);
+    rv = rv ? rv : user_set_password(cli, "CREATE USER", &account, plugin, buf_cstr(&options));
     if (rv) {
         return rv;
     }
     rv = user_grant_roles(cli, &account, grants);
     if (rv == OUTCOME_FAILED) {
-        int dropped = user_run_statement(cli, "DROP USER", &account, NULL, NULL);
+        int dropped = user_run_statement(cli, "DROP USER", &account, NULL, NULL, "");
         return report_fail(
             rv,
             dropped
                 ? "the account was created, but has no role; remove it with holdfast user drop, and try again"
                 : "the account was not created");
     }
+    if (!rv) {
+        user_warn_of_statements(cli);
+    }
     return cli_done(cli, rv, "The account was created.");
+}
+
+int cmd_user_set(struct cli *cli)
+{
+    struct account_name account;
+    LOCAL_BUF(options, SQL_MAX / 2);
+    int rv = user_read_name(cli->words[0], &account);
+    rv = rv ? rv : user_read_options(cli, &options);
+    if (!rv && !options.len) {
+        rv = report_usage("nothing to change; holdfast user set --help lists the options");
+    }
+    rv = rv ? rv : user_run_statement(cli, "ALTER USER", &account, NULL, NULL, buf_cstr(&options));
+    if (!rv) {
+        user_warn_of_statements(cli);
+    }
+    return cli_done(cli, rv, "The account was changed.");
 }
 
 /* Warns about connected replicas that use this account. They stay connected, but need the new
@@ -181,7 +239,7 @@ int cmd_user_passwd(struct cli *cli)
 {
     struct account_name account;
     int rv = user_read_name(cli->words[0], &account);
-    rv = rv ? rv : user_set_password(cli, "ALTER USER", &account, NULL);
+    rv = rv ? rv : user_set_password(cli, "ALTER USER", &account, NULL, "");
     if (!rv) {
         user_warn_replicas(cli, &account);
     }
@@ -192,6 +250,6 @@ int cmd_user_drop(struct cli *cli)
 {
     struct account_name account;
     int rv = user_read_name(cli->words[0], &account);
-    rv = rv ? rv : user_run_statement(cli, "DROP USER", &account, NULL, NULL);
+    rv = rv ? rv : user_run_statement(cli, "DROP USER", &account, NULL, NULL, "");
     return cli_done(cli, rv, "The account was removed.");
 }

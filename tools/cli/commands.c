@@ -556,7 +556,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast alarm ack 3\n", "", 1, 1, cmd_alarm_ack},
     {"user list", TASK_OTHER, "accounts on the nodes", "", "list the accounts and their roles", "",
      "holdfast user list\n", "", 0, 0, cmd_user_list},
-    {"user add", TASK_OTHER, NULL, "NAME[@HOST] [--role ROLE,...] [--auth PLUGIN]",
+    {"user add", TASK_OTHER, NULL, "NAME[@HOST] [--role ROLE,...] [--tables LIST] [OPTION]...",
      "create an account",
      "The password is asked for twice on a terminal; otherwise it is read from standard input.\n"
      "\n"
@@ -569,10 +569,19 @@ const struct command COMMANDS_TABLE[] = {
      "Roles:\n"
      "  replica   may replicate from the cluster (REPLICATION SLAVE); the default\n"
      "  monitor   may see the cluster's state (REPLICATION CLIENT)\n"
-     "  admin     may see and change everything (CLUSTER_ADMIN)\n",
+     "  admin     may see and change everything (CLUSTER_ADMIN)\n"
+     "\n"
+     "With --tables, the readers of the account get every GTID, but only the rows and the DDL of these tables, and no statement texts. "
+     "Write each as DATABASE.TABLE; * matches any text. "
+     "A server that reads through such an account never becomes the source.\n",
      "holdfast user add repl\nholdfast user add ops@localhost --role admin\nholdfast user add repl@10.1.% --auth mysql_native_password\n"
-     "holdfast user add probe --role monitor < /root/probe-password\n",
+     "holdfast user add probe --role monitor < /root/probe-password\n"
+     "holdfast user add cdc --role replica,monitor --tables 'shop.*,crm.people' --unpack\n",
      "", 1, 1, cmd_user_add},
+    {"user set", TASK_OTHER, NULL, "NAME[@HOST] OPTION...", "change what the readers of an account get",
+     "Connected readers are disconnected if that changes their events. They connect again, and go on where they were. "
+     "They do not get the older rows of a table that is added.\n",
+     "holdfast user set cdc --tables 'shop.*'\nholdfast user set cdc --tables all --no-unpack\n", "", 1, 1, cmd_user_set},
     {"user passwd", TASK_OTHER, NULL, "NAME[@HOST]", "change the password of an account",
      "The password is asked for twice on a terminal; otherwise it is read from standard input.\n",
      "holdfast user passwd repl\n", "", 1, 1, cmd_user_passwd},

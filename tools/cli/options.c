@@ -182,6 +182,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define SECONDS(member) option_set_seconds, offsetof(struct cli, member)
 #define TLS_MODE(member) option_set_tls_mode, offsetof(struct cli, member)
 
+#define USER_ADD_SET "user add, user set"
 #define SWITCH "source switch"
 #define PROMOTE "source promote"
 #define PREPARE "source prepare"
@@ -221,9 +222,15 @@ const struct option_row OPTIONS[] = {
     {0, "check", NULL, "only the verdict and the problems, with an exit status", "status", "",
      FLAG(options.status.check)},
     {0, "role", "ROLE,...", "replica (default), monitor, admin, gate", "user add",
-     "replica monitor admin gate", TEXT(options.user_add.role)},
+     "replica monitor admin gate", TEXT(options.user.role)},
     {0, "auth", "PLUGIN", "default, caching_sha2_password, mysql_native_password", "user add",
-     "default caching_sha2_password mysql_native_password", TEXT(options.user_add.auth)},
+     "default caching_sha2_password mysql_native_password", TEXT(options.user.auth)},
+    {0, "tables", "LIST", "its readers get only these tables: 'shop.*,crm.people', or all",
+     USER_ADD_SET, "", TEXT(options.user.tables)},
+    {0, "unpack", NULL, "its readers get compressed events as plain ones", USER_ADD_SET, "",
+     FLAG(options.user.unpack)},
+    {0, "no-unpack", NULL, "its readers get compressed events as they are", "user set", "",
+     FLAG(options.user.no_unpack)},
     {0, "to", "[ERA/]FILE", "the oldest file to keep", "log purge", "", TEXT(options.purge.to)},
     {0, "before", "TIME", "purge files older than TIME (UTC), or than an age: 36h, 7d", "log purge",
      "", TIME(options.purge.before)},
