@@ -117,6 +117,10 @@ void sql_select_schema(struct sql_call *call);
 bool sql_asks_columns(struct sql_call *call);
 bool sql_columns_of_binlog(struct sql_call *call);
 
+/* node/compat/tool_guards.c. True: the statement would mislead a tool, and has got an error. */
+bool sql_guard_select(struct sql_call *call);
+bool sql_guard_set(struct sql_call *call, const char *name); /* `name`: a session variable */
+
 /* ---- helpers of several handlers ---- */
 
 /* For a handler that serves several statements: does `word` occur in the keywords that the running

@@ -65,6 +65,9 @@ static bool read_select_column(struct sql_call *call, struct select_list *list)
 void sql_select(struct sql_call *call)
 {
     uint64_t from, count;
+    if (sql_guard_select(call)) {
+        return;
+    }
     if (sql_names_schema(call)) {
         sql_select_schema(call);
         return;
@@ -135,6 +138,9 @@ static bool set_user_variable(struct sql_call *call)
 static bool set_session_variable(struct sql_call *call, const char *name, enum sql_scope scope)
 {
     const struct sql_variable *variable = sql_variable_find(call, name);
+    if (sql_guard_set(call, name)) {
+        return false;
+    }
     if (!variable) {
         return sql_error(call, 1193, "HY000", "Unknown system variable '%.64s'", name);
     }

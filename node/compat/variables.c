@@ -273,6 +273,8 @@ static const struct sql_variable variables[] = {
     CONST(in_transaction, MARIADB, NUMBER, FIXED, "0"),
     CONST(init_connect, ANY, TEXT, FIXED, ""),
     CONST(innodb_read_only, ANY, SWITCH, FIXED, "ON"),
+    CONST(innodb_stats_persistent, ANY, SWITCH, FIXED,
+          "OFF"), /* pt-online-schema-change needs it */
     CONST(interactive_timeout, ANY, NUMBER, SETTABLE, "28800"),
     CONST(language, MARIADB, TEXT, FIXED, ""),
     CONST(lc_messages, ANY, TEXT, SETTABLE, "en_US"),
