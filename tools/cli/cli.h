@@ -32,6 +32,10 @@ struct command_options {
         bool check;
     } status;
     struct {
+        const char *dsn_table;
+        bool hosts;
+    } topology;
+    struct {
         const char *role, *auth, *tables;
         bool unpack, no_unpack;
     } user;

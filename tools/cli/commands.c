@@ -21,8 +21,9 @@ const struct command COMMANDS_TABLE[] = {
      "--check", 0, 0, cmd_status},
     {"topology", TASK_WATCH, "the tree of source, nodes and replicas", "",
      "draw the source, the nodes and the replicas as a tree",
-     "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the node has a [failover] account.\n",
-     "holdfast topology\nholdfast -h node1 -u monitor -p --format json topology\n", "", 0, 0,
+     "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the node has a [failover] account.\n"
+     "--dsn-table and --replica-hosts are for tools that wait for replicas. They list only those servers, and none that is delayed on purpose.\n",
+     "holdfast topology\nholdfast topology --dsn-table percona.dsns | mysql -h db1\nholdfast -h node1 -u monitor -p --format json topology\n", "", 0, 0,
      cmd_topology},
     {"source show", TASK_WATCH, "show the source; check it, or an old one", "",
      "show the source, and how far the cluster has followed it", "", "holdfast source show\n", "",

@@ -7,6 +7,7 @@
 #include "protocol/base/mem.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 static uint64_t topology_number(const struct row_reader *in, const char *column)
 {
@@ -65,6 +66,13 @@ void topology_free(struct topology *t)
         mem_free(t->items);
     }
     *t = (struct topology){.n = 0};
+}
+
+bool topology_is_awaited(const struct topology_item *item)
+{
+    return item->kind == TOPOLOGY_REPLICA && !item->delay &&
+           strcmp(item->role, SERVER_ROLE_NAMES[SERVER_REPLACED]) != 0 &&
+           (item->known || strcmp(item->state, REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0);
 }
 
 /* ---- JSON ---- */

@@ -34,6 +34,10 @@ int topology_read(struct node *node, struct topology *t);
 void topology_free(struct topology *t);
 #define LOCAL_TOPOLOGY(name) __attribute__((cleanup(topology_free))) struct topology name = {.n = 0}
 
+/* Could a tool that waits for replicas wait for this one? Not for a former source, for a client
+ * that has left, or for a replica that is delayed on purpose. */
+bool topology_is_awaited(const struct topology_item *item);
+
 void topology_put_json(const struct topology *t, struct buf *out); /* a whole document */
 
 #endif
