@@ -188,11 +188,12 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
         return send_line(c, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET is possible\n");
     }
-    if (!strncmp(url, "/replica/", 9)) { /* for load balancers, too */
+    const char *replica = strncmp(url, "/replica/", 9) ? NULL : url + 9;
+    if (replica || !strcmp(url, "/replicas")) { /* these need no login either */
         LOCAL_BUF(text, TEXT_MAX);
-        int code = readers_answer(&server.watch, url + 9,
-                                  MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "lag"),
-                                  &text);
+        int code = readers_answer(
+            &server.watch, replica, MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "lag"),
+            MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "ignore"), &text);
         return send_line(c, code, buf_cstr(&text));
     }
     int admitted =
@@ -208,7 +209,7 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
     if (!path) {
         return send_line(
             c, MHD_HTTP_NOT_FOUND,
-            "there are: / /status.json /topology.json /metrics /protected /livez /readyz /leader /source /source/NAME /replica/NAME\n");
+            "there are: / /status.json /topology.json /metrics /protected /livez /readyz /leader /source /source/NAME /replica/NAME /replicas\n");
     }
     struct answer *a = &server.answers[path - PATHS];
     /* Seconds for which an answer is cached. Very short for /source: after a handover, clients

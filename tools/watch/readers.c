@@ -1,13 +1,15 @@
 /* readers.c: /replica/NAME?lag=SECONDS tells a load balancer whether readers may use a server.
+ * /replicas?lag=SECONDS tells a tool whether all replicas keep up with its writes.
  *
  * The node answers from its own sightings (node/admin/roster.h), so an election changes nothing. A
  * replica that has just lost its node still counts while its lag allows it: it has another node
  * within seconds, and its readers should not notice.
  *
- * The path needs no login, so a reason names no other server and quotes no error. */
+ * The paths need no login, so a reason names no other server and quotes no error. */
 #include "tools/watch/watch.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -45,7 +47,54 @@ static int readers_judge(const struct topology_item *item, uint64_t allowed, str
     return HTTP_UNAVAILABLE;
 }
 
-int readers_answer(struct watch *watch, const char *name, const char *lag, struct buf *text)
+static bool list_has(const char *list, const char *word)
+{
+    size_t n = strlen(word);
+    for (const char *at = list; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL) {
+        if (strcspn(at, ",") == n && !memcmp(at, word, n)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool readers_is_ignored(const struct topology_item *item, const char *ignore)
+{
+    char id[24];
+    snprintf(id, sizeof id, "%" PRIu64, item->id);
+    return list_has(ignore, id) || list_has(ignore, item->known ? item->address : "unknown");
+}
+
+/* Without any replica the answer is no: the replicas may still be below the source, where nobody
+ * measures them. */
+static int readers_judge_all(const struct topology *t, uint64_t allowed, const char *ignore,
+                             struct buf *text)
+{
+    size_t n = 0;
+    for (const struct topology_item *item = t->items; item < t->items + t->n; item++) {
+        if (!topology_is_awaited(item) || readers_is_ignored(item, ignore)) {
+            continue;
+        }
+        if (!item->known) {
+            buf_str(
+                text,
+                "no: nobody measures the lag of one reader; see holdfast topology. Add &ignore=SERVER_ID or &ignore=unknown if it is not a database server\n");
+            return HTTP_UNAVAILABLE;
+        }
+        if (readers_judge(item, allowed, text) != HTTP_OK) {
+            buf_str(text, "That is one replica's answer; holdfast topology shows all\n");
+            return HTTP_UNAVAILABLE;
+        }
+        buf_reset(text);
+        n++;
+    }
+    buf_str(text, n ? "yes: all replicas are within that lag\n"
+                    : "no: the cluster knows no replica to wait for\n");
+    return n ? HTTP_OK : HTTP_UNAVAILABLE;
+}
+
+int readers_answer(struct watch *watch, const char *name, const char *lag, const char *ignore,
+                   struct buf *text)
 {
     if (lag && (!lag[0] || lag[strspn(lag, "0123456789")] || strlen(lag) > LAG_DIGITS_MAX)) {
         buf_str(text, "invalid lag; give whole seconds, such as ?lag=5\n");
@@ -60,6 +109,7 @@ int readers_answer(struct watch *watch, const char *name, const char *lag, struc
         buf_str(text, "the node does not answer\n");
         return HTTP_UNAVAILABLE;
     }
-    return readers_judge(readers_find(&watch->topology, name),
-                         lag ? strtoull(lag, NULL, 10) : DEFAULT_LAG_S, text);
+    uint64_t allowed = lag ? strtoull(lag, NULL, 10) : DEFAULT_LAG_S;
+    return name ? readers_judge(readers_find(&watch->topology, name), allowed, text)
+                : readers_judge_all(&watch->topology, allowed, ignore, text);
 }

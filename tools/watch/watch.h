@@ -57,7 +57,7 @@ struct watch {
     struct sample history[HISTORY_SAMPLES]; /* a ring of the newest samples */
     size_t next;                            /* index in `history` for the next sample */
     struct hook hook;
-    struct topology topology; /* for /replica/NAME */
+    struct topology topology; /* for /replica/NAME and /replicas */
     double topology_at;       /* when the node was asked for it (clock_seconds); 0: never */
 };
 
@@ -88,8 +88,10 @@ enum admission watch_admits(const struct watch *watch, const char *user, const c
 
 /* ---- readers.c ---- */
 
-/* Answers /replica/NAME?lag=SECONDS, and returns the HTTP status. `lag` NULL: it was not given. */
-int readers_answer(struct watch *watch, const char *name, const char *lag, struct buf *text);
+/* Answers /replica/NAME?lag=SECONDS, or /replicas?lag=SECONDS&ignore=LIST if `name` is NULL.
+ * Returns the HTTP status. `lag` and `ignore` are NULL if they were not given. */
+int readers_answer(struct watch *watch, const char *name, const char *lag, const char *ignore,
+                   struct buf *text);
 
 /* ---- history.c ---- */
 
