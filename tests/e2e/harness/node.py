@@ -137,14 +137,14 @@ class Node(SqlEndpoint):
         return {name.removeprefix("Holdfast_"): value
                 for name, value in self.sql("SHOW CLUSTER STATUS", timeout=10)}
 
-    def get(self, path, headers=None):
+    def get(self, path, headers=None, method="GET"):
         if self.https:
             trusting = ssl.create_default_context(cafile=self.dir / "data/server-cert.pem")
             connection = http.client.HTTPSConnection(self.http_address, timeout=10, context=trusting)
         else:
             connection = http.client.HTTPConnection(self.http_address, timeout=10)
         try:
-            connection.request("GET", path, headers=headers or {})
+            connection.request(method, path, headers=headers or {})
             answer = connection.getresponse()
             return Answer(answer.status, answer.read().decode(), answer.headers)
         finally:
