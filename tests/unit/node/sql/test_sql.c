@@ -557,8 +557,6 @@ static void syntax_errors_quote_the_place(void)
         {"SELECT 1; SELECT 2", SYNTAX_MYSQL "near '; SELECT 2' at line 1"},
         {"SELECT 'abc", SYNTAX_MYSQL "near ''abc' at line 1"},
         {"SELECT * FROM t", SYNTAX_MYSQL "near '* FROM t' at line 1"},
-        {"SELECT 1 FROM performance_schema.x",
-         SYNTAX_MYSQL "near 'performance_schema.x' at line 1"},
         {"SELECT FROM information_schema.innodb_cmp",
          SYNTAX_MYSQL "near 'FROM information_schema.innodb_cmp' at line 1"},
         {"SELECT SLEEP('a')", "1305 FUNCTION SLEEP does not exist"},
@@ -709,10 +707,23 @@ static void every_row_is_whole(void)
     }
 }
 
-UNIT_MAIN("sql", UNIT_TEST(views_are_counted), UNIT_TEST(too_many_tokens),
-          UNIT_TEST(the_loop_reads_short_texts), UNIT_TEST(every_truncation),
-          UNIT_TEST(random_texts), UNIT_TEST(deep_and_long_texts), UNIT_TEST(values_are_bounded),
-          UNIT_TEST(clients_get_what_they_need), UNIT_TEST(before_any_source_we_speak_as_mysql),
-          UNIT_TEST(numbers_have_number_columns), UNIT_TEST(jdbc_asks_for_many_at_once),
-          UNIT_TEST(syntax_errors_quote_the_place), UNIT_TEST(passwords_stay_out_of_errors),
-          UNIT_TEST(roles_decide), UNIT_TEST(help_prints_the_table), UNIT_TEST(every_row_is_whole))
+static void tools_are_kept_from_harm(void)
+{
+    struct rig rig;
+    rig_open(&rig, FLAVOUR_MYSQL, 0);
+    UNIT_TRUE(!strncmp(answer(&rig, "SELECT a, @@b FROM performance_schema.x"), "1146 ", 5));
+    UNIT_TRUE(!strncmp(answer(&rig, "SELECT @@server_id"), "@@server_id", 11));
+    UNIT_STR(answer(&rig, "SET @@SQL_QUOTE_SHOW_CREATE = 1"), "OK");
+    UNIT_TRUE(!strncmp(answer(&rig, "SELECT @@server_id"), "1235 ", 5));
+    UNIT_TRUE(!strncmp(answer(&rig, "SELECT @@SERVER_ID"), "@@SERVER_ID", 11));
+    rig_close(&rig);
+}
+
+UNIT_MAIN("sql", UNIT_TEST(tools_are_kept_from_harm), UNIT_TEST(views_are_counted),
+          UNIT_TEST(too_many_tokens), UNIT_TEST(the_loop_reads_short_texts),
+          UNIT_TEST(every_truncation), UNIT_TEST(random_texts), UNIT_TEST(deep_and_long_texts),
+          UNIT_TEST(values_are_bounded), UNIT_TEST(clients_get_what_they_need),
+          UNIT_TEST(before_any_source_we_speak_as_mysql), UNIT_TEST(numbers_have_number_columns),
+          UNIT_TEST(jdbc_asks_for_many_at_once), UNIT_TEST(syntax_errors_quote_the_place),
+          UNIT_TEST(passwords_stay_out_of_errors), UNIT_TEST(roles_decide),
+          UNIT_TEST(help_prints_the_table), UNIT_TEST(every_row_is_whole))
