@@ -295,8 +295,6 @@ bool event_query_begins(const struct event_query *q, const char *words)
  * E_MALFORMED if a field does not fit, or if the uncompressed events do not have the size that the
  * event gives. */
 
-enum { FIELD_END = 0, FIELD_COMPRESSION = 2, FIELD_SIZE = 3 };
-
 int event_payload_read(const struct event_format *f, const uint8_t *event, size_t n,
                        struct event_payload *p, struct errmsg *em)
 {
@@ -306,14 +304,17 @@ int event_payload_read(const struct event_format *f, const uint8_t *event, size_
         return rv;
     }
     *p = (struct event_payload){.compression = PAYLOAD_PLAIN};
-    for (uint64_t field = cur_lenenc(&body); cur_ok(&body) && field != FIELD_END;
+    uint64_t packed_size = UINT64_MAX;
+    for (uint64_t field = cur_lenenc(&body); cur_ok(&body) && field != PAYLOAD_FIELD_END;
          field = cur_lenenc(&body)) {
         struct cur value = cur_sub(&body, cur_lenenc(&body));
         uint64_t v = cur_lenenc(&value);
-        p->compression = field == FIELD_COMPRESSION ? v : p->compression;
-        p->size = field == FIELD_SIZE ? v : p->size;
+        p->compression = field == PAYLOAD_FIELD_COMPRESSION ? v : p->compression;
+        p->size = field == PAYLOAD_FIELD_SIZE ? v : p->size;
+        packed_size = field == PAYLOAD_FIELD_PACKED_SIZE ? v : packed_size;
     }
     p->data = cur_rest(&body, &p->n);
+    p->n = p->n < packed_size ? p->n : packed_size; /* a filter may have added zeros */
     return cur_ok(&body)
                ? 0
                : err_set(em, E_MALFORMED,

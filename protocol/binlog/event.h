@@ -244,12 +244,21 @@ struct event_session {
 };
 struct event_session event_query_session(const struct event_query *q);
 
+/* MySQL: the databases that the statement has used, each with a NUL at its end. */
+struct span event_query_databases(const struct event_query *q);
+
 /* The transaction number (xid) of a DDL statement in MySQL. 0: there is none, so a crash does not
  * roll the statement back. */
 uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_t n);
 
 /* The content of TRANSACTION_PAYLOAD: the events of a transaction, compressed. */
 enum { PAYLOAD_ZSTD = 0, PAYLOAD_PLAIN = 255 };
+enum payload_field {
+    PAYLOAD_FIELD_END,
+    PAYLOAD_FIELD_PACKED_SIZE,
+    PAYLOAD_FIELD_COMPRESSION,
+    PAYLOAD_FIELD_SIZE
+};
 struct event_payload {
     uint64_t compression; /* PAYLOAD_... */
     uint64_t size;        /* bytes of the uncompressed events */

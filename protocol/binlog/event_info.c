@@ -112,6 +112,22 @@ struct event_session event_query_session(const struct event_query *q)
     return session;
 }
 
+struct span event_query_databases(const struct event_query *q)
+{
+    struct cur status = cur_of(q->status.data, q->status.len);
+    while (cur_left(&status) > 0) {
+        uint8_t code = cur_u8(&status);
+        const uint8_t *value = status.p;
+        if (!skip_status(&status, code) || !cur_ok(&status)) {
+            break;
+        }
+        if (code == STATUS_DB_NAMES) { /* their number comes first */
+            return (struct span){value + 1, (size_t)(status.p - value) - 1};
+        }
+    }
+    return (struct span){NULL, 0};
+}
+
 uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_t n)
 {
     struct cur body;

@@ -103,3 +103,74 @@ int payload_stream_next(struct payload_stream *s, struct span *event, struct err
     }
     return rv;
 }
+
+/* ---- packing ---- */
+
+/* Above MySQL's default of 3, so that the result is nearly always smaller than the original. */
+enum { PACK_LEVEL = 6 };
+
+struct payload_packer {
+    ZSTD_CCtx *zstd;
+    struct buf packed;
+    uint64_t size; /* bytes of the events */
+};
+
+struct payload_packer *payload_packer_new(void)
+{
+    ZSTD_CCtx *zstd = ZSTD_createCCtx();
+    CHECK(zstd && !ZSTD_isError(ZSTD_CCtx_setParameter(zstd, ZSTD_c_compressionLevel, PACK_LEVEL)));
+    return MEM_NEW(struct payload_packer, .zstd = zstd, .packed.max = EVENT_SIZE_MAX);
+}
+
+void payload_packer_free(struct payload_packer *p)
+{
+    if (p) {
+        ZSTD_freeCCtx(p->zstd);
+        buf_free(&p->packed);
+        mem_free(p);
+    }
+}
+
+void payload_packer_begin(struct payload_packer *p)
+{
+    ZSTD_CCtx_reset(p->zstd, ZSTD_reset_session_only);
+    buf_reset(&p->packed);
+    p->size = 0;
+}
+
+static void pack(struct payload_packer *p, struct span bytes, ZSTD_EndDirective how)
+{
+    ZSTD_inBuffer in = {.src = bytes.data, .size = bytes.len};
+    for (bool more = true; more && !p->packed.err;) {
+        ZSTD_outBuffer out = {.dst = buf_reserve(&p->packed, PIECE), .size = PIECE};
+        size_t left = out.dst ? ZSTD_compressStream2(p->zstd, &out, &in, how) : 0;
+        CHECK(!ZSTD_isError(left));
+        p->packed.len += out.pos;
+        more = how == ZSTD_e_end ? left > 0 : in.pos < in.size;
+    }
+}
+
+void payload_packer_add(struct payload_packer *p, struct span event)
+{
+    pack(p, event, ZSTD_e_continue);
+    p->size += event.len;
+}
+
+static void put_field(struct buf *head, enum payload_field field, uint64_t value)
+{
+    buf_lenenc(head, field);
+    size_t length_at = head->len;
+    buf_u8(head, 0);
+    buf_lenenc(head, value);
+    buf_put_u8(head, length_at, (uint8_t)(head->len - length_at - 1));
+}
+
+struct span payload_packer_end(struct payload_packer *p, struct buf *head)
+{
+    pack(p, (struct span){0}, ZSTD_e_end);
+    put_field(head, PAYLOAD_FIELD_COMPRESSION, PAYLOAD_ZSTD);
+    put_field(head, PAYLOAD_FIELD_SIZE, p->size);
+    put_field(head, PAYLOAD_FIELD_PACKED_SIZE, p->packed.len);
+    buf_lenenc(head, PAYLOAD_FIELD_END);
+    return (struct span){p->packed.data, p->packed.err ? 0 : p->packed.len};
+}

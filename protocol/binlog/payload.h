@@ -1,7 +1,8 @@
 /* payload.h: returns the events of a compressed transaction (MySQL) one by one. It needs memory for
  * the largest of them, and not for the transaction.
  *
- * The caller owns the struct and uses it on one thread. It can be used for many transactions. */
+ * The caller owns the struct and uses it on one thread. It can be used for many transactions.
+ * A packer does the opposite. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_PAYLOAD_H
 #define HOLDFAST_PROTOCOL_BINLOG_PAYLOAD_H
 
@@ -18,5 +19,16 @@ int payload_stream_begin(struct payload_stream *s, const struct event_payload *p
 /* Returns 1 and the next event, 0 at the end, or an error. The event has no checksum, and is valid
  * until the next call. */
 int payload_stream_next(struct payload_stream *s, struct span *event, struct errmsg *em);
+
+struct payload_packer;
+
+struct payload_packer *payload_packer_new(void);
+void payload_packer_free(struct payload_packer *p); /* NULL is allowed */
+
+void payload_packer_begin(struct payload_packer *p);
+void payload_packer_add(struct payload_packer *p, struct span event);
+/* Appends the fields of a TRANSACTION_PAYLOAD event to `head`. Returns the compressed events, which
+ * follow them, and are valid until the next call. Empty: they are too large for an event. */
+struct span payload_packer_end(struct payload_packer *p, struct buf *head);
 
 #endif

@@ -17,6 +17,8 @@ struct target {
     char table[NAME_SIZE]; /* "": the whole database */
     bool has_default_db;   /* the event has named the database, and not the text */
     bool is_altered;       /* in the sense of query_may_alter */
+    bool is_model;         /* CREATE TABLE copies its definition with LIKE */
+    struct span written;
 };
 
 struct statement {
@@ -24,8 +26,11 @@ struct statement {
     struct query_lex lex;
     void (*found)(struct statement *s, const struct target *target); /* may be NULL */
     void *arg;
-    bool is_unknown, drops_foreign_key;
-    unsigned effects; /* QUERY_DROPS_TABLE and so on */
+    bool is_unknown, drops_foreign_key, reads_model;
+    bool defines_tables, copies_rows; /* see struct query_form */
+    unsigned names_per_item;
+    const uint8_t *name_end; /* in the text, of the name that was read last */
+    unsigned effects;        /* QUERY_DROPS_TABLE and so on */
 };
 
 static bool is(const struct statement *s, const char *words)
@@ -51,8 +56,14 @@ static bool skip_past(struct statement *s, const char *words)
 
 /* ---- names ---- */
 
-static void report_target(struct statement *s, const struct target *target)
+static const uint8_t *token_start(const struct statement *s)
 {
+    return s->lex.text.data - (s->lex.quote != 0);
+}
+
+static void report_target(struct statement *s, struct target *target)
+{
+    target->written.len = (size_t)(s->name_end - target->written.data);
     if (s->found) {
         s->found(s, target);
     }
@@ -60,6 +71,7 @@ static void report_target(struct statement *s, const struct target *target)
 
 static bool read_name(struct statement *s, char name[NAME_SIZE])
 {
+    s->name_end = s->lex.rest.p;
     bool ok = query_lex_take_name(&s->lex, name, NAME_SIZE);
     s->is_unknown = s->is_unknown || !ok;
     return ok;
@@ -67,7 +79,8 @@ static bool read_name(struct statement *s, char name[NAME_SIZE])
 
 static void read_table(struct statement *s, bool is_altered)
 {
-    struct target t = {.is_altered = is_altered};
+    struct target t = {
+        .is_altered = is_altered, .is_model = s->reads_model, .written.data = token_start(s)};
     take(s, "."); /* .name is a table of the default database */
     if (!read_name(s, t.table)) {
         return;
@@ -186,9 +199,35 @@ static void read_alter_table(struct statement *s)
 
 static void read_database(struct statement *s, bool is_altered)
 {
-    struct target t = {.is_altered = is_altered};
+    struct target t = {.is_altered = is_altered, .written.data = token_start(s)};
     if (read_name(s, t.db)) {
         report_target(s, &t);
+    }
+}
+
+/* Reads what follows ALTER DATABASE. Without a name it means the default database. */
+static void read_alter_database(struct statement *s)
+{
+    struct target t = {.has_default_db = true, .written.data = s->name_end = token_start(s)};
+    struct cur db = cur_of(s->q->db, s->q->db_len);
+    if (is(s, "DEFAULT|CHARACTER|CHAR|CHARSET|COLLATE|ENCRYPTION|READ|COMMENT")) {
+        cur_text(&db, s->q->db_len, t.db, sizeof t.db);
+        report_target(s, &t);
+    } else {
+        read_database(s, false);
+    }
+}
+
+/* Reads what follows the name in CREATE TABLE. */
+static void read_table_origin(struct statement *s)
+{
+    take(s, "(");
+    if (take(s, "LIKE")) {
+        s->reads_model = true;
+        read_table(s, false);
+    }
+    for (; s->lex.token != QUERY_TOKEN_END; query_lex_next(&s->lex)) {
+        s->copies_rows = s->copies_rows || (is(s, "SELECT|TABLE") && s->lex.text.data[-1] != '.');
     }
 }
 
@@ -211,6 +250,7 @@ static void read_definition(struct statement *s)
         take(s, "=|@"); /* what follows is a value, such as the name of the definer */
         query_lex_next(&s->lex);
     }
+    s->defines_tables = is(s, OBJECTS_WITH_ROWS "|DATABASE|SCHEMA|INDEX");
     if (take(s, OBJECTS_WITH_ROWS)) {
         bool has_condition = take_condition(s);
         s->drops_foreign_key = replaces && !is_temporary;
@@ -221,12 +261,16 @@ static void read_definition(struct statement *s)
             read_alter_table(s);
         } else if (creates) { /* MySQL logs IF NOT EXISTS also when it does nothing */
             read_table(s, !is_temporary && !has_condition);
+            read_table_origin(s);
         } else {
+            s->names_per_item = 1;
             read_tables(s, !is_temporary);
         }
     } else if (take(s, "DATABASE|SCHEMA")) {
         take_condition(s);
-        if (!alters) {
+        if (alters) {
+            read_alter_database(s);
+        } else {
             s->effects |= !creates || replaces ? QUERY_DROPS_TABLE | QUERY_REMOVES_ROWS : 0;
             read_database(s, !creates || replaces);
         }
@@ -248,6 +292,8 @@ static void read_definition(struct statement *s)
 static void read_rename(struct statement *s)
 {
     s->effects |= QUERY_RENAMES_TABLE;
+    s->defines_tables = true;
+    s->names_per_item = 2;
     take_condition(s);
     do {
         read_table(s, true);
@@ -260,6 +306,7 @@ static void read_ddl(struct statement *s)
         read_definition(s);
     } else if (take(s, "TRUNCATE")) {
         s->effects |= QUERY_REMOVES_ROWS;
+        s->defines_tables = true;
         take(s, "TABLE");
         read_table(s, true);
     } else if (take(s, "RENAME")) {
@@ -351,13 +398,36 @@ unsigned query_effects(const struct event_query *q)
 
 static void append_target(struct statement *s, const struct target *target)
 {
-    buf_str_nul(s->arg, target->db);
-    buf_str_nul(s->arg, target->table);
+    if (!target->is_model) {
+        buf_str_nul(s->arg, target->db);
+        buf_str_nul(s->arg, target->table);
+    }
 }
 
 void query_tables(const struct event_query *q, struct buf *out)
 {
     read_statement(&(struct statement){.q = q, .found = append_target, .arg = out}, true);
+}
+
+struct name_visitor {
+    void (*found)(void *arg, const struct query_name *name);
+    void *arg;
+};
+
+static void visit_target(struct statement *s, const struct target *t)
+{
+    const struct name_visitor *visitor = s->arg;
+    visitor->found(visitor->arg, &(struct query_name){t->db, t->table[0] ? t->table : NULL,
+                                                      t->written, t->is_model});
+}
+
+struct query_form query_each_name(const struct event_query *q, enum flavour flavour,
+                                  void (*found)(void *arg, const struct query_name *name),
+                                  void *arg)
+{
+    struct statement s = {.q = q, .found = visit_target, .arg = &(struct name_visitor){found, arg}};
+    read_statement(&s, flavour == FLAVOUR_MARIADB);
+    return (struct query_form){s.is_unknown, s.defines_tables, s.copies_rows, s.names_per_item};
 }
 
 /* ---- what guards data ---- */

@@ -32,6 +32,28 @@ unsigned query_effects(const struct event_query *q);
  * for a statement about a whole database. */
 void query_tables(const struct event_query *q, struct buf *out);
 
+/* A table or a database that a statement names. */
+struct query_name {
+    const char *db, *table; /* `table` is NULL for a database */
+    struct span written;    /* the name in the statement's text, with its database and quotes */
+    bool is_model;          /* the statement only copies its definition, with LIKE */
+};
+
+struct query_form {
+    bool is_unknown; /* it may change tables that were not reported */
+    /* It creates, alters, renames, empties or drops tables, their indexes or a database. */
+    bool defines_tables;
+    bool copies_rows; /* CREATE TABLE ... SELECT */
+    /* If it has a list with commas, the number of names in each item: 1 for DROP, 2 for RENAME. */
+    unsigned names_per_item;
+};
+
+/* Calls `found` for each name, in the order of the text: the tables that the statement changes, and
+ * the one whose definition it copies with LIKE. */
+struct query_form query_each_name(const struct event_query *q, enum flavour flavour,
+                                  void (*found)(void *arg, const struct query_name *name),
+                                  void *arg);
+
 /* May this QUERY_DDL have changed the columns, the keys or the rows of the table, or have put
  * another table in its place? False only if that is certain: the statement does not name the table
  * or its database as what it changes, or is one such as ANALYZE, OPTIMIZE, GRANT, CREATE TRIGGER,
