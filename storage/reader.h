@@ -80,6 +80,10 @@ int reader_open_position(struct store_sub *sub, uint64_t era, const char *file, 
 /* Like reader_open_position, but begins with the first event at or after the position. */
 int reader_open_near(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
                      struct reader **out, struct errmsg *em);
+/* Like reader_open_position, but if the position is inside a transaction or an event, begins where
+ * that one begins. */
+int reader_open_before(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
+                       struct reader **out, struct errmsg *em);
 
 /* After READER_ERA_END on a reader by position: opens a reader for the next era. The new reader
  * leaves out all transactions that the cluster had before that era, so that no replica gets them
@@ -129,7 +133,8 @@ void reader_cut_large(struct reader *reader, size_t size);
  * bytes have come, or call reader_next to skip the rest. Returns 0 or an error. */
 int reader_next_piece(struct reader *reader, size_t max, const uint8_t **bytes, size_t *n,
                       struct errmsg *em);
-/* Call this instead of reader_next_piece to get the whole event at once, however large it is. */
+/* Call this instead of reader_next_piece to get the whole event at once, however large it is. Call
+ * it again if reader_may_retry says so. */
 int reader_read_whole(struct reader *reader, struct reader_event *event, struct errmsg *em);
 
 /* Frees the buffer while the reader is idle. The last event is not valid any more. */

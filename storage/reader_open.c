@@ -31,10 +31,15 @@ void reader_close(struct reader *r)
     }
 }
 
+/* Where a reader begins: see reader_open_position, reader_open_near and reader_open_before. */
+enum begin_at { AT_POSITION, AT_NEXT_EVENT, AT_TRANSACTION };
+
 /* Moves to the first event at or after the position. Reads the format description, jumps to the
  * last indexed offset before the position, and reads the events from there. So the reader knows
- * whether the position is inside a transaction. */
-static int reader_walk_to(struct reader *r, uint64_t position, struct errmsg *em)
+ * whether the position is inside a transaction. *boundary: the last offset on the way that was not.
+ */
+static int reader_walk_to(struct reader *r, uint64_t position, uint64_t *boundary,
+                          struct errmsg *em)
 {
     struct reader_event ev;
     bool show;
@@ -43,6 +48,7 @@ static int reader_walk_to(struct reader *r, uint64_t position, struct errmsg *em
         return rv;
     }
     while (r->at < position) {
+        *boundary = txn_is_open(&r->txn) ? *boundary : r->at;
         rv = reader_find_readable(r, em);
         CHECK(rv != 0); /* not 0, because the position is visible */
         rv = rv < 0 ? rv : reader_step(r, false, &ev, &show, em);
@@ -57,9 +63,10 @@ static int reader_walk_to(struct reader *r, uint64_t position, struct errmsg *em
     return 0;
 }
 
-/* `size` is the visible size of the file. With `exact`, an event must begin at the position. */
+/* `size` is the visible size of the file. */
 static int reader_open_at(struct store_sub *sub, struct catalog_file *file, uint64_t size,
-                          uint64_t position, bool exact, struct reader **out, struct errmsg *em)
+                          uint64_t position, enum begin_at how, struct reader **out,
+                          struct errmsg *em)
 {
     if (position < EVENT_MAGIC_SIZE) {
         return err_set(em, READER_BAD_POSITION, "position %llu is below 4",
@@ -71,8 +78,14 @@ static int reader_open_at(struct store_sub *sub, struct catalog_file *file, uint
     }
     struct reader *r = reader_new(sub);
     int rv = reader_open_file(r, file, em);
-    rv = rv ? rv : reader_walk_to(r, position, em);
-    if (!rv && exact && r->at != position) {
+    uint64_t boundary = EVENT_MAGIC_SIZE;
+    rv = rv ? rv : reader_walk_to(r, position, &boundary, em);
+    if (!rv && how == AT_TRANSACTION && (r->at != position || txn_is_open(&r->txn))) {
+        r->at = boundary;
+        txn_init(&r->txn);
+        buf_reset(&r->window.bytes);
+    }
+    if (!rv && how == AT_POSITION && r->at != position) {
         rv = err_set(em, READER_BAD_POSITION, "no event of %s begins at %llu", file->name,
                      (unsigned long long)position);
     }
@@ -85,7 +98,8 @@ static int reader_open_at(struct store_sub *sub, struct catalog_file *file, uint
 }
 
 static int reader_open_named(struct store_sub *sub, uint64_t era, const char *file,
-                             uint64_t position, bool exact, struct reader **out, struct errmsg *em)
+                             uint64_t position, enum begin_at how, struct reader **out,
+                             struct errmsg *em)
 {
     const struct catalog_entry *end;
     struct catalog_entry entry;
@@ -107,13 +121,13 @@ static int reader_open_named(struct store_sub *sub, uint64_t era, const char *fi
                    : rv;
     }
     uint64_t size = entry.file->ordinal == end->file->ordinal ? offset : entry.size;
-    rv = reader_open_at(sub, entry.file, size, position, exact, out, em);
+    rv = reader_open_at(sub, entry.file, size, position, how, out, em);
     catalog_entry_drop(&entry);
     return rv;
 }
 
 static int reader_open_unpurged(struct store_sub *sub, uint64_t era, const char *file,
-                                uint64_t position, bool exact, struct reader **out,
+                                uint64_t position, enum begin_at how, struct reader **out,
                                 struct errmsg *em)
 {
     int rv;
@@ -122,7 +136,7 @@ static int reader_open_unpurged(struct store_sub *sub, uint64_t era, const char 
     do {
         /* Try again if the file was purged after it was looked up in the catalog. The catalog is
          * newer by then and does not have the file. */
-        rv = reader_open_named(sub, era, file, position, exact, out, em);
+        rv = reader_open_named(sub, era, file, position, how, out, em);
     } while (rv == READER_PURGED);
     return rv;
 }
@@ -130,13 +144,19 @@ static int reader_open_unpurged(struct store_sub *sub, uint64_t era, const char 
 int reader_open_position(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
                          struct reader **out, struct errmsg *em)
 {
-    return reader_open_unpurged(sub, era, file, position, true, out, em);
+    return reader_open_unpurged(sub, era, file, position, AT_POSITION, out, em);
 }
 
 int reader_open_near(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
                      struct reader **out, struct errmsg *em)
 {
-    return reader_open_unpurged(sub, era, file, position, false, out, em);
+    return reader_open_unpurged(sub, era, file, position, AT_NEXT_EVENT, out, em);
+}
+
+int reader_open_before(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
+                       struct reader **out, struct errmsg *em)
+{
+    return reader_open_unpurged(sub, era, file, position, AT_TRANSACTION, out, em);
 }
 
 static void find_next_era(const struct reader *ended, struct filelist_file *first)

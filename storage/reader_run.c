@@ -351,6 +351,9 @@ int reader_read_whole(struct reader *r, struct reader_event *event, struct errms
 {
     CHECK(event->in_pieces && r->rest.left == event->n);
     int rv = reader_bytes(r, event->start, event->n, &event->bytes, em);
+    if (reader_may_retry(rv)) {
+        return rv;
+    }
     rv = rv ? rv : event_crc_check(&r->format, event->bytes, event->n, em);
     event->in_pieces = false;
     r->rest.left = 0;
