@@ -27,6 +27,10 @@
 /* longest delay until the loop learns that a dump has moved */
 #define REPORT_EVERY (500 * ENV_MS)
 
+/* A filter may hide nearly everything, so that the queue never fills. After this many bytes the
+ * dump pauses, and the worker serves its other clients. */
+enum { EXAMINED_MAX = 8 << 20 };
+
 /* ---- sending ---- */
 
 /* Returns how many bytes may be put now. 0: there is not enough room for an event or a piece of
@@ -40,7 +44,13 @@ static size_t queue_room(const struct dump *d)
     each = each < part ? each : part;
     each = each > DUMP_QUEUE_MIN ? each : DUMP_QUEUE_MIN;
     size_t used = env_stream_pending(d->session->stream) + d->put;
-    return used + DUMP_EVENT < each ? each - used : 0;
+    return used + DUMP_EVENT < each && d->examined < EXAMINED_MAX ? each - used : 0;
+}
+
+/* Has the replica got only a part of a transaction? */
+static bool is_inside_transaction(const struct dump *d)
+{
+    return d->left || d->inside || dump_filter_is_busy(d);
 }
 
 /* Counts again how many bytes wait for the replica. */
@@ -189,6 +199,9 @@ static int send_next_run(struct dump *d, size_t max, struct errmsg *em)
 static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
 {
     struct reader_event ev;
+    if (dump_filter_is_busy(d)) {
+        return dump_filter_continue(d, max, em);
+    }
     if (d->left) {
         int rv = dump_put_piece(d, max, em);
         return rv ? rv : 1;
@@ -235,7 +248,7 @@ static void dump_send_events(struct dump *d)
         } else if (rv == 0) {
             reached_visible_end(d);
         }
-        if (d->last && !d->left && !d->inside && !dump_is_over(d)) {
+        if (d->last && !is_inside_transaction(d) && !dump_is_over(d)) {
             dump_stop(d, END_SHUTDOWN);
             session_send_and_end(d->session);
         }
@@ -244,6 +257,10 @@ static void dump_send_events(struct dump *d)
         return;
     }
     dump_enter(d, rv ? DUMP_FULL : DUMP_SENDING);
+    if (d->examined >= EXAMINED_MAX) {
+        env_timer_start(&d->pause, 1);
+    }
+    d->examined = 0;
     if (rv == 0 && !waits) {
         reader_free_buffer(d->reader);
     }
@@ -264,8 +281,11 @@ void dump_changed(struct dump *d)
 
 void dump_rest(struct dump *d)
 {
-    if (d->phase == DUMP_FULL) {
+    if (d->phase == DUMP_FULL && !dump_filter_is_busy(d)) {
         reader_free_buffer(d->reader);
+    }
+    if (d->filter) {
+        filter_rest(d->filter);
     }
     wire_rest(d->session->wire);
     if (d->moved) {
@@ -280,6 +300,14 @@ void dump_drained(struct dump *d)
     if (d->phase == DUMP_FULL) {
         dump_enter(d, DUMP_SENDING);
         dump_send_events(d);
+    }
+}
+
+static void pause_timer_fired(struct env_timer *timer)
+{
+    struct dump *d = CONTAINER_OF(timer, struct dump, pause);
+    if (!dump_is_over(d)) {
+        dump_drained(d);
     }
 }
 
@@ -305,7 +333,7 @@ static void send_heartbeat(struct dump *d)
 
 /* Sends heartbeats only while the dump waits for new events. While bytes are queued, they show that
  * the node is alive, and a heartbeat could be in the middle of a transaction. A dump that waits for
- * the archive gets them too, but not inside an event. */
+ * the archive gets them too, but not inside an event, nor while its filter may hold events back. */
 static void heartbeat_timer_fired(struct env_timer *timer)
 {
     struct dump *d = CONTAINER_OF(timer, struct dump, timer);
@@ -314,7 +342,8 @@ static void heartbeat_timer_fired(struct env_timer *timer)
         return;
     }
     if (now >= due) {
-        if (d->phase != DUMP_FULL && !d->left && env_stream_pending(d->session->stream) == 0) {
+        if (d->phase != DUMP_FULL && !(d->filter ? is_inside_transaction(d) : d->left) &&
+            env_stream_pending(d->session->stream) == 0) {
             send_heartbeat(d);
         }
         due = now + d->period;
@@ -341,6 +370,23 @@ static void dump_continue(struct dump *d)
     }
 }
 
+static void dump_judge_replica(struct dump *d)
+{
+    if (d->mode == DUMP_BY_GTIDS && d->session->worker->host->judge &&
+        !gtid_set_is_empty(d->have) && d->server_id && !d->limit.era) {
+        dump_note(d, NOTE_DUMP_ASKS, NULL);
+    } else {
+        dump_continue(d);
+    }
+}
+
+void dump_answered(struct dump *d, const struct reply *reply)
+{
+    if (dump_filter_server_recorded(d, reply)) {
+        dump_judge_replica(d);
+    }
+}
+
 void dump_begin(struct session *s, const struct packet *packet)
 {
     struct dump *d = dump_new(s, packet);
@@ -348,6 +394,7 @@ void dump_begin(struct session *s, const struct packet *packet)
         return;
     }
     env_timer_open(s->env, &d->timer, heartbeat_timer_fired);
+    env_timer_open(s->env, &d->pause, pause_timer_fired);
     s->dump = d;
     session_enter(s, SESSION_DUMPING);
     dump_find_unusual(d);
@@ -367,11 +414,8 @@ void dump_begin(struct session *s, const struct packet *packet)
     LIST_INSERT_HEAD(&s->worker->dumps, d, link);
     store_sub_pause(&s->worker->sub, false); /* dump_send_events checks for new bytes after this */
     dump_note(d, NOTE_DUMP_BEGINS, NULL);
-    if (d->mode == DUMP_BY_GTIDS && s->worker->host->judge && !gtid_set_is_empty(d->have) &&
-        d->server_id && !d->limit.era) {
-        dump_note(d, NOTE_DUMP_ASKS, NULL);
-    } else {
-        dump_continue(d);
+    if (!dump_filter_records_server(d)) {
+        dump_judge_replica(d);
     }
 }
 
@@ -430,7 +474,7 @@ void dump_judged(struct dump *d, enum serve_verdict verdict, const struct gtid_s
 
 bool dump_finish_transaction(struct dump *d)
 {
-    d->last = d->left || d->inside;
+    d->last = is_inside_transaction(d);
     return d->last;
 }
 
@@ -486,6 +530,7 @@ void dump_close(struct dump *d)
     atomic_fetch_sub(&w->host->counters->queued, d->queued);
     d->queued = 0;
     env_timer_close(&d->timer);
+    env_timer_close(&d->pause);
     reader_close(d->reader);
     reader_close(d->next_era);
     d->reader = d->next_era = NULL;

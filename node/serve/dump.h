@@ -36,6 +36,11 @@ void dump_current(struct dump *dump, int status);
  * SERVE_ERRANT, those that no other server has. The dump may be over afterwards. */
 void dump_judged(struct dump *dump, enum serve_verdict verdict, const struct gtid_set *gtids);
 
+/* The answer to a statement that the dump has sent to the loop. The dump may be over afterwards. */
+void dump_answered(struct dump *dump, const struct reply *reply);
+/* Has the account been changed, so that its readers get other events now? */
+bool dump_filter_is_outdated(const struct dump *dump);
+
 struct dump *dump_next(struct dump *dump); /* returns the next dump in the worker's list */
 
 #endif

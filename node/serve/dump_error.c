@@ -205,6 +205,22 @@ void dump_fail_limit(struct dump *d)
         (unsigned long long)d->limit.era, d->limit.file, (unsigned long long)d->limit.offset);
 }
 
+void dump_fail_candidate(struct dump *d)
+{
+    fail_with_text(
+        d, PLACE_NONE,
+        "This account is limited to some tables, but server_id %lu is the source or a candidate for a failover, and needs all rows. Use another account, or run on a node: holdfast source prepare --remove HOST",
+        (unsigned long)d->server_id);
+}
+
+void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why)
+{
+    fail_with_text(
+        d, PLACE_NONE,
+        "Cannot filter the transaction at %llu/%s:%llu for this account: %s. To go on, copy the tables again and start after that transaction",
+        (unsigned long long)d->at_era, d->at_file, (unsigned long long)at, why->text);
+}
+
 void dump_finish(struct dump *d)
 {
     put_eof(d->session->wire, STATUS_AUTOCOMMIT, 0);

@@ -5,6 +5,7 @@
 
 #include "node/serve/dump.h"
 #include "protocol/base/buf.h"
+#include "protocol/binlog/filter.h"
 #include "storage/reader.h"
 
 enum {
@@ -81,6 +82,17 @@ struct dump {
 
     struct account_limit limit; /* of its account */
     bool has_sent_gtid;         /* kept only with a limit */
+
+    /* dump_filter.c */
+    struct account_filter filter_asked; /* by its account, when the dump began */
+    struct filter *filter;              /* NULL: it gets the events as they are */
+    bool is_server;                     /* the client is a database server, and not a library */
+    bool counts_too_far; /* the sizes of the events that it got add up to more than its position */
+    bool needs_all;      /* the filter waits for all bytes of the event `large` */
+    struct reader_event large;
+    uint64_t fed_at;        /* offset of the last event that the filter got */
+    size_t examined;        /* bytes that the filter has got in this turn of the worker's loop */
+    struct env_timer pause; /* ends the pause after such a turn */
 
     /* Event types that this replica may not get as they are stored. Transactions with such events
      * are sent event by event. */
@@ -173,6 +185,10 @@ void dump_put_format(struct dump *d, const struct event_format *format, const ui
                      size_t n, unsigned how);
 void dump_put_heartbeat(struct dump *d, uint64_t era, const char *file, uint64_t position);
 void dump_put_event(struct dump *d, const struct reader_event *event);
+/* The last step of dump_put_event: puts the event itself, or what takes its place. */
+void dump_put_content(struct dump *d, const struct reader_event *event);
+/* Moves a replica that adds up the sizes of events to this place in the current file. */
+void dump_put_position(struct dump *d, uint64_t era, const char *file, uint64_t position);
 /* Puts whole transactions as they are stored, all at once. */
 void dump_put_run(struct dump *d, const struct reader_run *run);
 /* Puts the next piece of a large event, at most `max` bytes. Returns 0 or an error of the
@@ -214,6 +230,26 @@ void dump_limit_set(struct dump *d);
 /* True: the event is not sent. If it is beyond the limit of the account, the dump is over. */
 bool dump_limit_withholds(struct dump *d, const struct reader_event *event);
 
+/* ---- dump_filter.c */
+
+/* Sets d->filter if the account needs one. False: this client cannot use a limited account. */
+bool dump_filter_open(struct dump *d);
+void dump_filter_find_unusual(struct dump *d);
+/* True: the cluster has to store first that this server reads only some tables. Give its answer to
+ * dump_filter_server_recorded, which returns false if the dump is over. */
+bool dump_filter_records_server(struct dump *d);
+bool dump_filter_server_recorded(struct dump *d, const struct reply *reply);
+
+void dump_filter_run(struct dump *d, const struct reader_run *run,
+                     const struct event_format *format);
+/* True: the event is to be sent as it is. */
+bool dump_filter_event(struct dump *d, const struct reader_event *event,
+                       const struct event_format *format);
+/* While this is true, call dump_filter_continue, and read no other event. That function returns 1
+ * or an error of the reader. */
+bool dump_filter_is_busy(const struct dump *d);
+int dump_filter_continue(struct dump *d, size_t max, struct errmsg *em);
+
 /* ---- dump_error.c: the last packet, then the end */
 
 /* For each error: its name, whether the text ends with a file and position (enum error_place in
@@ -254,6 +290,8 @@ enum dump_error {
 
 void dump_fail(struct dump *d, enum dump_error error);
 void dump_fail_limit(struct dump *d);
+void dump_fail_candidate(struct dump *d);
+void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why);
 void dump_fail_purged(struct dump *d);
 /* reader_code: READER_DIVERGED or READER_HOLE */
 void dump_fail_gtid(struct dump *d, int reader_code, const struct gtid *gtid);

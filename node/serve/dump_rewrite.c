@@ -164,6 +164,9 @@ void dump_find_unusual(struct dump *d)
     d->unusual[EVENT_GTID_TAGGED] = d->skip_tagged;
     d->unusual[EVENT_MARIADB_GTID] = d->capability < KNOWS_GTID;
     d->unusual[EVENT_ANNOTATE_ROWS] = !d->annotate;
+    if (d->filter) {
+        dump_filter_find_unusual(d);
+    }
 }
 
 enum dump_rewrite dump_rewrite(struct dump *d, const struct reader_event *ev,

@@ -1,13 +1,14 @@
 /* dump_send.c: the stream that a source would send: the events of its files, and its own events
  * between them.
  *
- * Stored events are sent unchanged, with two exceptions. An event that the replica does not know is
- * left out or replaced (dump_rewrite.c). The format description is changed if a replica could
- * wrongly think that the source was restarted, or that the stream begins at the start of a file. A
- * ROTATE event before each file gives its name. If transactions were left out, another event moves
- * the replica's position past them: a GTID_LIST if it uses GTIDs of MariaDB, a heartbeat if it uses
- * GTIDs of MySQL, and a ROTATE if it reads by position. The events that are made here have
- * checksums if the last format description says so. */
+ * Stored events are sent unchanged, with three exceptions. An account may have a filter
+ * (dump_filter.c). An event that the replica does not know is left out or replaced
+ * (dump_rewrite.c). The format description is changed if a replica could wrongly think that the
+ * source was restarted, or that the stream begins at the start of a file. A ROTATE event before
+ * each file gives its name. If transactions were left out, another event moves the replica's
+ * position past them: a GTID_LIST if it uses GTIDs of MariaDB, a heartbeat if it uses GTIDs of
+ * MySQL, and a ROTATE if it reads by position. The events that are made here have checksums if the
+ * last format description says so. */
 #include "node/serve/dump_impl.h"
 
 #include "protocol/base/check.h"
@@ -26,16 +27,23 @@ static void dump_put(struct dump *d, const uint8_t *event, size_t n)
 
 void dump_put_run(struct dump *d, const struct reader_run *run)
 {
-    (void)stream_put_events(d->session->wire, d->semi_sync, run->bytes, run->sizes, run->events);
+    const uint8_t *fde;
+    size_t n;
     if (d->state) {
         (void)gtid_set_union(d->state, run->gtids);
     }
-    d->put += run->n;
     d->last_sent = env_now(d->session->env);
     d->at = run->end;
     d->events += run->events;
     d->moved = true;
     d->caught_up = d->inside = false;
+    if (d->filter) {
+        dump_filter_run(d, run, reader_format(d->reader, &fde, &n));
+    } else {
+        (void)stream_put_events(d->session->wire, d->semi_sync, run->bytes, run->sizes,
+                                run->events);
+        d->put += run->n;
+    }
 }
 
 /* Puts the event as it is stored: all of it, or only the header of its packet if it is sent in
@@ -106,6 +114,9 @@ void dump_put_rotate(struct dump *d, uint64_t era, const char *file, uint64_t po
 
 void dump_put_heartbeat(struct dump *d, uint64_t era, const char *file, uint64_t position)
 {
+    if (d->counts_too_far) { /* MySQL stops at a heartbeat that is before its own position */
+        dump_put_position(d, era, file, position);
+    }
     file = name_for_replica(d, era, file);
     buf_reset(&d->scratch);
     event_build_heartbeat(&d->scratch, node_server_id(d), d->checksum,
@@ -160,14 +171,14 @@ static void put_skipped_gtid_list(struct dump *d)
     put_built_event(d);
 }
 
-/* Moves a replica that reads by position past the transactions that were left out. Such a replica
- * adds up the sizes of the events that it gets, so only a ROTATE event can move it. */
-static void put_skipped_position(struct dump *d)
+/* Only a ROTATE event can do that. */
+void dump_put_position(struct dump *d, uint64_t era, const char *file, uint64_t position)
 {
     const uint8_t *fde;
     size_t n;
     const struct event_format *format = reader_format(d->reader, &fde, &n);
-    dump_put_rotate(d, d->skipped_era, d->skipped_file, d->skipped_end);
+    d->counts_too_far = false;
+    dump_put_rotate(d, era, file, position);
     if (format && !dump_is_over(d)) {
         dump_put_format(d, format, fde, n, EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0);
     }
@@ -182,7 +193,7 @@ void dump_put_skipped(struct dump *d)
     if (d->gtid_flavour == FLAVOUR_MARIADB) {
         put_skipped_gtid_list(d);
     } else if (d->mode == DUMP_BY_POSITION) {
-        put_skipped_position(d);
+        dump_put_position(d, d->skipped_era, d->skipped_file, d->skipped_end);
     } else {
         dump_put_heartbeat(d, d->skipped_era, d->skipped_file, d->skipped_end);
     }
@@ -284,6 +295,17 @@ void dump_put_event(struct dump *d, const struct reader_event *ev)
     d->events++;
     d->moved = true;
     d->inside = ev->inside;
+    dump_put_content(d, ev);
+}
+
+void dump_put_content(struct dump *d, const struct reader_event *ev)
+{
+    const uint8_t *fde;
+    size_t n;
+    const struct event_format *format = reader_format(d->reader, &fde, &n);
+    if (d->filter && !dump_filter_event(d, ev, format)) {
+        return;
+    }
     if (ev->type == EVENT_FORMAT_DESCRIPTION) {
         dump_put_format(d, format, ev->bytes, ev->n, EVENT_FDE_AS_IS);
     } else if (ev->type == EVENT_ANONYMOUS_GTID && d->gtid_flavour == FLAVOUR_MYSQL) {

@@ -232,6 +232,10 @@ static void reader_opened(struct dump *d)
     const uint8_t *fde;
     size_t n;
     reader_where(d->reader, &era, &file, &offset);
+    if (d->filter && d->mode != DUMP_BY_GTIDS && offset < d->position) {
+        offset = d->position;
+        filter_skip_to(d->filter, offset);
+    }
     log_start(d, file, offset);
     if (d->mode == DUMP_BY_GTIDS && d->gtid_flavour == FLAVOUR_MYSQL) {
         d->created_0 = has_first_transaction(d);
@@ -277,8 +281,9 @@ bool dump_open(struct dump *d)
     }
     rv = d->mode == DUMP_BY_GTIDS ? reader_open_gtid(sub, d->have, &d->reader, &em)
          : d->is_search ? reader_open_once(sub, d->named_era, d->file, d->position, &d->reader, &em)
-                        : reader_open_position(sub, d->named_era ? d->named_era : d->era, d->file,
-                                               d->position, &d->reader, &em);
+         : d->filter ? reader_open_before(sub, d->named_era, d->file, d->position, &d->reader, &em)
+                     : reader_open_position(sub, d->named_era ? d->named_era : d->era, d->file,
+                                            d->position, &d->reader, &em);
     if (rv) {
         reader_not_opened(d, rv, &em);
         return false;
@@ -335,6 +340,7 @@ void dump_free(struct dump *d)
         gtid_set_free(d->state);
         gtid_set_free(d->until_all);
         mem_free(d->until);
+        filter_free(d->filter);
         buf_free(&d->scratch);
         mem_free(d);
     }
@@ -453,6 +459,11 @@ struct dump *dump_new(struct session *s, const struct packet *p)
     struct dump *d = read_request(s, &asked);
     if (!d) {
         return NULL;
+    }
+    if (!dump_filter_open(d)) {
+        return refuse_dump(
+            d, ER_SPECIFIC_ACCESS_DENIED,
+            "Access denied; this account is limited to some tables, and this client needs the whole binlog");
     }
     /* twice the size, because d->reader will have its own copy of the set */
     s->gtid_bytes = d->have ? 2 * gtid_set_memory(d->have) : 0;

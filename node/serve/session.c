@@ -308,6 +308,11 @@ void session_accounts_changed(struct session *s)
                 : account                   ? "its account is locked"
                                             : "its account was dropped");
         session_stop(s, END_KILLED);
+    } else if (s->state == SESSION_DUMPING && dump_filter_is_outdated(s->dump)) {
+        env_log(s->env, ENV_INFO,
+                "session ends id=%lu who=%s why=\"its account gets other events now\"",
+                (unsigned long)s->sql.connection_id, session_name(s).text);
+        session_stop(s, END_KILLED);
     }
 }
 

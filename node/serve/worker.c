@@ -157,6 +157,9 @@ static void run_order(struct env_msg *msg)
     case ORDER_ANSWER:
         if (session && session->state == SESSION_WAITING) {
             session_answered(session, &o->reply);
+        } else if (dump) {
+            dump_answered(dump, &o->reply);
+            reply_free(&o->reply);
         } else {
             reply_free(&o->reply);
         }

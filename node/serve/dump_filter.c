@@ -1,0 +1,234 @@
+/* dump_filter.c: the dumps of an account that is limited to tables, or that unpacks events. Their
+ * events pass through a filter (protocol/binlog/filter.h).
+ *
+ * Libraries take their position from the header of each event. Database servers need more care:
+ * - MySQL adds up the sizes of the events. If it reads by position, the filter keeps all sizes. If
+ *   it reads by GTID, its position matters only when it compares it with that of a heartbeat.
+ * - MariaDB notices gaps, but not events that have grown. It unpacks its events itself.
+ * - A server that has read only some tables has all GTIDs, and looks complete. So the cluster
+ *   stores that fact before the server gets its first event.
+ *
+ * Failure modes:
+ * - The client needs the files as they are: `holdfast log`, or another cluster. It is refused.
+ * - The server is the source or a candidate. It is refused.
+ * - The filter refuses an event. The reader gets error 1236, each time that it comes there. */
+#include "node/serve/dump_impl.h"
+
+#include "protocol/admin/errors.h"
+#include "protocol/base/check.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static struct account_filter filter_of_account(const struct session *s)
+{
+    const struct user_account *account = view_account(s->worker->view, s->sql.user,
+                                                      s->sql.account_host);
+    return account && !s->sql.by_socket ? account->filter
+                                        : (struct account_filter){.unpack = false};
+}
+
+static bool is_mysql_server(const struct dump *d)
+{
+    return !strcmp(d->session->program, "mysqld");
+}
+
+/* MariaDB's server gives only the name of its client library. Other programs with that library do
+ * not register as a replica. */
+static bool is_mariadb_server(const struct dump *d)
+{
+    return !strcmp(d->session->program, "libmysql") && d->capability && d->session->registered;
+}
+
+bool dump_filter_open(struct dump *d)
+{
+    struct filter_options options = {.tables = sql_session_tables(&d->session->sql)};
+    d->filter_asked = filter_of_account(d->session);
+    d->is_server = is_mysql_server(d) || is_mariadb_server(d);
+    options.keeps_sizes = is_mysql_server(d) && d->mode == DUMP_BY_POSITION;
+    options.unpacks_events = d->filter_asked.unpack && !options.keeps_sizes &&
+                             !is_mariadb_server(d);
+    if (d->is_search || d->era) {
+        return !options.tables.patterns;
+    }
+    if (options.tables.patterns || options.unpacks_events) {
+        d->filter = filter_new(&options);
+    }
+    return true;
+}
+
+bool dump_filter_is_outdated(const struct dump *d)
+{
+    struct account_filter now = filter_of_account(d->session);
+    return strcmp(now.tables, d->filter_asked.tables) != 0 || now.unpack != d->filter_asked.unpack;
+}
+
+void dump_filter_find_unusual(struct dump *d)
+{
+    /* Compressed events grow, so the queue has to be looked at after each. */
+    d->unusual[EVENT_TRANSACTION_PAYLOAD] = true;
+    for (int type = EVENT_QUERY_COMPRESSED; type <= EVENT_DELETE_ROWS_COMPRESSED; type++) {
+        d->unusual[type] = d->filter_asked.unpack;
+    }
+    if (d->filter_asked.tables[0]) {
+        d->unusual[EVENT_ANNOTATE_ROWS] = false; /* the filter hides them */
+    }
+}
+
+/* ---- servers ---- */
+
+bool dump_filter_records_server(struct dump *d)
+{
+    struct session *s = d->session;
+    struct record key = {.kind = RECORD_SERVER, .server.server_id = d->server_id};
+    const struct record *known = records_find(&s->worker->view->records, &key);
+    if (!d->is_server || !d->filter_asked.tables[0] || (known && known->server.filtered)) {
+        return false;
+    }
+    char text[64];
+    struct sql_statement *statement = NULL;
+    struct reply reply = {0};
+    struct sql_session node = {.env = s->env,
+                               .view = s->worker->view,
+                               .vars = s->sql.vars,
+                               .by_socket = true,
+                               .roles = ROLE_ADMIN};
+    int n = snprintf(text, sizeof text, "ALTER SERVER %lu SET filtered = 1",
+                     (unsigned long)d->server_id);
+    CHECK(s->worker->host->execute(&node, text, (size_t)n, &reply, &statement) == SQL_LOOP);
+    worker_submit(s, statement);
+    return true;
+}
+
+bool dump_filter_server_recorded(struct dump *d, const struct reply *reply)
+{
+    struct errmsg em;
+    if (reply->kind == REPLY_ERROR && reply->code == ADMIN_STEP_REFUSED) {
+        dump_fail_candidate(d);
+    } else if (reply->kind == REPLY_ERROR) {
+        dump_drop(d,
+                  err_set(&em, E_AGAIN, "cannot store that this server reads only some tables: %s",
+                          reply->message),
+                  &em);
+    }
+    return reply->kind != REPLY_ERROR;
+}
+
+/* ---- events ---- */
+
+static void filter_failed(struct dump *d, int rv, uint64_t at, struct errmsg *em)
+{
+    if (rv == FILTER_BAD_POSITION) {
+        dump_fail(d, DUMP_ERROR_NO_EVENT);
+    } else {
+        dump_fail_filter(d, at, em);
+    }
+}
+
+/* Sends the next event that the filter has ready. False: there is none. */
+static bool put_filtered_event(struct dump *d)
+{
+    struct filter_output out;
+    struct errmsg em;
+    int rv = filter_next(d->filter, &out, &em);
+    if (rv < 0) {
+        filter_failed(d, rv, d->fed_at, &em);
+    }
+    if (rv <= 0) {
+        return false;
+    }
+    d->examined += out.work;
+    if (out.size > out.bytes.len) {
+        (void)stream_open_event(d->session->wire, d->semi_sync, out.size);
+        (void)wire_more(d->session->wire, out.bytes.data, out.bytes.len);
+        d->left = out.size - out.bytes.len;
+    } else if (out.size) {
+        (void)stream_put_event(d->session->wire, d->semi_sync, false, out.bytes.data, out.size);
+    }
+    d->put += out.bytes.len;
+    return true;
+}
+
+/* Returns what filter_feed returns. After an error, the dump is over. */
+static int feed_event(struct dump *d, const struct event_format *format, const uint8_t *event,
+                      bool is_whole, uint64_t start)
+{
+    struct errmsg em;
+    int rv = filter_feed(d->filter, format, event, is_whole, start, &em);
+    d->fed_at = start;
+    if (rv < 0) {
+        filter_failed(d, rv, start, &em);
+    }
+    while (rv == FILTER_AS_IT_IS && put_filtered_event(d)) {
+    }
+    return rv;
+}
+
+/* A server by position may connect again at any time, so it is corrected at once. */
+static void correct_server_position(struct dump *d)
+{
+    if (!d->inside && !dump_filter_is_busy(d) && filter_take_growth(d->filter) && d->is_server) {
+        d->counts_too_far = true;
+        if (d->mode == DUMP_BY_POSITION && !dump_is_over(d)) {
+            dump_put_position(d, d->at_era, d->at_file, d->at);
+        }
+    }
+}
+
+void dump_filter_run(struct dump *d, const struct reader_run *run,
+                     const struct event_format *format)
+{
+    const uint8_t *event = run->bytes;
+    for (size_t i = 0; i < run->events && !dump_is_over(d); event += run->sizes[i++]) {
+        uint64_t start = run->end - run->n + (uint64_t)(event - run->bytes);
+        int rv = feed_event(d, format, event, true, start);
+        if (rv == FILTER_AS_IT_IS) {
+            (void)stream_put_event(d->session->wire, d->semi_sync, false, event, run->sizes[i]);
+            d->put += run->sizes[i];
+        }
+        /* The events of a run are small, so none comes out in pieces. */
+        while (rv == FILTER_TAKEN && put_filtered_event(d)) {
+        }
+    }
+    d->examined += run->n;
+    correct_server_position(d);
+}
+
+bool dump_filter_event(struct dump *d, const struct reader_event *event,
+                       const struct event_format *format)
+{
+    int rv = feed_event(d, format, event->bytes, !event->in_pieces, event->start);
+    d->examined += event->n;
+    d->needs_all = rv == FILTER_NEEDS_ALL;
+    if (d->needs_all) {
+        d->large = *event;
+    }
+    return rv == FILTER_AS_IT_IS;
+}
+
+bool dump_filter_is_busy(const struct dump *d)
+{
+    return d->filter && (d->needs_all || filter_is_busy(d->filter));
+}
+
+int dump_filter_continue(struct dump *d, size_t max, struct errmsg *em)
+{
+    d->last_sent = env_now(d->session->env);
+    if (d->needs_all) {
+        struct reader_event event = d->large;
+        int rv = reader_read_whole(d->reader, &event, em);
+        if (rv) {
+            return rv;
+        }
+        dump_put_content(d, &event);
+    } else if (d->left) {
+        struct span piece = filter_next_piece(d->filter, max);
+        (void)wire_more(d->session->wire, piece.data, piece.len);
+        d->put += piece.len;
+        d->left -= piece.len;
+    } else {
+        put_filtered_event(d);
+    }
+    correct_server_position(d);
+    return 1;
+}
