@@ -1,6 +1,8 @@
 /* cmd_server_list.c: `holdfast server list`: the database servers that the cluster knows. */
 #include "tools/cli/cli.h"
 
+#include "tools/ops/known_servers.h"
+
 enum { FOR_PEOPLE = 7 }; /* columns in the table; the later ones are for the procedures */
 
 static void server_list_put_json(struct cli *cli, const struct result *r)
@@ -15,6 +17,7 @@ static void server_list_put_json(struct cli *cli, const struct result *r)
         json_bool(&j, "candidate", value_is_yes(rows_cell(r, i, "Candidate")));
         json_number(&j, "priority", rows_cell(r, i, "Priority"));
         json_bool(&j, "gate", value_is_yes(rows_cell(r, i, "Gate")));
+        json_bool(&j, "filtered", value_is_yes(rows_cell(r, i, "Filtered")));
         json_str(&j, "refusal", refusal[0] ? refusal : NULL);
         json_close(&j, '}');
     }
@@ -35,6 +38,13 @@ int cmd_server_list(struct cli *cli)
                 "The cluster knows no server. Begin with: holdfast source protect HOST\n");
     } else {
         out_columns(&cli->out, &r, FOR_PEOPLE, TITLES_HUMAN, 0);
+    }
+    for (size_t i = 0; !cli->json && i < r.nrows; i++) {
+        if (value_is_yes(rows_cell(&r, i, "Filtered"))) {
+            buf_printf(&cli->out,
+                       "Server %s cannot become the source: " KNOWN_SERVER_FILTERED ".\n",
+                       rows_cell(&r, i, "Server_id"));
+        }
     }
     return OUTCOME_OK;
 }

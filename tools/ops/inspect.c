@@ -109,6 +109,13 @@ static void ask_replication(struct question *q)
     }
 }
 
+static void ask_filtered(struct question *q)
+{
+    if (known_server_is_filtered(q->r, q->s)) {
+        found(q, KNOWN_SERVER_FILTERED);
+    }
+}
+
 /* During a failover it is normal that a replica has lost its source. */
 static void ask_replicates(struct question *q)
 {

@@ -28,6 +28,8 @@ const struct known_server *known_server_with_same_uuid(const struct run *r, cons
 /* Does the server lack rows, because it or its source has read through an account that is limited
  * to tables? Then it must be neither a candidate nor a donor, and nothing is restored to it. */
 bool known_server_is_filtered(const struct run *r, const struct server *s);
+#define KNOWN_SERVER_FILTERED \
+    "it has read only some tables, through an account that is limited to them"
 /* Needs the status. The role does not tell this during a source change, or without protection. */
 bool known_server_is_source(struct run *r, const struct known_server *k);
 

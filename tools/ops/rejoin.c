@@ -163,9 +163,12 @@ static void rejoin_choose_scope(struct rejoining *j)
 {
     struct run *r = j->r;
     const struct change *change = changes_that_replaced(&r->changes, j->s->server_id);
-    if (j->options->no_checksum) {
+    bool is_filtered = known_server_is_filtered(r, j->s);
+    if (j->options->no_checksum && is_filtered) {
+        run_fail(r, "%s has to be compared: " KNOWN_SERVER_FILTERED, j->s->name);
+    } else if (j->options->no_checksum) {
         j->scope = COMPARE_NOTHING;
-    } else if (inspect_may_lack_rows(r, j->s)) {
+    } else if (is_filtered || inspect_may_lack_rows(r, j->s)) {
         j->scope = COMPARE_ALL;
     } else if (j->known.replaced_by) { /* the cluster may have forgotten so old a change */
         j->scope = change ? compare_scope_after(change) : COMPARE_ALL;
@@ -295,6 +298,9 @@ void rejoin_server(struct run *r, const struct rejoin_options *options)
     read_only_admit_clients(r, &s);
     known_server_checked(r, &s);
     known_server_alter(r, s.server_id, "REJOINED");
+    if (j.known.filtered) {
+        known_server_alter(r, s.server_id, "SET filtered = 0");
+    }
     if (keeps_source) {
         run_done(r, "%s was checked after a restart or an interrupted source change.", s.name);
     } else {

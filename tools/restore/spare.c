@@ -34,6 +34,11 @@ bool spare_check_unknown(struct restore *x)
             "%s is the cluster's %s %s, or has its identity. A restore needs a spare server.\n" IF_A_COPY
             ".\nTo make the cluster forget that server: holdfast source prepare --remove %s",
             s->name, same->candidate ? "candidate" : "known server", same->address, same->address);
+    } else if (known_server_is_filtered(r, s)) {
+        run_fail(r,
+                 "%s cannot be restored to: " KNOWN_SERVER_FILTERED
+                 ".\nIf it was loaded from a complete backup since, give it another server_id",
+                 s->name);
     }
     return run_ok(r);
 }
