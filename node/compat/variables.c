@@ -272,6 +272,7 @@ static const struct sql_variable variables[] = {
     GET(hostname, ANY, TEXT, get_hostname),
     CONST(in_transaction, MARIADB, NUMBER, FIXED, "0"),
     CONST(init_connect, ANY, TEXT, FIXED, ""),
+    CONST(innodb_lock_wait_timeout, ANY, NUMBER, SETTABLE, "50"),
     CONST(innodb_read_only, ANY, SWITCH, FIXED, "ON"),
     CONST(innodb_stats_persistent, ANY, SWITCH, FIXED,
           "OFF"), /* pt-online-schema-change needs it */
@@ -318,7 +319,7 @@ static const struct sql_variable variables[] = {
     CONST(sql_auto_is_null, ANY, SWITCH, SETTABLE, "OFF"),
     CONST(sql_big_selects, ANY, SWITCH, SETTABLE, "ON"),
     CONST(sql_log_bin, ANY, SWITCH, SETTABLE, "ON"),
-    CONST(sql_mode, ANY, TEXT, SETTABLE, ""),
+    SOURCE(sql_mode, ANY, TEXT, SETTABLE, ""),
     CONST(sql_notes, ANY, SWITCH, SETTABLE, "ON"),
     CONST(sql_quote_show_create, ANY, SWITCH, SETTABLE, "ON"),
     CONST(sql_safe_updates, ANY, SWITCH, SETTABLE, "OFF"),
@@ -350,7 +351,10 @@ static bool variable_exists(const struct sql_call *call, const struct sql_variab
     if (variable->flavour != ANY && (variable->flavour == MARIADB) != sql_is_mariadb(call)) {
         return false;
     }
+    /* Connectors ask for sql_mode at their login, and a leader of an older version does not store
+     * it. */
     return variable->source == SOURCE_VARIABLE_COUNT ||
+           variable->source == SOURCE_VARIABLE_sql_mode ||
            (source_variables_known(&view->records) ? source_value(call, variable->source)
                                                    : variable->constant) != NULL;
 }

@@ -33,7 +33,8 @@
     X(log_bin_compress) \
     X(log_bin_compress_min_len) \
     X(log_bin_use_v1_row_events) \
-    X(lower_case_table_names)
+    X(lower_case_table_names) \
+    X(sql_mode)
 
 enum source_variable {
 #define SOURCE_VARIABLE_ENUM(name) SOURCE_VARIABLE_##name,
