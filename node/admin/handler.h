@@ -108,9 +108,12 @@ bool sql_names_setting(const struct sql_call *call);
 void sql_set_setting(struct sql_call *call);
 
 /* Does the SELECT read from INFORMATION_SCHEMA? Then sql_select_schema handles it
- * (node/compat/schema.c). */
+ * (node/compat/schema_select.c). */
 bool sql_names_schema(const struct sql_call *call);
 void sql_select_schema(struct sql_call *call);
+/* On the loop: sends the query that a worker has left in the statement to the source, and replies
+ * (node/compat/schema_ask.c). */
+void sql_ask_source(struct sql_request *request);
 /* sql_asks_columns: does the SELECT ask only for the columns of one table? The binlog may have
  * them, too. sql_columns_of_binlog looks there, on the worker, and returns false if it finds
  * nothing (node/compat/schema_from_binlog.c). For both, the next token is the one after SELECT. */
@@ -166,9 +169,9 @@ struct table *sql_status_table(struct sql_call *call);
 
 /* clang-format off */
 #define SQL_HANDLERS(X) \
-    X(help) X(nothing) X(do) X(select) X(set) X(use) \
+    X(help) X(nothing) X(refuse_lock) X(do) X(select) X(set) X(use) \
     X(show_variables) X(show_warnings) X(show_count) X(show_nothing) X(show_columns) X(show_index) X(show_create_table) \
-    X(show_tables) X(show_status) X(show_metrics) X(show_members) X(show_replica_status) \
+    X(show_databases) X(show_tables) X(show_status) X(show_metrics) X(show_members) X(show_replica_status) \
     X(show_log_status) X(show_all_slaves) X(show_named_slave) X(show_logs) \
     X(show_replicas) X(show_cluster_replicas) X(show_processlist) \
     X(show_grants) X(show_users) X(show_settings) X(purge_logs) X(show_create_user) \

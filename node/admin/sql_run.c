@@ -434,6 +434,10 @@ void sql_run(struct control *control, struct sql_request *request)
         control_reply_closing(request, false);
         return;
     }
+    if (s->schema) {
+        sql_ask_source(request);
+        return;
+    }
     if (!s->asks && s->row->where & AT_LEADER && !cluster_leading(control->cluster) &&
         !request->move.until) {
         forward_request(control->forward, request);

@@ -8,7 +8,7 @@
  *
  * Failure modes: there is no such event, it has no names, or a file cannot be read. Then the client
  * gets the loop's error. */
-#include "node/admin/handler.h"
+#include "node/compat/schema.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/table_map.h"
@@ -294,7 +294,8 @@ bool sql_columns_of_binlog(struct sql_call *call)
     struct column_search s = {.q = &q, .left = SEARCH_MAX};
     struct table_map map = {.n = 0};
     buf_init(&s.found, UINT32_MAX);
-    if (read_columns_question(call, &q) && call->session->files) {
+    if (read_columns_question(call, &q) && call->session->files &&
+        schema_may_know(call->session, q.db, q.table)) {
         search_files(&s, call->session->files);
     }
     bool found = s.found.len &&

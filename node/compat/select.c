@@ -1,5 +1,5 @@
 /* select.c: SELECT of expressions, DO and SET, and statements such as COMMIT, which do nothing
- * here but get OK because tools send them.
+ * here but get OK because tools send them. Locks, snapshots and rows of tables are refused.
  *
  * The name of a result column is its alias, or else the text of the expression exactly as the
  * client sent it. Clients find their columns by this name. */
@@ -62,6 +62,16 @@ static bool read_select_column(struct sql_call *call, struct select_list *list)
     return true;
 }
 
+/* Is there a FROM with anything but DUAL after it? */
+static bool reads_table(const struct sql_call *call)
+{
+    const struct sql_token *t = sql_peek(call);
+    while (t->kind != TOKEN_END && !sql_is_word(t, "FROM")) {
+        t++;
+    }
+    return t->kind != TOKEN_END && sql_is_name(t + 1) && !sql_is_word(t + 1, "DUAL");
+}
+
 void sql_select(struct sql_call *call)
 {
     uint64_t from, count;
@@ -70,6 +80,12 @@ void sql_select(struct sql_call *call)
     }
     if (sql_names_schema(call)) {
         sql_select_schema(call);
+        return;
+    }
+    if (reads_table(call)) {
+        sql_error(
+            call, 1235, "42000",
+            "a node has no tables; read rows on the source or a replica (Debezium: snapshot.mode=no_data)");
         return;
     }
     while (sql_take_word(call, "DISTINCT") || sql_take_word(call, "ALL") ||
@@ -260,9 +276,25 @@ void sql_set(struct sql_call *call)
 void sql_nothing(struct sql_call *call)
 {
     while (sql_peek(call)->kind == TOKEN_WORD || sql_take_mark(call, ",")) {
-        sql_take(call);
+        if (sql_is_word(sql_take(call), "SNAPSHOT")) {
+            sql_refuse_lock(call);
+            return;
+        }
     }
     if (sql_expect_end(call)) {
         reply_ok(call->reply);
     }
+}
+
+/* A lock on the source would stop its writers. An OK without a lock would make a tool believe that
+ * a position and the tables that it reads belong to the same moment. */
+void sql_refuse_lock(struct sql_call *call)
+{
+    while ((sql_is_name(sql_peek(call)) && sql_take(call)) || sql_take_mark(call, ",") ||
+           sql_take_mark(call, ".")) {
+    }
+    sql_expect_end(call);
+    sql_error(
+        call, 1235, "42000",
+        "a node gives no locks and no consistent snapshots; take them on the source or a replica (Debezium: snapshot.locking.mode=none)");
 }

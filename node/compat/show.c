@@ -1,6 +1,6 @@
 /* show.c: SHOW and KILL for what this node holds and serves: binlog files, replicas and
- * connections. Also SHOW statements about tables and plugins, which many clients send. Their result
- * is always empty. */
+ * connections. Also SHOW statements about engines and plugins, which many clients send. Their
+ * result is always empty. */
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
 
@@ -50,42 +50,11 @@ void sql_show_count(struct sql_call *call)
     call->reply->keeps_notes = true;
 }
 
-static bool skip_like(struct sql_call *call)
-{
-    if (sql_take_word(call, "LIKE")) {
-        sql_take_string(call);
-    }
-    return sql_expect_end(call);
-}
-
 void sql_show_nothing(struct sql_call *call)
 {
-    if (skip_like(call)) {
-        reply_rows(call->reply,
-                   table_of(sql_row_has(call, "ENGINES")
-                                ? "Engine Support Comment Transactions XA Savepoints"
-                            : sql_row_has(call, "PLUGINS") ? "Name Status Type Library License"
-                                                           : "Database"));
-    }
-}
-
-void sql_show_tables(struct sql_call *call)
-{
-    const char *db = call->session->db;
-    if (sql_take_word(call, "FROM") || sql_take_word(call, "IN")) {
-        db = sql_take_name(call);
-    }
-    if (!skip_like(call)) {
-        return;
-    }
-    if (!db[0]) {
-        sql_error(call, 1046, "3D000", "No database selected");
-        return;
-    }
-    LOCAL_STR(name) = mem_printf("Tables_in_%s", db);
-    struct table *table = table_new();
-    table_column(table, name, TABLE_TEXT);
-    reply_rows(call->reply, table);
+    reply_rows(call->reply, table_of(sql_row_has(call, "ENGINES")
+                                         ? "Engine Support Comment Transactions XA Savepoints"
+                                         : "Name Status Type Library License"));
 }
 
 void sql_flush_logs(struct sql_call *call)

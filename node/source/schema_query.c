@@ -1,7 +1,9 @@
 /* schema_query.c: see schema_query.h.
  *
- * Happy path: the first query opens a connection with the cluster's account. Queries are sent one
- * after the other. The connection is closed after it has been idle for a while.
+ * Happy path: the first query starts the thread, which opens a connection with the cluster's
+ * account. It sets time limits for that session, and finds out whether the account sees all tables.
+ * Then the queries are sent one after the other. The connection is closed after it has been idle
+ * for a while.
  *
  * Failure modes: if the source cannot be reached, or does not answer a query in time, the
  * connection is closed. The query is sent again on a new connection to the next address of the
@@ -16,47 +18,72 @@
 
 #include <string.h>
 
-/* ANSWER_S: time limit of a query, in seconds. IDLE_S: seconds without a query after which the
- * connection is closed. TABLE_QUERIES_MAX: queries that may wait; more get an error. */
-enum { ANSWER_S = 5, IDLE_S = 10, TABLE_QUERIES_MAX = 1000 };
+enum {
+    QUERY_S = 10,            /* seconds after which the source gives up a query */
+    ANSWER_S = QUERY_S + 1,  /* seconds after which this node gives it up */
+    IDLE_S = 10,             /* seconds without a query after which the connection is closed */
+    TABLE_QUERIES_MAX = 1000 /* queries that may wait; more get an error */
+};
+
+/* A server checks privileges before it looks for the table. So it answers "denied", unless the
+ * account has a privilege on all tables, directly or through a role. */
+static const char PROBE[] = "SHOW CREATE TABLE `holdfast probe`.`no such table`";
 
 struct table_query {
+    struct env_msg msg;
+    struct source_tables *tables;
     struct table_query *next;
+    struct source_settings settings; /* as they were when the query came */
     char *sql;
     source_told *done;
     void *arg;
 };
 
 struct source_tables {
-    struct env *loop;
+    /* The loop uses these fields. The thread reads only `thread` and `key`. */
+    struct env *loop, *thread;
     struct cluster *cluster;
+    const struct seal_key *key;
+    bool stopped;
+    struct env_msg start_msg, stop_msg;
+
+    /* The others belong to the thread. */
     struct client *client;
     struct source_settings settings; /* the settings with which the client was opened */
+    bool sees_all;
     /* candidate: number of the address in settings.host. tried: how many addresses have failed
      * since the last answer. */
     size_t candidate, tried;
     struct table_query *first, **last;
     size_t waiting;
     struct env_timer idle;
-    bool stopped, refused;
 };
 
-static void answer_first_query(struct source_tables *t, const struct result *answer, uint16_t code,
-                               const char *error)
+static void finish_query(struct table_query *q, struct source_answer answer)
+{
+    answer.host = q->settings.host;
+    answer.user = q->settings.user;
+    q->done(q->arg, &answer);
+    explicit_bzero(&q->settings, sizeof q->settings);
+    mem_free(q->sql);
+    mem_free(q);
+}
+
+/* ---- on the thread ---- */
+
+static void answer_first_query(struct source_tables *t, struct source_answer answer)
 {
     struct table_query *q = t->first;
     t->first = q->next;
     t->last = t->first ? t->last : &t->first;
     t->waiting--;
-    q->done(q->arg, answer, code, error);
-    mem_free(q->sql);
-    mem_free(q);
+    finish_query(q, answer);
 }
 
 static void answer_all_queries(struct source_tables *t, const char *error)
 {
-    for (size_t n = t->waiting; n > 0; n--) { /* queries that arrive meanwhile have to wait */
-        answer_first_query(t, NULL, 0, error);
+    while (t->first) {
+        answer_first_query(t, (struct source_answer){.error = error});
     }
 }
 
@@ -66,17 +93,15 @@ static void table_query_answered(void *owner, int status, const struct result *r
 {
     struct source_tables *t = owner;
     t->tried = 0;
-    if (status) {
-        answer_first_query(t, NULL, (uint16_t)r->code, r->message);
-    } else {
-        answer_first_query(t, r, 0, NULL);
+    answer_first_query(t, (struct source_answer){.rows = status ? NULL : r,
+                                                 .code = (uint16_t)r->code,
+                                                 .error = r->message,
+                                                 .sees_all = t->sees_all});
+    /* A session keeps the global privileges of its login, so only a new one notices a GRANT. */
+    if (!t->sees_all) {
+        client_free(&t->client);
     }
     send_next_query(t);
-}
-
-static void tables_logged_in(void *owner)
-{
-    send_next_query(owner);
 }
 
 static void tables_client_failed(void *owner, uint16_t code, const char *why)
@@ -84,13 +109,47 @@ static void tables_client_failed(void *owner, uint16_t code, const char *why)
     struct source_tables *t = owner;
     struct env_addr addr;
     (void)code;
-    client_free(&t->client);
     t->candidate++;
     if (!source_candidate(&t->settings, ++t->tried, &addr)) { /* all addresses have been tried */
         t->tried = 0;
         answer_all_queries(t, why);
     }
+    client_free(&t->client);
     send_next_query(t);
+}
+
+static void probe_answered(void *owner, int status, const struct result *r)
+{
+    enum { UNKNOWN_DATABASE = 1049, UNKNOWN_TABLE = 1146 };
+    struct source_tables *t = owner;
+    t->sees_all = !status || r->code == UNKNOWN_DATABASE || r->code == UNKNOWN_TABLE;
+    send_next_query(t);
+}
+
+static void session_is_set(void *owner, int status, const struct result *r)
+{
+    struct source_tables *t = owner;
+    if (status) {
+        tables_client_failed(t, (uint16_t)r->code, r->message);
+    } else {
+        client_query(t->client, PROBE, ANSWER_S * ENV_S, probe_answered);
+    }
+}
+
+/* Overrides the source's defaults:
+ * - In a character set such as gbk, a byte of a client's string could swallow the closing quote.
+ * - Without autocommit the session would keep locks on what it has read.
+ * - sql_select_limit would cut answers short.
+ * - Without time limits, queries that this node has given up would pile up on the source. */
+static void tables_logged_in(void *owner)
+{
+    struct source_tables *t = owner;
+    bool mariadb = client_server(t->client)->is_mariadb;
+    LOCAL_STR(sql) = mem_printf(
+        "SET NAMES utf8mb4, autocommit = 1, sql_select_limit = 18446744073709551615, lock_wait_timeout = %d, %s = %d",
+        QUERY_S, mariadb ? "max_statement_time" : "max_execution_time",
+        mariadb ? QUERY_S : QUERY_S * 1000);
+    client_query(t->client, sql, ANSWER_S * ENV_S, session_is_set);
 }
 
 static const struct client_handler tables_client_handler = {.ready = tables_logged_in,
@@ -99,7 +158,7 @@ static const struct client_handler tables_client_handler = {.ready = tables_logg
 static void open_tables_client(struct source_tables *t)
 {
     struct env_addr addr;
-    t->settings = cluster_state(t->cluster)->source;
+    t->settings = t->first->settings;
     if (!source_candidate(&t->settings, t->candidate, &addr)) {
         t->candidate = 0;
         if (!source_candidate(&t->settings, 0, &addr)) {
@@ -107,21 +166,15 @@ static void open_tables_client(struct source_tables *t)
             return;
         }
     }
-    t->client = client_open(t->loop, &t->settings, cluster_seal_key(t->cluster), &addr,
-                            &tables_client_handler, t);
+    t->client = client_open(t->thread, &t->settings, t->key, &addr, &tables_client_handler, t);
 }
 
 static void send_next_query(struct source_tables *t)
 {
-    if (t->stopped) {
-        return;
-    }
-    if (t->client && client_idle(t->client) &&
-        (t->refused ||
-         memcmp(&t->settings, &cluster_state(t->cluster)->source, sizeof t->settings) != 0)) {
+    if (t->first && t->client && client_idle(t->client) &&
+        memcmp(&t->settings, &t->first->settings, sizeof t->settings) != 0) {
         client_free(&t->client);
         t->candidate = 0;
-        t->refused = false;
     }
     if (t->first && !t->client) {
         open_tables_client(t);
@@ -139,16 +192,15 @@ static void tables_idle_too_long(struct env_timer *timer)
     }
 }
 
-void source_tables_ask(struct source_tables *t, const char *sql, source_told *done, void *arg)
+static void queue_query(struct env_msg *msg)
 {
-    if (t->stopped || t->waiting == TABLE_QUERIES_MAX) {
-        done(arg, NULL, 0,
-             t->stopped ? "the node is shutting down"
-                        : "too many queries are waiting for the source");
+    struct table_query *q = CONTAINER_OF(msg, struct table_query, msg);
+    struct source_tables *t = q->tables;
+    if (t->waiting == TABLE_QUERIES_MAX) {
+        finish_query(
+            q, (struct source_answer){.error = "too many queries are waiting for the source"});
         return;
     }
-    struct table_query *q = MEM_NEW(struct table_query, .sql = mem_str(sql), .done = done,
-                                    .arg = arg);
     *t->last = q;
     t->last = &q->next;
     if (++t->waiting == 1) {
@@ -156,28 +208,58 @@ void source_tables_ask(struct source_tables *t, const char *sql, source_told *do
     }
 }
 
-void source_tables_refused(struct source_tables *t)
+static void tables_thread_starts(struct env_msg *msg)
 {
-    t->refused = true;
-}
-
-struct source_tables *source_tables_new(struct env *loop, struct cluster *cluster)
-{
-    struct source_tables *t = MEM_NEW(struct source_tables, .loop = loop, .cluster = cluster);
+    struct source_tables *t = CONTAINER_OF(msg, struct source_tables, start_msg);
     t->last = &t->first;
-    env_timer_open(loop, &t->idle, tables_idle_too_long);
-    return t;
+    env_timer_open(t->thread, &t->idle, tables_idle_too_long);
 }
 
-void source_tables_stop(struct source_tables *t)
+static void tables_thread_stops(struct env_msg *msg)
 {
-    t->stopped = true;
+    struct source_tables *t = CONTAINER_OF(msg, struct source_tables, stop_msg);
     env_timer_close(&t->idle);
     client_end(&t->client);
     answer_all_queries(t, "the node is shutting down");
 }
 
+/* ---- on the loop ---- */
+
+void source_tables_ask(struct source_tables *t, const char *sql, source_told *done, void *arg)
+{
+    struct table_query *q = MEM_NEW(struct table_query, .tables = t, .sql = mem_str(sql),
+                                    .done = done, .arg = arg);
+    /* Not in the initializer above, which would leave a copy of the password on the stack. */
+    q->settings = cluster_state(t->cluster)->source;
+    if (!t->thread && !t->stopped && !env_spawn(t->loop, "schema", &t->thread)) {
+        t->key = cluster_seal_key(t->cluster);
+        env_post_run(t->thread, &t->start_msg, tables_thread_starts);
+    }
+    if (t->thread) {
+        env_post_run(t->thread, &q->msg, queue_query);
+    } else {
+        finish_query(q, (struct source_answer){.error = t->stopped ? "the node is shutting down"
+                                                                   : "cannot start a thread"});
+    }
+}
+
+struct source_tables *source_tables_new(struct env *loop, struct cluster *cluster)
+{
+    return MEM_NEW(struct source_tables, .loop = loop, .cluster = cluster);
+}
+
+void source_tables_stop(struct source_tables *t)
+{
+    t->stopped = true;
+    if (t->thread) {
+        env_post_run(t->thread, &t->stop_msg, tables_thread_stops);
+        env_join(t->thread);
+        t->thread = NULL;
+    }
+}
+
 void source_tables_free(struct source_tables *t)
 {
+    explicit_bzero(&t->settings, sizeof t->settings);
     mem_free(t);
 }

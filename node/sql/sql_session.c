@@ -37,6 +37,7 @@ void sql_statement_free(struct sql_statement *statement)
     }
     mem_free(statement->text);
     sql_vars_free(statement->asks);
+    mem_free(statement->schema);
     sql_tokens_free(&statement->tokens);
     if (statement->view) {
         sql_vars_free(statement->session.vars);

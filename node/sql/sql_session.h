@@ -14,6 +14,7 @@
 #include "protocol/binlog/pattern.h"
 
 struct control;
+struct schema_question;
 struct sql_row;
 struct sql_statement;
 struct store_sub;
@@ -110,6 +111,8 @@ struct sql_statement {
     struct gtid awaited;
     /* For sql_waits_for_file: the loop sends the values no sooner than `again_at`. */
     uint64_t waits_since, again_at;
+    /* If this is set, the source answers the statement (node/compat/schema.h). */
+    struct schema_question *schema;
 };
 
 /* Copies everything that the loop needs of the session. */

@@ -481,7 +481,7 @@ static void files_are_shown(void)
         {"SHOW SLAVE STATUS FOR CHANNEL ''", "Slave_IO_State,Master_Host,"},
         {"SHOW ALL SLAVES STATUS", "1064 "},
         {"SHOW SLAVE '' STATUS", "1064 "},
-        {"SELECT @@gtid_executed FROM t", "1064 "},
+        {"SELECT @@gtid_executed FROM DUAL t", "1064 "},
         {"SELECT @@gtid_executed, @@nosuch", "1193 "},
     };
     static const char *const mariadb[][2] = {

@@ -907,13 +907,11 @@ struct tables_run {
     unsigned answers;
 };
 
-static void tables_answered(void *arg, const struct result *answer, uint16_t code,
-                            const char *error)
+static void tables_answered(void *arg, const struct source_answer *answer)
 {
     struct tables_run *t = arg;
-    (void)code;
-    UNIT_TRUE(answer == NULL);
-    snprintf(t->why, sizeof t->why, "%s", error);
+    UNIT_TRUE(answer->rows == NULL);
+    snprintf(t->why, sizeof t->why, "%s", answer->error);
     t->answers++;
 }
 
@@ -953,7 +951,7 @@ static void a_query_is_sent_to_each_address_once(void)
     sim_start(db, &server_program, &fake);
     sim_run(sim, ENV_S);
     sim_start(node, &tables_program, &t);
-    sim_run(sim, 15 * ENV_S);
+    sim_run(sim, 25 * ENV_S);
     UNIT_UINT(t.answers, 2);
     UNIT_STR(t.why, "a statement timed out");
     sim_stop(node);

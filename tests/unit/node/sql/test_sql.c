@@ -56,6 +56,8 @@ static struct view *make_view(enum flavour flavour)
 static void rig_open(struct rig *rig, enum flavour flavour, uint32_t roles)
 {
     *rig = (struct rig){.view = make_view(flavour)};
+    rig->view->users = MEM_NEW(struct user_account, .name = "repl", .host = "%");
+    rig->view->n_users = 1;
     rig->session = (struct sql_session){.env = &env,
                                         .view = rig->view,
                                         .vars = sql_vars_new(),
@@ -393,9 +395,9 @@ static const struct exchange exchanges[] = {
     {"SET NAMES utf8mb4", "OK", NULL},
     {"set names 'binary'", "OK", NULL},
     {"SET NAMES utf8 COLLATE utf8_bin", "OK", NULL},
-    {"show databases", "Database", NULL},
-    {"show tables", "Tables_in_test", NULL},
-    {"SHOW FULL TABLES FROM `x` LIKE 'a%'", "Tables_in_x", NULL},
+    {"show databases", "LOOP", NULL},
+    {"show tables", "LOOP", NULL},
+    {"SHOW FULL TABLES FROM `x` LIKE 'a%'", "LOOP", NULL},
     {"SHOW WARNINGS", "Level,Code,Message", NULL},
     {"SHOW WARNINGS LIMIT 10", "Level,Code,Message", NULL},
     {"select @@character_set_client, @@character_set_connection, @@character_set_server, "
@@ -407,7 +409,7 @@ static const struct exchange exchanges[] = {
     {"COMMIT", "OK", NULL},
     {"ROLLBACK;", "OK", NULL},
     {"BEGIN", "OK", NULL},
-    {"START TRANSACTION WITH CONSISTENT SNAPSHOT", "OK", NULL},
+    {"START TRANSACTION READ ONLY", "OK", NULL},
     {"SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ", "OK", NULL},
     {"set net_write_timeout=3600", "OK", NULL},
     {"set wait_timeout=9999999", "OK", NULL},
@@ -548,6 +550,42 @@ static void jdbc_asks_for_many_at_once(void)
     rig_close(&rig);
 }
 
+/* tests/e2e/test_cdc_statements.py sends such texts through to real servers. */
+static void only_harmless_questions_go_to_the_source(void)
+{
+#define TABLES " FROM information_schema.TABLES"
+    static const char *const cases[][2] = {
+        {"SELECT COUNT(*), t.* " TABLES " t WHERE TABLE_SCHEMA = DATABASE() LIMIT 1", "LOOP"},
+        {"SELECT 1" TABLES " WHERE TABLE_SCHEMA = 'a' OR TABLE_SCHEMA = 'information_schema'",
+         "LOOP"},
+        {"SELECT a.b.nextval" TABLES, "1235"},
+        {"SELECT db.f()" TABLES, "1235"},
+        {"SELECT REPLACE(a, 'a', 'aa')" TABLES, "1235"},
+        {"SELECT 1" TABLES " WHERE 1) OR (1", "1235"},
+        {"SELECT 1" TABLES " JOIN information_schema.COLUMNS ON 1", "1235"},
+        {"SELECT 1" TABLES
+         " JOIN information_schema.COLLATION_CHARACTER_SET_APPLICABILITY ON 1 = 1",
+         "1235"},
+        {"SELECT 1 FROM information_schema", "1235"},
+        {"SET STATEMENT a FROM information_schema FOR SELECT 1", "1|1"},
+        {"SHOW DATABASES WHERE SLEEP(1)", "1235"},
+        {"SELECT * FROM shop.orders", "1235"},
+        {"FLUSH TABLES WITH READ LOCK", "1235"},
+        {"LOCK TABLES t READ", "1235"},
+        {"START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT", "1235"},
+    };
+#undef TABLES
+    struct rig rig;
+    rig_open(&rig, FLAVOUR_MYSQL, SQL_ALL_ROLES);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const char *got = answer(&rig, cases[i][0]);
+        if (!UNIT_TRUE(strncmp(got, cases[i][1], strlen(cases[i][1])) == 0)) {
+            printf("# %s: %s\n", cases[i][0], got);
+        }
+    }
+    rig_close(&rig);
+}
+
 static void syntax_errors_quote_the_place(void)
 {
     static const char *const cases[][2] = {
@@ -556,7 +594,7 @@ static void syntax_errors_quote_the_place(void)
         {"SELECT\n 1,\n ,2", SYNTAX_MYSQL "near ',2' at line 3"},
         {"SELECT 1; SELECT 2", SYNTAX_MYSQL "near '; SELECT 2' at line 1"},
         {"SELECT 'abc", SYNTAX_MYSQL "near ''abc' at line 1"},
-        {"SELECT * FROM t", SYNTAX_MYSQL "near '* FROM t' at line 1"},
+        {"SELECT * FROM DUAL", SYNTAX_MYSQL "near '* FROM DUAL' at line 1"},
         {"SELECT FROM information_schema.innodb_cmp",
          SYNTAX_MYSQL "near 'FROM information_schema.innodb_cmp' at line 1"},
         {"SELECT SLEEP('a')", "1305 FUNCTION SLEEP does not exist"},
@@ -724,6 +762,7 @@ UNIT_MAIN("sql", UNIT_TEST(tools_are_kept_from_harm), UNIT_TEST(views_are_counte
           UNIT_TEST(every_truncation), UNIT_TEST(random_texts), UNIT_TEST(deep_and_long_texts),
           UNIT_TEST(values_are_bounded), UNIT_TEST(clients_get_what_they_need),
           UNIT_TEST(before_any_source_we_speak_as_mysql), UNIT_TEST(numbers_have_number_columns),
-          UNIT_TEST(jdbc_asks_for_many_at_once), UNIT_TEST(syntax_errors_quote_the_place),
-          UNIT_TEST(passwords_stay_out_of_errors), UNIT_TEST(roles_decide),
-          UNIT_TEST(help_prints_the_table), UNIT_TEST(every_row_is_whole))
+          UNIT_TEST(jdbc_asks_for_many_at_once),
+          UNIT_TEST(only_harmless_questions_go_to_the_source),
+          UNIT_TEST(syntax_errors_quote_the_place), UNIT_TEST(passwords_stay_out_of_errors),
+          UNIT_TEST(roles_decide), UNIT_TEST(help_prints_the_table), UNIT_TEST(every_row_is_whole))

@@ -1,0 +1,213 @@
+/* schema_select.c: SELECT ... FROM INFORMATION_SCHEMA, which the source answers (schema.h).
+ *
+ * The statement may read one of the tables that describe databases, tables, columns and keys. The
+ * only join is the one that Maxwell makes, of TABLES with the list of collations.
+ *
+ * Failure modes: error 1227 for clients that may not read the binlog, and error 1235 for any other
+ * SELECT. */
+#include "node/compat/schema.h"
+
+#include "protocol/base/mem.h"
+
+#include <strings.h>
+
+/* `tags`: the columns that say which database and table a row is about (SCHEMA_ROWS_TAGGED) */
+static const struct schema_table {
+    const char *name, *tags;
+} schema_tables[] = {
+    {"CHECK_CONSTRAINTS", "CONSTRAINT_SCHEMA, TABLE_NAME"},
+    {"COLUMNS", "TABLE_SCHEMA, TABLE_NAME"},
+    {"KEY_COLUMN_USAGE", "TABLE_SCHEMA, TABLE_NAME"},
+    {"REFERENTIAL_CONSTRAINTS", "CONSTRAINT_SCHEMA, TABLE_NAME"},
+    {"SCHEMATA", "SCHEMA_NAME, NULL"},
+    {"STATISTICS", "TABLE_SCHEMA, TABLE_NAME"},
+    {"TABLES", "TABLE_SCHEMA, TABLE_NAME"},
+    {"TABLE_CONSTRAINTS", "TABLE_SCHEMA, TABLE_NAME"},
+};
+
+static bool is_named(const struct sql_token *token, const char *name)
+{
+    return sql_is_name(token) && strcasecmp(token->text, name) == 0;
+}
+
+/* Returns the token FROM of FROM information_schema, or NULL. */
+static const struct sql_token *find_from_schema(const struct sql_call *call)
+{
+    for (const struct sql_token *t = sql_peek(call); t->kind != TOKEN_END; t++) {
+        if (sql_is_word(t, "FROM") && is_named(t + 1, "information_schema")) {
+            return t;
+        }
+    }
+    return NULL;
+}
+
+bool sql_names_schema(const struct sql_call *call)
+{
+    return find_from_schema(call) != NULL;
+}
+
+/* ---- questions about the server itself ---- */
+
+/* Is the question about the asked server itself, and not about its tables? This is so for the
+ * tables INNODB_..., and for the condition TABLE_SCHEMA = 'information_schema'. */
+static bool is_about_server(const struct sql_token *from)
+{
+    bool own_schema = false;
+    if (from[2].kind != TOKEN_END && strncasecmp(from[3].text, "INNODB_", 7) == 0) {
+        return true;
+    }
+    for (const struct sql_token *t = from; t->kind != TOKEN_END; t++) {
+        if (sql_is_one_of(t, "OR|NOT")) {
+            return false;
+        }
+        own_schema = own_schema || (t->kind == TOKEN_MARK && strcmp(t->text, "=") == 0 &&
+                                    t[1].kind == TOKEN_STRING &&
+                                    strcasecmp(t[1].text, "information_schema") == 0);
+    }
+    return own_schema;
+}
+
+/* Monitoring tools ask so. They get an empty table, and the source is not asked. */
+static void answer_about_server(struct sql_call *call, const struct sql_token *from)
+{
+    struct table *table = table_new();
+    for (const struct sql_token *t = sql_peek(call); t < from; t++) {
+        /* the name of a column is its last word */
+        if (t + 1 == from || (t[1].kind == TOKEN_MARK && strcmp(t[1].text, ",") == 0)) {
+            table_column(table, t->text, TABLE_TEXT);
+            t++;
+        }
+    }
+    if (table_columns(table) == 0 || table_columns(table) > SQL_COLUMNS_MAX) {
+        table_free(table);
+        sql_syntax(call);
+    } else {
+        reply_rows(call->reply, table);
+    }
+}
+
+/* ---- questions for the source ---- */
+
+/* Takes information_schema.NAME if it comes next. */
+static bool take_table(struct sql_call *call, const char *name)
+{
+    const struct sql_token *t = sql_peek(call);
+    bool is = is_named(t, "information_schema") && t[1].kind == TOKEN_MARK &&
+              strcmp(t[1].text, ".") == 0 && is_named(t + 2, name);
+    call->at += is ? 3 : 0;
+    return is;
+}
+
+/* Writes the table that was just taken, and its alias if one follows. */
+static void put_table(struct sql_call *call, struct buf *sql)
+{
+    static const char after_table[] =
+        "WHERE|GROUP|HAVING|ORDER|LIMIT|LEFT|INNER|JOIN|ON|UNION|INTO|FOR|LOCK|PROCEDURE";
+    buf_str(sql, " information_schema.");
+    sql_put_name(sql, sql_peek(call)[-1].text);
+    sql_take_word(call, "AS");
+    if (sql_is_name(sql_peek(call)) && !sql_is_one_of(sql_peek(call), after_table)) {
+        buf_str(sql, " AS ");
+        sql_put_name(sql, sql_take(call)->text);
+    }
+}
+
+/* Takes [table.]column, and returns the token of the column. The table is not written, because the
+ * two joined tables have no column in common. */
+static const struct sql_token *put_joined_column(struct sql_call *call, struct buf *sql)
+{
+    const struct sql_token *column = sql_take(call);
+    if (sql_take_mark(call, ".")) {
+        column = sql_take(call);
+    }
+    sql_put_name(sql, column->text);
+    return column;
+}
+
+static void put_from(struct sql_call *call, struct buf *sql, bool tagged)
+{
+    enum { N = sizeof schema_tables / sizeof *schema_tables };
+    const struct schema_table *table = schema_tables;
+    sql_need_word(call, "FROM");
+    while (table < schema_tables + N && !take_table(call, table->name)) {
+        table++;
+    }
+    if (table == schema_tables + N) {
+        if (is_named(sql_peek(call), "information_schema") && sql_take(call)) {
+            sql_take_mark(call, "."); /* so that the error names the table */
+        }
+        schema_refuse_token(call);
+        return;
+    }
+    if (tagged) {
+        buf_printf(sql, ", %s", table->tags);
+    }
+    buf_str(sql, " FROM");
+    put_table(call, sql);
+    bool left = sql_match(call, "LEFT [OUTER] JOIN");
+    if (!left && !sql_match(call, "[INNER] JOIN")) {
+        return;
+    }
+    if (strcmp(table->name, "TABLES") != 0 ||
+        !take_table(call, "COLLATION_CHARACTER_SET_APPLICABILITY")) {
+        schema_refuse_token(call);
+        return;
+    }
+    buf_str(sql, left ? " LEFT JOIN" : " JOIN");
+    put_table(call, sql);
+    sql_need_word(call, "ON");
+    /* Any other condition could make the source pair every table with every collation. */
+    buf_str(sql, " ON ");
+    const struct sql_token *first = put_joined_column(call, sql);
+    sql_need_mark(call, "=");
+    buf_str(sql, " = ");
+    const struct sql_token *second = put_joined_column(call, sql);
+    if (!(is_named(first, "TABLE_COLLATION") && is_named(second, "COLLATION_NAME")) &&
+        !(is_named(second, "TABLE_COLLATION") && is_named(first, "COLLATION_NAME"))) {
+        schema_refuse_token(call);
+    }
+}
+
+static void put_clause(struct sql_call *call, struct buf *sql, const char *words, const char *until)
+{
+    if (sql_match(call, words)) {
+        buf_printf(sql, " %s", words);
+        schema_put_expressions(call, sql, until);
+    }
+}
+
+void sql_select_schema(struct sql_call *call)
+{
+    const struct sql_token *from = find_from_schema(call);
+    if (is_about_server(from)) {
+        answer_about_server(call, from);
+        return;
+    }
+    if (!sql_require_role(call, SQL_READER)) {
+        return;
+    }
+    LOCAL_STR(columns) = sql_asks_columns(call) ? mem_printf("%.*s", (int)call->n, call->text)
+                                                : NULL;
+    bool limited = schema_is_limited(call->session);
+    struct schema_expectation expected = {
+        .one_table = columns != NULL, .rows = limited ? SCHEMA_ROWS_TAGGED : SCHEMA_ROWS_ALLOWED};
+    LOCAL_BUF(sql, SQL_TEXT_MAX);
+    buf_str(&sql, "SELECT");
+    schema_put_expressions(call, &sql, "FROM");
+    put_from(call, &sql, limited);
+    put_clause(call, &sql, "WHERE", "GROUP|HAVING|ORDER|LIMIT");
+    if (!limited) { /* a group would mix hidden rows with the others */
+        put_clause(call, &sql, "GROUP BY", "HAVING|ORDER|LIMIT");
+        put_clause(call, &sql, "HAVING", "ORDER|LIMIT");
+    }
+    put_clause(call, &sql, "ORDER BY", "LIMIT");
+    sql_read_range(call, &expected.skip, &expected.count);
+    if (!limited && (expected.skip || expected.count != UINT64_MAX)) {
+        buf_printf(&sql, " LIMIT %llu, %llu", (unsigned long long)expected.skip,
+                   (unsigned long long)expected.count);
+    }
+    if (sql_peek(call)->kind != TOKEN_END) {
+        schema_refuse_token(call);
+    }
+    schema_ask(call, &sql, &expected, columns);
+}
