@@ -1,0 +1,262 @@
+"""The statements that Debezium and Maxwell send, and their connectors: a node answers as the source does, except where
+docs/change-data-capture.md lists a difference. Neither program runs here; the statements are from their source code."""
+import re
+
+import pytest
+
+from harness import BOTH, NEWEST, OLDER, PASSWORD, SOURCES, SqlError, flavours, wait_for
+from harness.sql import Session
+
+TABLES = """
+    CREATE DATABASE shop; CREATE DATABASE crm CHARACTER SET latin1; CREATE DATABASE `it's empty`;
+    CREATE TABLE shop.orders (id INT UNSIGNED, line INT, item VARCHAR(20) CHARACTER SET latin1 DEFAULT 'it''s',
+        kind ENUM('a', 'b'), at DATETIME(3), more JSON, PRIMARY KEY (line, id), KEY (item)) COMMENT 'größer';
+    CREATE TABLE shop.`no key` (a INT); CREATE VIEW shop.recent AS SELECT id FROM shop.orders;
+    CREATE TABLE crm.people (id INT PRIMARY KEY, notes JSON); CREATE TABLE crm.salaries (id INT PRIMARY KEY, secret JSON)"""
+DATABASES = ["shop", "crm", "it's empty", "mysql", "sys"]
+
+
+def connector_j(server):
+    """MySQL Connector/J 8 and 9, at each login."""
+    version = tuple(map(int, re.findall(r"\d+", server.value("SELECT VERSION()"))[:3]))
+    old = version < (8, 0, 3) or server.flavour == "mariadb-10.11"  # it greets as 5.5.5
+    names = ("character_set_client character_set_connection character_set_results character_set_server collation_server "
+             "collation_connection init_connect interactive_timeout license lower_case_table_names max_allowed_packet "
+             "net_write_timeout performance_schema sql_mode system_time_zone time_zone wait_timeout").split()
+    names += ["query_cache_size", "query_cache_type", "tx_isolation"] if old else ["transaction_isolation"]
+    return ["/* mysql-connector-j */SELECT  @@session.auto_increment_increment AS auto_increment_increment, " +
+            ", ".join(f"@@{name} AS {name}" for name in names),
+            "SET NAMES utf8mb4", "SET character_set_results = NULL", "SET character_set_results = utf8mb4",
+            "SET autocommit=1", "SELECT @@session." + ("tx" if old else "transaction") + "_read_only"]
+
+
+MARIADB_CONNECTOR_J = [
+    "set autocommit=1, sql_mode=CONCAT(@@sql_mode,',STRICT_TRANS_TABLES'),session_track_system_variables = "
+    "CONCAT(@@global.session_track_system_variables,',tx_isolation'),NAMES utf8mb4"]
+
+
+def binlog_client(server):
+    """mysql-binlog-connector-java, with which both programs read the binlog."""
+    return ["show global variables like 'binlog_checksum'", "set @master_binlog_checksum= @@global.binlog_checksum",
+            "set @master_heartbeat_period=30000000000", "set net_write_timeout=60", "set net_read_timeout=30",
+            "select @@server_id", "show global variables like 'gtid_purged'",
+            *(["SET @mariadb_slave_capability=4", "SET @slave_connect_state = '0-1-1'", "SET @slave_gtid_strict_mode = 0",
+               "SET @slave_gtid_ignore_duplicates = 0"] if server.is_mariadb else [])]
+
+
+def debezium(server):
+    uuid = "85a05a83-e51f-11f1-a45c-02fc00000001"
+    return [
+        "SET autocommit=0", "SELECT version()", "SELECT 1", server.translate("SHOW BINARY LOG STATUS"),
+        *(["SHOW GLOBAL VARIABLES LIKE 'GTID_BINLOG_POS'"] if server.is_mariadb else
+          ["SHOW BINARY LOG STATUS", "SHOW GLOBAL VARIABLES LIKE 'GTID_MODE'", "SELECT @@global.gtid_purged",
+           f"SELECT GTID_SUBTRACT('{uuid}:1-9', '{uuid}:1-4')"]),
+        "SHOW VARIABLES", "SHOW GLOBAL VARIABLES LIKE 'binlog_format'", "SHOW GLOBAL VARIABLES LIKE 'binlog_row_image'",
+        "SHOW SESSION STATUS LIKE 'Ssl_version'", "SHOW BINARY LOGS",
+        # the snapshot
+        "SHOW DATABASES", *(f"SHOW FULL TABLES IN `{name}` where Table_Type = 'BASE TABLE'"
+                            for name in DATABASES + ["information_schema", "performance_schema"]),
+        "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ", "SET SESSION lock_wait_timeout=10",
+        "SET SESSION innodb_lock_wait_timeout=10", "commit", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+        "FLUSH TABLES WITH READ LOCK", "UNLOCK TABLES", "SHOW GRANTS FOR CURRENT_USER",
+        "FLUSH TABLES `shop`.`orders`,`crm`.`people` WITH READ LOCK", "UNLOCK TABLES", "LOCK TABLES FOR BACKUP",
+        "START TRANSACTION WITH CONSISTENT SNAPSHOT",
+        "SHOW VARIABLES WHERE Variable_name IN ('character_set_server','collation_server')",
+        "SHOW VARIABLES WHERE Variable_name = 'sql_mode'",
+        "SELECT schema_name, default_character_set_name, default_collation_name FROM information_schema.schemata",
+        "SHOW CREATE TABLE `shop`.`orders`", "SHOW CREATE TABLE `shop`.`no key`", "SHOW CREATE TABLE `mysql`.`db`",
+        "SHOW CREATE TABLE `shop`.`dropped`", "USE `shop`;", "SHOW TABLE STATUS LIKE 'orders';",
+        "SELECT `id`, `item` FROM `shop`.`orders`", "rollback"]
+
+
+def maxwell_schema(server, databases=DATABASES):
+    tables = ("SELECT TABLES.TABLE_NAME, CCSA.CHARACTER_SET_NAME FROM INFORMATION_SCHEMA.TABLES LEFT JOIN "
+              "information_schema.COLLATION_CHARACTER_SET_APPLICABILITY AS CCSA ON TABLES.TABLE_COLLATION = "
+              "CCSA.COLLATION_NAME WHERE TABLES.TABLE_SCHEMA = ? ")
+    columns = ("SELECT TABLE_NAME,COLUMN_NAME, DATA_TYPE, CHARACTER_SET_NAME, ORDINAL_POSITION, COLUMN_TYPE, "
+               "DATETIME_PRECISION, COLUMN_KEY FROM `information_schema`.`COLUMNS` WHERE TABLE_SCHEMA = ? "
+               "ORDER BY TABLE_NAME, ORDINAL_POSITION")
+    keys = ("SELECT TABLE_NAME, COLUMN_NAME, ORDINAL_POSITION FROM information_schema.KEY_COLUMN_USAGE WHERE "
+            "CONSTRAINT_NAME = 'PRIMARY' AND TABLE_SCHEMA = ? ORDER BY TABLE_NAME, ORDINAL_POSITION")
+    schemata = "SELECT SCHEMA_NAME, DEFAULT_CHARACTER_SET_NAME FROM INFORMATION_SCHEMA.SCHEMATA"
+    return [f"{schemata} ORDER BY SCHEMA_NAME", f"{schemata} WHERE SCHEMA_NAME IN ('shop') ORDER BY SCHEMA_NAME",
+            *(text.replace("?", "'%s'" % name.replace("'", "''")) for name in databases for text in (tables, columns, keys)),
+            tables.replace("?", "'shop'") + " AND TABLES.TABLE_NAME IN ('orders')",
+            *(["SELECT CONSTRAINT_SCHEMA, TABLE_NAME, CONSTRAINT_NAME, CHECK_CLAUSE from INFORMATION_SCHEMA.CHECK_CONSTRAINTS "
+               "where CHECK_CLAUSE LIKE 'json_valid(%)'"] if server.is_mariadb else [])]
+
+
+def maxwell(server):
+    names = ["server_id", "log_bin", "binlog_format", "binlog_row_image"]
+    names += ["gtid_binlog_state"] if server.is_mariadb else ["gtid_mode", "log_slave_updates", "enforce_gtid_consistency"]
+    return [*(f"SHOW VARIABLES LIKE '{name}'" for name in names), "SELECT @@server_id as server_id",
+            "select @@lower_case_table_names", "select @@character_set_server", "SHOW BINARY LOGS",
+            "SHOW BINLOG STATUS" if server.is_mariadb else server.translate("SHOW BINARY LOG STATUS"),
+            *maxwell_schema(server), "select count(*) from `shop`.`orders`", "select * from `shop`.`orders`"]
+
+
+def login(endpoint, user="cdc"):
+    return Session(host=endpoint.host, port=endpoint.port, user=user, password=PASSWORD, charset="utf8mb4")
+
+
+def answer(session, statement):
+    """The number of the error, or the headings and the rows."""
+    session.columns = []
+    try:
+        rows = session.sql(statement)
+    except SqlError as error:
+        return error.args[0]
+    return session.columns, rows if "ORDER BY" in statement else sorted(rows, key=repr)
+
+
+def differences(statement, ours, theirs):
+    """The names of the variables that differ, or else the statement."""
+    if ours == theirs:
+        return {}
+    if isinstance(ours, tuple) and isinstance(theirs, tuple) and ours[0] == theirs[0] and len(ours[1]) == len(theirs[1]):
+        if ours[0] == ["Variable_name", "Value"]:
+            return {a[0]: (a, b) for a, b in zip(ours[1], theirs[1]) if a != b}
+        if "@@" in statement:
+            return {re.sub(r".*[@.]", "", name): (a, b) for name, a, b in zip(ours[0], ours[1][0], theirs[1][0]) if a != b}
+    return {statement.replace("`", ""): (str(ours)[:400], str(theirs)[:400])}
+
+
+def documented():
+    """The first column of the page's table of differences: {a variable, or a pattern of statements: its servers}."""
+    page = (SOURCES / "docs/change-data-capture.md").read_text()
+    table = page.split("### Where a node answers differently")[1].split("\n#")[0]
+    return {re.escape(name).replace(re.escape("..."), ".*"): servers.strip()
+            for names, servers in re.findall(r"(?m)^\| (`[^|]*)\|([^|]*)\|", table)
+            for name in re.findall("`([^`]*)`", names)}
+
+
+@pytest.fixture
+def site(world):
+    """A source with tables, and a node that follows it. Both have the account `cdc`."""
+    cluster = world.cluster()
+    source = world.protected_source(cluster, options=["--sql-mode=STRICT_TRANS_TABLES,NO_ZERO_DATE"])
+    source.sql(TABLES, charset="utf8mb4")
+    source.add_user("cdc", "SELECT, RELOAD, LOCK TABLES, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT ON *.*")
+    cluster.add_user("cdc", "replica,monitor")
+    node = cluster.followers()[0]
+    wait_for(lambda: node.value("SELECT @@sql_mode"), source.value("SELECT @@sql_mode"))
+    return source, node
+
+
+@flavours(full=NEWEST, soak=OLDER)
+def test_a_node_answers_as_the_source_does_or_the_page_lists_the_difference(site):
+    source, node = site
+    source.sql("GRANT REFERENCES ON *.* TO follower")
+    node.wait_files_equal(source)
+    found = {}
+    for program in (connector_j(source) + maxwell(source), binlog_client(source),
+                    (MARIADB_CONNECTOR_J if source.is_mariadb else connector_j(source)) + debezium(source)):
+        with login(node) as at_node, login(source) as at_source:
+            for statement in program:
+                found.update(differences(statement, answer(at_node, statement), answer(at_source, statement)))
+
+    listed = documented()
+    unlisted = [f"{name}: {values}" for name, values in found.items()
+                if not any(re.fullmatch(pattern, name, re.I) for pattern in listed)]
+    assert not unlisted, "\n".join(unlisted)
+    always = ("all", "MariaDB" if source.is_mariadb else "MySQL")
+    assert [pattern for pattern, servers in listed.items()
+            if servers in always and not any(re.fullmatch(pattern, name, re.I) for name in found)] == []
+
+
+@flavours(full=BOTH)
+def test_no_answer_is_silently_empty(site):
+    source, node = site
+    lists = ["SHOW DATABASES", "SHOW TABLES FROM crm", "SHOW TABLE STATUS FROM crm", *maxwell_schema(source, ["crm"])]
+    others = ["SHOW CREATE TABLE crm.people", "SHOW COLUMNS FROM crm.people", "SHOW INDEX FROM crm.people"]
+    with login(node) as session:
+        def errors(statements):
+            return {answer(session, text) if isinstance(answer(session, text), int) else text for text in statements}
+
+        assert errors(lists + others) == {1142}
+        with pytest.raises(SqlError, match="GRANT REFERENCES ON"):
+            session.sql("SHOW DATABASES")
+
+        source.sql("GRANT REFERENCES ON shop.* TO follower")  # now the source shows a list, but without crm
+        assert errors(lists + others) == {1142}
+        assert len(session.sql("SHOW COLUMNS FROM shop.orders")) == 6
+
+        source.sql("CREATE ROLE looker; GRANT REFERENCES ON *.* TO looker; GRANT looker TO follower; "
+                   f"SET DEFAULT ROLE looker {'FOR' if source.is_mariadb else 'TO'} follower")
+        assert all(session.sql(text) for text in lists + others)
+        assert session.sql("SHOW TABLES FROM `it's empty`") == []
+        assert errors(["SHOW TABLES FROM nosuch"]) == {1049}
+        assert errors(["SHOW CREATE TABLE shop.nosuch", "SHOW COLUMNS FROM shop.nosuch"]) == {1146}
+
+        source.kill()
+        assert errors(lists + others) == {1105}
+
+
+@flavours(full=BOTH)
+def test_a_client_cannot_read_rows_or_take_locks_with_the_rights_of_the_cluster(world, site):
+    source, node = site
+    source.sql("INSERT INTO crm.salaries VALUES (4711, NULL); GRANT ALL ON *.* TO follower; "
+               "CREATE FUNCTION crm.peek() RETURNS INT DETERMINISTIC RETURN (SELECT id FROM crm.salaries); "
+               "SET GLOBAL init_connect = 'SET NAMES gbk, autocommit = 0', GLOBAL sql_select_limit = 1")
+    tables, peek = "FROM information_schema.TABLES", "(SELECT id FROM crm.salaries)"
+    with login(node) as session:
+        # For a server, two dashes and a blank begin a comment.
+        assert len(session.sql(f"SELECT 1 --/**/ '\n, {peek} {tables} LIMIT 1 -- ' {tables} LIMIT 1")[0]) == 1
+        for statement in [
+                f"SELECT 1 {tables} WHERE 1 = 1e0INTO OUTFILE '{world.dir}/stolen'",
+                f"SELECT crm.peek() {tables}", f"SELECT `crm` . `peek` () {tables}", f"SELECT {peek} {tables}",
+                f"SELECT id {tables} JOIN crm.salaries", f"SELECT id {tables} t, crm.salaries",
+                f"SELECT 1 {tables} JOIN information_schema.COLLATION_CHARACTER_SET_APPLICABILITY c ON 1 = 1",
+                f"SELECT GET_LOCK('a', 0) {tables}", f"SELECT 1 {tables} FOR UPDATE", f"SELECT 1 {tables} LIMIT 1 INTO @a",
+                f"SELECT REPLACE(TABLE_NAME, 'a', 'aaaaaaaa') {tables}", f"SHOW TABLES FROM shop WHERE {peek}",
+                "SHOW DATABASES WHERE SLEEP(9)", "SHOW TABLE STATUS FROM shop WHERE crm.peek()",
+                "FLUSH TABLES WITH READ LOCK", "LOCK TABLES shop.orders WRITE", "LOCK INSTANCE FOR BACKUP"]:
+            assert isinstance(answer(session, statement), int), statement
+        assert len(session.sql("SHOW COLUMNS FROM shop.orders")) == 6
+        assert not (world.dir / "stolen").exists()
+
+        # The source itself ends a query that takes too long.
+        slow = ("SELECT COUNT(*) FROM information_schema.COLUMNS "
+                f"WHERE CONCAT(COLUMN_NAME, '{'a' * 9000}') LIKE '%{'a' * 4000}_b%'")
+        assert answer(session, slow) == (1969 if source.is_mariadb else 3024)
+
+
+@flavours(full=BOTH)
+def test_an_account_that_is_limited_to_tables_learns_only_about_those(site):
+    source, node = site
+    source.sql("GRANT REFERENCES ON *.* TO follower; CREATE DATABASE salaries; CREATE TABLE salaries.t (secret INT)")
+    node.holdfast("user", "add", "few", "--role", "replica,monitor", "--tables", "shop.*,crm.people", input=PASSWORD)
+    wait_for(lambda: "few" in str(node.sql("SHOW USERS")), True)
+    source.add_user("few", "REFERENCES ON shop.*")
+    source.sql("GRANT REFERENCES ON crm.people TO few")
+    tables = "FROM information_schema.TABLES"
+    columns = "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'crm' AND TABLE_NAME = "
+    with login(node, "few") as session, login(source, "few") as at_source:
+        assert sorted(session.sql("SHOW DATABASES")) == [("crm",), ("shop",)]
+        for statement in ["SHOW FULL TABLES IN crm where Table_Type = 'BASE TABLE'", "SHOW TABLES FROM salaries",
+                          "SHOW CREATE TABLE crm.people", "SHOW CREATE TABLE crm.salaries",
+                          "SHOW INDEX FROM crm.salaries", "SHOW COLUMNS FROM crm.salaries", "DESCRIBE salaries.t",
+                          f"SELECT TABLE_NAME {tables} WHERE TABLE_SCHEMA IN ('crm', 'shop') ORDER BY 1 DESC LIMIT 1, 2",
+                          f"SELECT 'shop' AS TABLE_SCHEMA, TABLE_NAME {tables} WHERE TABLE_SCHEMA = 'crm'",
+                          *maxwell_schema(source, ["crm", "shop", "salaries"])[1:-1]]:
+            assert answer(session, statement) == answer(at_source, statement), statement
+
+        assert answer(session, "SHOW TABLES FROM nosuch") == 1044
+        session.sql("USE nosuch; USE crm")
+        for statement in ["SHOW TABLES", "SHOW TABLE STATUS", *maxwell_schema(source, ["crm"]), *(
+                f"SELECT * FROM information_schema.{name}" for name in
+                ("SCHEMATA", "TABLES", "COLUMNS", "STATISTICS", "KEY_COLUMN_USAGE", "TABLE_CONSTRAINTS"))]:
+            rows = str(session.sql(statement))
+            assert rows != "[]" and not re.search("salaries|secret", rows), statement
+        for statement in [f"SELECT COUNT(*) {tables}", f"SELECT DISTINCT ENGINE {tables}", f"SELECT 1 {tables} GROUP BY 1",
+                          f"SELECT 1 {tables} WHERE 18446744073709551615 + (TABLE_NAME LIKE 'sal%')"]:
+            assert answer(session, statement) == 1235, statement
+
+        # Without the source, the columns come from the binlog.
+        source.sql("SET GLOBAL binlog_row_metadata = FULL; INSERT INTO crm.people VALUES (1, NULL); "
+                   "INSERT INTO crm.salaries VALUES (1, NULL)")
+        node.wait_files_equal(source)
+        source.kill()
+        assert session.sql(columns + "'people'") == [("id",), ("notes",)]
+        assert answer(session, columns + "'salaries'") == 1105
+        assert len(node.sql(columns + "'salaries'")) == 2
