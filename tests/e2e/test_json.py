@@ -10,7 +10,7 @@ from harness.spare import Spare
 from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
-ONLY_TEXT = {"help", "completion", "recover", "debug", "server guard", "replica watch", "archive push", "archive pull"}
+ONLY_TEXT = {"help", "completion", "recover", "debug", "tap", "server guard", "replica watch", "archive push", "archive pull"}
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
 

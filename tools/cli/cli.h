@@ -20,6 +20,7 @@
 #include "tools/log/show.h"
 #include "tools/ops/procedures.h"
 #include "tools/restore/restore.h"
+#include "tools/tap/tap.h"
 #include "tools/undo/undo.h"
 #include "tools/upload/upload.h"
 
@@ -50,6 +51,7 @@ struct command_options {
     } events;
     struct find_options find;
     struct show_options show;
+    struct tap_options tap;
     struct {
         unsigned long rate;
         bool has_rate, rebuild;
@@ -170,7 +172,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \
     X(archive_list) X(archive_verify) X(archive_fetch) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
-    X(user_list) X(user_add) X(user_set) X(user_passwd) X(user_drop) X(sql) X(help) X(completion)
+    X(user_list) X(user_add) X(user_set) X(user_passwd) X(user_drop) X(sql) X(tap) X(help) X(completion)
 /* clang-format on */
 
 #define CLI_COMMAND(name) int cmd_##name(struct cli *cli);

@@ -595,6 +595,18 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast sql 'SHOW REPLICA STATUS\\G'\nholdfast --format json sql 'SHOW BINARY LOGS'\n"
      "holdfast sql - < statement.sql\n",
      "", 1, CLI_WORDS_MAX, cmd_sql},
+    {"tap", TASK_OTHER, "show what a client and a server say", "LISTEN TARGET",
+     "show what clients and a server say to each other",
+     "The tap is a proxy. Point a client or a replica at LISTEN, which is a port on 127.0.0.1 or HOST:PORT. TARGET is HOST:PORT of a database server or a node. "
+     "The bytes are passed on unchanged. Each packet gets a line: time (UTC), connection, direction, sequence number, bytes, and what it says. "
+     "A semi-sync ACK is shown with its transaction and its delay.\n"
+     "\n"
+     "What a login exchanges to prove a password is always blanked. A statement is blanked after a word such as IDENTIFIED or PASSWORD. "
+     "Other statements and rows are shown as they are, so read a record before you pass it on.\n"
+     "\n"
+     "TLS and compression hide the rest of a connection; the tap then says how to switch them off. "
+     "Ctrl-C ends the tap and all its connections.\n",
+     "holdfast tap 3310 node1:3307\nholdfast tap 3310 db1:3306 --hex --write record.txt\n", "", 2, 2, cmd_tap},
     {"help", TASK_OTHER, "help for a command, or for \"options\"", "[COMMAND|options]", "show help for all commands, for one, or for the options of all",
      "", "holdfast help source set\nholdfast help options\n", "options", 0, 2, cmd_help},
     {"completion", TASK_OTHER, "print a script for bash or zsh", "bash|zsh",

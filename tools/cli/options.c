@@ -276,6 +276,8 @@ const struct option_row OPTIONS[] = {
     {0, "limit", "N", "maximum number of events (1000)", "log events", "", option_set_limit, 0},
     {0, "rate", "MIB", "MiB to read per second (256); 0: no limit", "log verify", "",
      option_set_rate, 0},
+    {0, "hex", NULL, "print the bytes of each packet too", "tap", "", FLAG(options.tap.hex)},
+    {0, "write", "FILE", "append the lines to this file too", "tap", "", TEXT(options.tap.write)},
     {0, "rebuild", NULL, "rebuild damaged or missing indexes", "log verify", "",
      FLAG(options.verify.rebuild)},
     {0, "dry-run", NULL, "print the statements, change nothing",
