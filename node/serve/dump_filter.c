@@ -42,6 +42,7 @@ static bool is_mariadb_server(const struct dump *d)
 
 bool dump_filter_open(struct dump *d)
 {
+    d->session->sql.view = d->session->worker->view; /* as before each statement */
     struct filter_options options = {.tables = sql_session_tables(&d->session->sql)};
     d->filter_asked = filter_of_account(d->session);
     d->is_server = is_mysql_server(d) || is_mariadb_server(d);

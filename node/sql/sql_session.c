@@ -106,13 +106,11 @@ void sql_session_read(struct sql_session *session, struct cur *c)
 
 struct table_list sql_session_tables(const struct sql_session *session)
 {
-    if (session->by_socket) {
-        return (struct table_list){.patterns = NULL};
-    }
+    /* A session whose account was dropped has no roles either. */
     const struct user_account *account = view_account(session->view, session->user,
                                                       session->account_host);
-    const char *tables = account ? account->filter.tables : ""; /* it was dropped: no table */
-    return (struct table_list){.patterns = account && !tables[0] ? NULL : tables,
+    bool is_limited = !session->by_socket && account && account->filter.tables[0];
+    return (struct table_list){.patterns = is_limited ? account->filter.tables : NULL,
                                .ignores_case = session->view->names_ignore_case};
 }
 
