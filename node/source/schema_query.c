@@ -64,8 +64,8 @@ static void finish_query(struct table_query *q, struct source_answer answer)
     answer.host = q->settings.host;
     answer.user = q->settings.user;
     q->done(q->arg, &answer);
-    explicit_bzero(&q->settings, sizeof q->settings);
     mem_free(q->sql);
+    explicit_bzero(q, sizeof *q); /* it has the password */
     mem_free(q);
 }
 
