@@ -334,7 +334,7 @@ static bool json_is_yes_no_column(const char *key)
 {
     static const char *const keys[] = {"acknowledged", "candidate", "known",       "lag_exact",
                                        "locked",       "refused",   "require_ssl", "running",
-                                       "scheduler",    "self",      "stops_old"};
+                                       "scheduler",    "self",      "stops_old",   "unpack"};
     size_t i = 0;
     while (i < sizeof keys / sizeof *keys && (!key || strcmp(key, keys[i]))) {
         i++;
