@@ -59,7 +59,7 @@ static void put_server(struct table *table, const struct control *control,
     TABLE_10(table, s->replaced_by, yes_no(s->interrupted), s->starts, yes_no(s->crashed),
              s->checked_start, yes_no(s->relaxed), yes_no(s->starts_read_only),
              s->max_user_connections, s->accepted, s->uuid);
-    table_text(table, yes_no(s->filtered));
+    TABLE_2(table, yes_no(s->filtered), s->unfinished);
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -76,14 +76,14 @@ void sql_show_servers(struct sql_call *call)
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
-        "#Max_user_connections Accepted Uuid Filtered");
+        "#Max_user_connections Accepted Uuid Filtered #Unfinished");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
         put_server(table, call->control, &wanted);
     }
     for (size_t at = 0; !one && (s = servers_next(state, &at));) {
-        if (s->address[0] || s->gate || s->filtered) {
+        if (s->address[0] || s->gate || s->filtered || s->unfinished & UNFINISHED_BUILD) {
             put_server(table, call->control, s);
         }
     }
@@ -124,9 +124,9 @@ enum server_verb {
 
 static const struct field settable[] = {
 #define F(type, name) FIELD(type, struct record_server, name)
-    F(text, address), F(flag, candidate), F(u32, priority),
-    F(u32, version),  F(text, accepted),  F(flag, starts_read_only),
-    F(flag, relaxed), F(text, uuid),      F(flag, filtered),
+    F(text, address),  F(flag, candidate),        F(u32, priority), F(u32, version),
+    F(text, accepted), F(flag, starts_read_only), F(flag, relaxed), F(text, uuid),
+    F(flag, filtered), F(u32, unfinished),
 #undef F
 };
 enum { N_SETTABLE = sizeof settable / sizeof *settable };
@@ -286,6 +286,7 @@ static bool build_server(struct control *control, const void *what, struct reply
     case VERB_REJOINED:
         s->replaced_by = 0;
         s->must_end = s->interrupted = false;
+        s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
         s->refusal[0] = 0;
         break;
     case VERB_CONDITION:

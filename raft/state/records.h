@@ -76,6 +76,8 @@ struct record_server {
     bool interrupted;  /* a change that was undone may have stopped its replication */
     bool not_started;  /* `refusal` comes from its gate, which decides again at the next start */
     char refusal[400]; /* why it was not started, or did not rejoin; "": it was not refused */
+
+    uint32_t unfinished; /* bits of enum unfinished_work */
 };
 
 /* A condition (protocol/admin/conditions.h) that a server did not meet when it was last asked. */

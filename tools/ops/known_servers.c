@@ -29,6 +29,7 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
         .priority = (uint32_t)row_number(&in, "Priority"),
         .version = (uint32_t)row_number(&in, "Version"),
         .max_user_connections = (uint32_t)row_number(&in, "Max_user_connections"),
+        .unfinished = (uint32_t)row_number(&in, "Unfinished"),
         .replaced_by = row_number(&in, "Replaced_by"),
         .starts = row_number(&in, "Starts"),
         .checked_start = row_number(&in, "Checked_start")};
@@ -104,6 +105,19 @@ bool known_server_alter_text(struct run *r, uint32_t server_id, const char *word
     LOCAL_BUF(literal, RUN_TEXT_MAX);
     sql_literal(&literal, " ", text);
     return known_server_alter(r, server_id, "%s%s", words, buf_cstr(&literal));
+}
+
+uint32_t known_server_unfinished(struct run *r, uint32_t server_id)
+{
+    struct known_server k;
+    return known_server_read(r, server_id, &k) ? k.unfinished : 0;
+}
+
+bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear)
+{
+    uint32_t before = known_server_unfinished(r, server_id), after = (before & ~clear) | set;
+    return after == before ? run_ok(r)
+                           : known_server_alter(r, server_id, "SET unfinished = %" PRIu32, after);
 }
 
 bool known_server_checked(struct run *r, struct server *s)

@@ -12,6 +12,7 @@ struct known_server {
     bool candidate, gate, must_end, interrupted, crashed, relaxed, starts_read_only, filtered;
     enum leave_state leaving;
     uint32_t priority, version, max_user_connections;
+    uint32_t unfinished; /* bits of enum unfinished_work */
     uint64_t replaced_by, starts, checked_start;
     char refusal[400], accepted[256], uuid[UUID_TEXT_SIZE];
 };
@@ -38,6 +39,9 @@ bool known_server_is_source(struct run *r, const struct known_server *k);
 bool known_server_alter(struct run *r, uint32_t server_id, const char *fmt, ...) PRINTF_LIKE(3);
 bool known_server_alter_text(struct run *r, uint32_t server_id, const char *words,
                              const char *text);
+/* Asks which bits of enum unfinished_work a server has; sets and clears some of them. */
+uint32_t known_server_unfinished(struct run *r, uint32_t server_id);
+bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear);
 /* Stores that the server is as it should be since its last start. Fails if it has passed its gate
  * again since r->servers was read. Stores its address if none is known. */
 bool known_server_checked(struct run *r, struct server *s);
