@@ -44,9 +44,10 @@ void compare_fail_different(struct comparison *c, const char *fmt, ...)
     BUF_FORMAT(&text, fmt);
     if (run_ok(c->r)) {
         c->differs = true;
-        run_fail(c->r,
-                 "%s.\nKeep clients away from %s, and rebuild it from a copy of another server",
-                 buf_cstr(&text), c->replica->name);
+        run_fail(
+            c->r,
+            "%s.\nKeep clients away from %s, and rebuild it: holdfast replica add %s --replace",
+            buf_cstr(&text), c->replica->name, c->replica->name);
     }
 }
 

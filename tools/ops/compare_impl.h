@@ -4,9 +4,6 @@
 
 #include "tools/ops/compare.h"
 
-/* Follows the name of a column, and leaves out the server's own schemas. */
-#define IS_USER_SCHEMA " NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
-
 enum { COMPARE_SCAN_S = 86400 }; /* timeout for reading a whole table, or the catalog */
 
 /* A table, or one partition of it. */

@@ -50,20 +50,18 @@ static char *events_stored_list(struct run *r)
     return mem_str(rows_cell(&r->rows, 0, "List"));
 }
 
-bool events_restore(struct run *r, struct server *source, struct server *old)
+/* Alters the events whose STATUS is like `status`. `wanted_sql` is an SQL expression for the end of
+ * ALTER EVENT, such as ENABLE; NULL there means that nobody knows. */
+static void events_alter(struct run *r, struct server *s, const char *status,
+                         const char *wanted_sql)
 {
-    LOCAL_STR(list) = old ? events_list(r, old) : events_stored_list(r);
-    LOCAL_BUF(literal, RUN_TEXT_MAX);
     LOCAL_BUF(all, RUN_TEXT_MAX);
-    sql_literal(&literal, "", list);
     server_ask(
-        r, source,
+        r, s,
         "SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
-        "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User, "
-        "CASE WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) THEN ' ENABLE' "
-        "WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN ' DISABLE' END AS Wanted "
-        "FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED'",
-        buf_cstr(&literal), buf_cstr(&literal));
+        "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User, %s AS Wanted "
+        "FROM information_schema.EVENTS WHERE STATUS LIKE '%s'",
+        wanted_sql, status);
     for (size_t i = 0; i < r->rows.nrows; i++) {
         const char *wanted = rows_cell(&r->rows, i, "Wanted");
         LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -80,25 +78,54 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
                 &all, ", collation_connection = ", rows_cell(&r->rows, i, "COLLATION_CONNECTION"));
             buf_u8(&all, 0);
             buf_str(&all, buf_cstr(&sql));
-            buf_str_nul(&all, strcmp(wanted, " ENABLE") == 0 ? " ENABLE" : " DISABLE");
+            buf_str(&all, " ");
+            buf_str_nul(&all, wanted);
         } else {
             report_warn(
                 "it is unknown whether an event should run on %s. If it should, run there: %s ENABLE",
-                source->name, buf_cstr(&sql));
+                s->name, buf_cstr(&sql));
         }
     }
     for (size_t at = 0; run_ok(r) && !all.err && at < all.len;
          at += strlen((char *)all.data + at) + 1) {
         const char *sql = (char *)all.data + at;
-        if (!server_change(r, source, "%s", sql) && source->conn) {
+        if (!server_change(r, s, "%s", sql) && s->conn) {
             run_recover(r, "cannot change an event");
-            report_warn("run on %s: %s", source->name, sql);
+            report_warn("run on %s: %s", s->name, sql);
         }
     }
     if (all.len) {
-        server_ask(r, source, "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci");
+        server_ask(r, s, "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci");
     }
+}
+
+bool events_restore(struct run *r, struct server *source, struct server *old)
+{
+    LOCAL_STR(list) = old ? events_list(r, old) : events_stored_list(r);
+    LOCAL_BUF(literal, RUN_TEXT_MAX);
+    sql_literal(&literal, "", list);
+    LOCAL_STR(wanted) =
+        mem_printf("CASE WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) THEN 'ENABLE' "
+                   "WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN 'DISABLE' END",
+                   buf_cstr(&literal), buf_cstr(&literal));
+    events_alter(r, source, "%SIDE_DISABLED", wanted);
     return events_start_scheduler(r, source);
+}
+
+bool events_disable_on_replica(struct run *r, struct server *s)
+{
+    bool newer = s->flavour == FLAVOUR_MYSQL && s->version >= 80200;
+    events_alter(r, s, "ENABLED", newer ? "'DISABLE ON REPLICA'" : "'DISABLE ON SLAVE'");
+    if (server_value(r, s, "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")[0]) {
+        run_fail(r, "%s still has scheduled events that are enabled", s->name);
+    }
+    return run_ok(r);
+}
+
+bool events_stop_scheduler(struct run *r, struct server *s)
+{
+    return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.event_scheduler")) &&
+           server_change(r, s, "SET GLOBAL event_scheduler = OFF");
 }
 
 bool events_start_scheduler(struct run *r, struct server *source)

@@ -11,6 +11,10 @@ bool events_remember(struct run *r, struct server *source);
 /* Enables and disables the events on a new source as they were on `old`. NULL: as the cluster has
  * stored it. */
 bool events_restore(struct run *r, struct server *source, struct server *old);
+/* Disables the events of a copy, as replication would have. Switch sql_log_bin off before. */
+bool events_disable_on_replica(struct run *r, struct server *s);
+/* Returns true if the event scheduler was on. */
+bool events_stop_scheduler(struct run *r, struct server *s);
 /* Starts the event scheduler if it was on when it was last stored. */
 bool events_start_scheduler(struct run *r, struct server *source);
 

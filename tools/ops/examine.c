@@ -179,8 +179,7 @@ static void examine_put_rejoin(struct run *r, struct server *s, const struct nod
     }
     replica_put_point(
         s, &node,
-        s->channels == 1 ? NULL : &(struct replica_account){"...", "...", SOURCE_LIST_UNTOUCHED},
-        sql);
+        s->channels == 1 ? NULL : &(struct replica_account){.user = "...", .password = "..."}, sql);
 }
 
 /* Does the server have errant transactions with the server_uuid of the source? */
@@ -254,7 +253,7 @@ static void examine_say_cannot_rejoin(const struct run *r, bool refused)
             : "so its tables differ. The nodes would serve it all the same, as the source would");
     run_say(
         r,
-        "Check these transactions. Repeat those that you need on the source, and rebuild this server from a backup of another one.");
+        "Check these transactions. Repeat those that you need on the source, and rebuild this server: holdfast replica add HOST --replace");
     run_say(
         r,
         "(A commit that returned to a client while the cluster followed this server is among them only if it returned without the cluster's ACK: holdfast alarm list.)");

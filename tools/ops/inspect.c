@@ -53,7 +53,9 @@ static void ask_reachable(struct question *q)
 static void ask_rejoined(struct question *q)
 {
     const struct change *replaced = changes_that_replaced(&q->r->changes, q->s->server_id);
-    if (q->known.replaced_by && !(replaced && replaced->kind == HANDOVER_SWITCH)) {
+    if (q->known.unfinished & UNFINISHED_BUILD) {
+        found(q, "it is not built yet (holdfast replica add %s)", q->s->name);
+    } else if (q->known.replaced_by && !(replaced && replaced->kind == HANDOVER_SWITCH)) {
         found(
             q,
             "it was replaced as the source, and is not known to equal the source (holdfast source rejoin %s)",
@@ -80,6 +82,21 @@ static void ask_waiting_commits(struct question *q)
     }
 }
 
+bool inspect_has_global_filters(struct run *r, struct server *s)
+{
+    if (s->flavour == FLAVOUR_MARIADB) {
+        return server_value(
+            r, s,
+            "SELECT CONCAT(@@replicate_do_db, @@replicate_ignore_db, @@replicate_do_table, @@replicate_ignore_table, @@replicate_wild_do_table, @@replicate_wild_ignore_table)")
+            [0];
+    }
+    return s->persists &&
+           server_value(
+               r, s,
+               "SELECT 1 FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> ''")
+               [0];
+}
+
 static void ask_replication(struct question *q)
 {
     const struct server *s = q->s;
@@ -90,18 +107,7 @@ static void ask_replication(struct question *q)
                               : "with filters");
     }
     /* Filters of the configuration would also apply to a channel that a failover makes. */
-    if (!s->channels && s->flavour == FLAVOUR_MARIADB &&
-        server_value(
-            q->r, q->s,
-            "SELECT CONCAT(@@replicate_do_db, @@replicate_ignore_db, @@replicate_do_table, @@replicate_ignore_table, @@replicate_wild_do_table, @@replicate_wild_ignore_table)")
-            [0]) {
-        found(q, "it has replication filters");
-    }
-    if (!s->channels && s->persists &&
-        server_value(
-            q->r, q->s,
-            "SELECT 1 FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> ''")
-            [0]) {
+    if (!s->channels && inspect_has_global_filters(q->r, q->s)) {
         found(q, "it has replication filters");
     }
     if (s->apply_failed) {
@@ -302,8 +308,7 @@ static void ask_plugin(struct question *q)
 
 static void ask_one_ack(struct question *q)
 {
-    server_ask(q->r, q->s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%\\_count'");
-    if (strtoul(rows_cell(&q->r->rows, 0, "Value"), NULL, 10) > 1) {
+    if (semi_sync_acks_wanted(q->r, q->s) > 1) {
         found(q, "its commits would wait for more than one ACK (%s)",
               rows_cell(&q->r->rows, 0, "Variable_name"));
     }
@@ -339,6 +344,18 @@ static bool grants_have(const struct result *grants, const char *name)
         }
     }
     return false;
+}
+
+bool inspect_need_privileges(struct run *r, struct server *s, const char *const *names)
+{
+    server_ask(r, s, "SHOW GRANTS");
+    for (; *names && !grants_have(&r->rows, "ALL PRIVILEGES"); names++) {
+        if (!grants_have(&r->rows, *names)) {
+            return run_fail(r, "the account of --target-user lacks the privilege %s on %s", *names,
+                            s->name);
+        }
+    }
+    return run_ok(r);
 }
 
 static void ask_privileges(struct question *q)

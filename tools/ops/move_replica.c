@@ -70,15 +70,11 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
 /* Fails if the relay log has a transaction that the nodes never had, or have purged. */
 static bool move_check_relay_log(struct run *r, const struct server *s)
 {
-    LOCAL_GTIDS(purged) = gtid_set_new(s->flavour);
-    LOCAL_GTIDS(unapplied) = replica_unapplied(s);
-    if (s->flavour == FLAVOUR_MYSQL || !run_sql(r, "SHOW PURGED GTIDS")) {
+    if (s->flavour == FLAVOUR_MYSQL || !run_ok(r)) {
         return run_ok(r);
     }
-    const char *text = rows_cell(&r->rows, 0, "Gtids");
-    if (gtid_set_parse(purged, text, strlen(text), NULL)) {
-        return run_fail_version(r, "Gtids");
-    }
+    LOCAL_GTIDS(purged) = replica_purged_on_nodes(r);
+    LOCAL_GTIDS(unapplied) = replica_unapplied(s);
     LOCAL_GTIDS(needed) = gtid_lacking(purged, s->has, s->applied);
     if (!gtid_set_is_empty(needed) || !gtid_set_subset(unapplied, r->held)) {
         run_fail(

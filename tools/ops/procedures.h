@@ -52,6 +52,24 @@ void check_servers(struct run *r);
 void reopen_source(struct run *r);
 void drill_failover(struct run *r);
 
+/* ---- replicas ---- */
+
+struct move_options {
+    struct server_list named;
+    bool to_source;
+};
+
+struct add_options {
+    char *address;
+    const char *donor; /* NULL: choose one */
+    bool replace, no_checksum;
+};
+
+void move_replicas(struct run *r, const struct move_options *options);
+/* The same for a procedure that has logged in already. It prints no verdict. */
+void move_each_replica(struct run *r, const struct move_options *options);
+void add_replica(struct run *r, const struct add_options *options);
+
 /* ---- other servers ---- */
 
 struct rewind_options {
@@ -70,6 +88,8 @@ struct rejoin_options {
 /* Returns false if the cluster did not answer: then the failure of the run is not a refusal. */
 bool rewind_server(struct run *r, const struct rewind_options *options);
 void rejoin_server(struct run *r, const struct rejoin_options *options);
+/* The same for a server that is open and claimed. Returns true if it differs from the source. */
+bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_options *options);
 void watch_replicas(struct run *r); /* runs until a signal ends the process */
 void examine_server(struct run *r, char *address);
 void fill_source(struct run *r, struct server_list named);

@@ -2,6 +2,7 @@
 #include "tools/ops/read_only.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/events.h"
 #include "tools/ops/known_servers.h"
 
 #include <inttypes.h>
@@ -21,9 +22,7 @@ bool read_only_set(struct run *r, struct server *s)
 
 bool read_only_stop_all_writes(struct run *r, struct server *s)
 {
-    if (value_is_yes(server_value(r, s, "SELECT @@GLOBAL.event_scheduler"))) {
-        server_change(r, s, "SET GLOBAL event_scheduler = OFF");
-    }
+    events_stop_scheduler(r, s);
     read_only_set(r, s);
     /* MariaDB's read_only does not stop administrators. This lock does, until UNLOCK TABLES. */
     if (s->flavour == FLAVOUR_MARIADB && !s->locked) {
@@ -81,6 +80,31 @@ bool read_only_allow_writes(struct run *r, struct server *s)
     return server_change(r, s, "SET %s %sread_only = OFF",
                          only_now ? "GLOBAL" : server_lasting_scope(s),
                          s->flavour == FLAVOUR_MYSQL ? "super_read_only = OFF, " : "");
+}
+
+/* ---- for a moment, only for administrators ---- */
+
+bool read_only_admit_administrators(struct run *r, struct server *s)
+{
+    if (s->flavour == FLAVOUR_MYSQL &&
+        value_is_yes(server_value(r, s, "SELECT @@GLOBAL.super_read_only"))) {
+        known_server_mark(r, s->server_id, UNFINISHED_WRITES, 0);
+        server_change(r, s, "SET GLOBAL super_read_only = OFF");
+    }
+    return run_ok(r);
+}
+
+bool read_only_stop_administrators(struct run *r, struct server *s)
+{
+    if (known_server_unfinished(r, s->server_id) & UNFINISHED_WRITES) {
+        /* It may have become the source since an interrupted command. */
+        if (value_is_yes(server_value(r, s, "SELECT @@GLOBAL.read_only")) &&
+            !server_is_source(r, s)) {
+            read_only_set(r, s);
+        }
+        known_server_mark(r, s->server_id, 0, UNFINISHED_WRITES);
+    }
+    return run_ok(r);
 }
 
 /* ---- closed to ordinary accounts ---- */

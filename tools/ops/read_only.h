@@ -17,6 +17,11 @@ bool read_only_allow_writes(struct run *r, struct server *s);
 /* Makes the server read-only at its future starts, if it has SET PERSIST. */
 bool read_only_at_start(struct run *r, struct server *s);
 
+/* Switches MySQL's super_read_only off, and on again if it was on. read_only stays. The cluster
+ * remembers the first step, so another process can take the second. */
+bool read_only_admit_administrators(struct run *r, struct server *s);
+bool read_only_stop_administrators(struct run *r, struct server *s);
+
 /* Was it started so that only administrators can log in, by the gate or after a rewind? */
 bool read_only_is_closed(struct run *r, struct server *s);
 bool read_only_admit_clients(struct run *r, struct server *s);

@@ -17,6 +17,7 @@
 #include "tools/ops/candidate.h"
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
+#include "tools/ops/events.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
@@ -72,9 +73,9 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
         gtid_lacking_print(d.n_errant ? d.errant : cut, r->held, NAMED_MAX, &named);
         run_fail(
             r,
-            "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast source check %s lists them. Rebuild it from a copy of another server",
+            "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast source check %s lists them. Rebuild it: holdfast replica add %s --replace",
             s->name, cut ? "were cut from the old source" : "the cluster does not hold",
-            buf_cstr(&named), s->name);
+            buf_cstr(&named), s->name, s->name);
     }
     return run_ok(r);
 }
@@ -116,9 +117,7 @@ static void rejoin_disable_events(struct run *r, struct server *s)
 {
     if (!s->channels &&
         server_value(r, s, "SELECT 1 FROM mysql.event WHERE status = 'ENABLED'")[0]) {
-        if (value_is_yes(server_value(r, s, "SELECT @@GLOBAL.event_scheduler"))) {
-            server_change(r, s, "SET GLOBAL event_scheduler = OFF");
-        }
+        events_stop_scheduler(r, s);
         server_ask(r, s, "SET SESSION sql_log_bin = OFF");
         server_change(
             r, s, "UPDATE mysql.event SET status = 'SLAVESIDE_DISABLED' WHERE status = 'ENABLED'");
@@ -168,7 +167,8 @@ static void rejoin_choose_scope(struct rejoining *j)
         run_fail(r, "%s has to be compared: " KNOWN_SERVER_FILTERED, j->s->name);
     } else if (j->options->no_checksum) {
         j->scope = COMPARE_NOTHING;
-    } else if (is_filtered || inspect_may_lack_rows(r, j->s)) {
+    } else if (is_filtered || j->known.unfinished & UNFINISHED_BUILD ||
+               inspect_may_lack_rows(r, j->s)) {
         j->scope = COMPARE_ALL;
     } else if (j->known.replaced_by) { /* the cluster may have forgotten so old a change */
         j->scope = change ? compare_scope_after(change) : COMPARE_ALL;
@@ -261,26 +261,18 @@ static void rejoin_store_refusal(struct rejoining *j)
     }
 }
 
-void rejoin_server(struct run *r, const struct rejoin_options *options)
+bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_options *options)
 {
-    LOCAL_SERVER(s);
-    struct rejoining j = {.r = r, .options = options, .s = &s};
-    if (!server_prepare_login(r, options->named) || !run_look(r)) {
-        return;
-    }
-    r->connect_quickly = r->options.unattended;
-    server_open(r, &s, options->named.addresses[0]);
-    json_str(&r->json, "server", s.name);
-    server_claim(r, &s, false);
+    struct rejoining j = {.r = r, .options = options, .s = s};
     run_look(r);
-    j.known = known_server_find(r, s.server_id);
-    rejoin_check_cluster(r, &s);
+    j.known = known_server_find(r, s->server_id);
+    rejoin_check_cluster(r, s);
     if (r->options.unattended) {
         rejoin_check_unattended(&j);
     }
-    semi_sync_check_no_waiting(r, &s);
+    semi_sync_check_no_waiting(r, s);
     rejoin_choose_scope(&j);
-    bool keeps_source = r->options.unattended && !j.known.replaced_by && s.channels;
+    bool keeps_source = r->options.unattended && !j.known.replaced_by && s->channels;
     if (keeps_source) {
         rejoin_restore_replica(&j);
     } else {
@@ -292,19 +284,33 @@ void rejoin_server(struct run *r, const struct rejoin_options *options)
     if (!run_ok(r) || r->options.dry_run) {
         rejoin_store_refusal(&j);
         run_done(r, "Nothing was changed.");
-        return;
+        return j.differs;
     }
-    json_str(&r->json, "node", s.source);
-    read_only_admit_clients(r, &s);
-    known_server_checked(r, &s);
-    known_server_alter(r, s.server_id, "REJOINED");
+    json_str(&r->json, "node", s->source);
+    read_only_admit_clients(r, s);
+    known_server_checked(r, s);
+    known_server_alter(r, s->server_id, "REJOINED");
     if (j.known.filtered) {
-        known_server_alter(r, s.server_id, "SET filtered = 0");
+        known_server_alter(r, s->server_id, "SET filtered = 0");
     }
     if (keeps_source) {
-        run_done(r, "%s was checked after a restart or an interrupted source change.", s.name);
+        run_done(r, "%s was checked after a restart or an interrupted source change.", s->name);
     } else {
-        run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s.name, s.source,
-                 j.scope >= COMPARE_OLD_SOURCE ? " and its data" : "");
+        run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s->name,
+                 s->source, j.scope >= COMPARE_OLD_SOURCE ? " and its data" : "");
     }
+    return false;
+}
+
+void rejoin_server(struct run *r, const struct rejoin_options *options)
+{
+    LOCAL_SERVER(s);
+    if (!server_prepare_login(r, options->named) || !run_look(r)) {
+        return;
+    }
+    r->connect_quickly = r->options.unattended;
+    server_open(r, &s, options->named.addresses[0]);
+    json_str(&r->json, "server", s.name);
+    server_claim(r, &s, false);
+    rejoin_open_server(r, &s, options);
 }

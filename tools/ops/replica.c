@@ -45,6 +45,17 @@ struct gtid_set *replica_unapplied(const struct server *s)
     return s->received ? gtid_lacking(s->received, s->has, s->applied) : gtid_set_new(s->flavour);
 }
 
+struct gtid_set *replica_purged_on_nodes(struct run *r)
+{
+    struct gtid_set *purged = gtid_set_new(gtid_set_flavour(r->held));
+    run_sql(r, "SHOW PURGED GTIDS");
+    const char *text = rows_cell(&r->rows, 0, "Gtids");
+    if (gtid_set_parse(purged, text, strlen(text), NULL)) {
+        run_fail_version(r, "Gtids");
+    }
+    return purged;
+}
+
 static bool replica_has_unapplied(const struct server *s)
 {
     LOCAL_GTIDS(unapplied) = replica_unapplied(s);
@@ -80,6 +91,16 @@ static bool replica_confirm_relay_log(struct run *r, struct server *s)
 
 /* ---- pointing ---- */
 
+void replica_put_tls(const struct server *s, struct buf *sql)
+{
+    const char *p = s->replica_words ? "SOURCE" : "MASTER";
+    if (s->lacks_tls) {
+        buf_printf(sql, ", %s_SSL=0", p);
+    } else if (!s->has_ca) { /* without a CA, the server cannot verify the node's certificate */
+        buf_printf(sql, ", %s_SSL=1, %s_SSL_VERIFY_SERVER_CERT=0", p, p);
+    }
+}
+
 void replica_put_source(const struct server *s, const struct env_addr *node,
                         const struct replica_account *account, struct buf *sql)
 {
@@ -91,7 +112,7 @@ void replica_put_source(const struct server *s, const struct env_addr *node,
     if (mariadb) {
         /* MariaDB resets this when the host changes, so it is given each time */
         buf_str(sql, ", MASTER_USE_GTID=slave_pos");
-    } else if (account || !s->by_gtid) {
+    } else if ((account && !account->receiver_only) || !s->by_gtid) {
         buf_printf(sql, ", %s_AUTO_POSITION=1", p);
     }
     if (account) {
@@ -99,11 +120,7 @@ void replica_put_source(const struct server *s, const struct env_addr *node,
             buf_str(sql, ", ");
             source_list_put_options(s, account->list, sql);
         }
-        if (s->lacks_tls) {
-            buf_printf(sql, ", %s_SSL=0", p);
-        } else if (!s->has_ca) { /* without a CA, the server cannot verify the node's certificate */
-            buf_printf(sql, ", %s_SSL=1, %s_SSL_VERIFY_SERVER_CERT=0", p, p);
-        }
+        replica_put_tls(s, sql);
         buf_printf(sql, ", %s_CONNECT_RETRY=1, %s_USER='%s', %s_PASSWORD='%s'", p, p, account->user,
                    p, account->password);
     }
@@ -126,8 +143,8 @@ bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
 {
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
-    struct replica_account hidden = {account ? account->user : NULL, "...",
-                                     account ? account->list : SOURCE_LIST_UNTOUCHED};
+    struct replica_account hidden = account ? *account : (struct replica_account){0};
+    hidden.password = "...";
     /* With an account, replica_follow_node has asked before it changed anything. */
     if (!run_ok(r) || (!account && !replica_confirm_relay_log(r, s))) {
         return false;
@@ -151,24 +168,37 @@ void replica_put_detach(const struct server *s, struct buf *sql)
     }
 }
 
-/* Gives the server an account on the nodes. A former source has none, and the account of a direct
- * replica may exist only on the dead source. */
-static bool replica_make_account(struct run *r, const char *user, char password[64])
+bool replica_make_password(struct run *r, char password[64])
 {
     enum { PASSWORD_MAX = 32 }; /* longest password that a MySQL replica can store */
-    static const char *const verbs[] = {"CREATE USER IF NOT EXISTS", "ALTER USER"};
-    char sql[200], shown[200];
     if (password_make(password)) {
         return run_fail(r, "cannot make a password: no random numbers are available");
     }
     password[PASSWORD_MAX] = 0;
-    for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
-        snprintf(sql, sizeof sql, "%s '%s' IDENTIFIED BY '%s'", verbs[i], user, password);
-        snprintf(shown, sizeof shown, "%s '%s' IDENTIFIED BY '...'", verbs[i], user);
-        run_change_secret(r, sql, shown);
+    return run_ok(r);
+}
+
+bool replica_make_account(struct run *r, struct server *on, const char *user, const char *password)
+{
+    static const char *const statements[] = {"CREATE USER IF NOT EXISTS", "ALTER USER",
+                                             "GRANT REPLICATION SLAVE ON *.* TO"};
+    enum { WITH_PASSWORD = 2 }; /* the first two */
+    for (size_t i = 0; i < sizeof statements / sizeof *statements; i++) {
+        LOCAL_SECRET(sql, RUN_TEXT_MAX);
+        LOCAL_BUF(shown, RUN_TEXT_MAX);
+        buf_printf(&sql, "%s '%s'", statements[i], user);
+        buf_str(&shown, buf_cstr(&sql));
+        if (i < WITH_PASSWORD) {
+            buf_printf(&sql, " IDENTIFIED BY '%s'", password);
+            buf_str(&shown, " IDENTIFIED BY '...'");
+        }
+        if (on) {
+            server_change_secret(r, on, buf_cstr(&sql), buf_cstr(&shown));
+        } else {
+            run_change_secret(r, buf_cstr(&sql), buf_cstr(&shown));
+        }
     }
-    explicit_bzero(sql, sizeof sql);
-    return run_change(r, "GRANT REPLICATION SLAVE ON *.* TO '%s'", user);
+    return run_ok(r);
 }
 
 void replica_account_name(const struct server *s, char user[32])
@@ -186,7 +216,10 @@ bool replica_follow_node(struct run *r, struct server *s)
         return false;
     }
     replica_find_node(r, s, NULL, &node);
-    replica_make_account(r, user, password);
+    /* A former source has no account on the nodes. That of a direct replica may exist only on the
+     * dead source. */
+    replica_make_password(r, password);
+    replica_make_account(r, NULL, user, password);
     if (!r->options.via) {
         nodes_choose(r, s, &nodes, &node);
     }
@@ -201,7 +234,8 @@ bool replica_follow_node(struct run *r, struct server *s)
         server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
     }
     enum source_list_use list = source_list_set(r, s, &nodes);
-    replica_point(r, s, &node, &(struct replica_account){user, password, list});
+    replica_point(r, s, &node,
+                  &(struct replica_account){.user = user, .password = password, .list = list});
     if (list == SOURCE_LIST_ON) {
         run_say(
             r,

@@ -16,10 +16,17 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
 struct replica_account {
     const char *user, *password;
     enum source_list_use list; /* what becomes of its list of sources */
+    bool receiver_only;        /* MySQL's applier goes on, so leave its options out */
 };
 
 /* The name of the account on the nodes that replica_follow_node makes for a server. */
 void replica_account_name(const struct server *s, char user[32]);
+
+/* Makes a password that a replica can store. */
+bool replica_make_password(struct run *r, char password[64]);
+/* Creates or renews an account that may replicate: on the server `on`, or on the nodes if that is
+ * NULL. */
+bool replica_make_account(struct run *r, struct server *on, const char *user, const char *password);
 
 /* Points the server at a node, and starts its replication, always by GTID. `account` NULL: the
  * server keeps the account and the other options that it has. Switch semi-sync off before: nobody
@@ -32,6 +39,8 @@ void replica_put_point(const struct server *s, const struct env_addr *node,
 /* Appends only the CHANGE statement among them, without a newline. */
 void replica_put_source(const struct server *s, const struct env_addr *node,
                         const struct replica_account *account, struct buf *sql);
+/* Appends the options for TLS, each after a comma; nothing if the server has a CA. */
+void replica_put_tls(const struct server *s, struct buf *sql);
 /* Appends the statements after which a replica can be protected as a source, each with a newline.
  * It stays read-only. */
 void replica_put_detach(const struct server *s, struct buf *sql);
@@ -53,6 +62,8 @@ struct catch_up {
 bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c);
 /* Returns what the server has received and not applied; the caller frees it. */
 struct gtid_set *replica_unapplied(const struct server *s);
+/* Returns the transactions that come before the nodes' oldest file; the caller frees them. */
+struct gtid_set *replica_purged_on_nodes(struct run *r);
 /* Lets the server apply its whole relay log, and stops its replication. */
 bool replica_drain(struct run *r, struct server *s, struct waiting *w);
 /* Waits until the server is connected to its source, and applies what it gets. */

@@ -40,7 +40,7 @@ enum {
 };
 
 #define REBUILD \
-    "\nNothing was changed. Start the server without clients, see what only it has (holdfast source check HOST), and rebuild it from a copy of another server."
+    "\nNothing was changed. Start the server without clients, see what only it has (holdfast source check HOST), and rebuild it: holdfast replica add HOST --replace"
 
 struct binlog_file {
     char *path;
@@ -254,7 +254,7 @@ static bool rewind_compare_end(struct rewind *w)
         return run_fail(
             w->r,
             "cannot rewind: the server holds less than the cluster, whose copy ends at %s:%" PRIu64
-            ". Its disk has lost data, so rebuild it from a copy of another server",
+            ". Its disk has lost data, so rebuild it: holdfast replica add HOST --replace",
             name, end);
     }
     uint32_t crc = crc32c_of(0, f->bytes, end > FLAGS_OFFSET ? FLAGS_OFFSET : end);

@@ -147,6 +147,12 @@ struct semi_sync_counters semi_sync_count(struct run *r, struct server *s)
         .on = value_is_yes(rows_find(&r->rows, s->plugin, "_status"))};
 }
 
+uint64_t semi_sync_acks_wanted(struct run *r, struct server *s)
+{
+    server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%\\_count'");
+    return r->rows.nrows ? strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10) : 1;
+}
+
 bool semi_sync_check_no_waiting(struct run *r, struct server *s)
 {
     if (semi_sync_count(r, s).waiting) {
@@ -155,7 +161,7 @@ bool semi_sync_check_no_waiting(struct run *r, struct server *s)
             "commits on %s wait for an ACK that nobody sends.\n"
             "Do not switch semi-sync off there, and do not KILL them: their clients would hear that they succeeded.\n"
             "End the server with SIGKILL (not SIGTERM), and run holdfast source rewind on its machine.\n"
-            "If it was restarted after its time as the source, rebuild it instead",
+            "If it was restarted after its time as the source, start it read-only instead, and rebuild it: holdfast replica add HOST --replace",
             s->name);
     }
     return run_ok(r);

@@ -46,6 +46,8 @@ struct semi_sync_counters {
 
 /* All are 0 without the plugin, and after a failure. */
 struct semi_sync_counters semi_sync_count(struct run *r, struct server *s);
+/* The number of ACKs that a commit waits for. r->rows has the variable afterwards. */
+uint64_t semi_sync_acks_wanted(struct run *r, struct server *s);
 /* Fails if commits wait on a server that the cluster does not acknowledge. */
 bool semi_sync_check_no_waiting(struct run *r, struct server *s);
 /* Waits until the cluster acknowledges this server's commits. */

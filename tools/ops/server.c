@@ -8,6 +8,7 @@
  * the late answer would be taken for that of the next statement. */
 #include "tools/ops/server.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -155,13 +156,14 @@ static void server_read_replica(struct server *s, const struct result *r)
     if (!s->channels) {
         gtid_set_free(s->received);
         s->received = NULL;
-        s->running = s->receives = s->applies = s->apply_failed = false;
+        s->running = s->connected = s->receives = s->applies = s->apply_failed = false;
         s->stop_error[0] = 0;
         return;
     }
     snprintf(s->source, sizeof s->source, "%.255s:%.10s", host,
              rows_either(r, "Source_Port", "Master_Port"));
     snprintf(s->io_error, sizeof s->io_error, "%.499s", rows_cell(r, 0, "Last_IO_Error"));
+    s->io_errno = (unsigned)strtoul(rows_cell(r, 0, "Last_IO_Errno"), NULL, 10);
     const char *io = rows_either(r, "Replica_IO_Running", "Slave_IO_Running"),
                *sql = rows_either(r, "Replica_SQL_Running", "Slave_SQL_Running"),
                *sql_error = rows_cell(r, 0, "Last_SQL_Error");
@@ -175,6 +177,7 @@ static void server_read_replica(struct server *s, const struct result *r)
     (void)server_read_gtids(s, rows_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &s->received,
                             NULL);
     s->running = value_is_yes(io) && value_is_yes(sql);
+    s->connected = value_is_yes(io);
     s->receives = io_runs;
     s->applies = value_is_yes(sql);
     s->source_id = (uint32_t)strtoul(rows_either(r, "Source_Server_Id", "Master_Server_Id"), NULL,
@@ -246,6 +249,15 @@ bool server_identify(struct run *r, struct server *s)
     return run_ok(r);
 }
 
+struct gtid_set *server_own_gtids(const struct server *s)
+{
+    struct gtid_set *own = gtid_set_new(FLAVOUR_MYSQL);
+    char all[GTID_TEXT_SIZE];
+    snprintf(all, sizeof all, "%s:1-%" PRIu64, s->uuid, GTID_GNO_MAX);
+    (void)gtid_set_parse(own, all, strlen(all), NULL);
+    return own;
+}
+
 /* The result is exact if the clock shows the same second before and after the uptime is read. So it
  * tells two starts apart that are only a second from each other. */
 uint64_t server_start_time(struct run *r, struct server *s)
@@ -277,6 +289,55 @@ bool server_has_passed_gate(struct run *r, struct server *s)
 bool server_is_source(struct run *r, const struct server *s)
 {
     return s->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
+}
+
+bool server_is_same(struct run *r, struct server *a, struct server *b)
+{
+    char name[64];
+    snprintf(name, sizeof name, "holdfast_same_%d_%.6f", (int)getpid(), clock_seconds());
+    server_ask(r, a, "DO GET_LOCK('%s', 0)", name);
+    bool same = server_value(r, b, "SELECT IS_USED_LOCK('%s')", name)[0];
+    server_ask(r, a, "DO RELEASE_LOCK('%s')", name);
+    return same;
+}
+
+bool server_check_skips_nothing(struct run *r, struct server *s)
+{
+    /* a variable that a version lacks is not in the answer */
+    static const struct {
+        const char *name, *harmless;
+    } variables[] = {{"slave_skip_errors", "OFF"},
+                     {"replica_skip_errors", "OFF"},
+                     {"sql_slave_skip_counter", "0"},
+                     {"replicate_events_marked_for_skip", "REPLICATE"},
+                     {"replicate_do_db", ""},
+                     {"replicate_do_table", ""},
+                     {"replicate_ignore_db", ""},
+                     {"replicate_ignore_table", ""},
+                     {"replicate_rewrite_db", ""},
+                     {"replicate_wild_do_table", ""},
+                     {"replicate_wild_ignore_table", ""}};
+    server_ask(
+        r, s,
+        "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE '%%skip%%' OR Variable_name LIKE 'replicate%%'");
+    for (size_t i = 0; run_ok(r) && i < sizeof variables / sizeof *variables; i++) {
+        const char *value = rows_find(&r->rows, "", variables[i].name);
+        if (value && value[0] && strcmp(value, variables[i].harmless) != 0) {
+            run_fail(
+                r,
+                "%s would leave out changes without an error: its %s is %s. Start it without that setting",
+                s->name, variables[i].name, value);
+        }
+    }
+    return run_ok(r);
+}
+
+bool server_has_readers(struct run *r, struct server *s)
+{
+    return server_value(
+        r, s,
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%' LIMIT 1")
+        [0];
 }
 
 bool server_check_flavour(struct run *r, const struct server *s)

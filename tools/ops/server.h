@@ -50,12 +50,14 @@ struct server {
     uint32_t source_id; /* server_id of its source; 0: it has not connected since its start */
     char source_uuid[UUID_TEXT_SIZE];
     char io_error[500]; /* the last error of its connection to its source */
+    unsigned io_errno;  /* its number */
     /* the error that stopped its replication, which does not continue by itself */
     char stop_error[500];
     struct gtid_set *received; /* GTIDs received from its source, applied or not; may be NULL */
     bool by_gtid;
     unsigned long delay;       /* it applies transactions this many seconds late, on purpose */
     bool running;              /* it is connected to its source, and applies what it gets */
+    bool connected;            /* its receiver has logged in to its source */
     bool receives, applies;    /* its two replication threads run, connected or not */
     bool apply_failed;         /* stop_error is about a transaction that it cannot apply */
     bool filters;              /* it leaves out some databases or tables */
@@ -118,6 +120,8 @@ bool server_look(struct run *r, struct server *s);
 bool server_look_at_replication(struct run *r, struct server *s);
 bool server_find_plugin(struct run *r, struct server *s);
 bool server_identify(struct run *r, struct server *s); /* sets s->server_id */
+/* MySQL: returns all GTIDs that a write on this server could get; the caller frees them. */
+struct gtid_set *server_own_gtids(const struct server *s);
 /* When did the server start? In seconds since 1970, by its own clock. */
 uint64_t server_start_time(struct run *r, struct server *s);
 /* May a crash cost the server commits, because InnoDB does not sync each one? */
@@ -126,8 +130,16 @@ bool server_is_relaxed(struct run *r, struct server *s);
 bool server_has_passed_gate(struct run *r, struct server *s);
 /* Does the cluster count this server as its source? Needs s->server_id. */
 bool server_is_source(struct run *r, const struct server *s);
+/* Are these two connections to one server? Neither the addresses nor the server_id can tell. */
+bool server_is_same(struct run *r, struct server *a, struct server *b);
+/* Fails if a setting makes the server leave out changes that it replicates. */
+bool server_check_skips_nothing(struct run *r, struct server *s);
+bool server_has_readers(struct run *r, struct server *s); /* does anybody read its binlog? */
 /* Fails unless the server has the flavour of the cluster's GTIDs. */
 bool server_check_flavour(struct run *r, const struct server *s);
+
+/* Follows the name of a column, and leaves out the server's own schemas. */
+#define IS_USER_SCHEMA " NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
 const char *server_replica_word(const struct server *s);  /* REPLICA or SLAVE */
 const char *server_lasting_scope(const struct server *s); /* PERSIST if it has that, else GLOBAL */

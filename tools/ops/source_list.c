@@ -138,12 +138,22 @@ void source_list_put_options(const struct server *s, enum source_list_use use, s
     }
 }
 
+bool source_list_is_in_use(struct run *r, struct server *s)
+{
+    return s->flavour == FLAVOUR_MYSQL && s->version >= FIRST_VERSION &&
+           value_is_yes(server_value(
+               r, s,
+               "SELECT Source_connection_auto_failover FROM mysql.slave_master_info WHERE Channel_name = ''"));
+}
+
 struct source_list_state source_list_look(struct run *r, struct server *s,
                                           const struct nodes *nodes)
 {
     struct source_list list;
     source_list_read(r, s, &list);
-    struct source_list_state state = {.is_ours = !list.is_off_limits && list.n, .is_current = true};
+    struct source_list_state state = {.is_foreign = list.is_off_limits,
+                                      .is_ours = !list.is_off_limits && list.n,
+                                      .is_current = true};
     for (size_t i = 0; i < nodes->n; i++) {
         state.is_current &= !node_is_missing(&list, &nodes->all[i]);
     }

@@ -19,7 +19,11 @@ void source_list_clear(struct run *r, struct server *s);
 /* Appends those options, for CHANGE REPLICATION SOURCE TO. Only for MySQL. */
 void source_list_put_options(const struct server *s, enum source_list_use use, struct buf *sql);
 
+/* Does the server go to the addresses on its list by itself? */
+bool source_list_is_in_use(struct run *r, struct server *s);
+
 struct source_list_state {
+    bool is_foreign; /* it has entries of a DBA's, or cannot be read */
     bool is_ours;    /* it has entries, and all are Holdfast's */
     bool is_current; /* they are the members in `nodes` */
     bool has_source; /* one of them is the server's present source */

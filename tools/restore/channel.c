@@ -242,9 +242,9 @@ static bool channel_point(struct restore *x, const struct env_addr *node, const 
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
     replica_put_source(&x->server, node,
-                       &(struct replica_account){x->user, password, SOURCE_LIST_UNTOUCHED}, &sql);
+                       &(struct replica_account){.user = x->user, .password = password}, &sql);
     replica_put_source(&x->server, node,
-                       &(struct replica_account){x->user, "...", SOURCE_LIST_UNTOUCHED}, &shown);
+                       &(struct replica_account){.user = x->user, .password = "..."}, &shown);
     server_change_secret(x->r, &x->server, buf_cstr(&sql), buf_cstr(&shown));
     x->has_channel = x->has_channel || x->r->may_have_run;
     return run_ok(x->r);

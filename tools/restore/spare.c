@@ -55,51 +55,16 @@ static void spare_check_unused(struct restore *x)
     } else if (!x->has_channel && (s->receives || s->applies)) {
         run_fail(r, "%s replicates from %s. If it is a spare server, run STOP %s there at once",
                  s->name, s->source, server_replica_word(s));
-    } else if (
-        server_value(
-            r, s,
-            "SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%' LIMIT 1")
-            [0]) {
+    } else if (server_has_readers(r, s)) {
         run_fail(r, "%s has replicas, or readers of its binlog. A restore needs a spare server",
                  s->name);
-    }
-}
-
-static void spare_check_skips_nothing(struct restore *x)
-{
-    /* a variable that a version lacks is not in the answer */
-    static const struct {
-        const char *name, *harmless;
-    } variables[] = {{"slave_skip_errors", "OFF"},
-                     {"replica_skip_errors", "OFF"},
-                     {"sql_slave_skip_counter", "0"},
-                     {"replicate_events_marked_for_skip", "REPLICATE"},
-                     {"replicate_do_db", ""},
-                     {"replicate_do_table", ""},
-                     {"replicate_ignore_db", ""},
-                     {"replicate_ignore_table", ""},
-                     {"replicate_rewrite_db", ""},
-                     {"replicate_wild_do_table", ""},
-                     {"replicate_wild_ignore_table", ""}};
-    struct run *r = x->r;
-    server_ask(
-        r, &x->server,
-        "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE '%%skip%%' OR Variable_name LIKE 'replicate%%'");
-    for (size_t i = 0; run_ok(r) && i < sizeof variables / sizeof *variables; i++) {
-        const char *value = rows_find(&r->rows, "", variables[i].name);
-        if (value && value[0] && strcmp(value, variables[i].harmless) != 0) {
-            run_fail(
-                r,
-                "%s would leave out changes without an error: its %s is %s. Start it without that setting",
-                x->server.name, variables[i].name, value);
-        }
     }
 }
 
 bool spare_check(struct restore *x)
 {
     spare_check_unused(x);
-    spare_check_skips_nothing(x);
+    server_check_skips_nothing(x->r, &x->server);
     return run_ok(x->r);
 }
 
@@ -154,10 +119,9 @@ bool spare_read_backup(struct restore *x)
     LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
     (void)gtid_set_keep_related(related, r->held);
     if (gtid_set_is_empty(related) &&
-        server_value(
-            r, s,
-            "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') LIMIT 1")
-            [0]) {
+        server_value(r, s,
+                     "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA" IS_USER_SCHEMA
+                     " LIMIT 1")[0]) {
         run_fail(
             r,
             "%s has tables, but no GTID of this binlog, so the position of its backup is unknown.\nSet it there: SET GLOBAL %s = '...'",
