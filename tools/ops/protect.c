@@ -6,6 +6,7 @@
  * - Switch semi-sync on with a timeout of one second. So no commit waits longer, whatever goes
  *   wrong.
  * - When commits have been acknowledged, raise the timeout and make the settings permanent.
+ * - List the replicas of the server, and offer to move them below the nodes.
  *
  * A server that is read-only, or has semi-sync on, keeps its timeout during that trial. The cluster
  * may count on it: with one second, a source that is cut off would commit beside a new one.
@@ -16,6 +17,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/ops/cluster_account.h"
+#include "tools/ops/direct_replicas.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/last_word.h"
 #include "tools/ops/replica.h"
@@ -429,14 +431,19 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
     }
 }
 
-static void protect_say_verdict(struct run *r)
+static void protect_say_verdict(struct run *r, const struct direct_replicas *replicas)
 {
+    LOCAL_BUF(command, RUN_TEXT_MAX);
     run_say(r, "%s", "");
     if (last_word_say(r) >= LAST_WORD_UNPROTECTED) {
         run_fail(
             r,
             "commits are not protected yet. Nothing was undone, so they are as soon as the reason is removed.\n"
             "holdfast source check shows the statements for that");
+        if (replicas->n) {
+            direct_replicas_put_command(r, replicas, &command);
+            run_explain(r, "If the reason is a semi-sync replica: %s", buf_cstr(&command));
+        }
     }
     run_done(
         r,
@@ -475,6 +482,7 @@ static void protect_run_steps(struct protection *p)
 void protect_source(struct run *r, const struct protect_options *options)
 {
     LOCAL_SERVER(s);
+    struct direct_replicas replicas = {.n = 0};
     struct protection p = {
         .r = r, .s = &s, .give_up_after = options->give_up_after, .variables = rows_new()};
     server_prepare_login(r, (struct server_list){&options->address, 1});
@@ -491,6 +499,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         revert_if_failed(r);
     }
     if (run_ok(r) && r->options.dry_run) {
+        direct_replicas_offer_move(r, &s, p.account.user, &replicas);
         json_str(&r->json, "protected", NULL);
     } else if (run_ok(r)) {
         /* On MariaDB the cluster's account now needs one more privilege. */
@@ -498,7 +507,8 @@ void protect_source(struct run *r, const struct protect_options *options)
         cluster_account_complete_grants(r, &s, &p.account);
         run_explain(r, "Run the last statement there with an account that may grant privileges");
         run_recover(r, "the cluster cannot switch semi-sync on after a restart of the source");
-        protect_say_verdict(r);
+        direct_replicas_offer_move(r, &s, p.account.user, &replicas);
+        protect_say_verdict(r, &replicas);
     }
     explicit_bzero(p.account.password, sizeof p.account.password);
     result_free(&p.variables);
