@@ -1,0 +1,71 @@
+/* copy.c: the steps that CLONE and the dump have in common. */
+#include "tools/ops/copy.h"
+
+#include "tools/client/progress.h"
+
+#include <stdlib.h>
+
+enum { LINE_S = 10 /* between two lines of progress */, SIZE_S = 600 /* timeout for the sizes */ };
+
+void copy_show_progress(const struct run *r, uint64_t bytes, uint64_t total)
+{
+    static double shown_at;
+    double done = (double)bytes / (1 << 20),
+           all = (double)(bytes > total ? bytes : total) / (1 << 20);
+    if (clock_seconds() >= shown_at + LINE_S && bytes) {
+        shown_at = clock_seconds();
+        run_say(r, "  %.0f of about %.0f MiB are copied", done, all);
+    }
+    progress_show(bytes, total, "%.0f of about %.0f MiB", done, all);
+}
+
+bool copy_forget_gtids(struct run *r, struct server *s)
+{
+    bool newer = s->flavour == FLAVOUR_MYSQL && s->version >= 80200;
+    return server_change(r, s, "RESET %s", newer ? "BINARY LOGS AND GTIDS" : "MASTER");
+}
+
+bool copy_set_gtids(struct run *r, struct server *s, const struct gtid_set *gtids)
+{
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    struct gtid held, newest;
+    gtid_set_print_position(gtids, &text);
+    copy_forget_gtids(r, s);
+    server_change(r, s, "SET GLOBAL %s = '%s'",
+                  s->flavour == FLAVOUR_MYSQL ? "gtid_purged" : "gtid_slave_pos", buf_cstr(&text));
+    if (s->flavour == FLAVOUR_MYSQL) {
+        return run_ok(r);
+    }
+    /* A position has only the newest GTID of each domain. Without the older sources' GTIDs in its
+     * binlog state, the server would seem to lack their transactions. */
+    LOCAL_GTIDS(state) = gtid_set_new(FLAVOUR_MARIADB);
+    for (size_t at = 0; gtid_set_next(r->held, &at, &held, NULL);) {
+        if (gtid_set_newest(gtids, held.domain, &newest)) {
+            if (held.gno < newest.gno) {
+                (void)gtid_set_add(state, &held);
+            }
+            (void)gtid_set_add(state, &newest);
+        }
+    }
+    buf_reset(&text);
+    gtid_set_print(state, &text);
+    return server_change(r, s, "SET GLOBAL gtid_binlog_state = '%s'", buf_cstr(&text));
+}
+
+bool copy_ask_databases(struct run *r, struct server *s)
+{
+    return server_ask(r, s,
+                      "SELECT SCHEMA_NAME AS Name FROM information_schema.SCHEMATA "
+                      "WHERE SCHEMA_NAME NOT LIKE '#mysql50#%%' AND SCHEMA_NAME" IS_USER_SCHEMA
+                      " ORDER BY 1");
+}
+
+uint64_t copy_ask_size(struct run *r, struct server *s)
+{
+    s->extra_time += SIZE_S;
+    const char *bytes = server_value(
+        r, s,
+        "SELECT SUM(DATA_LENGTH) FROM information_schema.TABLES WHERE TABLE_SCHEMA" IS_USER_SCHEMA);
+    s->extra_time -= SIZE_S;
+    return strtoull(bytes, NULL, 10);
+}
