@@ -13,6 +13,7 @@ TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (
 ONLY_TEXT = {"help", "completion", "recover", "debug", "tap", "server guard", "replica watch", "archive push", "archive pull"}
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
+ELSEWHERE = GATE | {"replica add"}  # test_replica_add.py has the servers for that one
 
 
 def read_page():
@@ -219,6 +220,8 @@ def check_source_changes(contract, topology):
     assert contract.ops("source check HOST", heir)["rejoin_statements"] == []
     assert len(contract.check("source changes")) == 2
 
+    assert contract.ops("replica move", heir, "--dry-run")["moved"]
+
     # A replica gets an errant transaction.
     source.catch_up(third)
     source.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (8, 0, 'errant')")
@@ -269,5 +272,5 @@ def test_every_command_prints_what_the_page_promises(world, topology):
     check_members(contract, world, topology.cluster)
 
     parts = {kind for rows in PAGE.values() for _, kind, _ in rows}
-    assert set(PAGE) - parts - contract.seen == {"failure"} | GATE
-    assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT | GATE
+    assert set(PAGE) - parts - contract.seen == {"failure"} | ELSEWHERE
+    assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT | ELSEWHERE

@@ -89,6 +89,8 @@ struct command_options {
     struct prepare_options prepare;
     struct rewind_options rewind;
     struct rejoin_options rejoin;
+    struct move_options move;
+    struct add_options add;
     struct undo_options undo;
     struct restore_options restore;
     struct {
@@ -166,7 +168,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(server_leave) \
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
-    X(replica_watch) X(topology) \
+    X(replica_watch) X(replica_move) X(replica_add) X(topology) \
     X(log_find) X(log_show) X(undo) X(restore) X(archive_pull) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
     X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \

@@ -130,6 +130,26 @@ int cmd_replica_watch(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+int cmd_replica_move(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    cli->options.move.named = procedure_servers(cli);
+    if (cli->options.move.to_source && r->options.via) {
+        run_fail_usage(r,
+                       "replica move: --via names a node, so it cannot be given with --to-source");
+    }
+    move_replicas(r, &cli->options.move);
+    return procedure_end(cli, r);
+}
+
+int cmd_replica_add(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    cli->options.add.address = cli->words[0];
+    add_replica(r, &cli->options.add);
+    return procedure_end(cli, r);
+}
+
 int cmd_source_drill(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);

@@ -367,6 +367,25 @@ const struct command COMMANDS_TABLE[] = {
      "Every node that has a [failover] account runs this command by itself. It tells its node every second what each replica has applied. "
      "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
      "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch},
+    {"replica move", TASK_PROTECT, "put replicas below the nodes; build one",
+     "HOST[:P]... [--to-source] [--dry-run]", "put existing replicas below the nodes, or back below the source",
+     "Each HOST gets a node, and an account of its own on the nodes. Its side of semi-sync is switched off, and it reads by GTID from then on. "
+     "Its delay, its filters and the settings of its applier stay; so does an applier that is stopped. The command waits until HOST replicates.\n"
+     "\n"
+     "HOST is refused if the nodes cannot give it every transaction that it needs. If it cannot reach its node, it goes back to where it was. "
+     "An interrupted command can be repeated.\n",
+     "holdfast replica move db2 db3 db4 --target-user ops\nholdfast replica move db2 --to-source --target-user ops\n",
+     "", 1, 16, cmd_replica_move},
+    {"replica add", TASK_PROTECT, NULL, "HOST[:P] [--from DONOR[:P]] [--replace] [--dry-run]",
+     "make an empty server a replica, or rebuild one that has diverged",
+     "Copies DONOR to HOST, puts HOST below a node, and compares all its tables with the source's. "
+     "MySQL 8.0.17 and later use CLONE, which restarts HOST. Other servers use their dump program and their client, which must be on this machine.\n"
+     "\n"
+     "The account of --target-user must exist on HOST too, with the same password and all privileges. HOST gets the accounts of DONOR in place of its own.\n"
+     "\n"
+     "--replace names the data on HOST, and asks before it is destroyed. The source is never replaced. An interrupted command can be repeated.\n",
+     "holdfast replica add db5 --target-user ops\nholdfast replica add db1 --replace --from db3 --target-user ops\n",
+     "", 1, 1, cmd_replica_add},
     {"log find", TASK_BINLOG, "find transactions, and print their rows",
      "[--since TIME] [--until TIME] [--table T] [--kind K] [--min-rows N] [--text TEXT] [--key COLUMN=VALUE]",
      "find transactions by time, table, kind, size or statement",

@@ -186,7 +186,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define SWITCH "source switch"
 #define PROMOTE "source promote"
 #define PREPARE "source prepare"
-#define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin"
+#define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin, replica move, replica add"
 #define LOGS_IN_TO_SERVER \
     "log find, log show, undo, restore, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
 #define RUN_BY_NODES \
@@ -297,6 +297,10 @@ const struct option_row OPTIONS[] = {
      SECONDS(options.run.wait)},
     {0, "wait", "SECONDS", "timeout for catching up (3600)", "source rejoin", "",
      SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout for each replica to connect (15)", "replica move", "",
+     SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout for the restart after CLONE, and for catching up (3600)",
+     "replica add", "", SECONDS(options.run.wait)},
     {0, "wait", "SECONDS", "timeout for reading the binlog of each HOST (600)", "source fill", "",
      SECONDS(options.run.wait)},
     {0, "wait", "SECONDS", "timeout of the change (none; a minute for a node that does not join)",
@@ -350,6 +354,14 @@ const struct option_row OPTIONS[] = {
      FLAG(options.prepare.remove)},
     {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "source rejoin", "",
      FLAG(options.rejoin.no_checksum)},
+    {0, "to-source", NULL, "move them back: they read from the source itself", "replica move", "",
+     FLAG(options.move.to_source)},
+    {0, "from", "DONOR[:P]", "the server to copy (a known replica; if none fits, the source)",
+     "replica add", "", TEXT(options.add.donor)},
+    {0, "replace", NULL, "destroy the data that HOST has", "replica add", "",
+     FLAG(options.add.replace)},
+    {0, "no-checksum", NULL, "do not compare the copy's tables with the source's", "replica add",
+     "", FLAG(options.add.no_checksum)},
     {0, "dry-run", NULL, "only try the place, change nothing", "archive set", "",
      FLAG(options.upload.set.dry_run)},
     {0, "force", NULL, "give up the present archive; begin with the oldest local file",

@@ -41,7 +41,7 @@ static void wrong_use_is_2(void)
     EXPECT(r, 2, "", "--timeout");
     r = cli_run("", "status", "--from=node1",
                 NULL); /* not the parser of another command's option */
-    EXPECT(r, 2, "", "--from is for 'log events, restore' only");
+    EXPECT(r, 2, "", "--from is for 'log events, replica add, restore' only");
     r = cli_run("", "status", "--role=admin", NULL);
     EXPECT(r, 2, "", "for 'user add' only");
     r = cli_run("", "-h", "127.0.0.1", "status", NULL);
