@@ -224,9 +224,11 @@ static void find_server_problems(const struct state *state, struct problem_list 
             problem_advise(
                 problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s",
                             s->address, s->refusal),
-                "Remove the cause, or rebuild the server from a copy of another one. Then "
-                "start it, and run",
-                "holdfast source rejoin %s --target-user USER", s->address);
+                s->not_started
+                    ? "Remove the cause, and start the server. Or run holdfast server open on its "
+                      "machine, start it, and rebuild it"
+                    : "Remove the cause, and run holdfast source rejoin. Or rebuild the server",
+                "holdfast replica add %s --replace --target-user USER", s->address);
         }
     }
     for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {

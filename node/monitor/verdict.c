@@ -117,7 +117,12 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
                       "another semi-sync replica is connected to the source; its ACK could replace the cluster's")
                 : problem_add(list, PROBLEM_unsafe_setting, subject,
                               "the source's %s is %s, not %s", c->name, c->value, c->wanted);
-        problem_advise(p, "Get the statement that corrects it", "holdfast source check");
+        if (c->id == CONDITION_other_clients) {
+            problem_advise(p, "Move the source's replicas below the nodes",
+                           "holdfast replica move HOST --target-user USER");
+        } else {
+            problem_advise(p, "Get the statement that corrects it", "holdfast source check");
+        }
     }
 }
 

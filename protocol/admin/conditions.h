@@ -84,8 +84,8 @@ enum {
     C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it must be able to serve what it has replicated", "Put log_bin and log_slave_updates into its configuration, and restart it") \
     C(plugin, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its commits could not wait for ACKs", "Run holdfast source prepare HOST") \
     C(one_ack, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster sends one ACK, so commits would wait forever", "Set the number of ACKs to 1 there") \
-    C(semi_sync_clients, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "they would send ACKs in place of the cluster", "Switch semi-sync off on its replicas, or move them below a node with holdfast source rejoin") \
-    C(semi_sync_replica, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, BLOCKS, "it could acknowledge the commits of a source that was replaced", "Move it below a node: holdfast source rejoin HOST") \
+    C(semi_sync_clients, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "they would send ACKs in place of the cluster", "Switch semi-sync off on its replicas, or move them below a node with holdfast replica move") \
+    C(semi_sync_replica, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, BLOCKS, "it could acknowledge the commits of a source that was replaced", "Move it below a node: holdfast replica move HOST") \
     C(starts_read_only, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "as an old source it would take writes after a restart", "Install the gate with holdfast server install, or run holdfast source prepare --start-read-only HOST") \
     C(administrators, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "read_only does not stop them, so they can write on an old source", "Revoke READ_ONLY ADMIN (older servers: SUPER) from applications. List people's accounts with holdfast setting set administrators=NAME,...") \
     C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Keep clients away from it, and see holdfast source check HOST") \

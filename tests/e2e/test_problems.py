@@ -351,7 +351,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     cluster.refused("Rebuild it", "source", "rejoin", candidate.address, "--target-user", "ops")
     outputs.expect("failover_not_possible", command="holdfast server check")
     assert candidate.address in outputs.expect("server_condition")["text"]
-    outputs.expect("server_refused", command=f"holdfast source rejoin {candidate.address}")
+    outputs.expect("server_refused", command=f"holdfast replica add {candidate.address} --replace")
 
 
 @flavours(full=MARIADB)
