@@ -267,7 +267,8 @@ def slow_down(world, server):
             "exec", f'[ ! -e {hold} ] || {{ head -c 4000000 | {server.bin}/mysql "$@" 2>/dev/null; '
             f'touch {hold}.reached; exec sleep 60; }}\nexec'))
         return lambda: Path(f"{hold}.reached").exists() and not Path(f"{hold}.reached").unlink()
-    return lambda: server.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE 'CLONE%' AND TIME > 1")
+    return lambda: server.sql(
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK('holdfast_clone') AND TIME > 1")
 
 
 @flavours(full=BOTH, soak=ALL)

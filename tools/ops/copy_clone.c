@@ -31,6 +31,8 @@ enum {
 
 /* Each copy holds this lock on its donor. So no other one removes the plugin meanwhile. */
 #define DONOR_LOCK "'holdfast_donor'"
+/* The session that runs CLONE holds this lock. The process list does not show its statement. */
+#define SESSION_LOCK "'holdfast_clone'"
 
 static bool clone_has_plugin(struct run *r, struct server *s)
 {
@@ -92,7 +94,8 @@ bool clone_clean_up(struct run *r, struct server *s)
 bool clone_end_leftover(struct run *r, struct server *recipient)
 {
     struct waiting w = run_begin_wait(r, END_S);
-    while (clone_kill_one(r, recipient, "INFO LIKE 'CLONE %'") && !r->options.dry_run) {
+    while (clone_kill_one(r, recipient, "ID = IS_USED_LOCK(" SESSION_LOCK ")") &&
+           !r->options.dry_run) {
         usleep(POLL_MS * 1000);
         run_wait(r, &w, "a CLONE is still running on %s", recipient->name);
     }
@@ -119,7 +122,8 @@ static void clone_run(struct copy *c, const char *sql)
     LOCAL_SERVER(second);
     LOCAL_RESULT(answer);
     struct errmsg em;
-    if (!server_connect(r, &second, c->recipient->name)) {
+    server_connect(r, &second, c->recipient->name);
+    if (!server_ask(r, &second, "DO GET_LOCK(" SESSION_LOCK ", 0)")) {
         return;
     }
     conn_set_timeout(second.conn, POLL_MS);
