@@ -7,19 +7,34 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Plans are carried out in any order, and the last voter never leaves. So if all voters had a plan
+ * to leave, one of these plans would wait forever. */
+static bool another_voter_stays(const struct cluster *c, uint64_t id)
+{
+    const struct raft_configuration *members = core_members(c->core);
+    for (const struct raft_server *s = members->servers; s < members->servers + members->n; s++) {
+        const struct member_plan *p = state_members_plan(&c->state->members, s->id);
+        if (s->id != id && s->role == RAFT_VOTER &&
+            (!p || (p->goal == MEMBER_VOTER && !cluster_awaits_directory(p, s)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *what,
                              struct errmsg *em)
 {
     size_t up, voters;
-    if (cluster_majority_without(c, id, &up, &voters)) {
-        return 0;
-    }
-    if (!voters) {
+    if (!another_voter_stays(c, id)) {
         return err_set(
             em, E_INVALID,
             "node %" PRIu64
             " is the last voter and cannot be %s; first add another one: holdfast member add ID ADDR",
             id, what);
+    }
+    if (cluster_majority_without(c, id, &up, &voters)) {
+        return 0;
     }
     return err_set(
         em, E_INVALID,

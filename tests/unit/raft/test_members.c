@@ -448,6 +448,24 @@ static void a_member_with_a_plan_counts_once(void)
     cluster_end(c);
 }
 
+static void the_last_voter_that_stays_cannot_leave(void)
+{
+    struct cluster *c = cluster_of_one();
+    struct entry_member wish = plan_of(11, MEMBER_STANDBY, false), plan;
+    struct errmsg em;
+    c->leading = true;
+    c->id = 1;
+    UNIT_INT(raft_configuration_add(&c->core->raft.configuration, 11, "m:1/0000000000000009",
+                                    RAFT_VOTER),
+             0);
+    UNIT_INT(cluster_plan_member(c, &wish, &plan, &em), 0);
+    c->state->members.plans[0] = (struct member_plan){.id = 1, .goal = MEMBER_GONE};
+    c->state->members.n_plans = 1;
+    UNIT_INT(cluster_plan_member(c, &wish, &plan, &em), E_INVALID);
+    UNIT_TRUE(strstr(em.text, "node 11 is the last voter") != NULL);
+    cluster_end(c);
+}
+
 /* Node 1 has moved from a:1 to b:1. Its old address is free, and its new one is taken. */
 static void the_old_address_of_a_member_is_free(void)
 {
@@ -509,6 +527,7 @@ static void a_broken_precondition_ends_the_process(void)
 }
 
 UNIT_MAIN("members", UNIT_TEST(a_member_with_a_plan_counts_once),
+          UNIT_TEST(the_last_voter_that_stays_cannot_leave),
           UNIT_TEST(the_old_address_of_a_member_is_free), UNIT_TEST(a_plan_begins_and_ends),
           UNIT_TEST(a_counter_is_given_once), UNIT_TEST(an_id_is_retired_for_good),
           UNIT_TEST(it_comes_back_from_the_manifest), UNIT_TEST(a_change_is_read_and_nothing_else),
