@@ -66,6 +66,7 @@ struct control {
      * them */
     struct errant *errant;
     struct forward *forward; /* forward.c: statements that the leader runs for this node */
+    unsigned storing_places; /* holds.c: its proposals that are under way */
     struct roster roster;
     struct uploaders uploaders;
 };

@@ -3,6 +3,7 @@
 #include "node/admin/problems.h"
 
 #include "node/admin/handler.h"
+#include "node/admin/holds.h"
 #include "node/monitor/failover.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/quorum.h"
@@ -276,6 +277,11 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
         problem_advise(p,
                        "Repair the archive, take a new base backup, and then acknowledge the alarm",
                        "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->kind == ALARM_HOLD_GIVEN_UP) {
+        problem_advise(
+            p,
+            "Start the reader before these files are purged; after that it needs a new snapshot. Then acknowledge the alarm",
+            "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->until) {
         problem_advise(p, "It is over. When you have dealt with it, acknowledge the alarm",
                        "holdfast alarm ack %" PRIu64, a->id);
@@ -318,6 +324,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_stored_alarms(state, list);
     if (cluster_leading(control->cluster)) {
         problems_find_of_archive(control, list);
+        holds_find_problems(control, list);
     }
     if (!cluster_leading(control->cluster) || !state->has_source) {
         return;

@@ -13,6 +13,7 @@
 #include "node/admin/retention.h"
 
 #include "node/serve/serve.h"
+#include "node/admin/holds.h"
 #include "node/serve/session.h"
 #include "raft/state/settings.h"
 #include "storage/filelist.h"
@@ -23,7 +24,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { COME_BACK_S = 60 }; /* seconds; by default replicas try to connect again after this time */
+enum { NEW_DUMP_S = 10 }; /* seconds in which a dump counts as being where it began */
 
 /* The disk is almost full if less than a tenth of it is free, and less than this many bytes. */
 #define LITTLE_ROOM (20ull << 30)
@@ -73,6 +74,32 @@ static void check_replica(void *arg, const struct serve_replica *r, bool settled
              r->host[0] ? " " : "", r->host, departed ? " (disconnected)" : "");
 }
 
+bool replica_needs(const struct control *control, const struct serve_replica *r, uint64_t wall,
+                   struct filelist_file *file)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct user_account *account = state_user(state, r->user, r->account_host);
+    size_t at, first, oldest = filelist_after_gap(state->files);
+    if (!account || !account->hold.id || r->waits || !r->era ||
+        !filelist_find(state->files, r->era, r->file, &at)) {
+        return false;
+    }
+    at = go_back_by_margin(state->files, at, r->position,
+                           setting_number(state, SETTING_ID_replica_margin));
+    if (wall < r->since_wall + NEW_DUMP_S * UINT64_C(1000000) && r->first_era &&
+        filelist_find(state->files, r->first_era, r->first_file, &first) && first < at) {
+        at = first;
+    }
+    filelist_get(state->files, at > oldest ? at : oldest, file);
+    return true;
+}
+
+/* Only then is there something to give up for room. */
+static bool watches_disks(const struct state *state)
+{
+    return state_archive(state)->url[0] || holds_exist(state);
+}
+
 static void search_own_need(const struct control *control, struct need_search *s)
 {
     const struct state *state = cluster_state(control->cluster);
@@ -115,7 +142,7 @@ void purge_own_need(const struct control *control, struct cluster_need *need)
         snprintf(need->name, sizeof need->name, "%s", file.name);
     }
     uint64_t left;
-    if (state_archive(cluster_state(control->cluster))->url[0]) {
+    if (watches_disks(cluster_state(control->cluster))) {
         need->disk = disk_lacks(control, &left);
     }
 }
@@ -143,7 +170,8 @@ size_t purge_oldest_need(const struct control *control)
             s.at = at < s.at ? at : s.at;
         }
     }
-    return s.at;
+    size_t held = holds_oldest(cluster_state(control->cluster)).at;
+    return held < s.at ? held : s.at;
 }
 
 /* The file at place `at` and all later ones stay, because `node` needs them. */
@@ -208,6 +236,19 @@ static void check_member(const struct control *control, const struct cluster_mem
     }
 }
 
+static void check_holds(const struct state *state, struct purge_plan *plan)
+{
+    struct oldest_hold hold = holds_oldest(state);
+    if (hold.at < plan->n) {
+        plan->n = hold.at;
+        plan->is_held = true;
+        plan->ends_soon = !hold.place;
+        plan->replica[0] = '\0';
+        snprintf(plan->why, sizeof plan->why, "%s holds it (see holdfast user holds)",
+                 holds_name(hold.account, hold.place).text);
+    }
+}
+
 void purge_plan(const struct control *control, size_t wanted, enum purge_mode mode,
                 struct purge_plan *plan)
 {
@@ -225,6 +266,7 @@ void purge_plan(const struct control *control, size_t wanted, enum purge_mode mo
         for (size_t i = 0; i < n; i++) {
             check_member(control, &infos[i], plan);
         }
+        check_holds(state, plan);
     }
     /* A replica can get its file from the archive, unless that has expired there. */
     if (mode == PURGE_USUAL && state_archive(state)->url[0] &&
@@ -313,7 +355,7 @@ struct retention {
     struct store_age_search older;
     /* busy: a search, a question to the members or a proposal is under way */
     bool leading, busy, stopped;
-    bool is_hurried; /* the archive is behind, or there is one and a disk is almost full */
+    bool is_hurried; /* the archive is behind, or a disk is almost full (watches_disks) */
     struct filelist_file awaited; /* the newest file at the time `awaited_since` */
     uint64_t awaited_since;
     struct filelist_file stays;     /* the oldest file that age and total size allow to stay */
@@ -370,8 +412,7 @@ static void update_held_alarm(struct retention *r, const struct purge_plan *plan
     }
 }
 
-/* The most that the disk of any member lacks. */
-static struct disk_need room_needed(const struct control *control)
+struct disk_need room_needed(const struct control *control)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     struct cluster_need own;
@@ -449,6 +490,9 @@ static void members_reported(void *arg)
                     plan.why);
             snprintf(r->warned_of, sizeof r->warned_of, "%s", plan.file);
         }
+        if (plan.is_held && room_needed(r->control).urgent && plan.n == plan.first) {
+            holds_give_up_oldest(r->control);
+        }
         update_held_alarm(r, &plan);
     }
     if (plan.n == plan.first) {
@@ -512,8 +556,9 @@ static void check_retention(struct env_timer *timer)
         return;
     }
     r->busy = true;
-    r->is_hurried = state_archive(state_of(r))->url[0] && state_file(state_of(r)) &&
-                    (archive_is_behind(r) || room_needed(r->control).wanted);
+    r->is_hurried = watches_disks(state_of(r)) && state_file(state_of(r)) &&
+                    ((state_archive(state_of(r))->url[0] && archive_is_behind(r)) ||
+                     room_needed(r->control).wanted);
     if (age && now > age) {
         r->older = (struct store_age_search){
             .time = now - age > UINT32_MAX ? UINT32_MAX : (uint32_t)(now - age)};

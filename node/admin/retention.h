@@ -1,6 +1,7 @@
 /* retention.h: decides which of the oldest binlog files may be removed. Without an archive, a file
  * stays if a replica of any node reads it, or has read it a short time ago. With one, a file stays
- * until it is archived; replicas then get it from there.
+ * until it is archived; replicas then get it from there. An account's hold (holds.h) counts
+ * like a replica.
  *
  * The decision is made anew each time. The serving part knows what the replicas of this node read
  * (node/serve/serve.h). What the replicas of the other members read must be asked just before, with
@@ -9,6 +10,8 @@
 #define HOLDFAST_NODE_ADMIN_RETENTION_H
 
 #include "node/admin/control.h"
+
+enum { COME_BACK_S = 60 }; /* seconds; by default replicas try to connect again after this time */
 
 /* The result of purge_plan. The numbers count in the list of files, which may begin with files that
  * are only in the archive. */
@@ -21,6 +24,7 @@ struct purge_plan {
     char why[400];
     char replica[176];  /* the replica that needs the file; "": there is another reason */
     bool ends_soon;     /* the reason ends within a minute, so nobody needs to force the purge */
+    bool is_held;       /* the reason is an account's hold */
     bool is_unarchived; /* the reason is that the archive does not have the file yet */
 };
 
@@ -36,8 +40,8 @@ enum purge_mode {
 void purge_plan(const struct control *control, size_t wanted, enum purge_mode mode,
                 struct purge_plan *plan);
 
-/* The number of the oldest file, local or archived, that a replica of any member may need.
- * cluster_poll must have just ended. */
+/* The number of the oldest file, local or archived, that a hold or a replica of any member may
+ * need. cluster_poll must have just ended. */
 size_t purge_oldest_need(const struct control *control);
 
 /* There is an alarm while a replica keeps more than replica_holds_most bytes of expired files from
@@ -53,6 +57,18 @@ void purge_entry(const struct state *state, size_t n, struct buf *entry);
 /* Says whether this node's disk is almost full. If it is, *left are the bytes that are free. */
 struct disk_need disk_lacks(const struct control *control, uint64_t *left);
 
+/* The most that the disk of any member lacks. It is known only with an archive or a hold. */
+struct disk_need room_needed(const struct control *control);
+
+struct serve_replica;
+struct filelist_file;
+/* Finds the file from which a replica of this node would go on, if it had lost its connection at
+ * the time `wall`. In the first seconds of a dump that is the file where it began, so that the
+ * leader learns of it however fast the replica reads. False: the file is unknown, or the account
+ * has no hold. */
+bool replica_needs(const struct control *control, const struct serve_replica *r, uint64_t wall,
+                   struct filelist_file *file);
+
 /* Writes to *need the oldest file that replicas of this node need. need->era is 0 if they need no
  * file that could be purged. This node's report passes *need on to the other members. */
 void purge_own_need(const struct control *control, struct cluster_need *need);
@@ -62,7 +78,7 @@ void purge_own_need(const struct control *control, struct cluster_need *need);
 /* Old binlog files are removed by age and by total size (settings
  * binlog_expire_logs_seconds and max_binlog_total_size). The leader does this. Files that replicas
  * need stay, as with PURGE BINARY LOGS. So do files that are not archived yet, but only while all
- * disks have room: a dead archive must not stop commits.
+ * disks have room: a dead archive must not stop commits. The same goes for held files.
  *
  * The daemon owns struct retention; everything runs on its loop. */
 

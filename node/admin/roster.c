@@ -5,6 +5,7 @@
 #include "node/admin/roster.h"
 
 #include "node/admin/handler.h"
+#include "node/admin/holds.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
@@ -21,6 +22,7 @@ static void roster_timer_fired(struct env_timer *timer)
     struct control *control = CONTAINER_OF(timer, struct control, roster.timer);
     env_timer_start(timer, RENEW_S * ENV_S);
     nodes_store_addresses(control);
+    holds_renew(control);
     replicas_renew(control);
 }
 

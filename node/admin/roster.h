@@ -51,6 +51,9 @@ enum {
     CONNECTION_SINCE = 9,
     CONNECTION_HOST,
     CONNECTION_UUID,
+    CONNECTION_ACCOUNT_HOST, /* from here on, only nodes see the columns */
+    CONNECTION_NEEDS_ERA,    /* see replica_needs in retention.h; NULL: unknown */
+    CONNECTION_NEEDS_FILE,
     CONNECTION_COLUMNS
 };
 

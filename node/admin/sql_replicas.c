@@ -9,6 +9,8 @@
  * that was refused at one node and logged in at another. */
 #include "node/admin/gather.h"
 #include "node/admin/handler.h"
+#include "node/admin/retention.h"
+#include "storage/filelist.h"
 #include "node/serve/serve.h"
 #include "node/monitor/lag.h"
 
@@ -16,9 +18,10 @@
 #include <string.h>
 
 /* A node knows only what it has sent. The list of all nodes also has the lag of what is applied. */
-#define COLUMNS \
+#define SHOWN_COLUMNS \
     "#Node ~Server_id Address Account State File #Position #Unsent_bytes #Unsent_seconds Since " \
     "Host UUID"
+#define COLUMNS SHOWN_COLUMNS " Account_host #Needs_era Needs_file"
 
 /* ---- the replicas of this node ---- */
 
@@ -42,7 +45,10 @@ static void put_replica(void *arg, const struct serve_replica *r, uint64_t depar
 {
     const struct local_list *l = arg;
     char since[SQL_TIME_SIZE];
-    sql_time_text(departed ? env_wall(l->control->loop) - departed / 1000 : r->since_wall, since);
+    uint64_t last_seen = env_wall(l->control->loop) - departed / 1000;
+    struct filelist_file needs;
+    bool is_known = replica_needs(l->control, r, last_seen, &needs);
+    sql_time_text(departed ? last_seen : r->since_wall, since);
     TABLE_ROW(l->table, cluster_id(l->control->cluster), r->server_id, r->peer, r->user,
               REPLICA_STATUS_NAMES[departed   ? REPLICA_IS_GONE
                                    : r->waits ? REPLICA_IS_AHEAD
@@ -52,6 +58,9 @@ static void put_replica(void *arg, const struct serve_replica *r, uint64_t depar
     table_text(l->table, since);
     table_text(l->table, r->host);
     table_text(l->table, r->uuid);
+    table_text(l->table, r->account_host);
+    table_number_if(l->table, is_known, is_known ? needs.era : 0);
+    table_text(l->table, is_known ? needs.name : NULL);
 }
 
 /* Puts clients that were refused at the login although they named an account for replicas. */
@@ -64,6 +73,7 @@ static void put_refused(const struct local_list *l)
         sql_time_text(c->since, since);
         TABLE_ROW(l->table, cluster_id(l->control->cluster), NULL, c->host, c->user,
                   REPLICA_STATUS_NAMES[REPLICA_IS_REFUSED], NULL, NULL, NULL, NULL, since, "", "");
+        TABLE_3(l->table, "", NULL, NULL);
     }
 }
 
@@ -217,12 +227,12 @@ static void replicas_gathered(void *arg, const struct gathered *all)
     }
     remember_replicas(control, all);
     const struct table *list = control->roster.connections;
-    struct table *shown = table_of(COLUMNS " #Lag_seconds");
+    struct table *shown = table_of(SHOWN_COLUMNS " #Lag_seconds");
     for (size_t row = 0; row < table_rows(list); row++) {
         const struct sighting *seen =
             roster_sighting(control, (uint32_t)connection_number(list, row, CONNECTION_SERVER_ID));
         table_begin_row(shown);
-        for (size_t i = 0; i < CONNECTION_COLUMNS; i++) {
+        for (size_t i = 0; i < CONNECTION_ACCOUNT_HOST; i++) {
             table_text(shown, table_cell(list, row, i, NULL));
         }
         table_number_if(shown, seen->has_lag, seen->lag);

@@ -3,6 +3,7 @@
  * SHOW USERS shows no password hashes. SHOW CREATE USER shows them, as other servers do, and needs
  * CLUSTER_ADMIN. */
 #include "node/admin/handler.h"
+#include "node/admin/holds.h"
 #include "raft/state/settings.h"
 
 #include <stdio.h>
@@ -38,7 +39,8 @@ static enum auth_plugin default_plugin(const struct state *state)
 void sql_show_users(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
-    struct table *table = table_of("User Host Roles Plugin Locked Require_ssl Tables Unpack");
+    struct table *table =
+        table_of("User Host Roles Plugin Locked Require_ssl Tables Unpack #Hold_seconds #Hold_max");
     for (size_t i = 0; i < state->n_users; i++) {
         const struct user_account *a = &state->users[i];
         LOCAL_BUF(roles, 256);
@@ -51,6 +53,8 @@ void sql_show_users(struct sql_call *call)
                   a->plugin == AUTH_OTHER ? "any" : auth_plugin_name(a->plugin),
                   a->locked ? "yes" : "no", a->require_tls ? "yes" : "no",
                   a->filter.tables[0] ? a->filter.tables : "all", a->filter.unpack ? "yes" : "no");
+        table_number_if(table, a->hold.id, a->hold.seconds);
+        table_number_if(table, a->hold.id, holds_max_bytes(a));
     }
     reply_rows(call->reply, table);
 }
@@ -225,6 +229,10 @@ void sql_show_create_user(struct sql_call *call)
         buf_printf(&text, " TABLES '%s'", a->filter.tables); /* the list cannot have quotes */
     }
     buf_str(&text, a->filter.unpack ? " UNPACK" : "");
+    if (a->hold.id) {
+        buf_printf(&text, " HOLD %llu HOLD MAX %llu", (unsigned long long)a->hold.seconds,
+                   (unsigned long long)holds_max_bytes(a));
+    }
     if (a->limit.era) {
         buf_printf(&text, " UNTIL '%llu/%s' %llu", (unsigned long long)a->limit.era, a->limit.file,
                    (unsigned long long)a->limit.offset);

@@ -59,7 +59,9 @@ struct user_change {
     enum option_change locked, require_tls, unpack;
     enum option_change is_limited;
     char tables[ACCOUNT_TABLES_SIZE]; /* if is_limited is TURN_ON */
-    struct account_limit limit;       /* only CREATE USER can give one */
+    enum option_change holds;
+    struct account_hold hold;   /* seconds: if `holds` is TURN_ON; max_bytes 0: it stays */
+    struct account_limit limit; /* only CREATE USER can give one */
     size_t n;
     struct user_item items[ITEMS_MAX];
 };
@@ -137,6 +139,18 @@ static void set_account_secret(struct user_account *account, const struct user_i
     }
 }
 
+static void change_hold(const struct user_change *change, uint64_t new_id,
+                        struct account_hold *hold)
+{
+    if (change->holds == TURN_OFF) {
+        *hold = (struct account_hold){.id = 0};
+    } else if (change->holds == TURN_ON) {
+        hold->id = hold->id ? hold->id : new_id;
+        hold->seconds = change->hold.seconds;
+    }
+    hold->max_bytes = change->hold.max_bytes ? change->hold.max_bytes : hold->max_bytes;
+}
+
 /* Puts the new version of the account. RENAME puts two: the old account is dropped, and the new one
  * is made. */
 static void put_changed_account(const struct user_change *change, const struct user_item *item,
@@ -172,14 +186,21 @@ static void put_changed_account(const struct user_change *change, const struct u
         memcpy(u->account.filter.tables, change->tables, sizeof change->tables);
     }
     u->account.filter.unpack = apply_option(change->unpack, u->account.filter.unpack);
+    /* No other change is made at this index of the log, so the id is new. */
+    change_hold(change, state->index * ITEMS_MAX + *n, &u->account.hold);
 }
 
-static void check_limited_roles(const struct user_account *account, struct reply *reply)
+static void check_account(const struct user_account *account, struct reply *reply)
 {
     if (account->filter.tables[0] && account->roles & (ROLE_ADMIN | ROLE_GATE)) {
         reply_free(reply);
         reply_fail(reply,
                    "'%s'@'%s' cannot both be limited to tables and have the role admin or gate",
+                   account->name, account->host);
+    } else if (account->hold.max_bytes && !account->hold.id) {
+        reply_free(reply);
+        reply_fail(reply,
+                   "'%s'@'%s' has no hold that could be limited; give it a time too (--hold 7d)",
                    account->name, account->host);
     }
 }
@@ -194,7 +215,7 @@ static bool build_users(struct control *control, const void *what, struct reply 
     for (size_t i = 0; i < change->n && reply->kind != REPLY_ERROR; i++) {
         if (match_account(change, &change->items[i], state, reply)) {
             put_changed_account(change, &change->items[i], state, users, &n);
-            check_limited_roles(&users[n - 1].account, reply);
+            check_account(&users[n - 1].account, reply);
         }
     }
     if (reply->kind == REPLY_ERROR) {
@@ -386,6 +407,20 @@ static bool read_tables(struct sql_call *call, struct user_change *change)
     return !pattern_check_qualified(list, &em) || sql_fail(call, "%s", em.text);
 }
 
+/* Reads what follows HOLD: seconds, or MAX and bytes. */
+static bool read_hold(struct sql_call *call, struct user_change *change)
+{
+    enum { HOLD_MAX_S = 3650 * 86400 };
+    if (sql_take_word(call, "MAX")) {
+        return sql_read_number(call, &change->hold.max_bytes) &&
+               (change->hold.max_bytes || sql_fail(call, "HOLD MAX must not be 0"));
+    }
+    bool ok = sql_read_number(call, &change->hold.seconds);
+    change->holds = change->hold.seconds ? TURN_ON : TURN_OFF;
+    return ok &&
+           (change->hold.seconds <= HOLD_MAX_S || sql_fail(call, "a hold lasts ten years at most"));
+}
+
 /* Reads one option of an account. The PASSWORD options of other servers have no effect, and are
  * accepted if they ask for the default behaviour. */
 static bool read_account_option(struct sql_call *call, struct user_change *change)
@@ -411,6 +446,8 @@ static bool read_account_option(struct sql_call *call, struct user_change *chang
         change->locked = TURN_OFF;
     } else if (sql_match(call, "TABLES")) {
         return read_tables(call, change);
+    } else if (sql_match(call, "HOLD")) {
+        return read_hold(call, change);
     } else if (sql_match(call, "UNPACK")) {
         change->unpack = TURN_ON;
     } else if (sql_match(call, "NO UNPACK")) {
@@ -470,7 +507,8 @@ void sql_create_user(struct sql_call *call)
 static bool changes_option(const struct user_change *change)
 {
     return change->locked != AS_IT_IS || change->require_tls != AS_IT_IS ||
-           change->is_limited != AS_IT_IS || change->unpack != AS_IT_IS;
+           change->is_limited != AS_IT_IS || change->unpack != AS_IT_IS ||
+           change->holds != AS_IT_IS || change->hold.max_bytes;
 }
 
 /* Without CLUSTER_ADMIN, users may change their own password and nothing else. */

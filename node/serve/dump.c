@@ -512,6 +512,7 @@ void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead
                               .since_wall = d->since_wall};
     snprintf(r.uuid, sizeof r.uuid, "%s", d->uuid);
     snprintf(r.user, sizeof r.user, "%s", s->sql.user);
+    snprintf(r.account_host, sizeof r.account_host, "%s", s->sql.account_host);
     snprintf(r.peer, sizeof r.peer, "%s", s->peer);
     snprintf(r.file, sizeof r.file, "%.255s", d->at_file[0] ? d->at_file : d->file);
     if (s->registered) {

@@ -378,7 +378,11 @@ static void serve_dump_moved(struct serve *serve, const struct serve_replica *re
         if (!e->replica.era && replica->era) {
             forget_departed(serve, replica);
         }
+        struct serve_replica before = e->replica;
         e->replica = *replica;
+        e->replica.first_era = before.first_era ? before.first_era : replica->era;
+        memcpy(e->replica.first_file, before.first_era ? before.first_file : replica->file,
+               sizeof before.first_file);
         e->replica.moved = env_now(serve->loop);
     }
 }

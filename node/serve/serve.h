@@ -20,7 +20,7 @@ struct serve_replica {
     uint32_t connection_id;
     uint32_t server_id;
     char uuid[UUID_TEXT_SIZE];
-    char user[97];
+    char user[97], account_host[USER_HOST_SIZE];
     char peer[300];
     char host[64]; /* the host that it registered with (report_host) */
     uint16_t port;
@@ -33,6 +33,9 @@ struct serve_replica {
     char file[FILE_NAME_SIZE];
     /* offset in `file` up to which events were sent, or at which the replica wants to begin */
     uint64_t position;
+    /* the file at which the dump began; first_era 0: it is not known yet */
+    uint64_t first_era;
+    char first_file[FILE_NAME_SIZE];
     bool caught_up; /* everything up to the watermark was sent */
     uint64_t since_wall;
     uint64_t moved; /* time of the last report from the worker, by the loop's clock */

@@ -77,6 +77,8 @@ enum problem_scope {
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; stays until it is acknowledged") \
     K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; stays until it is acknowledged") \
     K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than 10 GB of binlog files beyond their retention; stays until it is acknowledged") \
+    K(hold_at_risk, OTHER, CLUSTER, 0, "the files that an account holds for a reader will soon be given up: half of the time is over, three quarters of the size are used, or a disk is almost full") \
+    K(hold_given_up, OTHER, CLUSTER, 0, "an account no longer holds files for one of its readers; stays until it is acknowledged") \
     K(archive_behind, OTHER, CLUSTER, 15, "the archive lacks transactions that are older than twice archive_interval and ten seconds") \
     K(replica_waits_for_archive, OTHER, NODE, 0, "a replica has been waiting for ten seconds for a binlog file that only the archive has; its own status shows no error") \
     K(archive_unreachable, OTHER, CLUSTER, 15, "a member cannot read the archive, so it can neither upload nor serve files that are only there") \

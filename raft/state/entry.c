@@ -34,7 +34,8 @@ enum {
     ACCOUNT_LIMITED = 4,
     ACCOUNT_TABLES = 8,
     ACCOUNT_UNPACK = 16,
-    ACCOUNT_BITS = 31
+    ACCOUNT_HOLD = 32,
+    ACCOUNT_BITS = 63
 };
 
 enum {
@@ -403,7 +404,8 @@ static uint8_t entry_account_bits(const struct user_account *a)
 {
     const struct account_secret *s = &a->secret;
     bool more = (a->host[0] && strcmp(a->host, "%") != 0) || a->plugin != AUTH_OTHER || a->locked ||
-                a->require_tls || a->limit.era || a->filter.tables[0] || a->filter.unpack;
+                a->require_tls || a->limit.era || a->filter.tables[0] || a->filter.unpack ||
+                a->hold.id;
     unsigned bits = (s->empty ? SECRET_EMPTY : 0u) | (s->cold ? SECRET_COLD : 0u) |
                     (s->native_only ? SECRET_NATIVE_ONLY : 0u) |
                     (s->sha2_only ? SECRET_SHA2_ONLY : 0u) |
@@ -434,7 +436,8 @@ void entry_account_put(struct buf *b, const struct user_account *a)
         buf_u8(b, (uint8_t)((a->locked ? ACCOUNT_LOCKED : 0) | (a->require_tls ? ACCOUNT_TLS : 0) |
                             (a->limit.era ? ACCOUNT_LIMITED : 0) |
                             (a->filter.tables[0] ? ACCOUNT_TABLES : 0) |
-                            (a->filter.unpack ? ACCOUNT_UNPACK : 0)));
+                            (a->filter.unpack ? ACCOUNT_UNPACK : 0) |
+                            (a->hold.id ? ACCOUNT_HOLD : 0)));
     }
     if (a->limit.era) {
         buf_u64(b, a->limit.era);
@@ -443,6 +446,11 @@ void entry_account_put(struct buf *b, const struct user_account *a)
     }
     if (a->filter.tables[0]) {
         buf_lenenc_str(b, a->filter.tables);
+    }
+    if (a->hold.id) {
+        buf_u64(b, a->hold.id);
+        buf_u64(b, a->hold.seconds);
+        buf_u64(b, a->hold.max_bytes);
     }
 }
 
@@ -467,6 +475,11 @@ static void entry_get_account_more(struct cur *c, struct user_account *a)
         entry_get_text(c, a->filter.tables, sizeof a->filter.tables);
     }
     a->filter.unpack = bits & ACCOUNT_UNPACK;
+    if (bits & ACCOUNT_HOLD) {
+        a->hold.id = cur_u64(c);
+        a->hold.seconds = cur_u64(c);
+        a->hold.max_bytes = cur_u64(c);
+    }
 }
 
 void entry_account_get(struct cur *c, struct user_account *a)
@@ -547,7 +560,7 @@ void entry_alarm_put(struct buf *b, const struct alarm *a)
 void entry_alarm_get(struct cur *c, struct alarm *a)
 {
     fields_get(c, a, FIELDS(alarm_fields));
-    if (a->kind < ALARM_LOSS_WINDOW || a->kind > ALARM_ARCHIVE_GAP) {
+    if (a->kind < ALARM_LOSS_WINDOW || (int)a->kind >= ALARM_KINDS_END) {
         cur_fail(c);
         a->kind = ALARM_LOSS_WINDOW;
     }

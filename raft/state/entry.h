@@ -137,6 +137,13 @@ struct account_filter {
     bool unpack;                      /* compressed events are sent as plain ones */
 };
 
+/* Binlog files stay for the readers of an account: see node/admin/holds.h. */
+struct account_hold {
+    uint64_t id;        /* its places refer to it, also after RENAME USER; 0: there is no hold */
+    uint64_t seconds;   /* for so long a reader may be away */
+    uint64_t max_bytes; /* 0: the default */
+};
+
 /* Name and host pattern together identify an account. */
 struct user_account {
     char name[USER_NAME_SIZE];
@@ -149,6 +156,7 @@ struct user_account {
     struct account_secret secret;
     struct account_limit limit;
     struct account_filter filter;
+    struct account_hold hold;
 };
 
 /* One account of a USER entry. All accounts of the entry take effect together. */
@@ -184,19 +192,25 @@ struct entry_reset {
  * - FILES_HELD: many files that are due to be purged stay because a replica needs them; `source`
  *   names the replica.
  * - ARCHIVE_GAP: files were purged before they were archived; `from` and `to` name the first and
- *   the last one. */
+ *   the last one.
+ * - HOLD_GIVEN_UP: files from `from` on are no longer held for the reader that `source` names. */
 #define ALARM_KINDS(X) \
     X(LOSS_WINDOW, 1, loss_window) \
     X(OTHER_CLIENT, 2, other_client) \
     X(ERRANT_REPLICA, 3, errant_replica) \
     X(FILES_HELD, 4, files_held) \
-    X(ARCHIVE_GAP, 5, archive_gap)
+    X(ARCHIVE_GAP, 5, archive_gap) \
+    X(HOLD_GIVEN_UP, 6, hold_given_up)
 
 enum alarm_kind {
 #define ALARM_ENUM(name, number, text) ALARM_##name = number,
     ALARM_KINDS(ALARM_ENUM)
 #undef ALARM_ENUM
 };
+
+#define ALARM_ONE_MORE(name, number, text) +1
+enum { ALARM_KINDS_END = 1 ALARM_KINDS(ALARM_ONE_MORE) }; /* the first number without a kind */
+#undef ALARM_ONE_MORE
 
 const char *alarm_kind_text(enum alarm_kind kind);
 

@@ -57,6 +57,11 @@ static const struct field record_trial_fields[] = {
 static const struct field record_backup_fields[] = {
     F(u32, slot), F(text, name), F(u64, since), F(text, gtids), F(u64, era), F(text, file)};
 #undef F
+#define F(type, name) FIELD(type, struct record_place, name)
+static const struct field record_place_fields[] = {
+    F(u32, slot), F(u64, hold), F(u8, state), F(flag, has_reader), F(u32, server_id), F(u64, era), F(text, file),
+    F(u64, next_era), F(text, next_file), F(u64, next_at), F(u64, seen_at)};
+#undef F
 /* clang-format on */
 
 static const struct record_format {

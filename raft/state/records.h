@@ -154,6 +154,24 @@ struct record_backup {
     char file[FILE_NAME_SIZE];
 };
 
+enum place_state { PLACE_HELD, PLACE_GIVEN_UP, PLACE_RELEASED };
+
+/* The files that stay for one reader of an account with a hold: see node/admin/holds.h. */
+struct record_place {
+    uint32_t slot;
+    uint64_t hold;   /* account_hold.id; the slot is free if no account has it */
+    uint8_t state;   /* enum place_state */
+    bool has_reader; /* false: the place waits for the account's first reader */
+    uint32_t server_id;
+    /* the oldest file that stays */
+    uint64_t era;
+    char file[FILE_NAME_SIZE];
+    /* The file that the reader had reached at `next_at`. The place moves there later. */
+    uint64_t next_era;
+    char next_file[FILE_NAME_SIZE];
+    uint64_t next_at, seen_at; /* microseconds since 1970; seen_at: the last news of the reader */
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -168,7 +186,8 @@ struct record_backup {
     X(NODE, node, record_node, 1) \
     X(ARCHIVE, archive, record_archive, 0) \
     X(TRIAL, trial, record_trial, 0) \
-    X(BACKUP, backup, record_backup, 1)
+    X(BACKUP, backup, record_backup, 1) \
+    X(PLACE, place, record_place, 1)
 
 /* clang-format off */
 enum record_kind {
