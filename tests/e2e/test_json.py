@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, wait_for, wait_until
+from harness import MARIADB, MYSQL, PASSWORD, SOURCES, flavours, need, wait_for, wait_until
 from harness.spare import Spare
 from harness.programs import built
 
@@ -118,6 +118,17 @@ def test_a_failure_is_an_object(world):
     assert error("source", "drill", "--dry-run", status=1) == ("no_majority", 50003)
 
 
+def check_hold(contract, source):
+    node = contract.cluster[1]
+    reader = node.world.start(need(source.flavour) / "bin/mysqlbinlog", "-R", "-h", node.host, "-P", node.port,
+                              "-usomebody", f"-p{PASSWORD}", "--stop-never", "mysql-bin.000001", log="reader.log")
+    server_id = wait_until(lambda: [row["server_id"] for row in contract.check("user holds")
+                                    if row["state"] == "connected"])[0]
+    reader.kill()
+    wait_until(lambda: contract.check("user holds")[0]["state"] == "away")
+    contract.check("user release", "somebody", server_id)
+
+
 def check_lists(contract, source):
     gtids = contract.check("gtid show")["executed"]
     contract.check("gtid missing", gtids)
@@ -140,6 +151,8 @@ def check_lists(contract, source):
     assert contract.check("sql", "SET GLOBAL holdfast_max_connections = 0")["ok"]
     contract.check("user add", "somebody", input=PASSWORD)
     contract.check("user set", "somebody", "--unpack")
+    contract.check("user set", "somebody", "--hold", "7d")
+    check_hold(contract, source)
     contract.check("user passwd", "somebody", input=PASSWORD)
     contract.check("user drop", "somebody")
     contract.check("setting set", "failover_pause=0")

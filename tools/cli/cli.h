@@ -37,7 +37,7 @@ struct command_options {
         bool hosts;
     } topology;
     struct {
-        const char *role, *auth, *tables;
+        const char *role, *auth, *tables, *hold, *hold_max;
         bool unpack, no_unpack;
     } user;
     struct {
@@ -174,7 +174,8 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \
     X(archive_list) X(archive_verify) X(archive_fetch) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
-    X(user_list) X(user_add) X(user_set) X(user_passwd) X(user_drop) X(sql) X(tap) X(help) X(completion)
+    X(user_list) X(user_add) X(user_set) X(user_passwd) X(user_drop) \
+    X(user_holds) X(user_release) X(sql) X(tap) X(help) X(completion)
 /* clang-format on */
 
 #define CLI_COMMAND(name) int cmd_##name(struct cli *cli);

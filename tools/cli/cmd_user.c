@@ -10,7 +10,11 @@
 #include "protocol/base/mem.h"
 #include "protocol/admin/states.h"
 #include "protocol/binlog/pattern.h"
+#include "tools/client/input.h"
+#include "tools/log/when.h"
 
+#include <inttypes.h>
+#include <stdlib.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -114,6 +118,40 @@ static int user_read_auth(const struct cli *cli, const char **plugin)
                      *plugin);
 }
 
+/* Reads 4096, 500M or 2T. Returns the bytes; 0: the text is invalid. */
+static uint64_t user_read_size(const char *text)
+{
+    enum { DIGITS_MAX = 15 };
+    static const char units[] = "KMGT";
+    size_t digits = strspn(text, "0123456789");
+    const char *unit = text[digits] ? strchr(units, text[digits] & ~0x20) : NULL;
+    unsigned shift = unit ? 10 * (unsigned)(unit - units + 1) : 0;
+    uint64_t number = strtoull(text, NULL, 10);
+    return digits > DIGITS_MAX || text[digits + (unit && *unit)] ||
+                   number > (uint64_t)INT64_MAX >> shift
+               ? 0
+               : number << shift;
+}
+
+static int user_read_hold(const struct cli *cli, struct buf *sql)
+{
+    const char *hold = cli->options.user.hold, *max = cli->options.user.hold_max;
+    int64_t seconds = 0;
+    if (hold && strcmp(hold, "off") != 0 && !when_parse_age(hold, &seconds)) {
+        return report_usage("--hold: invalid time '%s'; give 90m, 36h, 7d, or off", hold);
+    }
+    if (max && !user_read_size(max)) {
+        return report_usage("--hold-max: invalid size '%s'; give 500M, 50G or 2T", max);
+    }
+    if (hold) {
+        buf_printf(sql, " HOLD %" PRId64, seconds);
+    }
+    if (max) {
+        buf_printf(sql, " HOLD MAX %" PRIu64, user_read_size(max));
+    }
+    return OUTCOME_OK;
+}
+
 /* Turns the options that `user add` and `user set` share into the end of their statement. */
 static int user_read_options(const struct cli *cli, struct buf *sql)
 {
@@ -121,6 +159,9 @@ static int user_read_options(const struct cli *cli, struct buf *sql)
     struct errmsg em;
     if (cli->options.user.unpack && cli->options.user.no_unpack) {
         return report_usage("--unpack and --no-unpack exclude each other");
+    }
+    if (user_read_hold(cli, sql)) {
+        return OUTCOME_USAGE;
     }
     if (tables && !strcmp(tables, "all")) {
         buf_str(sql, " TABLES ALL");
@@ -252,4 +293,25 @@ int cmd_user_drop(struct cli *cli)
     int rv = user_read_name(cli->words[0], &account);
     rv = rv ? rv : user_run_statement(cli, "DROP USER", &account, NULL, NULL, "");
     return cli_done(cli, rv, "The account was removed.");
+}
+
+int cmd_user_holds(struct cli *cli)
+{
+    return cli_list(cli, "SHOW HOLDS",
+                    "No account holds files (holdfast user set NAME --hold 7d).");
+}
+
+int cmd_user_release(struct cli *cli)
+{
+    struct account_name account;
+    unsigned long server_id = 0;
+    char reader[32];
+    int rv = user_read_name(cli->words[0], &account);
+    if (!rv && strcmp(cli->words[1], "0") != 0 &&
+        input_read_number(cli->words[1], UINT32_MAX, &server_id)) {
+        rv = report_usage("invalid server_id '%s'; holdfast user holds lists them", cli->words[1]);
+    }
+    snprintf(reader, sizeof reader, " READER %lu", server_id);
+    rv = rv ? rv : user_run_statement(cli, "RELEASE HOLD", &account, NULL, NULL, reader);
+    return cli_done(cli, rv, "No files are held for this reader any more.");
 }

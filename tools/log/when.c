@@ -24,7 +24,7 @@ static bool take_number(const char **at, int digits, int max, int *number)
     return *at > from && *number <= max;
 }
 
-static bool read_age(const char *at, int64_t *age)
+bool when_parse_age(const char *at, int64_t *age)
 {
     static const char units[] = "smhd";
     static const int seconds[] = {1, MINUTE, HOUR, DAY};
@@ -99,7 +99,7 @@ static bool read_moment(const char *text, int64_t now, int64_t *moment)
 bool when_parse(const char *text, int64_t now, uint32_t *time)
 {
     int64_t moment;
-    if (read_age(text, &moment)) {
+    if (when_parse_age(text, &moment)) {
         moment = now - moment;
     } else if (!read_moment(text, now, &moment)) {
         return false;

@@ -67,7 +67,7 @@ static void wrong_use_is_2(void)
 static void help_comes_from_the_table(void)
 {
     struct ran r = cli_run("", "--help", NULL);
-    EXPECT(r, 0, "user list|add|set|passwd|drop", "");
+    EXPECT(r, 0, "user list|add|set|holds|release|passwd|drop", "");
     r = cli_run("", "help", "options", NULL);
     EXPECT(r, 0, "--ssl-mode", "");
     r = cli_run("", "source", "set", "--help", NULL);
@@ -78,7 +78,7 @@ static void help_comes_from_the_table(void)
     r = cli_run("", "--version", NULL);
     EXPECT(r, 0, "holdfast ", "");
     r = cli_run("", "completion", "bash", NULL);
-    UNIT_TRUE(cli_has(&r.out, "user) offered='list add set passwd drop'"));
+    UNIT_TRUE(cli_has(&r.out, "user) offered='list add set holds release passwd drop'"));
     UNIT_TRUE(cli_has(&r.out, "max_binlog_total_size= "));
     EXPECT(r, 0, "complete -F _holdfast holdfast", "");
 }
