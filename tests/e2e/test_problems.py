@@ -406,6 +406,26 @@ def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(w
 
 # ---- replicas
 
+@flavours(full=MARIADB)
+@raises("hold_at_risk", "hold_given_up")
+def test_a_reader_stays_away_for_too_long(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    cluster.holdfast("user", "set", "repl", "--hold", "7d")
+    replica = world.replica(cluster[2])
+    wait_until(lambda: [row["state"] for row in cluster.json("user", "holds")] == ["connected"])
+    replica.sql("STOP REPLICA")
+    source.sql("FLUSH BINARY LOGS")
+    held = wait_until(lambda: cluster.json("user", "holds")[0]["bytes"])
+    cluster.holdfast("user", "set", "repl", "--hold-max", held + 1)
+    outputs.expect("hold_at_risk", f"repl@% server_id {replica.port}", command="holdfast user holds")
+    cluster.holdfast("user", "set", "repl", "--hold", "1s")
+    alarm = outputs.expect("hold_given_up", f"repl@% server_id {replica.port}", command="holdfast alarm ack")
+    outputs.expect_end("hold_at_risk")
+    cluster.holdfast(*alarm["command"].split()[1:])
+    outputs.expect_end("hold_given_up")
+
+
 @flavours(full=MYSQL, soak=BOTH)
 @raises("errant_replica", "replica_refused", "files_held")
 def test_replicas_with_trouble(world, outputs):

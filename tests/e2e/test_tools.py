@@ -185,6 +185,7 @@ def test_mydumper_dumps_a_replica_and_fails_at_a_node(world, topology):
     assert "(2999,2999)" in (world.dir / "desk/dump/shop.orders.sql").read_text()
     assert topology.source.gtids() in (world.dir / "desk/dump/metadata").read_text()
     desk.ends_cleanly(recipe("mydumper") + "2", db2=desk.node)
+    desk.ends_cleanly("mydumper --host db2 --no-locks --outputdir dump3", db2=desk.node)
 
 
 @flavours(full=MYSQL)
