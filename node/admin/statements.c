@@ -163,7 +163,7 @@ static const struct sql_row rows[] = {
      "SHOW CREATE USER 'repl'@'%'"},
     {"SHOW USERS", "", SQL_ADMIN, ON_LOOP, sql_show_users, "list the accounts and their roles",
      "SHOW USERS"},
-    {"SHOW HOLDS", "", SQL_MONITOR, ON_LOOP, sql_show_holds,
+    {"SHOW HOLDS", "", SQL_MONITOR, ON_LEADER, sql_show_holds,
      "list the files that accounts hold for their readers", "SHOW HOLDS"},
     {"RELEASE HOLD", "'user'@'host' READER server_id", SQL_ADMIN, ON_LEADER, sql_release_hold,
      "stop holding files for a reader that will not come back", "RELEASE HOLD 'cdc'@'%' READER 77"},
