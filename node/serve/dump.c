@@ -30,6 +30,8 @@
 /* A filter may hide nearly everything, so that the queue never fills. After this many bytes the
  * dump pauses, and the worker serves its other clients. */
 enum { EXAMINED_MAX = 8 << 20 };
+/* time between two checks whether a dump gets the memory that it waits for */
+#define MEMORY_RETRY (50 * ENV_MS)
 
 /* ---- sending ---- */
 
@@ -44,7 +46,8 @@ static size_t queue_room(const struct dump *d)
     each = each < part ? each : part;
     each = each > DUMP_QUEUE_MIN ? each : DUMP_QUEUE_MIN;
     size_t used = env_stream_pending(d->session->stream) + d->put;
-    return used + DUMP_EVENT < each && d->examined < EXAMINED_MAX ? each - used : 0;
+    bool pauses = d->examined >= EXAMINED_MAX || dump_filter_must_wait(d);
+    return used + DUMP_EVENT < each && !pauses ? each - used : 0;
 }
 
 /* Has the replica got only a part of a transaction? */
@@ -257,14 +260,18 @@ static void dump_send_events(struct dump *d)
         return;
     }
     dump_enter(d, rv ? DUMP_FULL : DUMP_SENDING);
-    if (d->examined >= EXAMINED_MAX) {
-        env_timer_start(&d->pause, 1);
+    if (d->examined >= EXAMINED_MAX || dump_filter_must_wait(d)) {
+        env_timer_start(&d->pause, d->examined >= EXAMINED_MAX ? 1 : MEMORY_RETRY);
     }
     d->examined = 0;
-    if (rv == 0 && !waits) {
+    if ((rv == 0 && !waits) || (d->large.n > DUMP_EVENT && !dump_filter_is_busy(d))) {
         reader_free_buffer(d->reader);
+        d->large.n = 0;
     }
     dump_flush(d);
+    if (d->filter && !dump_is_over(d)) {
+        dump_filter_count_memory(d);
+    }
     struct worker *w = d->session->worker;
     if (d->moved && !dump_is_over(d) && !w->reporting_soon && !w->closing) {
         w->reporting_soon = true;

@@ -8,6 +8,9 @@
  * - A server that has read only some tables has all GTIDs, and looks complete. So the cluster
  *   stores that fact before the server gets its first event.
  *
+ * A compressed transaction and some other large events are in memory as a whole, for as long as
+ * their reader needs. The readers of one account take turns if that is too much.
+ *
  * Failure modes:
  * - The client needs the files as they are: `holdfast log`, or another cluster. It is refused.
  * - The server is the source or a candidate. It is refused.
@@ -115,6 +118,39 @@ bool dump_filter_server_recorded(struct dump *d, const struct reply *reply)
     return reply->kind != REPLY_ERROR;
 }
 
+/* ---- memory ---- */
+
+enum {
+    HOLDS_LEAST = 8 << 20, /* bytes; a dump between two events may keep this much */
+    HOLDS_MAX = 128 << 20 /* bytes for the dumps of one account on one worker, and one more event */
+};
+
+void dump_filter_count_memory(struct dump *d)
+{
+    bool is_busy = dump_filter_is_busy(d);
+    if (!is_busy && filter_memory(d->filter) >= HOLDS_LEAST) {
+        filter_rest(d->filter);
+    }
+    size_t holds = filter_memory(d->filter) + d->queued +
+                   (is_busy && !d->needs_all ? d->large.n : 0);
+    d->holds = is_busy || holds >= HOLDS_LEAST ? holds : 0;
+}
+
+bool dump_filter_must_wait(const struct dump *d)
+{
+    size_t all = 0;
+    if (!d->begins_large || d->holds) {
+        return false;
+    }
+    for (const struct dump *other = LIST_FIRST(&d->session->worker->dumps); other;
+         other = LIST_NEXT(other, link)) {
+        all += other->holds && !strcmp(other->session->sql.user, d->session->sql.user)
+                   ? other->holds
+                   : 0;
+    }
+    return all > HOLDS_MAX;
+}
+
 /* ---- events ---- */
 
 static void filter_failed(struct dump *d, int rv, uint64_t at, struct errmsg *em)
@@ -201,7 +237,9 @@ bool dump_filter_event(struct dump *d, const struct reader_event *event,
     int rv = feed_event(d, format, event->bytes, !event->in_pieces, event->start);
     d->examined += event->n;
     d->needs_all = rv == FILTER_NEEDS_ALL;
-    if (d->needs_all) {
+    d->begins_large = d->needs_all ||
+                      (event->type == EVENT_TRANSACTION_PAYLOAD && rv == FILTER_TAKEN);
+    if (d->begins_large) {
         d->large = *event;
     }
     return rv == FILTER_AS_IT_IS;
@@ -230,6 +268,7 @@ int dump_filter_continue(struct dump *d, size_t max, struct errmsg *em)
     } else {
         put_filtered_event(d);
     }
+    d->begins_large = false;
     correct_server_position(d);
     return 1;
 }

@@ -89,9 +89,11 @@ struct dump {
     bool is_server;                     /* the client is a database server, and not a library */
     bool counts_too_far; /* the sizes of the events that it got add up to more than its position */
     bool needs_all;      /* the filter waits for all bytes of the event `large` */
+    bool begins_large;   /* the next step reads or unpacks that event */
     struct reader_event large;
-    uint64_t fed_at;        /* offset of the last event that the filter got */
-    size_t examined;        /* bytes that the filter has got in this turn of the worker's loop */
+    size_t holds;    /* bytes of memory for a large event that it is in the middle of; 0: none */
+    uint64_t fed_at; /* offset of the last event that the filter got */
+    size_t examined; /* bytes that the filter has got in this turn of the worker's loop */
     struct env_timer pause; /* ends the pause after such a turn */
 
     /* Event types that this replica may not get as they are stored. Transactions with such events
@@ -249,6 +251,10 @@ bool dump_filter_event(struct dump *d, const struct reader_event *event,
  * or an error of the reader. */
 bool dump_filter_is_busy(const struct dump *d);
 int dump_filter_continue(struct dump *d, size_t max, struct errmsg *em);
+/* Call this at the end of each turn: counts the memory that the dump keeps, and frees the rest. */
+void dump_filter_count_memory(struct dump *d);
+/* True: the dump must not begin a large event now, because other dumps hold too much memory. */
+bool dump_filter_must_wait(const struct dump *d);
 
 /* ---- dump_error.c: the last packet, then the end */
 

@@ -103,6 +103,12 @@ void filter_rest(struct filter *f)
     }
 }
 
+size_t filter_memory(const struct filter *f)
+{
+    return f->queue.bytes.cap + f->copy.cap + f->unpacked.cap + payload_stream_memory(f->stream) +
+           payload_packer_memory(f->packer);
+}
+
 void filter_free(struct filter *f)
 {
     if (f) {

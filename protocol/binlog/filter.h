@@ -68,6 +68,7 @@ bool filter_is_busy(const struct filter *f);
 /* True once after events have become larger. A reader that adds up sizes is then ahead of its true
  * position. With `keeps_sizes` that is rare: a transaction did not compress as well as before. */
 bool filter_take_growth(struct filter *f);
+size_t filter_memory(const struct filter *f); /* bytes in its buffers */
 /* Frees the buffers that are not needed now. */
 void filter_rest(struct filter *f);
 

@@ -38,6 +38,11 @@ void payload_stream_free(struct payload_stream *s)
     }
 }
 
+size_t payload_stream_memory(const struct payload_stream *s)
+{
+    return s ? s->plain.cap + ZSTD_sizeof_DCtx(s->zstd) : 0;
+}
+
 int payload_stream_begin(struct payload_stream *s, const struct event_payload *p, struct errmsg *em)
 {
     if (p->compression != PAYLOAD_ZSTD && p->compression != PAYLOAD_PLAIN) {
@@ -129,6 +134,11 @@ void payload_packer_free(struct payload_packer *p)
         buf_free(&p->packed);
         mem_free(p);
     }
+}
+
+size_t payload_packer_memory(const struct payload_packer *p)
+{
+    return p ? p->packed.cap + ZSTD_sizeof_CCtx(p->zstd) : 0;
 }
 
 void payload_packer_begin(struct payload_packer *p)

@@ -11,7 +11,8 @@
 struct payload_stream;
 
 struct payload_stream *payload_stream_new(void);
-void payload_stream_free(struct payload_stream *s); /* NULL is allowed */
+void payload_stream_free(struct payload_stream *s);           /* NULL is allowed */
+size_t payload_stream_memory(const struct payload_stream *s); /* bytes; NULL is allowed */
 
 /* The bytes of the payload must stay valid until its last event was taken. */
 int payload_stream_begin(struct payload_stream *s, const struct event_payload *payload,
@@ -23,7 +24,8 @@ int payload_stream_next(struct payload_stream *s, struct span *event, struct err
 struct payload_packer;
 
 struct payload_packer *payload_packer_new(void);
-void payload_packer_free(struct payload_packer *p); /* NULL is allowed */
+void payload_packer_free(struct payload_packer *p);           /* NULL is allowed */
+size_t payload_packer_memory(const struct payload_packer *p); /* bytes; NULL is allowed */
 
 void payload_packer_begin(struct payload_packer *p);
 void payload_packer_add(struct payload_packer *p, struct span event);

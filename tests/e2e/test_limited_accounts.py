@@ -12,6 +12,7 @@ import struct
 import threading
 import zlib
 from collections import namedtuple
+from pathlib import Path
 
 import pymysql
 import pytest
@@ -28,20 +29,28 @@ GTIDS, COMPRESSED = (33, 42, 162), (PAYLOAD, 165, 166, 167, 168)
 Event = namedtuple("Event", "type end bytes")  # MariaDB 11.4 and later give no end inside a transaction
 
 
-def read_binlog(node, user, file="mysql-bin.000001", position=4, **options):
-    """The events that a node sends, without those that only say where the dump begins."""
+def ask_for_binlog(node, user, position=4, server_id=4711, **options):
     connection = pymysql.connect(host=node.host, port=node.port, user=user, password=PASSWORD, **options)
+    connection.query("SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4")
+    annotate, non_block = 2, 1
+    connection._execute_command(0x12, struct.pack("<IHI", position, annotate | non_block, server_id) + b"mysql-bin.000001")
+    return connection
+
+
+def receive_events(connection):
+    """The events that a node sends, without those that only say where the dump begins."""
+    events = []
     with contextlib.closing(connection):
-        connection.query("SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4")
-        annotate, non_block = 2, 1
-        connection._execute_command(0x12, struct.pack("<IHI", position, annotate | non_block, 4711) + file.encode())
-        events = []
         while not (packet := connection._read_packet()).is_eof_packet():
             event = packet.get_all_data()[1:]
             kind, _, size, end = struct.unpack_from("<BIII", event, 4)
             assert size == len(event) and zlib.crc32(event[:-4]).to_bytes(4, "little") == event[-4:]
             events += [Event(kind, end, event)] * bool(end or kind not in (ROTATE, FORMAT))
-        return events
+    return events
+
+
+def read_binlog(node, user, **options):
+    return receive_events(ask_for_binlog(node, user, **options))
 
 
 def make_tables(source):
@@ -214,6 +223,28 @@ def test_servers_get_their_tables_although_their_connections_break_at_any_byte(w
         holds_for(lambda: replica.replica_status()["Replica_IO_Running"] != "No", 0.5)
     assert proxy.breaks > 8
     assert len([row for row in cluster[1].rows("SHOW SERVERS") if row["Filtered"] == "yes"]) == 2 * ("--tables" in options)
+
+
+@flavours(full="mysql-9.7")
+def test_readers_that_stall_in_large_events_do_not_fill_the_memory(world):
+    cluster, source = followed_source(world)
+    node, size = cluster[1], 30 << 20
+    for name in ("cdc", "other"):
+        add_account(cluster, name, "--tables", TABLES)
+    source.sql(f"INSERT INTO shop.items VALUES (1, REPEAT('x', {size})); INSERT INTO classified.audit VALUES (2, '');"
+               f"SET binlog_transaction_compression = ON; INSERT INTO shop.items VALUES (3, REPEAT('y', {size}))")
+    node.wait_files_equal(source)
+    starts = [event.end for event in read_binlog(node, "repl") if event.type in GTIDS][-3::2]
+    stalled = [ask_for_binlog(node, "cdc", position=starts[n % 2], server_id=100 + n) for n in range(60)]
+
+    def resident_bytes():
+        return int(re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) << 10
+
+    holds_for(lambda: resident_bytes() < 30 * size, 3)
+    assert len([event for event in read_binlog(node, "other") if len(event.bytes) > size]) == 2
+    for connection in stalled[:-1]:
+        connection.close()
+    assert [event for event in receive_events(stalled[-1]) if len(event.bytes) > size]
 
 
 class Breaker:
