@@ -204,9 +204,10 @@ static int feed_event(struct dump *d, const struct event_format *format, const u
 /* A server by position may connect again at any time, so it is corrected at once. */
 static void correct_server_position(struct dump *d)
 {
-    if (!d->inside && !dump_filter_is_busy(d) && filter_take_growth(d->filter) && d->is_server) {
+    if (!dump_is_over(d) && !d->inside && !dump_filter_is_busy(d) &&
+        filter_take_growth(d->filter) && d->is_server) {
         d->counts_too_far = true;
-        if (d->mode == DUMP_BY_POSITION && !dump_is_over(d)) {
+        if (d->mode == DUMP_BY_POSITION) {
             dump_put_position(d, d->at_era, d->at_file, d->at);
         }
     }
@@ -216,16 +217,19 @@ void dump_filter_run(struct dump *d, const struct reader_run *run,
                      const struct event_format *format)
 {
     const uint8_t *event = run->bytes;
-    for (size_t i = 0; i < run->events && !dump_is_over(d); event += run->sizes[i++]) {
+    /* When the dump is over, its reader and the run are gone. */
+    for (size_t i = 0; i < run->events && !dump_is_over(d); i++) {
+        size_t size = run->sizes[i];
         uint64_t start = run->end - run->n + (uint64_t)(event - run->bytes);
         int rv = feed_event(d, format, event, true, start);
         if (rv == FILTER_AS_IT_IS) {
-            (void)stream_put_event(d->session->wire, d->semi_sync, false, event, run->sizes[i]);
-            d->put += run->sizes[i];
+            (void)stream_put_event(d->session->wire, d->semi_sync, false, event, size);
+            d->put += size;
         }
         /* The events of a run are small, so none comes out in pieces. */
         while (rv == FILTER_TAKEN && put_filtered_event(d)) {
         }
+        event += size;
     }
     d->examined += run->n;
     correct_server_position(d);
