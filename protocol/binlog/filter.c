@@ -407,7 +407,7 @@ static int take_query(struct filter *f, const struct fed_event *e, struct errmsg
     if (result == FILTER_QUERY_REFUSED) {
         return err_set(
             em, FILTER_REFUSED,
-            "it may change the tables of this account, but was logged as a statement, and the account gets only rows. Set binlog_format=ROW on the source");
+            "it may change the tables of this account, but was logged as a statement that cannot be passed on. The source needs binlog_format=ROW, and DDL with names beyond ASCII has to be in UTF-8 or latin1");
     }
     if (result == FILTER_QUERY_HIDDEN) {
         return f->in_group ? hide_event(f, e, em) : put_empty_transaction(f, e, em);

@@ -12,7 +12,8 @@
  *     DROP TABLE people, salaries                  ->  DROP TABLE people
  *     RENAME TABLE people TO old, new TO people    ->  RENAME TABLE people TO _1, _2 TO people
  *
- * Failure mode: rows are changed by a statement, and not by row events: FILTER_QUERY_REFUSED. */
+ * Failure modes, both FILTER_QUERY_REFUSED: rows are changed by a statement, and not by row events.
+ * Or a name may be one of the reader's, but is in a character set that is not converted here. */
 #include "protocol/binlog/filter_query.h"
 
 #include "protocol/binlog/query.h"
@@ -32,6 +33,7 @@ struct found_names {
     const uint8_t *text;
     struct buf all; /* of struct written_name */
     size_t n, n_shown;
+    bool is_in_doubt;   /* a name cannot be compared with the patterns */
     bool changes_shown; /* the statement changes one of the reader's tables */
 };
 
@@ -43,6 +45,14 @@ bool filter_query_is_control(const struct event_query *q)
            event_query_begins(q, "SAVEPOINT ") || event_query_begins(q, "XA ");
 }
 
+static bool is_ascii(const char *text)
+{
+    while (*text && (uint8_t)*text < 0x80) {
+        text++;
+    }
+    return !*text;
+}
+
 static void note_name(void *arg, const struct query_name *name)
 {
     struct found_names *found = arg;
@@ -50,6 +60,8 @@ static void note_name(void *arg, const struct query_name *name)
     struct written_name w = {from, from + name->written.len,
                              table_list_has(found->tables, name->db, name->table)};
     buf_bytes(&found->all, &w, sizeof w);
+    found->is_in_doubt = found->is_in_doubt ||
+                         (!w.is_shown && !name->is_utf8 && !is_ascii(found->tables->patterns));
     found->n++;
     found->n_shown += w.is_shown;
     found->changes_shown = found->changes_shown || (w.is_shown && !name->is_model);
@@ -106,11 +118,11 @@ enum filter_query_result filter_query_judge(const struct table_list *tables, enu
     struct written_name *names = (struct written_name *)(void *)found.all.data;
     enum filter_query_result result = FILTER_QUERY_EDITED;
     if (kind != QUERY_DDL) {
-        result = found.changes_shown || form.is_unknown ? FILTER_QUERY_REFUSED
-                                                        : FILTER_QUERY_HIDDEN;
-    } else if (!form.defines_tables || !found.changes_shown) {
+        result = found.changes_shown || found.is_in_doubt || form.is_unknown ? FILTER_QUERY_REFUSED
+                                                                             : FILTER_QUERY_HIDDEN;
+    } else if (!form.defines_tables || !(found.changes_shown || found.is_in_doubt)) {
         result = FILTER_QUERY_HIDDEN;
-    } else if (form.is_unknown || form.copies_rows || found.all.err) {
+    } else if (form.is_unknown || found.is_in_doubt || form.copies_rows || found.all.err) {
         result = FILTER_QUERY_REFUSED;
     } else if (found.n_shown == found.n) {
         result = FILTER_QUERY_SHOWN;

@@ -414,11 +414,31 @@ struct name_visitor {
     void *arg;
 };
 
+/* False: the name is copied as it is, because it has a character that cannot be converted here. */
+static bool name_to_utf8(enum query_charset charset, const char *name, char out[2 * NAME_SIZE])
+{
+    bool ok = true;
+    for (const uint8_t *c = (const uint8_t *)name; *c; c++) {
+        if (*c >= 0xa0 && charset == QUERY_LATIN1) {
+            *out++ = (char)(0xc0 | *c >> 6);
+            *out++ = (char)(*c & 0xbf);
+        } else {
+            ok = ok && (*c < 0x80 || charset == QUERY_UTF8);
+            *out++ = (char)*c;
+        }
+    }
+    *out = 0;
+    return ok;
+}
+
 static void visit_target(struct statement *s, const struct target *t)
 {
     const struct name_visitor *visitor = s->arg;
-    visitor->found(visitor->arg, &(struct query_name){t->db, t->table[0] ? t->table : NULL,
-                                                      t->written, t->is_model});
+    char db[2 * NAME_SIZE], table[2 * NAME_SIZE];
+    bool db_is_utf8 = name_to_utf8(t->has_default_db ? QUERY_UTF8 : s->lex.charset, t->db, db);
+    bool is_utf8 = name_to_utf8(s->lex.charset, t->table, table) && db_is_utf8;
+    visitor->found(visitor->arg, &(struct query_name){db, table[0] ? table : NULL, t->written,
+                                                      is_utf8, t->is_model});
 }
 
 struct query_form query_each_name(const struct event_query *q, enum flavour flavour,

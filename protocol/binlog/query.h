@@ -36,6 +36,7 @@ void query_tables(const struct event_query *q, struct buf *out);
 struct query_name {
     const char *db, *table; /* `table` is NULL for a database */
     struct span written;    /* the name in the statement's text, with its database and quotes */
+    bool is_utf8;           /* false: it has characters of another set, which were not converted */
     bool is_model;          /* the statement only copies its definition, with LIKE */
 };
 

@@ -35,7 +35,9 @@ static enum query_charset find_charset(uint16_t collation)
     if (has_prefix(name, "big5") || has_prefix(name, "gbk") || has_prefix(name, "gb18030")) {
         return QUERY_DOUBLE_BYTE;
     }
-    return has_prefix(name, "utf8") ? QUERY_UTF8 : QUERY_OTHER_CHARSET;
+    return has_prefix(name, "utf8")     ? QUERY_UTF8
+           : has_prefix(name, "latin1") ? QUERY_LATIN1
+                                        : QUERY_OTHER_CHARSET;
 }
 
 /* Skips one character as far as it matters here, and returns its first byte. */

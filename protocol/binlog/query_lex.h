@@ -15,6 +15,7 @@ enum query_token {
 
 enum query_charset {
     QUERY_UTF8,
+    QUERY_LATIN1,
     QUERY_OTHER_CHARSET,
     /* In these two, the second byte of a character may look like a quote or a backslash. */
     QUERY_DOUBLE_BYTE,

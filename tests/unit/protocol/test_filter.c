@@ -99,6 +99,27 @@ static void statements_lose_the_names_of_other_tables(void)
     UNIT_TRUE(table_list_has(&(struct table_list){"Shop.Item*", true}, "SHOP", "items"));
 }
 
+static enum filter_query_result judge_in(uint8_t collation, const char *patterns, const char *sql)
+{
+    const uint8_t status[] = {4, collation, 0, collation, 0, collation, 0};
+    char text[100];
+    struct event_query q = {
+        .db = "d", .db_len = 1, .text = text, .status = {status, sizeof status}};
+    q.text_len = (size_t)snprintf(text, sizeof text, "%s", sql);
+    return filter_query_judge(&(struct table_list){.patterns = patterns}, FLAVOUR_MYSQL, &q,
+                              (uint8_t *)text);
+}
+
+static void names_are_in_the_character_set_of_the_client(void)
+{
+    enum { LATIN1 = 8, LATIN2 = 9 };
+    UNIT_INT(judge_in(LATIN1, "d.b\xc3\xbch", "TRUNCATE b\xfch"), FILTER_QUERY_SHOWN);
+    UNIT_INT(judge_in(LATIN1, "d.b\xc3\xbch", "TRUNCATE b\xe4h"), FILTER_QUERY_HIDDEN);
+    UNIT_INT(judge_in(LATIN2, "d.b\xc3\xbch", "TRUNCATE b\xfch"), FILTER_QUERY_REFUSED);
+    UNIT_INT(judge_in(LATIN2, "d.a", "TRUNCATE b\xfch"), FILTER_QUERY_HIDDEN);
+    UNIT_INT(judge_in(LATIN2, "d.*", "TRUNCATE b\xfch"), FILTER_QUERY_SHOWN);
+}
+
 /* ---- rows ---- */
 
 static void put_event(struct buf *log, uint8_t type, uint64_t id, uint16_t flags, const char *table,
@@ -258,5 +279,6 @@ static void every_recorded_transaction_stays_whole(void)
 }
 
 UNIT_MAIN("filter", UNIT_TEST(statements_lose_the_names_of_other_tables),
+          UNIT_TEST(names_are_in_the_character_set_of_the_client),
           UNIT_TEST(the_last_rows_that_are_shown_end_their_statement),
           UNIT_TEST(every_recorded_transaction_stays_whole))
