@@ -17,6 +17,7 @@
 #include "tools/ops/compare_impl.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/exact.h"
 #include "tools/ops/replica.h"
 
 #include <stdlib.h>
@@ -26,8 +27,7 @@ enum {
     FIRST_ROWS = 100,
     SMALL_ROWS = 100000, /* a table up to these sizes is read in about 100 ms */
     SMALL_BYTES = 16 << 20,
-    HOLD_MS = 1000,
-    QUIET_MOMENT_S = 2 /* time to look for a moment at which no commit is under way */
+    HOLD_MS = 1000
 };
 
 /* The sum of a table or partition that does not exist. */
@@ -73,28 +73,57 @@ static void rows_put_order(struct run *r, struct server *s, const struct table_p
     buf_str(sql, buf_cstr(&order));
 }
 
+/* Appends an expression whose bytes differ whenever the column's values do. */
+static void rows_put_value(const struct comparison *c, const struct exact_column *column,
+                           struct buf *sql)
+{
+    const char *name = column->name;
+    if (column->kind == EXACT_REAL) { /* the 8 bytes of the number; any text of it may be rounded */
+        buf_printf(sql, "ST_AsBinary(POINT(%s, 0))", name);
+    } else if (column->kind == EXACT_NUMBER) {
+        buf_printf(sql, "CAST(%s AS UNSIGNED)", name);
+    } else if (column->kind == EXACT_ROW_END) { /* "for ever" is another time since MariaDB 11.5 */
+        buf_printf(sql, "NULLIF(NULLIF(UNIX_TIMESTAMP(%s), 2147483647.999999), 4294967295.999999)",
+                   name);
+    } else if (column->kind == EXACT_JSON && c->source.version == c->replica->version) {
+        /* Also: does the text say all about the document? Versions differ in reading a text. */
+        buf_printf(
+            sql,
+            "CONCAT(CRC32(%s), IF(JSON_VALID(CAST(%s AS CHAR)), %s = CAST(CAST(%s AS CHAR) AS JSON), 0))",
+            name, name, name, name);
+    } else if (column->kind == EXACT_BYTES) { /* a CAST gives NULL beyond max_allowed_packet */
+        buf_str(sql, name);
+    } else {
+        buf_printf(sql, "CAST(%s AS BINARY)", name);
+    }
+}
+
 /* Makes the statement that returns the number of rows and a checksum of them. CHECKSUM TABLE would
  * not do: its result depends on the server's version and on the row format. */
-static void rows_put_sum(struct run *r, struct server *s, const struct table_part *part,
+static void rows_put_sum(struct comparison *c, struct server *s, const struct table_part *part,
                          struct buf *sql)
 {
     LOCAL_BUF(row, RUN_TEXT_MAX);
-    rows_ask_about(r, s, part, "SELECT COLUMN_NAME FROM information_schema.COLUMNS",
-                   "AND EXTRA NOT LIKE '%VIRTUAL%' ORDER BY ORDINAL_POSITION");
+    LOCAL_EXACT_TABLE(table);
+    exact_describe(c->r, s, part->database, part->table, &table);
     buf_str(&row, "CRC32(CONCAT_WS(',', ''");
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        sql_name(&row, ", IFNULL(CRC32(CAST(", rows_cell(&r->rows, i, "COLUMN_NAME"));
-        buf_str(&row, " AS BINARY)), '')");
+    for (size_t i = 0; i < table.n; i++) {
+        buf_str(&row, ", IFNULL(CRC32(");
+        rows_put_value(c, &table.columns[i], &row);
+        buf_str(&row, "), '')");
     }
     buf_str(&row, "))");
+    /* The server refuses FOR SYSTEM_TIME for a single partition. */
+    bool with_history = table.has_history && !strcmp(part->from, part->quoted);
+    LOCAL_STR(from) = mem_printf("%s%s", part->from, with_history ? " FOR SYSTEM_TIME ALL" : "");
     buf_printf(sql, "SELECT CONCAT(COUNT(*), ' rows, checksum ', IFNULL(SUM(%s), 0)) FROM ",
                part->all_rows ? buf_cstr(&row) : "crc");
     if (part->all_rows) {
-        buf_str(sql, part->from);
+        buf_str(sql, from);
         return;
     }
-    buf_printf(sql, "(SELECT %s AS crc FROM %s", buf_cstr(&row), part->from);
-    rows_put_order(r, s, part, sql);
+    buf_printf(sql, "(SELECT %s AS crc FROM %s", buf_cstr(&row), from);
+    rows_put_order(c->r, s, part, sql);
     buf_printf(sql, " LIMIT %d) first_rows", FIRST_ROWS);
 }
 
@@ -112,11 +141,12 @@ static char *rows_run_sum(struct run *r, struct server *s, struct buf *sql, bool
     return mem_str(rows_recover_absent(r) ? ABSENT : sum);
 }
 
-static char *rows_sum(struct run *r, struct server *s, const struct table_part *part, bool brief)
+static char *rows_sum(struct comparison *c, struct server *s, const struct table_part *part,
+                      bool brief)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    rows_put_sum(r, s, part, &sql);
-    return rows_run_sum(r, s, &sql, brief);
+    rows_put_sum(c, s, part, &sql);
+    return rows_run_sum(c->r, s, &sql, brief);
 }
 
 /* ---- what a read costs the source ---- */
@@ -161,42 +191,6 @@ void compare_ask_sizes(struct comparison *c)
 
 /* ---- the source at a known moment ---- */
 
-/* Begins a snapshot on the source without any lock, and returns its GTIDs. MariaDB tells them. On
- * MySQL they are known only if no commit was under way while the snapshot began. */
-static struct gtid_set *rows_begin_unlocked_snapshot(struct comparison *c)
-{
-    struct run *r = c->r;
-    struct server *source = &c->source;
-    struct gtid_set *gtids = gtid_set_new(source->flavour);
-    struct waiting w = {.began = clock_seconds(), .timeout = QUIET_MOMENT_S};
-    LOCAL_STR(text) = NULL;
-    while (run_ok(r) && source->flavour == FLAVOUR_MYSQL) {
-        mem_free(text);
-        text = mem_str(server_value(r, source, "SELECT @@GLOBAL.gtid_executed"));
-        server_ask(r, source, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
-        if (!server_value(r, source, "SELECT @@GLOBAL.gtid_owned")[0] &&
-            !strcmp(text, server_value(r, source, "SELECT @@GLOBAL.gtid_executed"))) {
-            break;
-        }
-        run_wait(r, &w, "a transaction on %s prevents a lock, and commits never pause there",
-                 source->name);
-    }
-    if (source->flavour == FLAVOUR_MARIADB) {
-        LOCAL_BUF(file, RUN_TEXT_MAX);
-        server_ask(r, source, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
-        server_ask(r, source, "SHOW STATUS LIKE 'binlog\\_snapshot\\_%%'");
-        const char *name = rows_find(&r->rows, "binlog_snapshot_", "file"),
-                   *position = rows_find(&r->rows, "binlog_snapshot_", "position");
-        sql_literal(&file, "", name ? name : "");
-        text = mem_str(server_value(r, source, "SELECT BINLOG_GTID_POS(%s, %llu)", buf_cstr(&file),
-                                    strtoull(position ? position : "", NULL, 10)));
-    }
-    if (run_ok(r) && (!text[0] || gtid_set_parse(gtids, text, strlen(text), NULL))) {
-        run_fail(r, "%s does not tell the GTIDs of a snapshot", source->name);
-    }
-    return gtids;
-}
-
 /* Returns the source's sum, and in *at the GTIDs that it had then. The caller frees both. */
 static char *rows_sum_source_exactly(struct comparison *c, const struct table_part *part,
                                      struct gtid_set **at)
@@ -214,7 +208,7 @@ static char *rows_sum_source_exactly(struct comparison *c, const struct table_pa
         return NULL;
     }
     if (server_lock_quickly(r, &locker, lock)) {
-        rows_put_sum(r, &locker, part, &sql);
+        rows_put_sum(c, &locker, part, &sql);
         server_look(r, &locker);
         *at = run_ok(r) ? gtid_set_copy(locker.has) : NULL;
         if (rows_is_brief(part) || !part->has_snapshots) {
@@ -228,8 +222,8 @@ static char *rows_sum_source_exactly(struct comparison *c, const struct table_pa
         return mem_str(ABSENT);
     } else if (part->has_snapshots && run_recover(r, NULL)) {
         server_close(&locker);
-        *at = rows_begin_unlocked_snapshot(c);
-        rows_put_sum(r, &c->source, part, &sql);
+        *at = exact_begin_unlocked_snapshot(r, &c->source);
+        rows_put_sum(c, &c->source, part, &sql);
     } else {
         return NULL;
     }
@@ -277,7 +271,7 @@ static bool rows_compare_exactly(struct comparison *c, const struct table_part *
                    buf_cstr(&until));
         compare_await(c, at);
         replica_stop(r, s);
-        LOCAL_STR(found) = rows_sum(r, s, part, false);
+        LOCAL_STR(found) = rows_sum(c, s, part, false);
         equal = !strcmp(wanted, found);
         if (!equal && part->all_rows) {
             compare_fail_different(c, "%s differs: the source has %s; %s has %s", part->from,
@@ -301,12 +295,12 @@ void compare_rows(struct comparison *c)
      * client's second try on the source, which the replica has not applied yet. */
     for (struct table_part *part = c->parts; part < end; part++) {
         if (rows_is_brief(part)) {
-            part->source_sum = rows_sum(r, &c->source, part, !part->has_snapshots);
+            part->source_sum = rows_sum(c, &c->source, part, !part->has_snapshots);
         }
     }
     compare_await_source(c);
     for (struct table_part *part = c->parts; part < end && run_ok(r); part++) {
-        LOCAL_STR(found) = part->source_sum ? rows_sum(r, c->replica, part, false) : NULL;
+        LOCAL_STR(found) = part->source_sum ? rows_sum(c, c->replica, part, false) : NULL;
         if (found && !strcmp(found, part->source_sum)) {
             rows_say_equal(r, part, found);
         } else if (!rows_compare_exactly(c, part)) {
