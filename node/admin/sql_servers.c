@@ -117,6 +117,7 @@ enum server_verb {
     VERB_REFUSED,
     VERB_CUT,
     VERB_SET,
+    VERB_READS_FILTERED,
     VERB_CHECKED,
     VERB_REJOINED,
     VERB_CONDITION
@@ -238,7 +239,7 @@ static bool build_server(struct control *control, const void *what, struct reply
                              "this node is not the leader any more; try again");
     }
     /* Readers with a limited account must leave room for the servers of a failover. */
-    size_t most = change->with.filtered ? SERVERS_MAX / 2 : SERVERS_MAX;
+    size_t most = change->verb == VERB_READS_FILTERED ? SERVERS_MAX / 2 : SERVERS_MAX;
     if (!has_room(state, &record, most)) {
         return reply_fail(reply, "the cluster knows %zu servers already", most);
     }
@@ -268,11 +269,14 @@ static bool build_server(struct control *control, const void *what, struct reply
                        settable[i].size);
             }
         }
-        if (s->filtered && (s->candidate || s->server_id == servers_source_id(state))) {
-            return reply_fail_as(
-                reply, ADMIN_STEP_REFUSED,
-                "a server that reads only some tables can be neither the source nor a candidate");
+        break;
+    case VERB_READS_FILTERED:
+        /* Any reader can claim a server_id, and must not take a candidate away with that. */
+        if (s->candidate || s->server_id == servers_source_id(state)) {
+            return reply_fail_as(reply, ADMIN_STEP_REFUSED,
+                                 "the source and the candidates need all tables");
         }
+        s->filtered = true;
         break;
     case VERB_CHECKED:
         if (s->starts != change->with.starts) {
@@ -364,6 +368,8 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         sql_read_number(call, &with->checked_start);
         sql_need_word(call, "AFTER");
         sql_read_number(call, &with->starts);
+    } else if (sql_match(call, "READS FILTERED")) {
+        change->verb = VERB_READS_FILTERED;
     } else if (sql_take_word(call, "REJOINED")) {
         change->verb = VERB_REJOINED;
     } else if (sql_need_word(call, "CONDITION")) {

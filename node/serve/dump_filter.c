@@ -97,7 +97,7 @@ bool dump_filter_records_server(struct dump *d)
                                .vars = s->sql.vars,
                                .by_socket = true,
                                .roles = ROLE_ADMIN};
-    int n = snprintf(text, sizeof text, "ALTER SERVER %lu SET filtered = 1",
+    int n = snprintf(text, sizeof text, "ALTER SERVER %lu READS FILTERED",
                      (unsigned long)d->server_id);
     CHECK(s->worker->host->execute(&node, text, (size_t)n, &reply, &statement) == SQL_LOOP);
     worker_submit(s, statement);

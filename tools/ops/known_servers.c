@@ -80,10 +80,16 @@ const struct known_server *known_server_with_same_uuid(const struct run *r, cons
     return NULL;
 }
 
-bool known_server_is_filtered(const struct run *r, const struct server *s)
+bool known_server_is_filtered(struct run *r, const struct server *s)
 {
-    return known_server_find(r, s->server_id).filtered ||
-           (s->channels && known_server_find(r, s->source_id).filtered);
+    if (known_server_find(r, s->server_id).filtered) {
+        return true;
+    }
+    bool inherits = s->channels && known_server_find(r, s->source_id).filtered;
+    if (inherits && !server_is_source(r, s)) {
+        known_server_alter(r, s->server_id, "SET filtered = 1");
+    }
+    return inherits;
 }
 
 bool known_server_is_source(struct run *r, const struct known_server *k)
