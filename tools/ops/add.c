@@ -226,7 +226,6 @@ static void add_remove_errant_gtids(struct run *r, struct server *s)
 /* Removes from a complete copy what belongs only to the donor. */
 static void add_settle(struct run *r, struct server *s, bool wants_scheduler)
 {
-    char user[32];
     wants_scheduler = events_stop_scheduler(r, s) || wants_scheduler;
     semi_sync_switch_off(r, s); /* the copy may have brought the plugin; no client has written */
     add_forget_replication(r, s);
@@ -234,9 +233,7 @@ static void add_settle(struct run *r, struct server *s, bool wants_scheduler)
     server_ask(r, s, "SET SESSION sql_log_bin = OFF");
     events_disable_on_replica(r, s);
     add_remove_errant_gtids(r, s);
-    /* Its old account may be limited to tables. */
-    replica_account_name(s, user);
-    run_change(r, "DROP USER IF EXISTS '%s'", user);
+    replica_lift_account_limit(r, s);
     if (known_server_find(r, s->server_id).filtered) {
         known_server_alter(r, s->server_id, "SET filtered = 0");
     }

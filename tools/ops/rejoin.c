@@ -130,6 +130,7 @@ struct rejoining {
     struct server *s;
     struct known_server known;
     enum compare_scope scope;
+    bool is_filtered;
     bool differs; /* the run has failed, and trying again will not help */
 };
 
@@ -162,12 +163,12 @@ static void rejoin_choose_scope(struct rejoining *j)
 {
     struct run *r = j->r;
     const struct change *change = changes_that_replaced(&r->changes, j->s->server_id);
-    bool is_filtered = known_server_is_filtered(r, j->s);
-    if (j->options->no_checksum && is_filtered) {
+    j->is_filtered = known_server_is_filtered(r, j->s);
+    if (j->options->no_checksum && j->is_filtered) {
         run_fail(r, "%s has to be compared: " KNOWN_SERVER_FILTERED, j->s->name);
     } else if (j->options->no_checksum) {
         j->scope = COMPARE_NOTHING;
-    } else if (is_filtered || j->known.unfinished & UNFINISHED_BUILD ||
+    } else if (j->is_filtered || j->known.unfinished & UNFINISHED_BUILD ||
                inspect_may_lack_rows(r, j->s)) {
         j->scope = COMPARE_ALL;
     } else if (j->known.replaced_by) { /* the cluster may have forgotten so old a change */
@@ -202,6 +203,9 @@ static void rejoin_replicate(struct rejoining *j)
     run_say(r, "Make %s a replica:", s->name);
     if (s->flavour == FLAVOUR_MARIADB) {
         rejoin_disable_events(r, s);
+    }
+    if (j->is_filtered) {
+        replica_lift_account_limit(r, s);
     }
     if (run_ok(r)) {
         replica_follow_node(r, s);
@@ -290,7 +294,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     read_only_admit_clients(r, s);
     known_server_checked(r, s);
     known_server_alter(r, s->server_id, "REJOINED");
-    if (j.known.filtered) {
+    if (j.is_filtered) {
         known_server_alter(r, s->server_id, "SET filtered = 0");
     }
     if (keeps_source) {

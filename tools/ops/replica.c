@@ -206,6 +206,13 @@ void replica_account_name(const struct server *s, char user[32])
     snprintf(user, 32, "replica_%" PRIu32, s->server_id);
 }
 
+bool replica_lift_account_limit(struct run *r, const struct server *s)
+{
+    char user[32];
+    replica_account_name(s, user);
+    return run_change(r, "ALTER USER IF EXISTS '%s' TABLES ALL", user);
+}
+
 bool replica_follow_node(struct run *r, struct server *s)
 {
     char user[32], password[64] = "";

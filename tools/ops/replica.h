@@ -21,6 +21,8 @@ struct replica_account {
 
 /* The name of the account on the nodes that replica_follow_node makes for a server. */
 void replica_account_name(const struct server *s, char user[32]);
+/* That account may have been limited to tables. The rest of it stays, such as a hold. */
+bool replica_lift_account_limit(struct run *r, const struct server *s);
 
 /* Makes a password that a replica can store. */
 bool replica_make_password(struct run *r, char password[64]);
