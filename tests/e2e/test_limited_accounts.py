@@ -364,6 +364,32 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world)
     topology.prepare().switch(third)
 
 
+@flavours(full="mariadb-10.11", soak="mysql-9.7")
+def test_a_replica_of_such_a_server_never_becomes_the_source_either(world):
+    topology = Topology(world).prepare()
+    cluster, filtered, child = topology.cluster, topology.heir, topology.third
+    add_account(cluster, "repl")
+    add_account(cluster, "cdc", "--tables", "shop.*")
+    topology.ops("prepare", "--remove", filtered)
+    filtered.replicate_from(cluster[1], "cdc")
+    child.replicate_from(filtered, tls=False)
+    wait_for(lambda: [server["filtered"] for server in cluster.json("server", "list")].count(True), 2)
+    child.replicate_from(cluster[1])
+    wait_until(child.replicates)
+    topology.refused("only some tables", "switch", child)
+
+
+@flavours(full=BOTH)
+def test_the_command_names_what_a_server_would_miss(world):
+    cluster, source = followed_source(world)
+    source.locally("GRANT REFERENCES ON *.* TO follower")
+    source.sql("CREATE TABLE shop.pay (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES classified.audit (id));"
+               "SET GLOBAL binlog_format = MIXED")
+    add_account(cluster)
+    wait_until(lambda: re.search("(?s)binlog_format=MIXED.*shop.pay has a foreign key to classified.audit",
+                                 cluster.holdfast("user", "set", "cdc", "--tables", TABLES).err), 20)
+
+
 @flavours(soak=BOTH)
 @pytest.mark.alone
 @pytest.mark.timeout(900)

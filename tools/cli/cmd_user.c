@@ -179,14 +179,42 @@ static int user_read_options(const struct cli *cli, struct buf *sql)
 static void user_warn_of_statements(struct cli *cli)
 {
     LOCAL_RESULT(r);
-    const char *tables = cli->options.user.tables;
-    if (tables && strcmp(tables, "all") != 0) {
-        (void)node_try(&cli->node, "SELECT @@binlog_format AS format", &r);
-    }
+    (void)node_try(&cli->node, "SELECT @@binlog_format AS format", &r);
     if (r.nrows && strcmp(rows_cell(&r, 0, "format"), "ROW") != 0) {
         report_note(
             "the source has binlog_format=%s. The account gets no statement texts, so its readers stop at the first change of their tables that is logged as a statement. Set binlog_format=ROW there",
             rows_cell(&r, 0, "format"));
+    }
+}
+
+static void user_warn_of_foreign_keys(struct cli *cli, const char *tables)
+{
+    LOCAL_RESULT(r);
+    (void)node_try(
+        &cli->node,
+        "SELECT CONSTRAINT_SCHEMA, TABLE_NAME, UNIQUE_CONSTRAINT_SCHEMA, REFERENCED_TABLE_NAME "
+        "FROM information_schema.REFERENTIAL_CONSTRAINTS",
+        &r);
+    for (size_t i = 0; i < r.nrows; i++) {
+        const char *db = rows_cell(&r, i, "CONSTRAINT_SCHEMA"),
+                   *table = rows_cell(&r, i, "TABLE_NAME");
+        const char *parent_db = rows_cell(&r, i, "UNIQUE_CONSTRAINT_SCHEMA"),
+                   *parent = rows_cell(&r, i, "REFERENCED_TABLE_NAME");
+        if (pattern_matches(tables, db, table) && !pattern_matches(tables, parent_db, parent)) {
+            report_note(
+                "%s.%s has a foreign key to %s.%s, which is not in the list. A server that reads through this account needs both: the binlog does not have the rows that a cascade changes",
+                db, table, parent_db, parent);
+        }
+    }
+}
+
+/* Says nothing where the source does not answer. */
+static void user_warn_of_source(struct cli *cli)
+{
+    const char *tables = cli->options.user.tables;
+    if (tables && strcmp(tables, "all") != 0) {
+        user_warn_of_statements(cli);
+        user_warn_of_foreign_keys(cli, tables);
     }
 }
 
@@ -221,6 +249,9 @@ int cmd_user_add(struct cli *cli)
     int rv = user_read_name(cli->words[0], &account);
     rv = rv ? rv : user_read_options(cli, &options);
     rv = rv ? rv : user_read_roles(cli->options.user.role, &grants);
+    if (!rv && options.len && !(grants & 1u)) { /* the first element of ROLES */
+        rv = report_usage("--tables, --unpack and --hold are for accounts with the role replica");
+    }
     rv = rv ? rv : user_read_auth(cli, &plugin);
     rv = rv ? rv : user_set_password(cli, "CREATE USER", &account, plugin, buf_cstr(&options));
     if (rv) {
@@ -236,7 +267,7 @@ int cmd_user_add(struct cli *cli)
                 : "the account was not created");
     }
     if (!rv) {
-        user_warn_of_statements(cli);
+        user_warn_of_source(cli);
     }
     return cli_done(cli, rv, "The account was created.");
 }
@@ -252,7 +283,7 @@ int cmd_user_set(struct cli *cli)
     }
     rv = rv ? rv : user_run_statement(cli, "ALTER USER", &account, NULL, NULL, buf_cstr(&options));
     if (!rv) {
-        user_warn_of_statements(cli);
+        user_warn_of_source(cli);
     }
     return cli_done(cli, rv, "The account was changed.");
 }
