@@ -140,6 +140,21 @@ def test_a_replica_that_was_away_during_a_switchover_and_a_purge_gets_everything
 
 
 @flavours(full=MARIADB)
+def test_a_move_says_that_the_hold_stays_behind_and_a_rebuild_keeps_it(world, topology):
+    cluster, replica = topology.cluster, topology.third
+    cluster.refused("role replica", "user", "add", "eye", "--role", "monitor", "--hold", "1d", input=PASSWORD)
+    cluster.holdfast("user", "add", "held", "--hold", "1d", input=PASSWORD)
+    replica.replicate_from(cluster.leader(), "held")
+    wait_until(replica.replicates)
+    moved = cluster.holdfast("replica", "move", replica.address, "--target-user", "ops")
+    advice = re.search(r"holdfast (user set \S+ --hold) TIME", moved.err)[1]
+    cluster.holdfast(*advice.split(), "2d")
+    replica.use_dump_programs()
+    cluster.holdfast("replica", "add", replica.address, "--replace", "--yes", "--target-user", "ops")
+    assert sorted(user["hold_seconds"] for user in cluster.json("user", "list") if user["hold_seconds"]) == [86400, 172800]
+
+
+@flavours(full=MARIADB)
 def test_a_hold_is_given_up_for_its_size_its_time_and_a_forced_purge(world):
     cluster = world.cluster()
     site = Site(world, cluster, "--hold", "1h", "--hold-max", "1M")

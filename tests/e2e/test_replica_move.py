@@ -6,7 +6,7 @@ import signal
 
 import pytest
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, flavours, limit, now,
-                     wait_for, wait_until)
+                     holds_for, wait_for, wait_until)
 
 
 class Shop:
@@ -102,6 +102,9 @@ def test_two_commands_protect_a_busy_source_with_semi_sync_replicas_and_a_delaye
     assert not any(replica.value(f"SELECT @@{ack_variable(replica)} + 0") for replica in semi_sync)
 
     # the way back, also after the protection has ended
+    shop.move("--to-source", semi_sync[0])
+    shop.move(semi_sync[0])
+    assert not source.sql("SELECT User FROM mysql.user WHERE User LIKE '%replica%'")
     shop.move("--to-source", *semi_sync)
     assert source.semi_sync()["clients"] == 1
     shop.cluster.holdfast(*shop.words("source", "release"))
@@ -286,7 +289,15 @@ def test_a_move_that_fails_goes_back_and_one_that_is_killed_can_be_repeated(worl
     assert shop.is_below_a_node(replica)
     shop.check_replicates(replica)
 
-    replica.sql("STOP REPLICA SQL_THREAD")
+    # A person repairs it after the kill, and later stops it on purpose.
+    node = replica.replica_status()["Source_Port"]
+    start_hanging_move().kill()
+    change(replica, f"SOURCE_PORT={node}")
+    shop.check_replicates(replica)
+    replica.sql("STOP REPLICA")
+    shop.refused("If it may run, give --yes", replica)
+    replica.sql("START REPLICA IO_THREAD")
+    wait_for(lambda: replica.replica_status()["Replica_IO_Running"], "Yes")
     shop.move(replica)
     assert replica.replica_status()["Replica_SQL_Running"] == "No"
 
@@ -300,4 +311,24 @@ def test_a_replica_that_verifies_its_source_is_not_made_to_trust_a_node(world):
     shop.protect()
     shop.refused("only a certificate that its CA has signed", replica, "--wait", "2")
     assert replica.replica_status()["Source_SSL_CA_File"]
+    shop.check_replicates(replica)
+
+
+@flavours(full=BOTH)
+def test_a_failed_move_does_not_cost_a_relay_log_that_the_source_has_purged(world):
+    shop = Shop(world)
+    source, (replica,) = shop.source, shop.replicas
+    shop.protect(check=False)
+    change(replica, "SOURCE_DELAY=3600")
+    source.sql("INSERT INTO hf_load.commits VALUES (1, 1, 'delayed'); FLUSH BINARY LOGS")
+    newest = source.binlogs()[-1].name
+    wait_for(lambda: replica.replica_status()["Source_Log_File"], newest)
+    wait_until(lambda: source.sql(f"PURGE BINARY LOGS TO '{newest}'") or len(source.binlogs()) == 1)
+
+    shop.refused("cannot go back" if source.is_mariadb else "has not reached",
+                 replica, "--via", f"127.0.0.1:{world.port()}", "--wait", "2")
+    wait_until(replica.replicates)
+    holds_for(replica.replicates, 1)
+    shop.move(replica, "--yes")
+    change(replica, "SOURCE_DELAY=0")
     shop.check_replicates(replica)

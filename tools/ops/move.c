@@ -16,7 +16,7 @@
  * Failure modes:
  * - Up to the end of the trial, an error or a signal sends the replica back to where it was.
  * - This program is killed, and leaves the threads stopped. The cluster has a mark for that
- *   (UNFINISHED_MOVE), so the next run does not take it for the wish of a DBA.
+ *   (UNFINISHED_MOVE), so the next run starts them, or asks.
  * - One replica is refused. The others are moved all the same. */
 #include "tools/ops/procedures.h"
 
@@ -56,7 +56,7 @@ struct moving {
     uint64_t clients;     /* semi-sync replicas of the source; 0: this one is not among them */
     bool applies;         /* its applier is to run afterwards */
     bool uses_list;       /* source_list_is_in_use */
-    bool keeps_relay_log; /* the target could not send all of it again */
+    bool keeps_relay_log; /* the target, or its old source, could not send all of it again */
 };
 
 static const char *moving_target_name(const struct moving *m)
@@ -115,12 +115,32 @@ static bool moving_account_is_limited(struct moving *m)
     return false;
 }
 
+/* The mark of a killed move may be old: a person may have started the replica since, and stopped it
+ * on purpose. Only a receiver that fails to log in is certainly left from the trial. */
+static bool moving_was_stopped_by_us(struct moving *m)
+{
+    struct server *s = m->s;
+    if (!(m->known.unfinished & UNFINISHED_MOVE) || (s->connected && !s->applies)) {
+        return false;
+    }
+    if (!s->applies && !s->io_errno && !m->r->options.dry_run &&
+        !run_confirm(m->r,
+                     "The replication of %s is stopped, perhaps by an interrupted move. Start it?",
+                     s->name)) {
+        run_fail(
+            m->r,
+            "the replication of %s is stopped, by an interrupted move or by a person. If it may run, give --yes",
+            s->name);
+    }
+    return true;
+}
+
 static void moving_check_server(struct moving *m)
 {
     struct run *r = m->r;
     struct server *s = m->s;
     const struct known_server *twin = known_server_with_same_uuid(r, s);
-    bool was_stopped_by_us = m->known.unfinished & UNFINISHED_MOVE;
+    bool was_stopped_by_us = moving_was_stopped_by_us(m);
     m->applies = s->applies || was_stopped_by_us;
     m->uses_list = source_list_is_in_use(r, s);
     if (server_is_source(r, s)) {
@@ -221,12 +241,9 @@ static void moving_check_position(struct moving *m)
     }
 }
 
-static struct gtid_set *moving_purged_on_target(struct moving *m)
+static struct gtid_set *moving_purged_on_source(struct moving *m)
 {
     struct run *r = m->r;
-    if (!m->to_source) {
-        return replica_purged_on_nodes(r);
-    }
     if (m->s->flavour == FLAVOUR_MYSQL) {
         return moving_parse_gtids(m, server_value(r, m->source, "SELECT @@GLOBAL.gtid_purged"));
     }
@@ -234,13 +251,13 @@ static struct gtid_set *moving_purged_on_target(struct moving *m)
     return moving_gtids_at(m, oldest, 4);
 }
 
-static void moving_check_not_behind(struct moving *m)
+/* Returns what the replica has not applied, and could not get again from the source, or else from
+ * the nodes. */
+static struct gtid_set *moving_purged_needs(struct moving *m, bool on_source)
 {
-    struct run *r = m->r;
     struct server *s = m->s;
-    LOCAL_BUF(named, RUN_TEXT_MAX);
-    LOCAL_GTIDS(purged) = moving_purged_on_target(m);
-    LOCAL_GTIDS(needed) = gtid_lacking(purged, s->has, s->applied);
+    LOCAL_GTIDS(purged) = on_source ? moving_purged_on_source(m) : replica_purged_on_nodes(m->r);
+    struct gtid_set *needed = gtid_lacking(purged, s->has, s->applied);
     struct gtid gone, applied;
     /* MariaDB's binlog may not have what it has applied, but its position tells. */
     for (size_t at = 0; s->applied && gtid_set_next(purged, &at, &gone, NULL);) {
@@ -250,12 +267,49 @@ static void moving_check_not_behind(struct moving *m)
             (void)gtid_set_subtract(needed, passed);
         }
     }
+    return needed;
+}
+
+static bool moving_can_keep_relay_log(const struct server *s, const struct gtid_set *needed)
+{
+    return s->flavour == FLAVOUR_MYSQL && s->by_gtid && s->applies &&
+           gtid_set_subset(needed, s->received);
+}
+
+/* The trial deletes the relay log. If it fails, the old source has to send all of that again. */
+static void moving_check_way_back(struct moving *m)
+{
+    struct run *r = m->r;
+    struct server *s = m->s;
+    if (m->keeps_relay_log || m->to_source || !moving_is_direct(m) || !moving_open_source(m)) {
+        return;
+    }
+    LOCAL_GTIDS(needed) = moving_purged_needs(m, true);
+    if (gtid_set_is_empty(needed) || !run_ok(r)) {
+        return;
+    }
+    m->keeps_relay_log = moving_can_keep_relay_log(s, needed);
+    LOCAL_STR(risk) = mem_printf(
+        "the source has purged transactions that %s has not applied. If the move fails, it cannot go back, and stays stopped until a move succeeds",
+        s->name);
+    if (!m->keeps_relay_log && r->options.dry_run) {
+        report_warn("%s", risk);
+    } else if (!m->keeps_relay_log && !run_confirm(r, "Note: %s. Continue?", risk)) {
+        run_fail(r, "%s. To accept that, give --yes", risk);
+    }
+}
+
+static void moving_check_not_behind(struct moving *m)
+{
+    struct run *r = m->r;
+    struct server *s = m->s;
+    LOCAL_BUF(named, RUN_TEXT_MAX);
+    LOCAL_GTIDS(needed) = moving_purged_needs(m, m->to_source);
     if (gtid_set_is_empty(needed)) {
         return;
     }
     gtid_lacking_print(needed, s->has, NAMED_MAX, &named);
-    m->keeps_relay_log = s->flavour == FLAVOUR_MYSQL && s->by_gtid && s->applies &&
-                         gtid_set_subset(needed, s->received);
+    m->keeps_relay_log = moving_can_keep_relay_log(s, needed);
     if (!m->keeps_relay_log) {
         run_fail(
             r,
@@ -449,6 +503,31 @@ static void moving_try_address(struct moving *m)
     }
 }
 
+/* The name begins with ours, because the source may have an account replica_2 of its own. */
+static void moving_account_on_source(const struct moving *m, char user[32])
+{
+    snprintf(user, 32, "holdfast_replica_%" PRIu32, m->s->server_id);
+}
+
+/* Removes the account of an earlier --to-source. While DROP USER waits for its ACK, nobody can log
+ * in. */
+static void moving_clean_source(struct moving *m)
+{
+    struct run *r = m->r;
+    char user[32];
+    moving_account_on_source(m, user);
+    if (moving_open_source(m) && run_look_at_status(r) &&
+        server_value(r, m->source, "SELECT 1 FROM mysql.user WHERE User = '%s' AND Host = '%%'",
+                     user)[0]) {
+        if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
+            run_fail(r, "the cluster sends no ACKs now");
+        }
+        server_change(r, m->source, "DROP USER IF EXISTS '%s'", user);
+    }
+    run_recover(r,
+                "an account of an earlier --to-source may stay on the source until the next move");
+}
+
 static void moving_set_account(struct moving *m, const char *user)
 {
     struct run *r = m->r;
@@ -500,11 +579,13 @@ static void moving_change(struct moving *m)
 {
     struct run *r = m->r;
     struct server *s = m->s;
-    char user[32];
+    char user[32], user_on_source[32];
     replica_account_name(s, user);
+    moving_account_on_source(m, user_on_source);
     run_say(r, "Move %s:", s->name);
     s->extra_time = CHANGE_S;
-    known_server_mark(r, s->server_id, m->applies ? UNFINISHED_MOVE : 0, 0);
+    known_server_mark(r, s->server_id, m->applies ? UNFINISHED_MOVE : 0,
+                      m->applies ? 0 : UNFINISHED_MOVE);
     server_change(r, s, "STOP %s IO_THREAD", server_replica_word(s));
     revert_add(r, s, "START %s IO_THREAD", server_replica_word(s));
     if (s->acknowledges) {
@@ -513,7 +594,7 @@ static void moving_change(struct moving *m)
     moving_check_not_ahead(m); /* now it receives nothing more */
     moving_try_address(m);
     r->must_finish = true;
-    moving_set_account(m, user);
+    moving_set_account(m, m->to_source ? user_on_source : user);
     if (m->to_source) {
         run_change(r, "DROP USER IF EXISTS '%s'", user);
     } else if (!m->known.address[0]) {
@@ -527,6 +608,26 @@ static void moving_change(struct moving *m)
     }
     r->failure = failure.outcome ? failure : r->failure;
     r->must_finish = false;
+}
+
+/* The hold of its old account does not follow it to the new one. */
+static void moving_warn_of_hold(struct moving *m)
+{
+    const struct result *users = &m->r->rows;
+    const char *old = rows_either(&m->before, "Source_User", "Master_User");
+    char user[32];
+    replica_account_name(m->s, user);
+    if (m->to_source || moving_is_direct(m) || !strcmp(old, user) || !run_sql(m->r, "SHOW USERS")) {
+        return;
+    }
+    for (size_t i = 0; i < users->nrows; i++) {
+        if (!strcmp(rows_cell(users, i, "User"), old) &&
+            strtoull(rows_cell(users, i, "Hold_seconds"), NULL, 10)) {
+            report_warn(
+                "the hold of the account %s will no longer cover %s. To give it one: holdfast user set %s --hold TIME",
+                old, m->s->name, user);
+        }
+    }
 }
 
 static void moving_report(struct moving *m)
@@ -552,8 +653,8 @@ static void moving_report(struct moving *m)
     }
     if (m->keeps_relay_log) {
         report_warn(
-            "%s keeps its relay log, because %s lacks the oldest transactions in it. Move it again when it has applied them: then it can also get the list of the nodes",
-            s->name, moving_target_name(m));
+            "%s keeps its relay log, because the oldest transactions in it are purged on the source or the nodes. Move it again when it has applied them: then it can also get the list of the nodes",
+            s->name);
     }
 }
 
@@ -578,13 +679,18 @@ static void moving_one(struct run *r, const char *address, bool to_source)
     moving_check_not_ahead(&m);
     if (run_ok(r)) {
         moving_check_not_behind(&m);
+        moving_check_way_back(&m);
         moving_check_acks(&m);
     }
     if (run_ok(r)) {
+        moving_warn_of_hold(&m);
         moving_change(&m);
     }
     if (!r->options.dry_run) {
         moving_await_replicating(&m);
+    }
+    if (run_ok(r) && !to_source) {
+        moving_clean_source(&m);
     }
     if (run_ok(r)) {
         moving_report(&m);
