@@ -39,20 +39,28 @@ static bool name_matches(const char *pattern, const char *end, const char *name,
     return pattern == end;
 }
 
+bool pattern_next(const char **patterns, struct pattern_part *db, struct pattern_part *table)
+{
+    static const char any[] = "*";
+    const char *begin = *patterns + strspn(*patterns, ", "), *end = begin + strcspn(begin, ",");
+    const char *dot = memchr(begin, '.', (size_t)(end - begin));
+    *db = dot ? (struct pattern_part){begin, dot} : (struct pattern_part){any, any + 1};
+    *table = (struct pattern_part){dot ? dot + 1 : begin, end};
+    *patterns = end;
+    return begin < end;
+}
+
 bool table_list_has(const struct table_list *list, const char *db, const char *table)
 {
-    const char *patterns = list->patterns;
-    if (!patterns) {
+    struct pattern_part d, t;
+    if (!list->patterns) {
         return true;
     }
-    while (*(patterns += strspn(patterns, ", "))) {
-        const char *end = patterns + strcspn(patterns, ",");
-        const char *dot = memchr(patterns, '.', (size_t)(end - patterns));
-        if ((!dot || name_matches(patterns, dot, db, list->ignores_case)) &&
-            (!table || name_matches(dot ? dot + 1 : patterns, end, table, list->ignores_case))) {
+    for (const char *rest = list->patterns; pattern_next(&rest, &d, &t);) {
+        if (name_matches(d.begin, d.end, db, list->ignores_case) &&
+            (!table || name_matches(t.begin, t.end, table, list->ignores_case))) {
             return true;
         }
-        patterns = end;
     }
     return false;
 }

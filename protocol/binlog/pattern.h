@@ -14,6 +14,13 @@ struct table_list {
     bool ignores_case; /* of the letters A to Z */
 };
 
+struct pattern_part {
+    const char *begin, *end;
+};
+
+/* Takes the next pattern from a list, and splits it at its dot. False: the list has ended. */
+bool pattern_next(const char **patterns, struct pattern_part *db, struct pattern_part *table);
+
 /* If `table` is NULL: may a table of this database match? */
 bool table_list_has(const struct table_list *list, const char *db, const char *table);
 
