@@ -1,13 +1,17 @@
 /* schema_query.c: see schema_query.h.
  *
  * Happy path: the first query starts the thread, which opens a connection with the cluster's
- * account. It sets time limits for that session, and finds out whether the account sees all tables.
- * Then the queries are sent one after the other. The connection is closed after it has been idle
- * for a while.
+ * account. It sets time limits for that session, and takes this node's lock. Then the queries are
+ * sent one after the other. Before each, SHOW GRANTS tells whether the account sees all tables. The
+ * connection is closed after it has been idle for a while.
  *
  * Failure modes: if the source cannot be reached, or does not answer a query in time, the
  * connection is closed. The query is sent again on a new connection to the next address of the
- * source. If there is no further address, all queries that wait get an error. */
+ * source. If there is no further address, all queries that wait get an error.
+ *
+ * The source may go on with a query after its connection was closed. That session then still has
+ * the lock, which is a name for GET_LOCK() and hinders nobody else. A session that does not get it
+ * sends no query. So the source never runs two queries of one node. */
 #include "node/source/schema_query.h"
 
 #include "node/source/client.h"
@@ -19,15 +23,15 @@
 #include <string.h>
 
 enum {
-    QUERY_S = 10,            /* seconds after which the source gives up a query */
-    ANSWER_S = QUERY_S + 1,  /* seconds after which this node gives it up */
-    IDLE_S = 10,             /* seconds without a query after which the connection is closed */
+    QUERY_S = 10,           /* seconds after which the source gives up a query */
+    ANSWER_S = QUERY_S + 1, /* seconds after which this node gives it up */
+    IDLE_S = 10,            /* seconds without a query after which the connection is closed */
+    /* Seconds after which the source ends an idle session. That frees the lock if the network has
+     * lost the end of the connection. */
+    ABANDONED_S = 3 * IDLE_S,
+    LOCK_S = 2,              /* seconds that a new session waits for the end of the previous one */
     TABLE_QUERIES_MAX = 1000 /* queries that may wait; more get an error */
 };
-
-/* A server checks privileges before it looks for the table. So it answers "denied", unless the
- * account has a privilege on all tables, directly or through a role. */
-static const char PROBE[] = "SHOW CREATE TABLE `holdfast probe`.`no such table`";
 
 struct table_query {
     struct env_msg msg;
@@ -49,8 +53,9 @@ struct source_tables {
 
     /* The others belong to the thread. */
     struct client *client;
-    struct source_settings settings; /* the settings with which the client was opened */
-    bool sees_all;
+    struct source_settings settings;  /* the settings with which the client was opened */
+    uint64_t lock;                    /* a random number, in the name of this node's lock */
+    bool sees_all, sees_whole_tables; /* as in struct source_answer */
     /* candidate: number of the address in settings.host. tried: how many addresses have failed
      * since the last answer. */
     size_t candidate, tried;
@@ -96,7 +101,8 @@ static void table_query_answered(void *owner, int status, const struct result *r
     answer_first_query(t, (struct source_answer){.rows = status ? NULL : r,
                                                  .code = (uint16_t)r->code,
                                                  .error = r->message,
-                                                 .sees_all = t->sees_all});
+                                                 .sees_all = t->sees_all,
+                                                 .sees_whole_tables = t->sees_whole_tables});
     /* A session keeps the global privileges of its login, so only a new one notices a GRANT. */
     if (!t->sees_all) {
         client_free(&t->client);
@@ -118,12 +124,45 @@ static void tables_client_failed(void *owner, uint16_t code, const char *why)
     send_next_query(t);
 }
 
-static void probe_answered(void *owner, int status, const struct result *r)
+/* Reads SHOW GRANTS, which includes the session's roles. Only REFERENCES counts: with most other
+ * privileges a server lists the tables, but leaves out their columns or their constraints. */
+static void grants_answered(void *owner, int status, const struct result *r)
 {
-    enum { UNKNOWN_DATABASE = 1049, UNKNOWN_TABLE = 1146 };
     struct source_tables *t = owner;
-    t->sees_all = !status || r->code == UNKNOWN_DATABASE || r->code == UNKNOWN_TABLE;
-    send_next_query(t);
+    bool granted = false, revoked = false, on_columns = false;
+    for (size_t row = 0; !status && row < r->nrows; row++) {
+        const char *line = result_value(r, row, 0, NULL);
+        const char *on = line ? strstr(line, " ON ") : NULL;
+        if (!on) {
+            continue;
+        }
+        LOCAL_STR(privileges) = mem_printf("%.*s", (int)(on - line), line);
+        bool references = strstr(privileges, " REFERENCES") ||
+                          strstr(privileges, " ALL PRIVILEGES");
+        if (strchr(privileges, '(')) {
+            on_columns = true;
+        } else if (strncmp(line, "REVOKE ", 7) == 0) { /* MySQL's partial_revokes */
+            revoked = revoked || references;
+        } else {
+            granted = granted || (references && strncmp(on, " ON *.* TO ", 11) == 0);
+        }
+    }
+    t->sees_all = granted && !revoked;
+    t->sees_whole_tables = !status && !on_columns;
+    client_query(t->client, t->first->sql, ANSWER_S * ENV_S, table_query_answered);
+}
+
+static void lock_answered(void *owner, int status, const struct result *r)
+{
+    struct source_tables *t = owner;
+    const char *got = status ? NULL : result_value(r, 0, 0, NULL);
+    if (got && strcmp(got, "1") == 0) {
+        send_next_query(t);
+    } else {
+        tables_client_failed(t, (uint16_t)r->code,
+                             status ? r->message
+                                    : "it is still working on an earlier statement of this node");
+    }
 }
 
 static void session_is_set(void *owner, int status, const struct result *r)
@@ -132,7 +171,9 @@ static void session_is_set(void *owner, int status, const struct result *r)
     if (status) {
         tables_client_failed(t, (uint16_t)r->code, r->message);
     } else {
-        client_query(t->client, PROBE, ANSWER_S * ENV_S, probe_answered);
+        LOCAL_STR(sql) = mem_printf("SELECT GET_LOCK('holdfast schema %016llx', %d)",
+                                    (unsigned long long)t->lock, LOCK_S);
+        client_query(t->client, sql, ANSWER_S * ENV_S, lock_answered);
     }
 }
 
@@ -140,14 +181,14 @@ static void session_is_set(void *owner, int status, const struct result *r)
  * - In a character set such as gbk, a byte of a client's string could swallow the closing quote.
  * - Without autocommit the session would keep locks on what it has read.
  * - sql_select_limit would cut answers short.
- * - Without time limits, queries that this node has given up would pile up on the source. */
+ * - Without time limits, a query that this node has given up would keep the next ones out. */
 static void tables_logged_in(void *owner)
 {
     struct source_tables *t = owner;
     bool mariadb = client_server(t->client)->is_mariadb;
     LOCAL_STR(sql) = mem_printf(
-        "SET NAMES utf8mb4, autocommit = 1, sql_select_limit = 18446744073709551615, lock_wait_timeout = %d, %s = %d",
-        QUERY_S, mariadb ? "max_statement_time" : "max_execution_time",
+        "SET NAMES utf8mb4, autocommit = 1, sql_select_limit = 18446744073709551615, wait_timeout = %d, lock_wait_timeout = %d, %s = %d",
+        ABANDONED_S, QUERY_S, mariadb ? "max_statement_time" : "max_execution_time",
         mariadb ? QUERY_S : QUERY_S * 1000);
     client_query(t->client, sql, ANSWER_S * ENV_S, session_is_set);
 }
@@ -179,7 +220,7 @@ static void send_next_query(struct source_tables *t)
     if (t->first && !t->client) {
         open_tables_client(t);
     } else if (t->first && client_idle(t->client)) {
-        client_query(t->client, t->first->sql, ANSWER_S * ENV_S, table_query_answered);
+        client_query(t->client, "SHOW GRANTS", ANSWER_S * ENV_S, grants_answered);
     }
     env_timer_start(&t->idle, IDLE_S * ENV_S);
 }
@@ -212,6 +253,7 @@ static void tables_thread_starts(struct env_msg *msg)
 {
     struct source_tables *t = CONTAINER_OF(msg, struct source_tables, start_msg);
     t->last = &t->first;
+    env_random(t->thread, &t->lock, sizeof t->lock);
     env_timer_open(t->thread, &t->idle, tables_idle_too_long);
 }
 

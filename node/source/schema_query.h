@@ -21,6 +21,7 @@ struct source_answer {
     /* The cluster's account may see all databases and tables. Otherwise the source leaves rows out,
      * and does not say so. */
     bool sees_all;
+    bool sees_whole_tables;  /* it sees all columns of a table, or none */
     const char *host, *user; /* the source and the cluster's account there, for messages */
 };
 
