@@ -40,40 +40,41 @@ static bool is_full(const struct sql_call *call)
 /* ---- SHOW DATABASES, SHOW TABLES, SHOW TABLE STATUS ---- */
 
 /* Reads LIKE 'pattern' or WHERE condition, if there is one, and asks the source. */
-static void ask_for_list(struct sql_call *call, struct buf *sql, enum schema_rows rows,
-                         const char *db)
+static void ask_for_list(struct sql_call *call, struct buf *sql, const struct schema_rows *rows)
 {
+    bool has_condition = sql_is_word(sql_peek(call), "WHERE");
     if (sql_take_word(call, "LIKE")) {
-        const char *pattern = sql_take_string(call);
-        buf_str(sql, " LIKE ");
-        statement_quote(sql, pattern ? pattern : "");
-    } else if (sql_take_word(call, "WHERE")) {
-        buf_str(sql, " WHERE");
-        schema_put_expressions(call, sql, "");
+        schema_put_like(call, sql, rows);
+    } else {
+        schema_put_where(call, sql, rows);
+    }
+    if (has_condition && sql_peek(call)->kind != TOKEN_END) {
+        schema_refuse_token(call);
     }
     sql_expect_end(call);
-    rows = schema_is_limited(call->session) ? rows : SCHEMA_ROWS_ALLOWED;
-    schema_ask(call, sql, &(struct schema_expectation){.rows = rows, .db = db}, NULL);
+    schema_ask(call, sql, &(struct schema_expectation){.one_table = false}, NULL);
 }
 
 void sql_show_databases(struct sql_call *call)
 {
     LOCAL_BUF(sql, SQL_TEXT_MAX);
     buf_str(&sql, "SHOW DATABASES");
-    ask_for_list(call, &sql, SCHEMA_ROWS_DATABASES, NULL);
+    ask_for_list(call, &sql, &(struct schema_rows){.db_column = "Database"});
 }
 
 void sql_show_tables(struct sql_call *call)
 {
     LOCAL_BUF(sql, SQL_TEXT_MAX);
-    buf_str(&sql, sql_row_has(call, "STATUS") ? "SHOW TABLE STATUS FROM "
-                  : is_full(call)             ? "SHOW FULL TABLES FROM "
-                                              : "SHOW TABLES FROM ");
+    bool status = sql_row_has(call, "STATUS");
+    buf_str(&sql, status          ? "SHOW TABLE STATUS FROM "
+                  : is_full(call) ? "SHOW FULL TABLES FROM "
+                                  : "SHOW TABLES FROM ");
     const char *named = sql_match(call, "FROM|IN") ? sql_take_name(call) : NULL;
     const char *db = named ? named : call->session->db;
     if (need_database(call, db) && need_access(call, db, NULL)) {
+        LOCAL_STR(column) = status ? mem_str("Name") : mem_printf("Tables_in_%s", db);
         sql_put_name(&sql, db);
-        ask_for_list(call, &sql, SCHEMA_ROWS_TABLES, named);
+        ask_for_list(call, &sql, &(struct schema_rows){.db = db, .table_column = column});
     }
 }
 
@@ -107,14 +108,13 @@ struct column_list {
     bool full;
 };
 
-static void put_columns_select(struct buf *sql, const struct column_list *list,
-                               const char *default_value)
+static void put_columns_select(struct buf *sql, const struct column_list *list)
 {
     buf_printf(
         sql,
-        "SELECT COLUMN_NAME AS `Field`, COLUMN_TYPE AS `Type`, %sIS_NULLABLE AS `Null`, COLUMN_KEY AS `Key`, %s AS `Default`, EXTRA AS `Extra`%s "
+        "SELECT COLUMN_NAME AS `Field`, COLUMN_TYPE AS `Type`, %sIS_NULLABLE AS `Null`, COLUMN_KEY AS `Key`, COLUMN_DEFAULT AS `Default`, EXTRA AS `Extra`%s "
         "FROM INFORMATION_SCHEMA.COLUMNS",
-        list->full ? "COLLATION_NAME AS `Collation`, " : "", default_value,
+        list->full ? "COLLATION_NAME AS `Collation`, " : "",
         list->full ? ", PRIVILEGES AS `Privileges`, COLUMN_COMMENT AS `Comment`" : "");
     put_table_condition(sql, list->db, list->table);
     if (list->like) {
@@ -126,11 +126,6 @@ static void put_columns_select(struct buf *sql, const struct column_list *list,
 
 void sql_show_columns(struct sql_call *call)
 {
-    /* INFORMATION_SCHEMA of MariaDB has defaults as SQL text: 'abc' with quotes, and the word NULL.
-     * SHOW COLUMNS shows them without quotes, and as a real NULL. */
-    static const char mariadb_default[] =
-        "IF(COLUMN_DEFAULT LIKE '''%''', REPLACE(SUBSTRING(COLUMN_DEFAULT, 2, "
-        "CHAR_LENGTH(COLUMN_DEFAULT) - 2), '''''', ''''), NULLIF(COLUMN_DEFAULT, 'NULL'))";
     struct column_list list = {.full = false};
     if (!sql_row_has(call, "DESCRIBE")) {
         list.full = is_full(call);
@@ -141,15 +136,21 @@ void sql_show_columns(struct sql_call *call)
     }
     if (sql_take_word(call, "LIKE")) {
         list.like = sql_take_string(call);
+        if (list.like && strlen(list.like) > SQL_PATTERN_MAX) {
+            sql_fail(call, "the pattern is too long: it has more than %d bytes", SQL_PATTERN_MAX);
+        }
     }
     if (!sql_expect_end(call)) {
         return;
     }
     LOCAL_BUF(sql, SQL_TEXT_MAX);
     LOCAL_BUF(columns, SQL_TEXT_MAX);
-    put_columns_select(&sql, &list, sql_is_mariadb(call) ? mariadb_default : "COLUMN_DEFAULT");
-    put_columns_select(&columns, &list, "COLUMN_DEFAULT");
-    struct schema_expectation expected = {.one_table = true};
+    put_columns_select(&columns, &list);
+    struct schema_expectation expected = {
+        .one_table = true, .like = list.like, .quoted_defaults = sql_is_mariadb(call)};
+    /* The source is asked for all columns. So no rows mean no table, and not just no match. */
+    list.like = NULL;
+    put_columns_select(&sql, &list);
     snprintf(expected.must_exist, sizeof expected.must_exist, "%.64s.%.64s", list.db, list.table);
     schema_ask(call, &sql, &expected, buf_cstr(&columns));
 }

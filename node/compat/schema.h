@@ -5,7 +5,7 @@
  * reply. If the source cannot tell the columns of a table, schema_from_binlog.c looks for them.
  *
  * An account that is limited to tables learns only about those. A statement that names another
- * table is refused, and the rows about other tables are removed from the source's answer. */
+ * table is refused, and the query for a list gets a condition that leaves the other tables out. */
 #ifndef HOLDFAST_NODE_COMPAT_SCHEMA_H
 #define HOLDFAST_NODE_COMPAT_SCHEMA_H
 
@@ -26,25 +26,16 @@ static inline bool schema_may_know(const struct sql_session *session, const char
 
 /* ---- schema_ask.c ---- */
 
-/* Where a row of the answer says which database or table it is about. */
-enum schema_rows {
-    SCHEMA_ROWS_ALLOWED,   /* nowhere: the account may see all rows */
-    SCHEMA_ROWS_DATABASES, /* the first column is a database */
-    SCHEMA_ROWS_TABLES,    /* the first column is a table of the database `db` */
-    /* The last two columns are a database, and a table or NULL. The client did not ask for them. */
-    SCHEMA_ROWS_TAGGED
-};
-
 /* How the source's answer is to be understood. */
 struct schema_expectation {
     /* The query is about one table. So an answer with rows is complete, even if the cluster's
      * account does not see all tables. */
     bool one_table;
     char must_exist[140]; /* "db.table": an answer without rows is error 1146; "": it is valid */
-    enum schema_rows rows;
-    const char *db; /* belongs to the statement; NULL: the session's database */
-    /* Only for SCHEMA_ROWS_TAGGED: the client's LIMIT. The source would count hidden rows too. */
-    uint64_t skip, count;
+    /* Only rows whose first column matches this pattern are passed on; NULL: all rows. It belongs
+     * to the statement. */
+    const char *like;
+    bool quoted_defaults; /* the column Default is SQL text, which has to be turned into a value */
 };
 
 /* Ends a handler on the worker: the statement goes to the source as `sql`. `columns` is a SELECT
@@ -54,10 +45,22 @@ void schema_ask(struct sql_call *call, struct buf *sql, const struct schema_expe
 
 /* ---- schema_text.c ---- */
 
-/* Takes expressions from the call, and writes them anew. Stops at the end of the statement, or
- * before one of the words in `until` ("WHERE|ORDER"). Error 1235 for anything that is not harmless.
- */
-void schema_put_expressions(struct sql_call *call, struct buf *sql, const char *until);
+/* Where a row of a list says which database and table it is about. */
+struct schema_rows {
+    const char *db_column; /* NULL: all rows are about `db` */
+    const char *db;
+    const char *table_column; /* NULL: the rows are about databases */
+};
+
+/* Each of these takes a part of the statement from the call, and writes it anew. Error 1235 for
+ * anything that is not harmless. */
+void schema_put_select_list(struct sql_call *call, struct buf *sql);
+/* [WHERE condition]. Call it, or schema_put_like, for every list: it also hides the rows that the
+ * account may not see. */
+void schema_put_where(struct sql_call *call, struct buf *sql, const struct schema_rows *rows);
+/* the pattern after SHOW ... LIKE */
+void schema_put_like(struct sql_call *call, struct buf *sql, const struct schema_rows *rows);
+void schema_put_order(struct sql_call *call, struct buf *sql); /* [ORDER BY ...] */
 /* Sets error 1235 for the next token. */
 void schema_refuse_token(struct sql_call *call);
 

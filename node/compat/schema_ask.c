@@ -68,48 +68,53 @@ static enum table_type table_type_of(uint8_t type)
     }
 }
 
-static bool may_see_row(const struct sql_statement *s, const struct result *r, size_t row)
+/* INFORMATION_SCHEMA of MariaDB has a default as SQL text, such as 'it''s' or the word NULL. SHOW
+ * COLUMNS has the value. */
+static void put_default(struct table *table, const char *text, size_t n)
 {
-    const struct schema_expectation *expected = &s->schema->expected;
-    const char *db = result_value(r, row, 0, NULL), *table = NULL;
-    switch (expected->rows) {
-    case SCHEMA_ROWS_ALLOWED: return true;
-    case SCHEMA_ROWS_DATABASES: break;
-    case SCHEMA_ROWS_TABLES:
-        table = db;
-        db = expected->db ? expected->db : s->session.db;
-        break;
-    case SCHEMA_ROWS_TAGGED:
-        db = result_value(r, row, r->ncols - 2, NULL);
-        table = result_value(r, row, r->ncols - 1, NULL);
-        break;
+    if (!text || n < 2 || text[0] != '\'' || text[n - 1] != '\'') {
+        table_bytes(table, text && strcmp(text, "NULL") == 0 ? NULL : text, n);
+        return;
     }
-    return db && schema_may_know(&s->session, db, table);
+    LOCAL_STR(value) = mem_new(n);
+    size_t length = 0;
+    for (size_t i = 1; i < n - 1; i++) {
+        char c = text[i];
+        if (c == '\'' || c == '\\') {
+            c = text[++i];
+            c = c == 'n' ? '\n' : c == 'r' ? '\r' : c == '0' ? '\0' : c;
+        }
+        value[length++] = c;
+    }
+    table_bytes(table, value, length);
 }
 
-/* Returns the part of the answer that the client gets. NULL: the answer has no columns for it. */
-static struct table *table_of_result(const struct sql_statement *s, const struct result *r)
+/* Returns the part of the answer that the client gets. NULL: the answer has no columns. */
+static struct table *table_of_result(const struct schema_expectation *expected,
+                                     const struct result *r)
 {
-    const struct schema_expectation *expected = &s->schema->expected;
-    bool tagged = expected->rows == SCHEMA_ROWS_TAGGED;
-    size_t tags = tagged ? 2 : 0;
-    uint64_t skip = tagged ? expected->skip : 0, count = tagged ? expected->count : UINT64_MAX;
-    if (r->ncols <= tags) {
+    if (!r->ncols) {
         return NULL;
     }
     struct table *table = table_new();
-    for (size_t i = 0; i < r->ncols - tags; i++) {
+    int defaults = expected->quoted_defaults ? result_column(r, "Default") : -1;
+    for (size_t i = 0; i < r->ncols; i++) {
         table_column(table, result_column_name(r, i), table_type_of(result_column_type(r, i)));
     }
-    for (size_t row = 0, seen = 0; row < r->nrows && table_rows(table) < count; row++) {
-        if (!may_see_row(s, r, row) || seen++ < skip) {
+    for (size_t row = 0; row < r->nrows; row++) {
+        const char *first = result_value(r, row, 0, NULL);
+        if (expected->like && !(first && sql_like(first, expected->like))) {
             continue;
         }
         table_begin_row(table);
-        for (size_t i = 0; i < r->ncols - tags; i++) {
+        for (size_t i = 0; i < r->ncols; i++) {
             size_t n = 0;
             const char *value = result_value(r, row, i, &n);
-            table_bytes(table, value, n);
+            if ((int)i == defaults) {
+                put_default(table, value, n);
+            } else {
+                table_bytes(table, value, n);
+            }
         }
     }
     return table;
@@ -125,24 +130,22 @@ static void source_answered(void *arg, const struct source_answer *a)
     struct sql_request *request = arg;
     const struct schema_question *q = request->statement->schema;
     struct reply *reply = &request->reply;
-    struct table *table = a->rows ? table_of_result(request->statement, a->rows) : NULL;
-    bool has_rows = table && table_rows(table);
+    struct table *table = a->rows ? table_of_result(&q->expected, a->rows) : NULL;
+    bool has_rows = a->rows && a->rows->nrows;
     if (!a->rows && !a->code) {
         reply_fail(
             reply,
             "a node has no tables, and the source cannot be asked: %.200s. Try again when holdfast status shows that the source answers",
             a->error);
         offer_binlog_search(q, reply);
-    } else if (!a->sees_all && !(q->expected.one_table && has_rows)) {
+    } else if (!a->sees_all && !(q->expected.one_table && has_rows && a->sees_whole_tables)) {
         reply_error(
             reply, 1142, "42000",
             "a node has no tables, and Holdfast's account cannot see those of the source %.100s. Run there: GRANT REFERENCES ON *.* TO '%.96s'@'...' (allows it to see columns, not rows)",
             a->host, a->user);
         offer_binlog_search(q, reply);
     } else if (!a->rows) {
-        /* the text may quote a row that is hidden from the account */
-        reply_error(reply, a->code, "", "the source says: %.400s",
-                    q->expected.rows == SCHEMA_ROWS_TAGGED ? "the statement has failed" : a->error);
+        reply_error(reply, a->code, "", "the source says: %.400s", a->error);
     } else if (!table) {
         reply_fail(reply, "invalid answer of the source: it has no columns");
     } else if (!has_rows && q->expected.must_exist[0]) {

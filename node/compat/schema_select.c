@@ -11,18 +11,18 @@
 
 #include <strings.h>
 
-/* `tags`: the columns that say which database and table a row is about (SCHEMA_ROWS_TAGGED) */
 static const struct schema_table {
-    const char *name, *tags;
+    const char *name;
+    struct schema_rows rows;
 } schema_tables[] = {
-    {"CHECK_CONSTRAINTS", "CONSTRAINT_SCHEMA, TABLE_NAME"},
-    {"COLUMNS", "TABLE_SCHEMA, TABLE_NAME"},
-    {"KEY_COLUMN_USAGE", "TABLE_SCHEMA, TABLE_NAME"},
-    {"REFERENTIAL_CONSTRAINTS", "CONSTRAINT_SCHEMA, TABLE_NAME"},
-    {"SCHEMATA", "SCHEMA_NAME, NULL"},
-    {"STATISTICS", "TABLE_SCHEMA, TABLE_NAME"},
-    {"TABLES", "TABLE_SCHEMA, TABLE_NAME"},
-    {"TABLE_CONSTRAINTS", "TABLE_SCHEMA, TABLE_NAME"},
+    {"CHECK_CONSTRAINTS", {.db_column = "CONSTRAINT_SCHEMA", .table_column = "TABLE_NAME"}},
+    {"COLUMNS", {.db_column = "TABLE_SCHEMA", .table_column = "TABLE_NAME"}},
+    {"KEY_COLUMN_USAGE", {.db_column = "TABLE_SCHEMA", .table_column = "TABLE_NAME"}},
+    {"REFERENTIAL_CONSTRAINTS", {.db_column = "CONSTRAINT_SCHEMA", .table_column = "TABLE_NAME"}},
+    {"SCHEMATA", {.db_column = "SCHEMA_NAME"}},
+    {"STATISTICS", {.db_column = "TABLE_SCHEMA", .table_column = "TABLE_NAME"}},
+    {"TABLES", {.db_column = "TABLE_SCHEMA", .table_column = "TABLE_NAME"}},
+    {"TABLE_CONSTRAINTS", {.db_column = "TABLE_SCHEMA", .table_column = "TABLE_NAME"}},
 };
 
 static bool is_named(const struct sql_token *token, const char *name)
@@ -49,20 +49,26 @@ bool sql_names_schema(const struct sql_call *call)
 /* ---- questions about the server itself ---- */
 
 /* Is the question about the asked server itself, and not about its tables? This is so for the
- * tables INNODB_..., and for the condition TABLE_SCHEMA = 'information_schema'. */
+ * tables INNODB_..., and if the WHERE can only be true with TABLE_SCHEMA = 'information_schema'. */
 static bool is_about_server(const struct sql_token *from)
 {
+    static const char AFTER_WHERE[] = "GROUP|HAVING|ORDER|LIMIT";
     bool own_schema = false;
     if (from[2].kind != TOKEN_END && strncasecmp(from[3].text, "INNODB_", 7) == 0) {
         return true;
     }
-    for (const struct sql_token *t = from; t->kind != TOKEN_END; t++) {
-        if (sql_is_one_of(t, "OR|NOT")) {
+    for (const struct sql_token *t = from; t->kind != TOKEN_END && !sql_is_one_of(t, AFTER_WHERE);
+         t++) {
+        if (sql_is_one_of(t, "OR|XOR|NOT|BETWEEN|CASE|JOIN|UNION") || sql_is_mark(t, "||") ||
+            sql_is_mark(t, "(")) {
             return false;
         }
-        own_schema = own_schema || (t->kind == TOKEN_MARK && strcmp(t->text, "=") == 0 &&
-                                    t[1].kind == TOKEN_STRING &&
-                                    strcasecmp(t[1].text, "information_schema") == 0);
+        own_schema = own_schema ||
+                     (sql_is_one_of(t, "WHERE|AND") && is_named(t + 1, "TABLE_SCHEMA") &&
+                      sql_is_mark(t + 2, "=") && t[3].kind == TOKEN_STRING &&
+                      strcasecmp(t[3].text, "information_schema") == 0 &&
+                      (t[4].kind == TOKEN_END || sql_is_word(t + 4, "AND") ||
+                       sql_is_one_of(t + 4, AFTER_WHERE)));
     }
     return own_schema;
 }
@@ -73,7 +79,7 @@ static void answer_about_server(struct sql_call *call, const struct sql_token *f
     struct table *table = table_new();
     for (const struct sql_token *t = sql_peek(call); t < from; t++) {
         /* the name of a column is its last word */
-        if (t + 1 == from || (t[1].kind == TOKEN_MARK && strcmp(t[1].text, ",") == 0)) {
+        if (t + 1 == from || sql_is_mark(t + 1, ",")) {
             table_column(table, t->text, TABLE_TEXT);
             t++;
         }
@@ -92,8 +98,7 @@ static void answer_about_server(struct sql_call *call, const struct sql_token *f
 static bool take_table(struct sql_call *call, const char *name)
 {
     const struct sql_token *t = sql_peek(call);
-    bool is = is_named(t, "information_schema") && t[1].kind == TOKEN_MARK &&
-              strcmp(t[1].text, ".") == 0 && is_named(t + 2, name);
+    bool is = is_named(t, "information_schema") && sql_is_mark(t + 1, ".") && is_named(t + 2, name);
     call->at += is ? 3 : 0;
     return is;
 }
@@ -124,7 +129,8 @@ static const struct sql_token *put_joined_column(struct sql_call *call, struct b
     return column;
 }
 
-static void put_from(struct sql_call *call, struct buf *sql, bool tagged)
+/* NULL: the call has failed. */
+static const struct schema_table *put_from(struct sql_call *call, struct buf *sql)
 {
     enum { N = sizeof schema_tables / sizeof *schema_tables };
     const struct schema_table *table = schema_tables;
@@ -137,21 +143,24 @@ static void put_from(struct sql_call *call, struct buf *sql, bool tagged)
             sql_take_mark(call, "."); /* so that the error names the table */
         }
         schema_refuse_token(call);
-        return;
+        return NULL;
     }
-    if (tagged) {
-        buf_printf(sql, ", %s", table->tags);
+    if (strcmp(table->name, "CHECK_CONSTRAINTS") == 0 && !sql_is_mariadb(call) &&
+        schema_is_limited(call->session)) {
+        sql_error(
+            call, 1235, "42000",
+            "MySQL's CHECK_CONSTRAINTS does not name the tables, so an account that is limited to tables cannot read it; use SHOW CREATE TABLE");
     }
     buf_str(sql, " FROM");
     put_table(call, sql);
     bool left = sql_match(call, "LEFT [OUTER] JOIN");
     if (!left && !sql_match(call, "[INNER] JOIN")) {
-        return;
+        return table;
     }
     if (strcmp(table->name, "TABLES") != 0 ||
         !take_table(call, "COLLATION_CHARACTER_SET_APPLICABILITY")) {
         schema_refuse_token(call);
-        return;
+        return NULL;
     }
     buf_str(sql, left ? " LEFT JOIN" : " JOIN");
     put_table(call, sql);
@@ -166,14 +175,7 @@ static void put_from(struct sql_call *call, struct buf *sql, bool tagged)
         !(is_named(second, "TABLE_COLLATION") && is_named(first, "COLLATION_NAME"))) {
         schema_refuse_token(call);
     }
-}
-
-static void put_clause(struct sql_call *call, struct buf *sql, const char *words, const char *until)
-{
-    if (sql_match(call, words)) {
-        buf_printf(sql, " %s", words);
-        schema_put_expressions(call, sql, until);
-    }
+    return table;
 }
 
 void sql_select_schema(struct sql_call *call)
@@ -188,26 +190,22 @@ void sql_select_schema(struct sql_call *call)
     }
     LOCAL_STR(columns) = sql_asks_columns(call) ? mem_printf("%.*s", (int)call->n, call->text)
                                                 : NULL;
-    bool limited = schema_is_limited(call->session);
-    struct schema_expectation expected = {
-        .one_table = columns != NULL, .rows = limited ? SCHEMA_ROWS_TAGGED : SCHEMA_ROWS_ALLOWED};
     LOCAL_BUF(sql, SQL_TEXT_MAX);
     buf_str(&sql, "SELECT");
-    schema_put_expressions(call, &sql, "FROM");
-    put_from(call, &sql, limited);
-    put_clause(call, &sql, "WHERE", "GROUP|HAVING|ORDER|LIMIT");
-    if (!limited) { /* a group would mix hidden rows with the others */
-        put_clause(call, &sql, "GROUP BY", "HAVING|ORDER|LIMIT");
-        put_clause(call, &sql, "HAVING", "ORDER|LIMIT");
+    schema_put_select_list(call, &sql);
+    const struct schema_table *table = put_from(call, &sql);
+    if (!table) {
+        return;
     }
-    put_clause(call, &sql, "ORDER BY", "LIMIT");
-    sql_read_range(call, &expected.skip, &expected.count);
-    if (!limited && (expected.skip || expected.count != UINT64_MAX)) {
-        buf_printf(&sql, " LIMIT %llu, %llu", (unsigned long long)expected.skip,
-                   (unsigned long long)expected.count);
+    schema_put_where(call, &sql, &table->rows);
+    schema_put_order(call, &sql);
+    uint64_t skip, count;
+    sql_read_range(call, &skip, &count);
+    if (skip || count != UINT64_MAX) {
+        buf_printf(&sql, " LIMIT %llu, %llu", (unsigned long long)skip, (unsigned long long)count);
     }
     if (sql_peek(call)->kind != TOKEN_END) {
         schema_refuse_token(call);
     }
-    schema_ask(call, &sql, &expected, columns);
+    schema_ask(call, &sql, &(struct schema_expectation){.one_table = columns != NULL}, columns);
 }

@@ -71,6 +71,7 @@ bool sql_is_word(const struct sql_token *token, const char *word);
 /* `words` lists the alternatives: "FROM|WHERE" */
 bool sql_is_one_of(const struct sql_token *token, const char *words);
 bool sql_is_name(const struct sql_token *token); /* an identifier, with or without backquotes */
+bool sql_is_mark(const struct sql_token *token, const char *mark);
 bool sql_take_word(struct sql_call *call, const char *word); /* takes the word if it comes next */
 bool sql_take_mark(struct sql_call *call, const char *mark);
 /* Like sql_take_word; error 1064 if another token comes next. */

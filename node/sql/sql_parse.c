@@ -151,6 +151,11 @@ bool sql_is_name(const struct sql_token *token)
     return token->kind == TOKEN_WORD || token->kind == TOKEN_QUOTED;
 }
 
+bool sql_is_mark(const struct sql_token *token, const char *mark)
+{
+    return token->kind == TOKEN_MARK && strcmp(token->text, mark) == 0;
+}
+
 bool sql_take_word(struct sql_call *call, const char *word)
 {
     if (call->failed || !sql_is_word(sql_peek(call), word)) {
@@ -162,8 +167,7 @@ bool sql_take_word(struct sql_call *call, const char *word)
 
 bool sql_take_mark(struct sql_call *call, const char *mark)
 {
-    const struct sql_token *token = sql_peek(call);
-    if (call->failed || token->kind != TOKEN_MARK || strcmp(token->text, mark) != 0) {
+    if (call->failed || !sql_is_mark(sql_peek(call), mark)) {
         return false;
     }
     call->at++;

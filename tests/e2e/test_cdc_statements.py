@@ -1,6 +1,7 @@
 """The statements that Debezium and Maxwell send, and their connectors: a node answers as the source does, except where
 docs/change-data-capture.md lists a difference. Neither program runs here; the statements are from their source code."""
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -181,12 +182,29 @@ def test_no_answer_is_silently_empty(site):
         assert errors(lists + others) == {1142}
         assert len(session.sql("SHOW COLUMNS FROM shop.orders")) == 6
 
+        source.sql("GRANT SHOW VIEW, TRIGGER, INDEX, CREATE ON *.* TO follower")  # it lists all tables, but no columns
+        assert errors(lists + others[1:2]) == {1142}
+        source.sql("GRANT REFERENCES (id) ON crm.people TO follower")  # and now one column of two
+        assert errors(lists + others[1:2]) == {1142}
+        source.sql("REVOKE SHOW VIEW, TRIGGER, INDEX, CREATE ON *.* FROM follower")
+        if not source.is_mariadb:
+            source.sql("SET GLOBAL partial_revokes = ON; GRANT REFERENCES ON *.* TO follower")
+            assert session.sql("SHOW DATABASES")
+            source.sql("REVOKE REFERENCES ON crm.* FROM follower")
+            assert errors(lists) == {1142}
+            source.sql("REVOKE REFERENCES ON *.* FROM follower")
+
         source.sql("CREATE ROLE looker; GRANT REFERENCES ON *.* TO looker; GRANT looker TO follower; "
                    f"SET DEFAULT ROLE looker {'FOR' if source.is_mariadb else 'TO'} follower")
         assert all(session.sql(text) for text in lists + others)
         assert session.sql("SHOW TABLES FROM `it's empty`") == []
         assert errors(["SHOW TABLES FROM nosuch"]) == {1049}
-        assert errors(["SHOW CREATE TABLE shop.nosuch", "SHOW COLUMNS FROM shop.nosuch"]) == {1146}
+        assert errors(["SHOW CREATE TABLE shop.nosuch", "SHOW COLUMNS FROM shop.nosuch",
+                       "SHOW COLUMNS FROM shop.nosuch LIKE 'a'"]) == {1146}
+        source.sql(r"CREATE TABLE shop.odd (a CHAR(9) DEFAULT 'a\\n\n\r''\0b', b CHAR(9) DEFAULT 'NULL', c INT, d INT DEFAULT 1)")
+        with login(source) as at_source:
+            for statement in ["DESCRIBE shop.odd", "SHOW COLUMNS FROM shop.odd LIKE 'B%'", "SHOW COLUMNS FROM shop.odd LIKE 'z'"]:
+                assert answer(session, statement) == answer(at_source, statement)
 
         source.kill()
         assert errors(lists + others) == {1105}
@@ -200,10 +218,10 @@ def test_a_client_cannot_read_rows_or_take_locks_with_the_rights_of_the_cluster(
                "SET GLOBAL init_connect = 'SET NAMES gbk, autocommit = 0', GLOBAL sql_select_limit = 1")
     tables, peek = "FROM information_schema.TABLES", "(SELECT id FROM crm.salaries)"
     with login(node) as session:
-        # For a server, two dashes and a blank begin a comment.
-        assert len(session.sql(f"SELECT 1 --/**/ '\n, {peek} {tables} LIMIT 1 -- ' {tables} LIMIT 1")[0]) == 1
         for statement in [
-                f"SELECT 1 {tables} WHERE 1 = 1e0INTO OUTFILE '{world.dir}/stolen'",
+                f"SELECT 1 --/**/ '\n, {peek} {tables} LIMIT 1 -- ' {tables} LIMIT 1",  # a server would see a comment
+                f"SELECT {'(' * 40}TABLE_NAME{' IN (1, 1.0, 0x31))' * 40} {tables}",
+                f"SELECT 1 {tables} WHERE VERSION = 1e0INTO OUTFILE '{world.dir}/stolen'",
                 f"SELECT crm.peek() {tables}", f"SELECT `crm` . `peek` () {tables}", f"SELECT {peek} {tables}",
                 f"SELECT id {tables} JOIN crm.salaries", f"SELECT id {tables} t, crm.salaries",
                 f"SELECT 1 {tables} JOIN information_schema.COLLATION_CHARACTER_SET_APPLICABILITY c ON 1 = 1",
@@ -215,22 +233,45 @@ def test_a_client_cannot_read_rows_or_take_locks_with_the_rights_of_the_cluster(
         assert len(session.sql("SHOW COLUMNS FROM shop.orders")) == 6
         assert not (world.dir / "stolen").exists()
 
-        # The source itself ends a query that would take minutes.
-        slow = ("SELECT COUNT(*) FROM information_schema.COLUMNS "
-                f"WHERE CONCAT(COLUMN_NAME, '{'a' * 9000}') LIKE '%{'a' * 4000}_b%'")
-        assert answer(session, slow) in (1969, 3024, 1105)  # a busy source notices its limit after the node
-        wait_for(lambda: source.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT COUNT%'"), [],
-                 seconds=20)
+
+@flavours(full=BOTH)
+def test_the_source_never_runs_two_statements_of_a_node(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster, cable=True)
+    cluster.add_user("cdc", "replica")
+    values = ", ".join(f"'{'a' * 245}{i}'" for i in range(100))
+    source.sql("GRANT REFERENCES ON *.* TO follower; CREATE DATABASE shop; " +
+               "; ".join(f"CREATE TABLE shop.t{i} (e ENUM({values}))" for i in range(150)))
+    slow = ("SELECT COUNT(*) FROM information_schema.COLUMNS WHERE " +
+            " OR ".join(f"COLUMN_TYPE LIKE '%{'a' * (150 + i)}_b%'" for i in range(64)))  # takes minutes
+
+    def running():
+        return source.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT COUNT(*) FROM%COLUMNS%' "
+                            "AND USER = 'follower'")
+
+    with login(cluster[1]) as first, login(cluster[1]) as second, ThreadPoolExecutor() as pool:
+        asked = pool.submit(answer, first, slow)
+        wait_for(running, 1)
+        source.cable.disconnect()
+        assert asked.result() == 1105
+        with pytest.raises(SqlError, match="still working"):
+            second.sql(slow)
+        assert running() == 1
+
+        wait_for(running, 0, seconds=30)  # the source's time limit ends it
+        assert second.sql("SHOW DATABASES LIKE 'shop'") == [("shop",)]
 
 
 @flavours(full=BOTH)
 def test_an_account_that_is_limited_to_tables_learns_only_about_those(site):
     source, node = site
     source.sql("GRANT REFERENCES ON *.* TO follower; CREATE DATABASE salaries; CREATE TABLE salaries.t (secret INT)")
-    node.holdfast("user", "add", "few", "--role", "replica,monitor", "--tables", "shop.*,crm.people", input=PASSWORD)
+    node.holdfast("user", "add", "few", "--role", "replica,monitor", "--tables", "shop.*,crm.people,crm.b?ch_r", input=PASSWORD)
     wait_for(lambda: "few" in str(node.sql("SHOW USERS")), True)
     source.add_user("few", "REFERENCES ON shop.*")
-    source.sql("GRANT REFERENCES ON crm.people TO few")
+    source.sql("CREATE TABLE crm.büch_r (a INT, FOREIGN KEY (a) REFERENCES crm.people (id)); "
+               "CREATE TABLE crm.bücher (secret INT); CREATE TABLE crm.People (secret INT); "
+               "GRANT REFERENCES ON crm.people TO few; GRANT REFERENCES ON crm.büch_r TO few", charset="utf8mb4")
     tables = "FROM information_schema.TABLES"
     columns = "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'crm' AND TABLE_NAME = "
     with login(node, "few") as session, login(source, "few") as at_source:
@@ -240,6 +281,12 @@ def test_an_account_that_is_limited_to_tables_learns_only_about_those(site):
                           "SHOW INDEX FROM crm.salaries", "SHOW COLUMNS FROM crm.salaries", "DESCRIBE salaries.t",
                           f"SELECT TABLE_NAME {tables} WHERE TABLE_SCHEMA IN ('crm', 'shop') ORDER BY 1 DESC LIMIT 1, 2",
                           f"SELECT 'shop' AS TABLE_SCHEMA, TABLE_NAME {tables} WHERE TABLE_SCHEMA = 'crm'",
+                          f"SELECT COUNT(*) {tables} WHERE TABLE_SCHEMA = 'crm' OR TABLE_NAME = 'salaries'",
+                          f"SELECT DISTINCT TABLE_SCHEMA {tables} WHERE TABLE_SCHEMA LIKE 's%'",
+                          f"SELECT TABLE_NAME {tables} WHERE TABLE_SCHEMA = 'crm' AND TABLE_NAME = 'salaries'",
+                          f"SELECT TABLE_NAME {tables} WHERE TABLE_SCHEMA = 'shop' AND TABLE_NAME = 'orders'",
+                          f"SELECT TABLE_NAME {tables} WHERE TABLE_SCHEMA = 'shop' AND ENGINE <> 'x' OR TABLE_NAME = 'people'",
+                          "SHOW FULL TABLES FROM shop WHERE Table_type = 'VIEW' AND Tables_in_shop LIKE 'r%'",
                           *maxwell_schema(source, ["crm", "shop", "salaries"])[1:-1]]:
             assert answer(session, statement) == answer(at_source, statement), statement
 
@@ -250,9 +297,20 @@ def test_an_account_that_is_limited_to_tables_learns_only_about_those(site):
                 ("SCHEMATA", "TABLES", "COLUMNS", "STATISTICS", "KEY_COLUMN_USAGE", "TABLE_CONSTRAINTS"))]:
             rows = str(session.sql(statement))
             assert rows != "[]" and not re.search("salaries|secret", rows), statement
-        for statement in [f"SELECT COUNT(*) {tables}", f"SELECT DISTINCT ENGINE {tables}", f"SELECT 1 {tables} GROUP BY 1",
-                          f"SELECT 1 {tables} WHERE 18446744073709551615 + (TABLE_NAME LIKE 'sal%')"]:
-            assert answer(session, statement) == 1235, statement
+        assert session.sql("SHOW TABLES LIKE '%e%'") == [("people",)]
+        assert [row[0] for row in session.sql("SHOW TABLE STATUS LIKE 'peo%'")] == ["people"]
+        assert session.sql("SHOW DATABASES LIKE 's%'") == [("shop",)]
+        for name in ("TABLE_CONSTRAINTS", "REFERENTIAL_CONSTRAINTS", "KEY_COLUMN_USAGE"):
+            assert session.sql(f"SELECT TABLE_NAME FROM information_schema.{name} WHERE CONSTRAINT_SCHEMA = 'crm' "
+                               "AND CONSTRAINT_NAME LIKE '%ibfk%'") == [("büch_r",)]
+        checks = answer(session, "SELECT * FROM information_schema.CHECK_CONSTRAINTS")
+        assert "notes" in str(checks) and "secret" not in str(checks) if source.is_mariadb else checks == 1235
+
+        # Hidden rows do not count against the size of an answer.
+        large = "SELECT " + ", ".join([f"'{'x' * 250}' AS a"] * 60) + " FROM information_schema.COLUMNS"
+        assert len(session.sql(large)) == 11
+        with login(node) as unlimited:
+            assert answer(unlimited, large) == 1105
 
         # Without the source, the columns come from the binlog.
         source.sql("SET GLOBAL binlog_row_metadata = FULL; INSERT INTO crm.people VALUES (1, NULL); "

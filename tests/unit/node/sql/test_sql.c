@@ -558,6 +558,18 @@ static void only_harmless_questions_go_to_the_source(void)
         {"SELECT COUNT(*), t.* " TABLES " t WHERE TABLE_SCHEMA = DATABASE() LIMIT 1", "LOOP"},
         {"SELECT 1" TABLES " WHERE TABLE_SCHEMA = 'a' OR TABLE_SCHEMA = 'information_schema'",
          "LOOP"},
+        {"SELECT 1" TABLES " ORDER BY TABLE_SCHEMA = 'information_schema'", "1235"},
+        {"SELECT 1" TABLES " WHERE TABLE_COMMENT = 'information_schema'", "LOOP"},
+        {"SELECT DISTINCT a b" TABLES
+         " WHERE a NOT IN (1, 'b') AND c IS NOT NULL OR d NOT LIKE '%e%' ORDER BY 1 DESC, t.a",
+         "LOOP"},
+        {"SELECT (a IN (1, '1')) IN (1, '1')" TABLES, "1235"},
+        {"SELECT 1" TABLES " WHERE a IN (1, '1') IN (1, '1')", "1235"},
+        {"SELECT 1" TABLES " WHERE a IN (b IN (1))", "1235"},
+        {"SELECT 1" TABLES " ORDER BY NULLIF(a, 1)", "1235"},
+        {"SELECT CASE a WHEN 1 THEN 1 END" TABLES, "1235"},
+        {"SELECT 1" TABLES " WHERE a LIKE '%a%a%b'", "1235"},
+        {"SHOW TABLES FROM shop LIKE '%a%a%b'", "1235"},
         {"SELECT a.b.nextval" TABLES, "1235"},
         {"SELECT db.f()" TABLES, "1235"},
         {"SELECT REPLACE(a, 'a', 'aa')" TABLES, "1235"},
@@ -581,6 +593,26 @@ static void only_harmless_questions_go_to_the_source(void)
         const char *got = answer(&rig, cases[i][0]);
         if (!UNIT_TRUE(strncmp(got, cases[i][1], strlen(cases[i][1])) == 0)) {
             printf("# %s: %s\n", cases[i][0], got);
+        }
+    }
+    /* the beginning, a part that is repeated, and the end */
+    static const char *const long_texts[][3] = {
+        {"SELECT a", ", a", " FROM information_schema.TABLES"},
+        {"SELECT a FROM information_schema.TABLES ORDER BY a", ", a", ""},
+        {"SHOW DATABASES WHERE a = 1", " OR a = 1", ""},
+        {"SHOW DATABASES WHERE a IN (1", ", 1", ")"},
+        {"SHOW DATABASES WHERE a = '", "a", "'"},
+        {"SHOW DATABASES WHERE a", "a", " = 1"},
+    };
+    for (size_t i = 0; i < sizeof long_texts / sizeof *long_texts; i++) {
+        for (size_t n = 1; n <= 1000; n += 999) {
+            LOCAL_BUF(text, SQL_TEXT_MAX);
+            buf_str(&text, long_texts[i][0]);
+            for (size_t k = 0; k < n; k++) {
+                buf_str(&text, long_texts[i][1]);
+            }
+            buf_str(&text, long_texts[i][2]);
+            UNIT_TRUE(strncmp(answer(&rig, buf_cstr(&text)), n == 1 ? "LOOP" : "1235", 4) == 0);
         }
     }
     rig_close(&rig);
