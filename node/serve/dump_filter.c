@@ -226,7 +226,7 @@ void dump_filter_run(struct dump *d, const struct reader_run *run,
             (void)stream_put_event(d->session->wire, d->semi_sync, false, event, size);
             d->put += size;
         }
-        /* The events of a run are small, so none comes out in pieces. */
+        /* A run is smaller than FILTER_WHOLE_MAX, so no event comes out in pieces. */
         while (rv == FILTER_TAKEN && put_filtered_event(d)) {
         }
         event += size;

@@ -148,7 +148,7 @@ def wait_for_gtids(replica, source):
     wait_for(position, source.gtids(), 120)
 
 
-@flavours(full=[*BOTH, "mysql-5.7"], soak=["mysql-8.0", "mariadb-11.8"])
+@flavours(default="mysql-9.7", full=["mariadb-10.11", "mysql-5.7"], soak=["mysql-8.0", "mariadb-11.8"])
 def test_a_limited_account_sees_nothing_else_and_may_continue_anywhere(world):
     cluster, source = followed_source(world)
     node = cluster[1]
@@ -223,6 +223,18 @@ def test_servers_get_their_tables_although_their_connections_break_at_any_byte(w
         holds_for(lambda: replica.replica_status()["Replica_IO_Running"] != "No", 0.5)
     assert proxy.breaks > 8
     assert len([row for row in cluster[1].rows("SHOW SERVERS") if row["Filtered"] == "yes"]) == 2 * ("--tables" in options)
+
+
+@flavours(full="mysql-9.7")
+def test_hidden_events_of_any_size_keep_their_size_for_a_server_by_position(world):
+    cluster, source = followed_source(world)
+    add_account(cluster, "cdc", "--tables", TABLES)
+    for n, size in enumerate([10, 100_000, 300_000, 600_000] * 6 + [20 << 20]):
+        source.sql(f"INSERT INTO classified.audit VALUES ({n}, REPEAT('x', {size}))")
+    cluster[1].wait_files_equal(source)
+    events = read_binlog(cluster[1], "cdc", program_name="mysqld")
+    assert list(itertools.accumulate([4] + [len(event.bytes) for event in events]))[1:] == [e.end for e in events]
+    assert events[-1].end == source.binlogs()[-1].stat().st_size
 
 
 @flavours(full="mysql-9.7")
