@@ -131,6 +131,8 @@ struct result {
 
 void result_init(struct result *r, size_t max);
 void result_reset(struct result *r); /* empties the result, so that it can take the next answer */
+/* Forgets the rows that have been read so far, so that an answer of any size can be read. */
+void result_drop_rows(struct result *r);
 void result_free(struct result *r);
 
 /* Takes the next packet. Returns RESULT_MORE or RESULT_DONE. E_PEER, E_DENIED: an error of the

@@ -131,6 +131,15 @@ static struct result_cell *cell_at(const struct result *r, size_t i)
     return i < count ? (struct result_cell *)(void *)r->index.data + i : NULL;
 }
 
+void result_drop_rows(struct result *r)
+{
+    if (r->nrows) {
+        r->text.len = cell_at(r, r->ncols)->at;
+        r->index.len = r->ncols * sizeof(struct result_cell);
+        r->nrows = 0;
+    }
+}
+
 static void result_add_cell(struct result *r, const void *data, size_t n, uint8_t type, bool null)
 {
     if (n > UINT32_MAX) {

@@ -305,17 +305,15 @@ void conn_close(struct conn *c)
     mem_free(c);
 }
 
-int conn_query(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
+static int conn_put_query(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
 {
     result_reset(result);
     int rv = command_put_query(c->wire, c->caps, sql, strlen(sql));
-    if (rv) {
-        return err_set(em, rv, "cannot send the statement: %s", err_text(rv));
-    }
-    return conn_await(c, result, em);
+    return rv ? err_set(em, rv, "cannot send the statement: %s", err_text(rv)) : 0;
 }
 
-int conn_await(struct conn *c, struct result *result, struct errmsg *em)
+/* Reads until `result` has this number of rows (1), or is complete (0). */
+static int conn_read_rows(struct conn *c, struct result *result, size_t nrows, struct errmsg *em)
 {
     int rv;
     conn_begin_step(c, c->answer_ms);
@@ -327,8 +325,31 @@ int conn_await(struct conn *c, struct result *result, struct errmsg *em)
             return rv;
         }
         rv = result_packet(result, c->caps, &p, em);
-    } while (rv == RESULT_MORE);
-    return rv == RESULT_DONE ? 0 : rv;
+    } while (rv == RESULT_MORE && result->nrows < nrows);
+    return rv < 0 ? rv : rv == RESULT_MORE;
+}
+
+int conn_query(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
+{
+    int rv = conn_put_query(c, sql, result, em);
+    return rv ? rv : conn_await(c, result, em);
+}
+
+int conn_await(struct conn *c, struct result *result, struct errmsg *em)
+{
+    return conn_read_rows(c, result, SIZE_MAX, em);
+}
+
+int conn_begin_rows(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
+{
+    wire_set_max_packet(c->wire, EVENT_SIZE_MAX); /* a row can be as large as an event */
+    return conn_put_query(c, sql, result, em);
+}
+
+int conn_next_row(struct conn *c, struct result *result, struct errmsg *em)
+{
+    result_drop_rows(result);
+    return conn_read_rows(c, result, 1, em);
 }
 
 int conn_dump(struct conn *c, const char *file, uint32_t server_id, const void *gtids,

@@ -48,6 +48,11 @@ int conn_query(struct conn *conn, const char *sql, struct result *result, struct
 /* After E_TIMEOUT of conn_query or of this function: waits for the same answer once more. */
 int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
 
+/* For an answer of any size. conn_begin_rows sends the statement. Then each conn_next_row returns
+ * 1, and `result` has only the next row; 0: the end. After E_TIMEOUT it may be called again. */
+int conn_begin_rows(struct conn *conn, const char *sql, struct result *result, struct errmsg *em);
+int conn_next_row(struct conn *conn, struct result *result, struct errmsg *em);
+
 /* changes the timeout for all later answers */
 void conn_set_timeout(struct conn *conn, unsigned answer_ms);
 /* conn_dump asks for the binlog events that exist now, from the beginning of `file` on. With ""
