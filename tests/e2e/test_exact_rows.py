@@ -2,18 +2,18 @@
 import random
 
 import pytest
-from harness import ALL, MARIADB_11, MYSQL, MYSQL_5_7, flavours
-from harness.values import all_columns
+from harness import ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, flavours
+from harness.values import all_columns, selected
 from test_log_show import draw
-from test_replica_add import Site
+from test_replica_add import Site, add, words
 
 LOOSE = "SET sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00'"
 
 
-def make_all_types(source):
+def make_all_types(source, with_json=True):
     """Returns the tables of the database `types`, each with its columns."""
     rng = random.Random(1)
-    columns = all_columns(rng, source.world.flavour)
+    columns = [column for column in all_columns(rng, source.world.flavour) if with_json or column.kind != "json"]
     tables = {f"types.t{at}": {f"c{i}": column for i, column in enumerate(columns[at:at + 23])}
               for at in range(0, len(columns), 23)}
     with source.connect() as session:
@@ -56,3 +56,63 @@ def test_the_comparison_sees_differences_that_the_text_of_a_value_hides(world):
         source.sql(f"DROP TABLE shop.{table}")
         replica.sql("START REPLICA")
         replica.catch_up(source)
+
+
+ODD_TABLES = r"""
+    CREATE DATABASE `we ird``.ö`;
+    CREATE TABLE `we ird``.ö`.`t'a ü` (`c``ö` FLOAT);
+    INSERT INTO `we ird``.ö`.`t'a ü` VALUES (12345.67);
+    CREATE TABLE shop.odd (id INT AUTO_INCREMENT PRIMARY KEY, e ENUM('', 'a'), j JSON, b LONGBLOB,
+                           twice INT AS (e * 2) STORED, thrice INT AS (e * 3) VIRTUAL);
+    INSERT INTO shop.odd (id, e, j, b) VALUES (0, 0, '{"ü": [0.1, "\\n"]}', REPEAT('x', 3000000)), (1, 1, NULL, '');
+    CREATE TRIGGER shop.spoil BEFORE INSERT ON shop.odd FOR EACH ROW SET NEW.b = NULL"""
+MARIADB_TABLES = """
+    CREATE SEQUENCE shop.numbers; CREATE TABLE shop.bills (id INT DEFAULT NEXTVAL(shop.numbers));
+    INSERT INTO shop.bills VALUES (), ();
+    CREATE TABLE shop.hidden (id INT, h FLOAT INVISIBLE); INSERT INTO shop.hidden (id, h) VALUES (1, 16777215);
+    CREATE TABLE shop.price (id INT PRIMARY KEY, p FLOAT) WITH SYSTEM VERSIONING;
+    CREATE TABLE shop.named (id INT, p FLOAT, s TIMESTAMP(6) AS ROW START, e TIMESTAMP(6) AS ROW END,
+                             PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING PARTITION BY SYSTEM_TIME;
+    INSERT INTO shop.price VALUES (1, 52.520008); INSERT INTO shop.named (id, p) VALUES (1, 52.520008);
+    UPDATE shop.price SET p = p + 1; UPDATE shop.named SET p = p + 1"""
+
+
+@flavours(full=[MYSQL_5_7, MARIADB, MARIADB_11], soak=ALL)
+@pytest.mark.timeout(600)
+def test_a_dump_copies_each_value_and_the_history_exactly(world):
+    site = Site(world)
+    source = site.source
+    tables = make_all_types(source, with_json=source.is_mariadb)  # MySQL's JSON has values that no text can give
+    source.sql(f"{LOOSE}; {ODD_TABLES}")
+    queries = [f"SELECT {', '.join(selected(column, c) for c, column in table.items())} FROM {name} ORDER BY id"
+               for name, table in tables.items()] + ["SELECT id, e + 0, j, MD5(b), twice FROM shop.odd"]
+    if source.is_mariadb:
+        source.sql(MARIADB_TABLES)
+        queries += ["SELECT * FROM shop.numbers", "SELECT h * 1e0 FROM shop.hidden", "SELECT p * 1e0, s, e FROM shop.named FOR SYSTEM_TIME ALL ORDER BY s",
+                    "SELECT p * 1e0, row_start, row_end FROM shop.price FOR SYSTEM_TIME ALL ORDER BY row_start"]
+    donor = source
+    if not source.has_old_words:  # or else it would be CLONE
+        source.sql("CREATE TABLE shop.plain (id INT) ENGINE=MyISAM")
+        donor = site.replica("db3")
+    new = site.empty_server("db2")
+    add(site.cluster, new, "--from", donor, "--yes")
+    # Without a key, a replica finds the row only if all its bytes are equal.
+    source.sql(f"{LOOSE}; " + "".join(f"UPDATE {name} SET id = id + 100;" for name in tables))
+    if source.is_mariadb:
+        source.sql("UPDATE shop.price SET p = 7; UPDATE shop.named SET p = 7")
+    new.catch_up(source)
+    for query in queries:
+        assert new.sql(query) == source.sql(query), query
+
+
+@flavours(full=[MARIADB])
+def test_a_history_that_cannot_be_loaded_is_refused_before_anything_is_destroyed(world):
+    site = Site(world)
+    new = site.empty_server("db2", options=["--secure-timestamp=YES"])
+    new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
+    site.source.sql("CREATE TABLE shop.price (p INT) WITH SYSTEM VERSIONING")
+    site.cluster.refused("history of shop.price", *words(new, "--replace", "--yes"))
+    site.source.sql("CREATE TABLE shop.exact (p INT, s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END, "
+                    "PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING")
+    site.cluster.refused("shop.exact is versioned by transaction ids", *words(new, "--replace", "--yes"))
+    assert new.sql("SHOW TABLES FROM mine")

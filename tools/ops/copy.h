@@ -9,8 +9,9 @@ struct copy {
     struct server *recipient, *donor;
     /* set by donor_choose */
     bool from_source;
-    bool has_unsafe_tables; /* the donor has tables that are not InnoDB */
-    bool clones;            /* false: a dump */
+    bool has_unsafe_tables;   /* the donor has tables that are not InnoDB */
+    bool clones;              /* false: a dump */
+    const char *locked_table; /* quoted; DDL on it waits for the dump. NULL: none */
 };
 
 /* ---- donor.c ---- */
@@ -38,6 +39,21 @@ bool clone_clean_up(struct run *r, struct server *s);
 bool dump_check(struct copy *c);
 /* Afterwards the recipient has the donor's data and GTIDs, and an empty binlog. */
 bool dump_copy(struct copy *c);
+
+/* For copy_rows.c. dump_watch has to be called often, and fails if the dump has to end. */
+struct dumping;
+bool dump_watch(struct dumping *g);
+bool dump_send(struct dumping *g, const struct buf *statements); /* to the load */
+
+/* ---- copy_rows.c ---- */
+
+/* Fails if the donor has a system-versioned table whose history cannot be loaded. */
+bool dump_check_history(struct copy *c);
+bool dump_open_reader(struct copy *c, struct server *reader); /* one more connection to the donor */
+bool dump_list_tables(struct run *r, struct server *reader, struct result *tables);
+/* Sends the rows of these tables to the load. The reader must have begun its snapshot. */
+bool dump_rows(struct copy *c, struct dumping *g, struct server *reader,
+               const struct result *tables);
 
 /* ---- copy.c ---- */
 

@@ -1,23 +1,27 @@
-/* copy_dump.c: copies a server with its own dump program and its client. The dump goes through this
- * process, and is never on a disk.
+/* copy_dump.c: copies a server as SQL statements, which its own client loads. They go through this
+ * process, and are never on a disk.
  *
- * Happy path: the dump reads one snapshot, and the GTIDs of that moment have to be known.
- * - A MariaDB source tells them without a lock, and its dump sets them.
- * - Any other donor is locked by our own connection until the snapshot is open. The dump's options
- *   for that would write a transaction on a MySQL donor, or stop its replication. Our lock ends
- * with this process.
- * - A replica with tables that are not InnoDB stays locked until the dump has ended.
- * The load is not written to the recipient's binlog.
+ * Happy path:
+ * - Our connection begins a snapshot, whose GTIDs have to be known. A MariaDB source tells them.
+ *   Any other donor is locked for that moment. The lock ends with this process.
+ * - The server's dump program prints the accounts and the definitions, into memory. No snapshot
+ *   covers them, so a replica stays locked until then. If it has tables that are not InnoDB, it
+ *   stays locked until all rows are read.
+ * - The client loads the accounts and the definitions, then the rows of the snapshot (copy_rows.c),
+ *   and the triggers last, so that they do not fire. Nothing goes into the recipient's binlog.
  *
  * Failure modes:
- * - One of the programs fails, a signal arrives, or a server is lost: both programs are ended.
- * - DDL on the source waits for the dump, and clients would queue up behind it: the dump is ended.
+ * - One of the programs fails, a signal arrives, or a server is lost: the programs are ended.
+ * - DDL on the source waits for the snapshot, and clients queue up behind it: the dump is ended.
+ * - DDL on the source comes between the snapshot and the definitions: the copy has it too early,
+ *   and fails at its replication or at the proof.
  * - A source change needs the donor: it ends our connection, and so the lock and the dump. */
 #include "tools/ops/copy.h"
 
 #include "protocol/base/mem.h"
 #include "tools/client/parent.h"
 #include "tools/client/progress.h"
+#include "tools/ops/exact.h"
 #include "tools/ops/inspect.h"
 #include "tools/ops/read_only.h"
 
@@ -34,8 +38,9 @@
 enum {
     POLL_MS = 200,
     CHUNK_SIZE = 1 << 16,
-    SOURCE_LOCK_MS = 700, /* the source is locked for at most this time */
-    REPLICA_LOCK_MS = 60000,
+    DEFINITIONS_MAX = 1 << 30, /* bytes */
+    SOURCE_IDLE_S = 2,         /* a locked donor ends our connection if it is idle for so long */
+    REPLICA_IDLE_S = 120,
     DROP_S = 3600, /* timeout of DROP DATABASE */
     OPTIONS_FD = 3 /* where a program finds its options */
 };
@@ -63,9 +68,7 @@ struct program {
 
 struct dumping {
     struct copy *c;
-    struct program dump, load;
-    char chunk[CHUNK_SIZE];
-    size_t n, sent; /* bytes in `chunk`, and how many of them the client has got */
+    struct program load;
     uint64_t bytes, total;
     double watched_at;
 };
@@ -110,7 +113,7 @@ bool dump_check(struct copy *c)
     run_explain(c->r, "To load a dump it needs all privileges there.");
     LOCAL_STR(dump) = dump_find_program(c, false);
     LOCAL_STR(client) = dump_find_program(c, true);
-    return run_ok(c->r);
+    return dump_check_history(c);
 }
 
 static void dump_put_option(struct buf *file, const char *name, const char *value)
@@ -157,37 +160,38 @@ static void dump_begin_words(struct copy *c, struct program *p, bool client)
     buf_printf(&p->words, "--defaults-file=/proc/self/fd/%d%c", OPTIONS_FD, 0);
 }
 
-static void dump_put_words(struct dumping *g, bool sets_position)
+enum dump_part { PART_ACCOUNTS, PART_DEFINITIONS, PART_TRIGGERS };
+
+/* Returns false if this part has nothing to dump. */
+static bool dump_put_words(struct copy *c, struct program *p, enum dump_part part)
 {
-    struct copy *c = g->c;
-    struct buf *words = &g->dump.words;
-    static const char *const always[] = {"--single-transaction", "--routines", "--events",
-                                         "--triggers", "--hex-blob"};
-    dump_begin_words(c, &g->dump, false);
-    for (size_t i = 0; i < sizeof always / sizeof *always; i++) {
-        buf_str_nul(words, always[i]);
+    static const char *const options[][5] = {
+        [PART_ACCOUNTS] = {"--hex-blob", "--routines", "--events"},
+        [PART_DEFINITIONS] = {"--no-data", "--skip-triggers", "--routines", "--events"},
+        [PART_TRIGGERS] = {"--no-data", "--triggers", "--no-create-info", "--no-create-db"}};
+    struct buf *words = &p->words;
+    dump_begin_words(c, p, false);
+    buf_str_nul(words, "--single-transaction");
+    for (const char *const *option = options[part]; *option; option++) {
+        buf_str_nul(words, *option);
     }
-    if (sets_position) {
-        buf_str_nul(words, "--master-data=1");
-        buf_str_nul(words, "--gtid");
-    } else if (c->donor->flavour == FLAVOUR_MYSQL) {
+    if (c->donor->flavour == FLAVOUR_MYSQL) {
         buf_str_nul(words, "--set-gtid-purged=OFF");
     }
     for (size_t i = 0; i < sizeof LEFT_OUT / sizeof *LEFT_OUT; i++) {
         buf_printf(words, "--ignore-table=mysql.%s%c", LEFT_OUT[i], 0);
     }
-    /* The accounts come first: they may not be in the snapshot, so they are read close to it. */
     buf_str_nul(words, "--databases");
     buf_str_nul(words, "--");
-    buf_str_nul(words, "mysql");
+    if (part == PART_ACCOUNTS) {
+        buf_str_nul(words, "mysql");
+        return true;
+    }
     copy_ask_databases(c->r, c->donor);
     for (size_t i = 0; i < c->r->rows.nrows; i++) {
         buf_str_nul(words, rows_cell(&c->r->rows, i, "Name"));
     }
-    dump_begin_words(c, &g->load, true);
-    buf_str_nul(&g->load.words, "--binary-mode");
-    buf_str_nul(&g->load.words, "--comments");
-    buf_str_nul(&g->load.words, "--init-command=SET SESSION sql_log_bin = 0");
+    return c->r->rows.nrows;
 }
 
 /* `standard`: the program's end of the pipe, STDIN_FILENO or STDOUT_FILENO. */
@@ -223,73 +227,55 @@ static void dump_start(struct run *r, struct program *p, const struct server *s,
 
 /* ---- the stream ---- */
 
-static void dump_watch_servers(struct dumping *g)
+/* Reads the locked table as a client would. If a statement is waiting for our lock, this read
+ * queues up behind it, until the connection's lock_wait_timeout of one second. */
+static void dump_check_clients_go_on(struct copy *c)
+{
+    enum { LOCK_WAIT_TIMEOUT = 1205 };
+    struct run *r = c->r;
+    if (!server_ask(r, c->donor, "SELECT NOW() FROM %s LIMIT 0", c->locked_table) &&
+        r->failure.number == LOCK_WAIT_TIMEOUT) {
+        run_recover(r, NULL);
+        run_fail(
+            r,
+            "the dump was ended, because a statement on the source waits for it, and so do all clients of %s",
+            c->locked_table);
+    }
+}
+
+bool dump_watch(struct dumping *g)
 {
     struct copy *c = g->c;
     struct run *r = c->r;
-    if (clock_seconds() < g->watched_at + POLL_MS / 1e3) {
-        return;
-    }
-    g->watched_at = clock_seconds();
-    copy_show_progress(r, g->bytes, g->total);
-    server_ask(r, c->recipient, "DO 1");
-    const char *waiting = server_value(
-        r, c->donor,
-        "SELECT LEFT(INFO, 80) FROM information_schema.PROCESSLIST WHERE TIME >= 1 AND STATE LIKE 'Waiting for table%%' "
-        "AND UPPER(INFO) REGEXP '^[[:space:]]*(/[*].*[*]/)?[[:space:]]*(ALTER|CREATE|DROP|RENAME|TRUNCATE|OPTIMIZE|LOCK|FLUSH)'");
-    if (c->from_source && waiting[0]) {
-        run_fail(r,
-                 "the dump was ended, because a statement on the source may be waiting for it: %s",
-                 waiting);
-    }
-}
-
-/* Reads more of the dump. Returns false at its end. */
-static bool dump_read(struct dumping *g, int wait_ms)
-{
-    (void)poll(&(struct pollfd){.fd = g->dump.pipe, .events = POLLIN}, 1, wait_ms);
-    ssize_t n = read(g->dump.pipe, g->chunk + g->n, sizeof g->chunk - g->n);
-    g->n += n > 0 ? (size_t)n : 0;
-    g->bytes += n > 0 ? (size_t)n : 0;
-    return n > 0 || (n < 0 && errno == EAGAIN);
-}
-
-/* The program writes this statement only after it has opened its snapshot. */
-static void dump_await_snapshot(struct dumping *g)
-{
-    static const char first[] = "\nCREATE DATABASE";
-    struct run *r = g->c->r;
-    int limit = g->c->from_source ? SOURCE_LOCK_MS : REPLICA_LOCK_MS;
-    double end = clock_seconds() + limit / 1e3;
-    while (run_show_life(r) && !memmem(g->chunk, g->n, first, strlen(first))) {
-        if (!dump_read(g, 10)) {
-            run_fail(r, "the dump of %s has failed", g->c->donor->name);
-        } else if (clock_seconds() >= end) {
-            run_fail(r, "the dump has not begun within %d ms, and %s must not stay locked", limit,
-                     g->c->donor->name);
-        }
-    }
-}
-
-static void dump_stream(struct dumping *g)
-{
-    struct run *r = g->c->r;
-    while (run_show_life(r)) {
-        if (g->sent == g->n) {
-            g->sent = g->n = 0;
-            if (!dump_read(g, POLL_MS)) {
-                return;
-            }
+    if (clock_seconds() >= g->watched_at + POLL_MS / 1e3) {
+        copy_show_progress(r, g->bytes, g->total);
+        server_ask(r, c->recipient, "DO 1");
+        if (c->from_source && c->locked_table && run_ok(r)) {
+            dump_check_clients_go_on(c);
         } else {
-            (void)poll(&(struct pollfd){.fd = g->load.pipe, .events = POLLOUT}, 1, POLL_MS);
-            ssize_t n = write(g->load.pipe, g->chunk + g->sent, g->n - g->sent);
-            if (n < 0 && errno != EAGAIN) {
-                run_fail(r, "the load into %s has failed", g->c->recipient->name);
-            }
-            g->sent += n > 0 ? (size_t)n : 0;
+            server_ask(r, c->donor, "DO 1");
         }
-        dump_watch_servers(g);
+        g->watched_at = clock_seconds();
     }
+    return run_show_life(r);
+}
+
+bool dump_send(struct dumping *g, const struct buf *statements)
+{
+    struct run *r = g->c->r;
+    if (statements->err) {
+        run_fail(r, "the dump of %s has a part that is too large", g->c->donor->name);
+    }
+    for (size_t sent = 0; sent < statements->len && dump_watch(g);) {
+        (void)poll(&(struct pollfd){.fd = g->load.pipe, .events = POLLOUT}, 1, POLL_MS);
+        ssize_t n = write(g->load.pipe, statements->data + sent, statements->len - sent);
+        if (n < 0 && errno != EAGAIN) {
+            run_fail(r, "the load into %s has failed", g->c->recipient->name);
+        }
+        sent += n > 0 ? (size_t)n : 0;
+        g->bytes += n > 0 ? (size_t)n : 0;
+    }
+    return run_ok(r);
 }
 
 /* Waits for the program. After a failure of the run it is killed. */
@@ -304,8 +290,7 @@ static void dump_end_program(struct dumping *g, struct program *p)
     close(p->pipe);
     while (p->pid > 0 && !waitpid(p->pid, &status, WNOHANG)) {
         clock_nap();
-        dump_watch_servers(g);
-        if (!run_show_life(r)) {
+        if (!dump_watch(g)) {
             kill(p->pid, SIGKILL);
         }
     }
@@ -313,6 +298,32 @@ static void dump_end_program(struct dumping *g, struct program *p)
         run_fail(r, "%s has failed", (char *)p->words.data);
     }
     buf_free(&p->words);
+}
+
+/* Runs the dump program, and appends what it prints. */
+static void dump_read_part(struct dumping *g, enum dump_part part, struct buf *statements)
+{
+    struct program p = {.words.max = RUN_TEXT_MAX, .pipe = -1};
+    if (dump_put_words(g->c, &p, part)) {
+        dump_start(g->c->r, &p, g->c->donor, STDOUT_FILENO);
+    }
+    for (bool more = p.pid > 0; more && dump_watch(g);) {
+        char chunk[CHUNK_SIZE];
+        (void)poll(&(struct pollfd){.fd = p.pipe, .events = POLLIN}, 1, POLL_MS);
+        ssize_t n = read(p.pipe, chunk, sizeof chunk);
+        buf_bytes(statements, chunk, n > 0 ? (size_t)n : 0);
+        more = n > 0 || (n < 0 && errno == EAGAIN);
+    }
+    dump_end_program(g, &p);
+}
+
+static void dump_start_load(struct dumping *g)
+{
+    dump_begin_words(g->c, &g->load, true);
+    buf_str_nul(&g->load.words, "--binary-mode");
+    buf_str_nul(&g->load.words, "--comments");
+    buf_str_nul(&g->load.words, "--init-command=SET SESSION sql_log_bin = 0");
+    dump_start(g->c->r, &g->load, g->c->recipient, STDIN_FILENO);
 }
 
 /* ---- the servers ---- */
@@ -340,7 +351,7 @@ static void dump_lock_donor(struct copy *c)
     }
     /* If this program hangs, the server ends the connection, and so the lock. */
     server_ask(c->r, c->donor, "SET SESSION wait_timeout = %d",
-               c->from_source ? 2 : 2 * REPLICA_LOCK_MS / 1000);
+               c->from_source ? SOURCE_IDLE_S : REPLICA_IDLE_S);
     c->donor->locked = server_lock_quickly(c->r, c->donor, "FLUSH TABLES WITH READ LOCK");
 }
 
@@ -353,44 +364,72 @@ static void dump_unlock_donor(struct copy *c)
     }
 }
 
+/* Returns the GTIDs of the snapshot. A replica is still locked then. */
+static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reader)
+{
+    struct run *r = c->r;
+    struct server *d = c->donor;
+    dump_open_reader(c, reader);
+    if (c->from_source && d->flavour == FLAVOUR_MARIADB) {
+        return exact_begin_unlocked_snapshot(r, reader);
+    }
+    dump_lock_donor(c);
+    server_ask(r, reader, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
+    server_look(r, d);
+    if (c->from_source) {
+        dump_unlock_donor(c);
+    }
+    return run_ok(r) ? gtid_set_copy(d->applied ? d->applied : d->has) : NULL;
+}
+
+static void dump_and_load(struct copy *c, struct server *reader, uint64_t size)
+{
+    struct run *r = c->r;
+    struct dumping g = {.c = c, .load = {.words.max = RUN_TEXT_MAX, .pipe = -1}, .total = size};
+    LOCAL_BUF(definitions, DEFINITIONS_MAX);
+    LOCAL_BUF(triggers, DEFINITIONS_MAX);
+    LOCAL_RESULT(tables);
+    dump_read_part(&g, PART_ACCOUNTS, &definitions);
+    dump_read_part(&g, PART_DEFINITIONS, &definitions);
+    dump_list_tables(r, reader, &tables);
+    dump_read_part(&g, PART_TRIGGERS, &triggers);
+    if (!c->has_unsafe_tables) {
+        dump_unlock_donor(c);
+    }
+    dump_start_load(&g);
+    dump_send(&g, &definitions);
+    dump_rows(c, &g, reader, &tables);
+    server_close(reader);
+    dump_unlock_donor(c);
+    dump_send(&g, &triggers);
+    dump_end_program(&g, &g.load);
+    progress_clear();
+}
+
 bool dump_copy(struct copy *c)
 {
     struct run *r = c->r;
-    struct server *s = c->recipient, *d = c->donor;
-    struct dumping g = {.c = c,
-                        .dump = {.words.max = RUN_TEXT_MAX, .pipe = -1},
-                        .load = {.words.max = RUN_TEXT_MAX, .pipe = -1}};
-    bool sets_position = c->from_source && d->flavour == FLAVOUR_MARIADB;
-    g.total = copy_ask_size(r, d);
+    struct server *s = c->recipient;
+    LOCAL_SERVER(reader);
+    LOCAL_STR(dump) = dump_find_program(c, false);
+    LOCAL_STR(client) = dump_find_program(c, true);
+    uint64_t size = copy_ask_size(r, c->donor);
     dump_drop_databases(r, s);
-    copy_forget_gtids(r, s);
-    dump_put_words(&g, sets_position);
-    run_say(r, "  %s | %s", (char *)g.dump.words.data, (char *)g.load.words.data);
-    if (!sets_position) {
-        dump_lock_donor(c);
+    if (copy_forget_gtids(r, s)) {
+        run_say(r, "  the definitions from %s, and the rows of one snapshot, go to %s", dump,
+                client);
     }
-    if (!r->options.dry_run) {
-        dump_start(r, &g.dump, d, STDOUT_FILENO);
-        if (!sets_position) {
-            dump_await_snapshot(&g);
-            server_look(r, d);
-        }
-        if (!c->has_unsafe_tables) {
-            dump_unlock_donor(c);
-        }
-        dump_start(r, &g.load, s, STDIN_FILENO);
-        dump_stream(&g);
+    LOCAL_GTIDS(gtids) = dump_begin_snapshot(c, &reader);
+    if (run_ok(r) && !r->options.dry_run) {
+        dump_and_load(c, &reader, size);
     }
-    if (!run_ok(r) && d->locked) { /* that ends the lock, whatever state the connection is in */
-        server_close(d);
+    if (!run_ok(r) &&
+        c->donor->locked) { /* that ends the lock, whatever state the connection is in */
+        server_close(c->donor);
     }
-    dump_end_program(&g, &g.dump);
-    dump_unlock_donor(c);
-    dump_end_program(&g, &g.load);
-    progress_clear();
     if (r->options.dry_run || !server_look(r, s) || !run_look_at_status(r)) {
         return run_ok(r);
     }
     server_change(r, s, "FLUSH LOCAL PRIVILEGES");
-    return copy_set_gtids(r, s, sets_position ? s->applied : d->applied ? d->applied : d->has);
+    return copy_set_gtids(r, s, gtids);
 }
