@@ -223,7 +223,8 @@ def test_the_proof_finds_a_donor_that_differs_silently(world):
     site = Site(world)
     donor, new = site.replica("db2"), site.empty_server("db3")
     donor.locally("UPDATE shop.orders SET total = 0")
-    assert "`shop`.`orders` differs" in add(site.cluster, new, status=1)
+    said = add(site.cluster, new, status=1)
+    assert "`shop`.`orders` differs" in said and f"--from {site.source.address}" in said
     assert not new.replicates()
     new.locally("SET sql_log_bin = 1; CREATE TABLE shop.mine (id INT)")
     site.cluster.refused("is not empty", *words(new, "--from", site.source))
@@ -285,7 +286,7 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
 
     def start_copy():
         wait_until(donor.replicates)
-        command = start_add(cluster, new, "--from", donor)
+        command = start_add(cluster, new, "--from", donor, "--yes")
         wait_until(lambda: not command.running or is_copying())
         assert command.running, command.output
         for process in Path("/proc").glob("[0-9]*"):
@@ -326,23 +327,45 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
         cluster.refused("has not started again", *words(new, "--wait", "5"))
         new.process.wait()
         new.start()
-    said = add(cluster, new)
+    else:  # nothing shows a write without the binlog
+        new.locally("CREATE TABLE shop.restored (id INT)")
+        cluster.refused("(?s)not finished.*destroys.*--yes", *words(new))
+        assert new.sql("SHOW TABLES FROM shop LIKE 'restored'")
+    said = add(cluster, new, "--yes")
     assert new.has_old_words or "An earlier run has copied" in said
     assert traces(donor) == before
     check_is_copy(new, site.source)
     assert [server["Unfinished"] for server in cluster.any().rows("SHOW SERVERS")] == [0] * 3
 
 
-@flavours(full=[MARIADB])
-def test_a_dump_of_the_source_gives_way_to_ddl(world):
+@flavours(full=[MARIADB, MYSQL_5_7])
+def test_a_dump_of_the_source_gives_way_to_whatever_waits_for_it_and_to_nothing_else(world):
     site = Site(world)
+    source = site.source
     site.fill()
+    source.sql("INSERT INTO shop.big (filler) SELECT filler FROM shop.big")
     new = site.empty_server("db2")
     is_copying = slow_down(world, new)
-    command = start_add(site.cluster, new)
-    wait_until(is_copying)
-    site.source.sql("ALTER TABLE shop.big ADD COLUMN more INT", timeout=limit(10))
-    assert command.wait() == 1 and "may be waiting for it" in command.output
+    source.sql("CREATE PROCEDURE shop.migrate() ALTER TABLE shop.big ADD COLUMN c INT")
+    for statement in "-- V12: one more column\nALTER TABLE shop.big ADD COLUMN b INT", "CALL shop.migrate()":
+        command = start_add(site.cluster, new, "--yes")
+        wait_until(is_copying)
+        source.sql("ALTER TABLE hf_load.commits COMMENT 'has been read already'", timeout=limit(10))
+        with source.connect() as client:
+            client.sql("BEGIN; SELECT * FROM shop.orders")
+            other = world.background(source.sql, "ALTER TABLE shop.orders COMMENT 'waits for a client'")
+            holds_for(lambda: command.running and not other.done(), 2)
+        source.sql(statement, timeout=limit(10))
+        assert command.wait() == 1 and "clients of `shop`.`big`" in command.output
+
+
+@flavours(full=[MARIADB])
+def test_a_server_without_a_binlog_is_refused_before_it_loses_anything(world):
+    site = Site(world)
+    new = site.empty_server("db2", options=["--skip-log-bin"])
+    new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
+    site.cluster.refused("has no binlog", *words(new, "--replace", "--yes"))
+    assert new.sql("SHOW TABLES FROM mine")
 
 
 @flavours(full=BOTH, soak=ALL)

@@ -63,6 +63,9 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
         run_fail(r, "%s has replication filters, so it would not stay equal to the source",
                  s->name);
     }
+    if (!value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_bin"))) {
+        run_fail(r, "%s has no binlog. Set log_bin in its configuration, and restart it", s->name);
+    }
     server_check_skips_nothing(r, s);
     if (run_ok(r) && k->address[0] && strcmp(k->address, s->name) != 0) {
         if (!server_open(r, &other, k->address)) {
@@ -93,8 +96,8 @@ static void add_put_databases(struct run *r, struct server *s, struct buf *names
     }
 }
 
-/* Does all that the server has come from an interrupted run? Somebody may have written on it
- * since, or have given its server_id to another server. */
+/* By its GTIDs, does all that the server has come from an interrupted run? Somebody may have
+ * written on it since, or have given its server_id to another server. */
 static bool add_is_our_copy(struct run *r, const struct server *s, uint32_t unfinished)
 {
     if (!run_ok(r) || !(unfinished & UNFINISHED_BUILD)) {
@@ -110,22 +113,25 @@ static bool add_is_our_copy(struct run *r, const struct server *s, uint32_t unfi
     return gtid_set_is_empty(errant);
 }
 
-/* Returns true if the server has data. `is_ours`: all of it comes from an interrupted copy. */
+/* Returns true if the server has data. `is_ours`: it seems to come from an interrupted copy. That
+ * still needs the question, because a write without the binlog leaves no trace. */
 static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool is_ours)
 {
     LOCAL_BUF(loss, RUN_TEXT_MAX);
     LOCAL_BUF(databases, RUN_TEXT_MAX);
     add_put_databases(r, s, &databases);
-    if (!run_ok(r) || (is_ours && !replace) || (!databases.len && !s->channels)) {
+    if (!run_ok(r) || (!databases.len && (is_ours || !s->channels))) {
         return databases.len;
     }
-    if (!replace) {
+    if (!replace && !is_ours) {
         return run_fail(
             r, "%s is not empty: it %s %s. To destroy its data and rebuild it, give --replace",
             s->name, databases.len ? "has" : "is a replica of",
             databases.len ? buf_cstr(&databases) : s->source);
     }
     LOCAL_GTIDS(own) = gtid_lacking(s->has, r->held, NULL);
+    buf_str(&loss,
+            is_ours ? "An earlier copy to a server with this server_id was not finished.\n" : "");
     buf_printf(&loss, "This destroys on %s:\n  the databases: %s\n  its accounts and its binlog\n",
                s->name, databases.len ? buf_cstr(&databases) : "none");
     if (!gtid_set_is_empty(own)) {
@@ -334,7 +340,8 @@ static bool add_copy(struct copy *c, const struct known_server *k, bool has_data
     return had_scheduler;
 }
 
-static void add_prove(struct run *r, struct server *s, const struct add_options *options)
+static void add_prove(struct run *r, struct server *s, const struct add_options *options,
+                      bool from_source)
 {
     struct rejoin_options rejoin = {{&options->address, 1}, options->no_checksum};
     if (!run_ok(r)) {
@@ -343,11 +350,18 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
     bool is_final = !difference_check_own_id(r, s) || rejoin_open_server(r, s, &rejoin);
     struct failure failure = r->failure;
     /* This copy will never do. One that still replicates may, if a person confirms a lock. */
-    if (run_recover(r, NULL) && server_look_at_replication(r, s) &&
-        (s->stop_error[0] || (is_final && !s->running))) {
+    bool is_useless = run_recover(r, NULL) && server_look_at_replication(r, s) &&
+                      (s->stop_error[0] || (is_final && !s->running));
+    if (is_useless) {
         known_server_mark(r, s->server_id, UNFINISHED_COPY, UNFINISHED_PROOF);
     }
     r->failure = failure;
+    if (is_useless && !from_source) {
+        run_explain(
+            r,
+            "The donor itself may differ from the source. So name another one: add --from %s, or another replica, to that command.",
+            run_status(r, STATUS_source));
+    }
     /* Without the performance schema, MySQL shows its filters only with a channel. */
     if (s->filters) {
         report_warn("%s has replication filters, so it will not stay equal to the source", s->name);
@@ -392,5 +406,5 @@ void add_replica(struct run *r, const struct add_options *options)
     known_servers_read(r);
     add_clean_donors(r, &s, is_copied ? options->donor : NULL);
     add_settle(r, &s, had_scheduler);
-    add_prove(r, &s, options);
+    add_prove(r, &s, options, c.from_source);
 }
