@@ -71,11 +71,12 @@ enum server_role {
 /* Work that `replica move` or `replica add` has begun on a server, and has not finished: the bits
  * of Unfinished in SHOW SERVERS. They let the command go on after it was killed. */
 enum unfinished_work {
-    UNFINISHED_MOVE = 1,    /* its replication ran, and may have been stopped for the move */
-    UNFINISHED_COPY = 2,    /* its data is being replaced */
-    UNFINISHED_PROOF = 4,   /* the copy is complete, and has not been compared with the source */
-    UNFINISHED_PLUGIN = 8,  /* the CLONE plugin was installed for a copy */
-    UNFINISHED_WRITES = 16, /* super_read_only was switched off */
+    UNFINISHED_MOVE = 1,       /* its replication ran, and may have been stopped for the move */
+    UNFINISHED_COPY = 2,       /* its data is being replaced */
+    UNFINISHED_PROOF = 4,      /* the copy is complete, and has not been compared with the source */
+    UNFINISHED_PLUGIN = 8,     /* the CLONE plugin was installed for a copy */
+    UNFINISHED_WRITES = 16,    /* super_read_only was switched off */
+    UNFINISHED_SCHEDULER = 32, /* the event scheduler was switched off for a copy */
     UNFINISHED_BUILD = UNFINISHED_COPY | UNFINISHED_PROOF
 };
 

@@ -65,7 +65,7 @@ ODD_TABLES = r"""
     CREATE TABLE shop.odd (id INT AUTO_INCREMENT PRIMARY KEY, e ENUM('', 'a'), j JSON, b LONGBLOB,
                            twice INT AS (e * 2) STORED, thrice INT AS (e * 3) VIRTUAL);
     INSERT INTO shop.odd (id, e, j, b) VALUES (0, 0, '{"ü": [0.1, "\\n"]}', REPEAT('x', 3000000)), (1, 1, NULL, '');
-    CREATE TRIGGER shop.spoil BEFORE INSERT ON shop.odd FOR EACH ROW SET NEW.b = NULL"""
+    USE shop; CREATE TRIGGER spoil BEFORE INSERT ON odd FOR EACH ROW SET NEW.b = NULL"""
 MARIADB_TABLES = """
     CREATE SEQUENCE shop.numbers; CREATE TABLE shop.bills (id INT DEFAULT NEXTVAL(shop.numbers));
     INSERT INTO shop.bills VALUES (), ();
@@ -85,7 +85,7 @@ def test_a_dump_copies_each_value_and_the_history_exactly(world):
     tables = make_all_types(source, with_json=source.is_mariadb)  # MySQL's JSON has values that no text can give
     source.sql(f"{LOOSE}; {ODD_TABLES}")
     queries = [f"SELECT {', '.join(selected(column, c) for c, column in table.items())} FROM {name} ORDER BY id"
-               for name, table in tables.items()] + ["SELECT id, e + 0, j, MD5(b), twice FROM shop.odd"]
+               for name, table in tables.items()] + ["SELECT id, e + 0, j, CRC32(b), twice FROM shop.odd"]
     if source.is_mariadb:
         source.sql(MARIADB_TABLES)
         queries += ["SELECT * FROM shop.numbers", "SELECT h * 1e0 FROM shop.hidden", "SELECT p * 1e0, s, e FROM shop.named FOR SYSTEM_TIME ALL ORDER BY s",
@@ -103,6 +103,16 @@ def test_a_dump_copies_each_value_and_the_history_exactly(world):
     new.catch_up(source)
     for query in queries:
         assert new.sql(query) == source.sql(query), query
+
+
+@flavours(full=[MYSQL_5_7])
+def test_a_dump_ends_at_a_json_document_that_it_would_change(world):
+    site = Site(world)
+    new = site.empty_server("db2")
+    for value in "1.50", "DATE '2026-02-28'":
+        site.source.sql("DROP TABLE IF EXISTS shop.j; CREATE TABLE shop.j (j JSON); "
+                        f"INSERT INTO shop.j VALUES (JSON_OBJECT('p', {value}))")
+        site.cluster.refused("no dump can copy `shop`.`j`", *words(new, "--yes", "--no-checksum"))
 
 
 @flavours(full=[MARIADB])

@@ -178,6 +178,11 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
     cluster.refused(f"lacks the privilege {privilege}", *words(new))
     new.sql(f"GRANT {privilege} ON *.* TO ops")
 
+    if source.has_old_words:  # the new server gets this account
+        donor.locally("REVOKE CREATE VIEW ON *.* FROM ops")
+        cluster.refused(f"lacks the privilege CREATE VIEW on {donor.address}", *words(new))
+        donor.locally("GRANT CREATE VIEW ON *.* TO ops")
+
     def check_no_donor(reason):
         cluster.refused(reason, *words(new, "--from", donor))
         assert cluster.json(*words(new, "--dry-run"))["donor"] == source.address
@@ -235,6 +240,20 @@ def test_the_proof_finds_a_donor_that_differs_silently(world):
     check_is_copy(new, site.source)
 
 
+@flavours(full=BOTH, soak=[MYSQL_8_0, MARIADB_11])
+def test_the_proof_finds_a_missing_role_and_another_donor_can_be_named_after_a_complete_copy(world):
+    site = Site(world)
+    cluster, source = site.cluster, site.source
+    source.sql("CREATE ROLE reader; GRANT reader TO clerk; GRANT EXECUTE ON PROCEDURE shop.forget TO clerk; "
+               + ("SET DEFAULT ROLE reader FOR clerk" if source.is_mariadb else "SET DEFAULT ROLE reader TO clerk"))
+    copy = site.replica("db2")
+    copy.locally("REVOKE reader FROM clerk")
+    for more, status in ([], 1), (["--replace", "--from", source, "--yes"], 0):
+        cluster.any().sql(f"ALTER SERVER {copy.port} SET unfinished = 4")  # the copy is complete
+        said = add(cluster, copy, *more, status=status)
+        assert ("the role reader" in said) == bool(status)
+
+
 @flavours(full=BOTH, soak=ALL)
 def test_tables_that_are_not_innodb_are_copied_only_from_a_replica(world):
     site = Site(world)
@@ -282,6 +301,7 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
                                                         options=["--performance-schema=ON"])
     donor.catch_up(site.source)
     before = traces(donor)
+    new.config.write_text(new.config.read_text() + "\nevent_scheduler = OFF\n")
     is_copying = slow_down(world, new)
 
     def start_copy():
@@ -317,6 +337,7 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
     assert command.wait() == 1
     assert traces(donor) == before
 
+    new.sql("SET GLOBAL event_scheduler = ON")
     start_copy().kill()
     donor.catch_up(site.source)
     (world.dir / "hold").unlink(missing_ok=True)
@@ -332,13 +353,14 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
         cluster.refused("(?s)not finished.*destroys.*--yes", *words(new))
         assert new.sql("SHOW TABLES FROM shop LIKE 'restored'")
     said = add(cluster, new, "--yes")
+    assert new.value("SELECT @@event_scheduler") == "ON"
     assert new.has_old_words or "An earlier run has copied" in said
     assert traces(donor) == before
     check_is_copy(new, site.source)
     assert [server["Unfinished"] for server in cluster.any().rows("SHOW SERVERS")] == [0] * 3
 
 
-@flavours(full=[MARIADB, MYSQL_5_7])
+@flavours(full=[MARIADB, MARIADB_11, MYSQL_5_7])
 def test_a_dump_of_the_source_gives_way_to_whatever_waits_for_it_and_to_nothing_else(world):
     site = Site(world)
     source = site.source
@@ -360,11 +382,14 @@ def test_a_dump_of_the_source_gives_way_to_whatever_waits_for_it_and_to_nothing_
 
 
 @flavours(full=[MARIADB])
-def test_a_server_without_a_binlog_is_refused_before_it_loses_anything(world):
+def test_a_server_without_a_complete_binlog_is_refused_before_it_loses_anything(world):
     site = Site(world)
-    new = site.empty_server("db2", options=["--skip-log-bin"])
+    new = site.empty_server("db2")
     new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
-    site.cluster.refused("has no binlog", *words(new, "--replace", "--yes"))
+    for option, reason in ("--skip-log-bin", "has no binlog"), ("--log-slave-updates=OFF", "log_slave_updates"):
+        new.stop()
+        new.start(option)
+        site.cluster.refused(reason, *words(new, "--replace", "--yes"))
     assert new.sql("SHOW TABLES FROM mine")
 
 

@@ -66,6 +66,13 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
     if (!value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_bin"))) {
         run_fail(r, "%s has no binlog. Set log_bin in its configuration, and restart it", s->name);
     }
+    /* The proof takes the GTIDs of MariaDB from its binlog. */
+    if (s->flavour == FLAVOUR_MARIADB &&
+        !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_slave_updates"))) {
+        run_fail(r,
+                 "%s needs log_slave_updates = ON. Set that in its configuration, and restart it",
+                 s->name);
+    }
     server_check_skips_nothing(r, s);
     if (run_ok(r) && k->address[0] && strcmp(k->address, s->name) != 0) {
         if (!server_open(r, &other, k->address)) {
@@ -192,6 +199,15 @@ static void add_forget_replication(struct run *r, struct server *s)
     }
 }
 
+/* The mark lets the run that completes the copy start the scheduler again. */
+static void add_stop_scheduler(struct run *r, struct server *s)
+{
+    if (value_is_yes(server_value(r, s, "SELECT @@GLOBAL.event_scheduler"))) {
+        known_server_mark(r, s->server_id, UNFINISHED_SCHEDULER, 0);
+        events_stop_scheduler(r, s);
+    }
+}
+
 /* Ends what could hold up the copy, or write on the server after the restart of CLONE. */
 static void add_make_quiet(struct run *r, struct server *s, bool has_data)
 {
@@ -230,9 +246,9 @@ static void add_remove_errant_gtids(struct run *r, struct server *s)
 }
 
 /* Removes from a complete copy what belongs only to the donor. */
-static void add_settle(struct run *r, struct server *s, bool wants_scheduler)
+static void add_settle(struct run *r, struct server *s)
 {
-    wants_scheduler = events_stop_scheduler(r, s) || wants_scheduler;
+    add_stop_scheduler(r, s);
     semi_sync_switch_off(r, s); /* the copy may have brought the plugin; no client has written */
     add_forget_replication(r, s);
     read_only_admit_administrators(r, s);
@@ -243,8 +259,9 @@ static void add_settle(struct run *r, struct server *s, bool wants_scheduler)
     if (known_server_find(r, s->server_id).filtered) {
         known_server_alter(r, s->server_id, "SET filtered = 0");
     }
-    if (wants_scheduler) {
+    if (known_server_unfinished(r, s->server_id) & UNFINISHED_SCHEDULER) {
         server_change(r, s, "SET GLOBAL event_scheduler = ON");
+        known_server_mark(r, s->server_id, 0, UNFINISHED_SCHEDULER);
     }
     clone_clean_up(r, s);
     server_look(r, s);
@@ -298,8 +315,7 @@ static void add_clean_recipient(struct run *r, struct server *s)
     r->failure = failure;
 }
 
-/* Returns true if the recipient's event scheduler was on. */
-static bool add_copy(struct copy *c, const struct known_server *k, bool has_data)
+static void add_copy(struct copy *c, const struct known_server *k, bool has_data)
 {
     struct run *r = c->r;
     struct server *s = c->recipient;
@@ -312,11 +328,11 @@ static bool add_copy(struct copy *c, const struct known_server *k, bool has_data
     }
     run_look(r);
     add_check_not_source(r, s);
-    bool had_scheduler = events_stop_scheduler(r, s);
+    add_stop_scheduler(r, s);
     clone_end_leftover(r, s);
     add_make_quiet(r, s, has_data);
     if (!known_server_mark(r, s->server_id, UNFINISHED_COPY, UNFINISHED_PROOF)) {
-        return false;
+        return;
     }
     run_say(r, "Copy %s to %s:", c->donor->name, s->name);
     if (c->clones ? clone_copy(c) : dump_copy(c)) {
@@ -337,7 +353,6 @@ static bool add_copy(struct copy *c, const struct known_server *k, bool has_data
             s->name);
     }
     run_explain(r, "%s is not complete. Run this command again to go on.", s->name);
-    return had_scheduler;
 }
 
 static void add_prove(struct run *r, struct server *s, const struct add_options *options,
@@ -385,7 +400,8 @@ void add_replica(struct run *r, const struct add_options *options)
     }
     add_check_recipient(r, &s, &k);
     bool is_ours = add_is_our_copy(r, &s, k.unfinished),
-         is_copied = is_ours && k.unfinished & UNFINISHED_PROOF, had_scheduler = false;
+         is_copied = is_ours && k.unfinished & UNFINISHED_PROOF &&
+                     !(options->replace && options->donor);
     if (is_copied) {
         run_say(r, "An earlier run has copied the data to %s.", s.name);
     } else {
@@ -394,7 +410,9 @@ void add_replica(struct run *r, const struct add_options *options)
         }
         bool has_data = add_confirm_loss(r, &s, options->replace, is_ours);
         run_hold_signals();
-        had_scheduler = run_ok(r) && add_copy(&c, &k, has_data);
+        if (run_ok(r)) {
+            add_copy(&c, &k, has_data);
+        }
     }
     json_str(&r->json, "donor", is_copied ? NULL : donor.name);
     json_str(&r->json, "method", is_copied ? NULL : c.clones ? "clone" : "dump");
@@ -405,6 +423,6 @@ void add_replica(struct run *r, const struct add_options *options)
     run_hold_signals();
     known_servers_read(r);
     add_clean_donors(r, &s, is_copied ? options->donor : NULL);
-    add_settle(r, &s, had_scheduler);
+    add_settle(r, &s);
     add_prove(r, &s, options, c.from_source);
 }

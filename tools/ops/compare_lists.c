@@ -16,6 +16,8 @@
 
 enum { ROUNDS = 12, ROUND_PAUSE_US = 100000 };
 
+#define IS_REMOTE_ACCOUNT(user, host) \
+    host " NOT IN ('localhost', '127.0.0.1', '::1') AND " user " NOT IN ('PUBLIC', 'root', '')"
 #define IS_REMOTE_GRANTEE \
     "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%'"
 
@@ -54,7 +56,7 @@ static const struct catalog_list {
     /* Each server has its own accounts for its own machine. MariaDB's installer may also grant to
      * PUBLIC, and make root and an anonymous account for the machine's own name and addresses. */
     {"the account", "User, Host", "''", "plugin, authentication_string",
-     "mysql.user WHERE Host NOT IN ('localhost', '127.0.0.1', '::1') AND User NOT IN ('PUBLIC', 'root', '')"},
+     "mysql.user WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
     /* A new version has more global privileges, and gives them to its administrators. */
     {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE",
      "information_schema.USER_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
@@ -62,6 +64,23 @@ static const struct catalog_list {
      "information_schema.SCHEMA_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
     {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME", "''", "PRIVILEGE_TYPE",
      "information_schema.TABLE_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME", "''", "PRIVILEGE_TYPE",
+     "information_schema.COLUMN_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+    {"a privilege of", "User, Host, Db, LOWER(Routine_name)", "''", "Proc_priv",
+     "mysql.procs_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
+};
+
+/* Each flavour has tables of its own for roles. MySQL 5.7 has no roles. */
+static const struct catalog_list ROLES[][2] = {
+    [FLAVOUR_MYSQL] = {{"the role", "FROM_USER, FROM_HOST, TO_USER, TO_HOST", "WITH_ADMIN_OPTION",
+                        "''", "mysql.role_edges WHERE " IS_REMOTE_ACCOUNT("TO_USER", "TO_HOST")},
+                       {"the default role of", "USER, HOST", "DEFAULT_ROLE_USER, DEFAULT_ROLE_HOST",
+                        "''", "mysql.default_roles WHERE " IS_REMOTE_ACCOUNT("USER", "HOST")}},
+    [FLAVOUR_MARIADB] = {{"the role", "Role, User, Host", "Admin_option", "''",
+                          "mysql.roles_mapping WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
+                         {"the default role of", "User, Host", "default_role", "''",
+                          "mysql.user WHERE default_role <> '' AND " IS_REMOTE_ACCOUNT("User",
+                                                                                       "Host")}},
 };
 
 /* ---- sorted lines ---- */
@@ -157,8 +176,11 @@ static struct lines compare_read_catalog(struct comparison *c, struct server *s)
 {
     bool same_version = c->replica->version / 100 == c->source.version / 100;
     struct lines l = {0};
-    for (size_t i = 0; i < sizeof CATALOG / sizeof *CATALOG; i++) {
-        const struct catalog_list *list = &CATALOG[i];
+    enum { N_COMMON = sizeof CATALOG / sizeof *CATALOG, N_ROLES = sizeof *ROLES / sizeof **ROLES };
+    bool have_roles = c->replica->version >= 80000 && c->source.version >= 80000;
+    for (size_t i = 0; i < (have_roles ? N_COMMON + N_ROLES : N_COMMON); i++) {
+        const struct catalog_list *list = i < N_COMMON ? &CATALOG[i]
+                                                       : &ROLES[s->flavour][i - N_COMMON];
         server_ask(
             c->r, s,
             "SELECT CONCAT_WS('.', %s), CRC32(CONCAT_WS(',', CAST('' AS BINARY), %s, %s)) FROM %s",

@@ -86,11 +86,10 @@ static void rows_put_value(const struct comparison *c, const struct exact_column
         buf_printf(sql, "NULLIF(NULLIF(UNIX_TIMESTAMP(%s), 2147483647.999999), 4294967295.999999)",
                    name);
     } else if (column->kind == EXACT_JSON && c->source.version == c->replica->version) {
-        /* Also: does the text say all about the document? Versions differ in reading a text. */
-        buf_printf(
-            sql,
-            "CONCAT(CRC32(%s), IF(JSON_VALID(CAST(%s AS CHAR)), %s = CAST(CAST(%s AS CHAR) AS JSON), 0))",
-            name, name, name, name);
+        /* Only within one version: they differ in how they read the text of a number. */
+        buf_printf(sql, "CONCAT(CRC32(%s), ", name);
+        exact_put_json_test(column, sql);
+        buf_str(sql, ")");
     } else if (column->kind == EXACT_BYTES) { /* a CAST gives NULL beyond max_allowed_packet */
         buf_str(sql, name);
     } else {

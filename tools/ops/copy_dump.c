@@ -111,6 +111,11 @@ bool dump_check(struct copy *c)
                                                "ALTER ROUTINE", "REFERENCES",  NULL};
     inspect_need_privileges(c->r, c->recipient, for_the_load);
     run_explain(c->r, "To load a dump it needs all privileges there.");
+    if (run_ok(c->r) && !inspect_need_privileges(c->r, c->donor, for_the_load)) {
+        run_explain(
+            c->r,
+            "The copy gets the donor's accounts, so an interrupted copy could not be repeated. Grant all privileges to that account on the source.");
+    }
     LOCAL_STR(dump) = dump_find_program(c, false);
     LOCAL_STR(client) = dump_find_program(c, true);
     return dump_check_history(c);

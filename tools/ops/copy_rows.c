@@ -77,6 +77,18 @@ static void rows_put_selected(const struct exact_column *column, struct buf *sql
     }
 }
 
+/* Appends an expression that is 1 if the INSERT will give the same row. */
+static void rows_put_is_exact(const struct exact_table *table, struct buf *sql)
+{
+    buf_str(sql, "1");
+    for (size_t i = 0; i < table->n; i++) {
+        if (table->columns[i].kind == EXACT_JSON && !table->columns[i].is_computed) {
+            buf_str(sql, " AND ");
+            exact_put_json_test(&table->columns[i], sql);
+        }
+    }
+}
+
 static void rows_put_literal(enum exact_kind kind, const char *value, size_t n, struct buf *sql)
 {
     static const char special[] = {'\\', '\'', '\0', '\n', '\r'}, escaped[] = "\\'0nr";
@@ -131,10 +143,11 @@ static bool rows_next(struct run *r, struct dumping *g, struct server *reader, s
     return rv > 0;
 }
 
-/* `insert`: the statement up to its first row. */
-static void rows_stream(struct run *r, struct dumping *g, struct server *reader,
+/* `insert`: the statement up to its first row. The last column of `select` is rows_put_is_exact. */
+static void rows_stream(struct copy *c, struct dumping *g, struct server *reader,
                         const struct exact_table *table, const char *select, const char *insert)
 {
+    struct run *r = c->r;
     struct errmsg em;
     LOCAL_BUF(sql, ROW_MAX);
     LOCAL_RESULT(row);
@@ -144,6 +157,12 @@ static void rows_stream(struct run *r, struct dumping *g, struct server *reader,
     }
     for (bool more = run_ok(r); more;) {
         more = rows_next(r, g, reader, &row);
+        if (more && !value_is_yes(result_value(&row, 0, row.ncols - 1, NULL))) {
+            more = run_fail(
+                r,
+                "no dump can copy %s exactly: it has a JSON document with a value that its text does not give, such as a date or a DECIMAL. Build the replica with XtraBackup",
+                c->locked_table);
+        }
         if (more) {
             buf_str(&sql, sql.len ? "," : insert);
             rows_put_row(table, &row, &sql);
@@ -172,19 +191,19 @@ static void rows_copy_table(struct copy *c, struct dumping *g, struct server *re
     for (size_t i = 0; i < table.n; i++) {
         if (!table.columns[i].is_computed) {
             buf_printf(&names, "%s%s", names.len ? ", " : "", table.columns[i].name);
-            buf_str(&values, values.len ? ", " : "");
             rows_put_selected(&table.columns[i], &values);
+            buf_str(&values, ", ");
         }
     }
-    LOCAL_STR(select) = mem_printf("SELECT %s FROM %s%s", values.len ? buf_cstr(&values) : "1",
-                                   buf_cstr(&quoted),
+    rows_put_is_exact(&table, &values);
+    LOCAL_STR(select) = mem_printf("SELECT %s FROM %s%s", buf_cstr(&values), buf_cstr(&quoted),
                                    table.has_history ? " FOR SYSTEM_TIME ALL" : "");
     LOCAL_STR(insert) = mem_printf(
         "%sINSERT INTO %s (%s) VALUES ",
         table.has_history ? "SET STATEMENT system_versioning_insert_history = ON FOR " : "",
         buf_cstr(&quoted), buf_cstr(&names));
     c->locked_table = buf_cstr(&quoted);
-    rows_stream(r, g, reader, &table, select, insert);
+    rows_stream(c, g, reader, &table, select, insert);
     c->locked_table = NULL;
     server_ask(r, reader, "ROLLBACK TO SAVEPOINT no_table"); /* ends the lock */
 }

@@ -67,6 +67,15 @@ void exact_table_free(struct exact_table *t)
     mem_free(t->columns);
 }
 
+void exact_put_json_test(const struct exact_column *column, struct buf *sql)
+{
+    LOCAL_STR(text) = mem_printf("CAST(%s AS CHAR)", column->name);
+    buf_printf(
+        sql,
+        "IF(JSON_VALID(%s), %s = CAST(%s AS JSON) AND CRC32(%s) = CRC32(CAST(%s AS JSON)), %s IS NULL)",
+        text, column->name, text, column->name, text, column->name);
+}
+
 struct gtid_set *exact_begin_unlocked_snapshot(struct run *r, struct server *source)
 {
     struct gtid_set *gtids = gtid_set_new(source->flavour);

@@ -35,6 +35,9 @@ struct exact_table {
 bool exact_describe(struct run *r, struct server *s, const char *database, const char *table,
                     struct exact_table *t);
 void exact_table_free(struct exact_table *t);
+/* Appends an expression that is 0 if the text of this JSON column, read again, is another document.
+ * For NULL it is 1. */
+void exact_put_json_test(const struct exact_column *column, struct buf *sql);
 
 /* Begins a snapshot on the source without any lock, and returns its GTIDs, which the caller frees.
  * MariaDB tells them. On MySQL they are known only if no commit was under way meanwhile. */
