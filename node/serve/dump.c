@@ -338,9 +338,8 @@ static void send_heartbeat(struct dump *d)
     }
 }
 
-/* Sends heartbeats only while the dump waits for new events. While bytes are queued, they show that
- * the node is alive, and a heartbeat could be in the middle of a transaction. A dump that waits for
- * the archive gets them too, but not inside an event, nor while its filter may hold events back. */
+/* Sends heartbeats only while the dump waits for new events, or for the archive. While bytes are
+ * queued, they show that the node is alive. No source sends one in the middle of a transaction. */
 static void heartbeat_timer_fired(struct env_timer *timer)
 {
     struct dump *d = CONTAINER_OF(timer, struct dump, timer);
@@ -349,7 +348,7 @@ static void heartbeat_timer_fired(struct env_timer *timer)
         return;
     }
     if (now >= due) {
-        if (d->phase != DUMP_FULL && !(d->filter ? is_inside_transaction(d) : d->left) &&
+        if (d->phase != DUMP_FULL && !is_inside_transaction(d) &&
             env_stream_pending(d->session->stream) == 0) {
             send_heartbeat(d);
         }
