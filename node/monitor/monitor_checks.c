@@ -10,7 +10,7 @@
 /* Seconds between two complete checks, and after one that left the verdict unknown. */
 enum { CHECK_EVERY_S = 60, CHECK_AGAIN_S = 1 };
 
-static void log_check_changes(struct monitor *m)
+static void note_check_changes(struct monitor *m)
 {
     for (size_t i = 0; i < m->running.n; i++) {
         const struct check_result *now = &m->running.results[i];
@@ -21,6 +21,9 @@ static void log_check_changes(struct monitor *m)
             }
         }
         if (now->state != before) {
+            /* The setting may have its old value again at the next sample, which would then see no
+             * change. So that sample has to start another check. */
+            m->variables_crc = 0;
             env_log(m->loop, now->state <= CHECK_OK ? ENV_INFO : ENV_WARN,
                     "source: check=%s state=%s value=%s%s%s", now->name,
                     check_state_text(now->state), now->value, now->statement[0] ? " fix=" : "",
@@ -32,7 +35,7 @@ static void log_check_changes(struct monitor *m)
 static void finish_check(struct monitor *m)
 {
     checks_keep(&m->running, &m->last);
-    log_check_changes(m);
+    note_check_changes(m);
     m->last = m->running;
     m->checking = false;
     m->checked_wall = env_wall(m->loop);

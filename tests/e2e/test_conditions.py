@@ -332,3 +332,15 @@ def test_a_restarted_candidate_with_myisam_tables_has_to_be_compared(world):
     assert "not InnoDB" in topology.ops("switch", topology.heir, check=False).err
     topology.ops("rejoin", topology.heir)
     topology.switch(topology.heir)
+
+
+@flavours(full="mariadb-10.11")
+def test_a_setting_that_is_wrong_only_during_a_check_is_soon_right_again(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    for _ in range(3):
+        source.sql("SET GLOBAL sync_binlog = 0")
+        cluster.leader().sql("CHECK REPLICATION SOURCE")
+        source.sql("SET GLOBAL sync_binlog = 1")
+        wait_until(lambda: cluster.json("status")["protected"], 10)
+        holds_for(lambda: cluster.json("status")["protected"], 1.5)
