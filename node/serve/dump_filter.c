@@ -196,7 +196,7 @@ static int feed_event(struct dump *d, const struct event_format *format, const u
     if (rv < 0) {
         filter_failed(d, rv, start, &em);
     }
-    while (rv == FILTER_AS_IT_IS && put_filtered_event(d)) {
+    while (rv == FILTER_AS_IT_IS && filter_is_busy(d->filter) && put_filtered_event(d)) {
     }
     return rv;
 }
@@ -227,7 +227,7 @@ void dump_filter_run(struct dump *d, const struct reader_run *run,
             d->put += size;
         }
         /* A run is smaller than FILTER_WHOLE_MAX, so no event comes out in pieces. */
-        while (rv == FILTER_TAKEN && put_filtered_event(d)) {
+        while (rv == FILTER_TAKEN && filter_is_busy(d->filter) && put_filtered_event(d)) {
         }
         event += size;
     }

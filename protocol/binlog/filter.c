@@ -36,6 +36,9 @@ enum {
     /* bytes of a QUERY event before its text, if it has no status variables and no database */
     BARE_QUERY_SIZE = EVENT_HEADER_SIZE + 13 + 1,
     XID_SIZE = EVENT_HEADER_SIZE + 8,
+    QUERY_DB_LENGTH_AT = EVENT_HEADER_SIZE + 8, /* after the thread and the time that it took */
+    DECIDED_MAX = 128,                          /* bytes */
+    DECISIONS = 32,
     SHOWN_IDS_MAX = 1 << 20 /* bytes */
 };
 
@@ -49,6 +52,14 @@ struct fed_event {
     uint64_t end, log_pos; /* they differ only in a compressed transaction: see place_inner_event */
 };
 
+/* The same maps and the same BEGIN come again and again. So the decision is kept with the bytes
+ * that it depends on. */
+struct decision {
+    uint8_t n; /* 0: there is none */
+    uint8_t bytes[DECIDED_MAX];
+    bool is_shown;
+};
+
 struct filter {
     struct filter_options options;
     char *patterns;
@@ -59,6 +70,9 @@ struct filter {
     bool in_group; /* a statement is not the whole transaction */
     struct filter_queue queue;
     struct buf copy, unpacked;
+    struct decision maps[DECISIONS]; /* by the number of the table */
+    struct decision begin;
+    uint8_t masked_begin[DECIDED_MAX];
 
     /* the current statement in row format */
     struct buf shown_ids; /* of its tables that are shown, as uint64_t */
@@ -224,6 +238,18 @@ static int put_made_event(struct filter *f, const struct fed_event *e, uint8_t t
                      (struct span){(const uint8_t *)text, strlen(text)}, em);
 }
 
+static bool is_decided(const struct decision *d, struct span bytes)
+{
+    return d->n && d->n == bytes.len && !memcmp(d->bytes, bytes.data, bytes.len);
+}
+
+static void keep_decision(struct decision *d, struct span bytes, bool is_shown)
+{
+    d->n = bytes.len <= DECIDED_MAX ? (uint8_t)bytes.len : 0;
+    d->is_shown = is_shown;
+    memcpy(d->bytes, bytes.data, d->n);
+}
+
 /* ---- rows ---- */
 
 static void forget_statement(struct filter *f)
@@ -244,33 +270,37 @@ static void end_held_statement(struct filter *f)
     release_held(f);
 }
 
-/* Reads the first fields of a map or a row event. */
-static bool read_table_id(const struct fed_event *e, uint64_t *id, uint16_t *flags)
+/* `names`: those of database and table, each with its length in front. */
+static bool is_shown_table(struct filter *f, uint64_t id, struct span names)
 {
-    struct cur c = cur_of(e->bytes, e->n);
-    cur_skip(&c, EVENT_HEADER_SIZE);
-    *id = cur_le(&c, 6);
-    *flags = cur_u16(&c);
-    return cur_ok(&c);
+    char db[TABLE_MAP_NAME_SIZE], table[TABLE_MAP_NAME_SIZE];
+    struct decision *last = &f->maps[id % DECISIONS];
+    if (!is_decided(last, names)) {
+        struct cur c = cur_of(names.data, names.len);
+        cur_text(&c, cur_u8(&c), db, sizeof db);
+        cur_skip(&c, 1);
+        cur_text(&c, cur_u8(&c), table, sizeof table);
+        keep_decision(last, names, cur_ok(&c) && table_list_has(&f->options.tables, db, table));
+    }
+    return last->is_shown;
 }
 
 static int take_map(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
-    char db[TABLE_MAP_NAME_SIZE], table[TABLE_MAP_NAME_SIZE];
     struct cur c = cur_of(e->bytes, e->n);
-    uint64_t id;
-    uint16_t flags;
     if (!e->is_whole) {
         return FILTER_NEEDS_ALL;
     }
-    cur_skip(&c, ROWS_FLAGS_AT + 2);
-    cur_text(&c, cur_u8(&c), db, sizeof db);
-    cur_skip(&c, 1);
-    cur_text(&c, cur_u8(&c), table, sizeof table);
-    if (!cur_ok(&c) || !read_table_id(e, &id, &flags)) {
+    cur_skip(&c, EVENT_HEADER_SIZE);
+    uint64_t id = cur_le(&c, 6);
+    cur_skip(&c, 2);
+    const uint8_t *names = c.p;
+    cur_skip(&c, cur_u8(&c) + 1u);
+    cur_skip(&c, cur_u8(&c));
+    if (!cur_ok(&c)) {
         return event_malformed(e->bytes, e->n, em);
     }
-    if (!table_list_has(&f->options.tables, db, table)) {
+    if (!is_shown_table(f, id, (struct span){names, (size_t)(c.p - names)})) {
         f->is_mixed = true;
         return hide_event(f, e, em);
     }
@@ -327,9 +357,11 @@ static int take_shown_rows(struct filter *f, const struct fed_event *e, struct e
 
 static int take_rows(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
-    uint64_t id;
-    uint16_t flags;
-    if (!read_table_id(e, &id, &flags)) {
+    struct cur c = cur_of(e->bytes, e->n);
+    cur_skip(&c, EVENT_HEADER_SIZE);
+    uint64_t id = cur_le(&c, 6);
+    uint16_t flags = cur_u16(&c);
+    if (!cur_ok(&c)) {
         return event_malformed(e->bytes, e->n, em);
     }
     bool is_shown = is_shown_id(f, id);
@@ -381,12 +413,31 @@ static enum filter_query_result judge_statement(struct filter *f, const struct e
     return FILTER_QUERY_SHOWN;
 }
 
+static struct span query_after_thread(const struct fed_event *e)
+{
+    return e->n > QUERY_DB_LENGTH_AT && e->bytes[TYPE_AT] == EVENT_QUERY
+               ? (struct span){e->bytes + QUERY_DB_LENGTH_AT, e->n - QUERY_DB_LENGTH_AT}
+               : (struct span){e->bytes, 0};
+}
+
+static int take_same_begin(struct filter *f, const struct fed_event *e, struct errmsg *em)
+{
+    f->in_group = true;
+    f->is_changed = f->is_changed || !f->begin.is_shown;
+    return f->begin.is_shown ? show_event(f, e, em)
+                             : put_event(f, e, (struct span){e->bytes, QUERY_DB_LENGTH_AT},
+                                         (struct span){f->masked_begin, f->begin.n}, em);
+}
+
 static int take_query(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
     struct event_query q;
     bool is_compressed = e->bytes[TYPE_AT] == EVENT_QUERY_COMPRESSED;
     if (!e->is_whole) {
         return FILTER_NEEDS_ALL;
+    }
+    if (is_decided(&f->begin, query_after_thread(e))) {
+        return take_same_begin(f, e, em);
     }
     buf_reset(&f->copy);
     buf_reset(&f->unpacked);
@@ -413,7 +464,12 @@ static int take_query(struct filter *f, const struct fed_event *e, struct errmsg
         return f->in_group ? hide_event(f, e, em) : put_empty_transaction(f, e, em);
     }
     filter_query_mask_databases(&f->options.tables, &q, f->copy.data);
-    f->is_changed = f->is_changed || memcmp(f->copy.data, e->bytes, e->n) != 0;
+    bool is_changed = memcmp(f->copy.data, e->bytes, e->n) != 0;
+    f->is_changed = f->is_changed || is_changed;
+    if (event_query_is(&q, "BEGIN")) {
+        keep_decision(&f->begin, query_after_thread(e), !is_changed);
+        memcpy(f->masked_begin, f->copy.data + QUERY_DB_LENGTH_AT, f->begin.n);
+    }
     if (is_compressed && (f->options.unpacks_events || result == FILTER_QUERY_EDITED)) {
         f->copy.data[TYPE_AT] = EVENT_QUERY;
         tail = (struct span){text, q.text_len};
@@ -537,6 +593,9 @@ static int take_event(struct filter *f, const struct fed_event *e, struct errmsg
     }
     if (event_is_rows(type)) {
         return take_rows(f, e, em);
+    }
+    if (!f->is_mixed && !f->shown_ids.len && !f->holds_rows) {
+        return take_other_event(f, e, em);
     }
     if (!e->is_whole && filter_queue_first_held(&f->queue)) {
         return FILTER_NEEDS_ALL;

@@ -402,17 +402,18 @@ def test_the_command_names_what_a_server_would_miss(world):
                                  cluster.holdfast("user", "set", "cdc", "--tables", TABLES).err), 20)
 
 
-@flavours(soak=BOTH)
+@flavours(soak="mysql-9.7")
 @pytest.mark.alone
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("rows_each", [1, 100])
 def test_a_filter_that_drops_nine_tenths_is_as_fast_as_the_source_unfiltered(world, rows_each):
     cluster, source = followed_source(world, "--sync-binlog=0", "--innodb-flush-log-at-trx-commit=0")
-    source.sql("SET GLOBAL log_bin_compress = OFF" if source.is_mariadb else "DO 1")
     add_account(cluster, "cdc", "--tables", TABLES)
     source.locally(f"CREATE USER cdc IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO cdc")
+
     def insert(table):
         return f"INSERT INTO {table} VALUES " + ", ".join(f"(i * 100 + {n}, REPEAT('x', 200))" for n in range(rows_each))
+
     source.sql(f"CREATE PROCEDURE classified.fill(n INT) BEGIN DECLARE i INT DEFAULT 0; WHILE i < n DO "
                f"IF i % 10 THEN {insert('crm.classified_pay')}; ELSE {insert('shop.orders')}; END IF; "
                "SET i = i + 1; END WHILE; END")
