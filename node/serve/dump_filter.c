@@ -133,7 +133,7 @@ void dump_filter_count_memory(struct dump *d)
     }
     size_t holds = filter_memory(d->filter) + d->queued +
                    (is_busy && !d->needs_all ? d->large.n : 0);
-    d->holds = is_busy || holds >= HOLDS_LEAST ? holds : 0;
+    d->holds = (is_busy && !d->begins_large) || holds >= HOLDS_LEAST ? holds : 0;
 }
 
 bool dump_filter_must_wait(const struct dump *d)
