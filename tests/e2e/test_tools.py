@@ -138,7 +138,8 @@ def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topol
     assert desk.run(recipe("pt-table-checksum"), check=False).status == 16  # its bit for a difference
     assert third.value("SELECT COUNT(*) FROM percona.checksums WHERE this_crc <> master_crc") == 1
 
-    source.sql("CREATE TABLE shop.slow (id INT PRIMARY KEY)")
+    # With the statistics of the empty table, the tool would copy all rows as one chunk.
+    source.sql("CREATE TABLE shop.slow (id INT PRIMARY KEY); ANALYZE TABLE shop.orders")
     desk.catch_up()
     with third.connect() as report:
         # The tool waits for its new table to appear on the replicas, so the lag has to begin after that.
