@@ -148,6 +148,20 @@ static char *rows_sum(struct comparison *c, struct server *s, const struct table
     return rows_run_sum(c->r, s, &sql, brief);
 }
 
+/* NULL: DDL has dropped a column after its name was read. The table is then compared exactly. */
+static char *rows_sum_unlocked(struct comparison *c, struct server *s,
+                               const struct table_part *part, bool brief)
+{
+    enum { UNKNOWN_COLUMN = 1054 };
+    bool was_ok = run_ok(c->r);
+    char *sum = rows_sum(c, s, part, brief);
+    if (was_ok && c->r->failure.number == UNKNOWN_COLUMN && run_recover(c->r, NULL)) {
+        mem_free(sum);
+        return NULL;
+    }
+    return sum;
+}
+
 /* ---- what a read costs the source ---- */
 
 static bool rows_is_brief(const struct table_part *part)
@@ -294,12 +308,12 @@ void compare_rows(struct comparison *c)
      * client's second try on the source, which the replica has not applied yet. */
     for (struct table_part *part = c->parts; part < end; part++) {
         if (rows_is_brief(part)) {
-            part->source_sum = rows_sum(c, &c->source, part, !part->has_snapshots);
+            part->source_sum = rows_sum_unlocked(c, &c->source, part, !part->has_snapshots);
         }
     }
     compare_await_source(c);
     for (struct table_part *part = c->parts; part < end && run_ok(r); part++) {
-        LOCAL_STR(found) = part->source_sum ? rows_sum(c, c->replica, part, false) : NULL;
+        LOCAL_STR(found) = part->source_sum ? rows_sum_unlocked(c, c->replica, part, false) : NULL;
         if (found && !strcmp(found, part->source_sum)) {
             rows_say_equal(r, part, found);
         } else if (!rows_compare_exactly(c, part)) {
