@@ -48,8 +48,9 @@ bool sql_names_schema(const struct sql_call *call)
 
 /* ---- questions about the server itself ---- */
 
-/* Is the question about the asked server itself, and not about its tables? This is so for the
- * tables INNODB_..., and if the WHERE can only be true with TABLE_SCHEMA = 'information_schema'. */
+/* Does the SELECT describe the server that gets it, and not the users' tables? The source's answer
+ * would then be wrong for a node. That is so for the tables INNODB_..., and if the WHERE requires
+ * TABLE_SCHEMA = 'information_schema'. */
 static bool is_about_server(const struct sql_token *from)
 {
     static const char AFTER_WHERE[] = "GROUP|HAVING|ORDER|LIMIT";

@@ -319,8 +319,9 @@ static void put_equals(struct buf *sql, const char *column, const char *value)
     statement_quote(sql, value);
 }
 
-/* The source may evaluate the parts of an AND in any order. IF() makes sure that the client's
- * condition never runs on a hidden row, where an error or its duration could tell about that row.
+/* Writes the WHERE for an account that is limited to tables. The source may evaluate the parts of
+ * an AND in any order, so the client's condition goes into an IF() that tests the table first. On a
+ * hidden row, an error or the duration of that condition could tell the client about the row.
  *
  * Names that the account may know are repeated outside of IF(). With them the source opens only
  * that database or table, and not all. */

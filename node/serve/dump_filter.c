@@ -217,7 +217,7 @@ void dump_filter_run(struct dump *d, const struct reader_run *run,
                      const struct event_format *format)
 {
     const uint8_t *event = run->bytes;
-    /* When the dump is over, its reader and the run are gone. */
+    /* An error ends the dump and frees the memory that `run` points to, so the loop stops then. */
     for (size_t i = 0; i < run->events && !dump_is_over(d); i++) {
         size_t size = run->sizes[i];
         uint64_t start = run->end - run->n + (uint64_t)(event - run->bytes);

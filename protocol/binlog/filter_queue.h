@@ -7,25 +7,25 @@
 
 #include "protocol/binlog/event.h"
 
-/* In the queue, the `n` bytes of the event follow, and then room for a checksum. */
+/* The head of an event in the queue. The event's `n` bytes follow, and then room for a checksum. */
 struct queued_event {
     size_t n;       /* bytes of header and body */
-    size_t size;    /* it is filled with zeros to this size, with its checksum; 0: it is not */
-    bool is_hidden; /* only its size is needed */
-    bool is_known;  /* the reader has it already */
-    bool is_inner;  /* it comes from a compressed transaction */
+    size_t size;    /* zeros are added to give the event this size with its checksum; 0: none are */
+    bool is_hidden; /* the reader may not see the event; at most a filler of its size is sent */
+    bool is_known;  /* the reader got the event before it reconnected */
+    bool is_inner;  /* the event comes from a compressed transaction */
 };
 
-/* Initialize it with filter_queue_init. */
+/* The events in the order in which they are sent. Call filter_queue_init first. */
 struct filter_queue {
     struct buf bytes;
     size_t next, held; /* offsets in `bytes`: the first event, and the first one that is held */
 
-    /* the event that was returned last */
-    struct buf filled;
-    size_t left; /* bytes that have not been returned */
+    /* the event that was returned last, if zeros were added to it */
+    struct buf filled; /* the whole event, or its current piece */
+    size_t left;       /* bytes that have not been returned */
     size_t crc_size;
-    uint32_t crc;
+    uint32_t crc; /* of the bytes that have been returned */
 };
 
 void filter_queue_init(struct filter_queue *q);

@@ -32,12 +32,12 @@ unsigned query_effects(const struct event_query *q);
  * for a statement about a whole database. */
 void query_tables(const struct event_query *q, struct buf *out);
 
-/* A table or a database that a statement names. */
+/* The name of a table or a database, as query_each_name has found it in a statement. */
 struct query_name {
     const char *db, *table; /* `table` is NULL for a database */
     struct span written;    /* the name in the statement's text, with its database and quotes */
-    bool is_utf8;           /* false: it has characters of another set, which were not converted */
-    bool is_model;          /* the statement only copies its definition, with LIKE */
+    bool is_utf8;           /* false: `db` or `table` could not be converted to UTF-8 */
+    bool is_model;          /* the table after LIKE in CREATE TABLE, which is not changed */
 };
 
 struct query_form {

@@ -85,7 +85,7 @@ bool table_map_is_old_time(const struct table_map_column *column);
 bool table_map_lacks_old_digits(const struct table_map *map);
 void table_map_set_old_digits(struct table_map_column *column, unsigned digits);
 
-/* Bytes of a DECIMAL with so many digits in all, and after the point. 0: there is no such type. */
+/* Bytes of a value of the type DECIMAL(digits, scale). 0: there is no such type. */
 size_t decimal_size(unsigned digits, unsigned scale);
 
 /* Appends the type of a column as the server prints it, such as varchar(20), int(10) unsigned or

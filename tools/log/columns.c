@@ -42,7 +42,7 @@ struct log_columns {
     struct run *r;
     struct server source; /* only with an account for it */
     struct known_table *tables[BUCKETS];
-    double retry_at; /* clock_seconds; until then `trouble` stands for the source's answer */
+    double retry_at; /* clock_seconds; until then `trouble` is reported without asking */
     char *trouble;
 
     struct log_reader *scout;  /* NULL: it is not ahead of the caller */

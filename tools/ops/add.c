@@ -169,8 +169,9 @@ static bool add_has_busy_clients(struct run *r, struct server *s)
         [0];
 }
 
-/* An old source still waits for ACKs. A scheduled event that waits there has no client that could
- * hear OK, so it may be released. A client's commit must never be. */
+/* Switches semi-sync off on the recipient, which may be an old source. That lets the commits return
+ * that wait for an ACK there. This is harmless for a scheduled event. A client would get OK for a
+ * transaction that no other server has, so the run fails if a client's commit is waiting. */
 static void add_end_semi_sync(struct run *r, struct server *s)
 {
     if (semi_sync_count(r, s).waiting && !add_has_busy_clients(r, s)) {
@@ -302,7 +303,8 @@ static void add_clean_donors(struct run *r, const struct server *s, const char *
     }
 }
 
-/* After a failed CLONE: the recipient stays read-only, and has no plugin of ours. */
+/* Cleans up after a failed copy: ends a CLONE that still runs, and removes the CLONE plugin if this
+ * command has installed it. The recipient stays read-only. */
 static void add_clean_recipient(struct run *r, struct server *s)
 {
     struct failure failure = r->failure;

@@ -143,7 +143,8 @@ static bool rows_next(struct run *r, struct dumping *g, struct server *reader, s
     return rv > 0;
 }
 
-/* `insert`: the statement up to its first row. The last column of `select` is rows_put_is_exact. */
+/* Reads the rows of `select` on the donor, and sends them to the load as INSERT statements that
+ * begin with `insert`. The last column of `select` says whether the row can be copied exactly. */
 static void rows_stream(struct copy *c, struct dumping *g, struct server *reader,
                         const struct exact_table *table, const char *select, const char *insert)
 {

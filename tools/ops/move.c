@@ -380,7 +380,7 @@ static void moving_check_acks(struct moving *m)
         run_fail(
             r,
             "commits on %s wait for %" PRIu64
-            " ACKs, and would not get them without %s.\nSet %s there to 1: the cluster's ACK stands for a majority of the nodes",
+            " ACKs, and would not get them without %s.\nSet %s there to 1: one ACK of the cluster means that a majority of the nodes has the commit",
             m->source->name, wanted, m->s->name, rows_cell(&r->rows, 0, "Variable_name"));
     } else if (!run_status_is_yes(r, STATUS_source_registered)) {
         run_fail(
