@@ -92,7 +92,7 @@ static void tend_pull(struct archive_children *c, const struct state *state)
     const char *const words[][2] = {{"archive", "pull"},
                                     {"--data-dir", c->config->data_dir},
                                     {"--cache-size", cache_size},
-                                    {"--cluster", a->cluster},
+                                    {"--of-cluster", a->cluster},
                                     {"--credentials-file", a->credentials_file},
                                     {"--ca-file", a->ca_file},
                                     {"--key-file", a->key_file},

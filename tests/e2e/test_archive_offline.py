@@ -133,7 +133,7 @@ def test_list_shows_each_range_and_fetch_never_overwrites(world):
 
     shutil.copytree(archive.dir / "made", archive.dir / "second")
     assert "made" in archive.json("list", status=2)["error"]["message"]
-    archive.json("list", "--cluster", "made")
+    archive.json("list", "--of-cluster", "made")
 
 
 def test_a_wrong_key_is_not_called_damage(world):

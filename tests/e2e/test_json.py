@@ -162,7 +162,7 @@ def check_archive_readers(contract, world):
     url = f"file://{world.dir}"
     for number in (1, 3):
         world.run(built("tests/e2e/archive_call"), url, "files", number, number, 5000)
-    words = (url, "--cluster", "made")
+    words = (url, "--of-cluster", "made")
     assert contract.check("archive list", *words)["damages"]
     assert contract.check("archive fetch", *words, "bin.000003", "--to", world.dir / "fetched")["files"]
     world.run(built("tests/e2e/archive_call"), url, "expire", 1, 1)

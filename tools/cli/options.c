@@ -453,7 +453,7 @@ const struct option_row OPTIONS[] = {
      TEXT(options.archive.access.key_file)},
     {0, "ca-file", "FILE", "certificates to trust for S3 (those of the system)", ARCHIVE_ACCESS, "",
      TEXT(options.archive.access.ca_file)},
-    {0, "cluster", "NAME", "the cluster, if the URL has the archives of several",
+    {0, "of-cluster", "NAME", "the cluster, if the URL has the archives of several",
      READS_ARCHIVE ", archive pull", "", TEXT(options.archive.cluster)},
     {0, "to", "DIR", "directory for the files", "archive fetch", "", TEXT(options.archive.to)},
     {0, "help", NULL, "show this help, or that of a command", NULL, "", FLAG(help)},
