@@ -3,6 +3,7 @@
 #include "node/admin/config.h"
 
 #include "build.h"
+#include "protocol/admin/ports.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 
@@ -13,9 +14,6 @@
 #include <string.h>
 
 enum {
-    DEFAULT_MYSQL_PORT = 3307,
-    DEFAULT_RAFT_PORT = 4307,
-    DEFAULT_HTTP_PORT = 8307,
     WORKERS_MAX = 64,    /* threads that serve clients */
     CONFIG_MAX = 1 << 20 /* maximum size of the file, bytes */
 };
@@ -80,7 +78,7 @@ static int set_member(struct config *c, const char *text, struct errmsg *em)
     struct formation_member *member = &c->initial[c->n_initial];
     snprintf(id, sizeof id, "%.*s", (int)(at - text), text);
     int rv = config_put_number(id, 1, UINT32_MAX, &member->id, em);
-    rv = rv ? rv : env_addr_parse(at + 1, DEFAULT_RAFT_PORT, &addr, em);
+    rv = rv ? rv : env_addr_parse(at + 1, PORT_MEMBERS, &addr, em);
     if (rv) {
         return rv;
     }
@@ -101,7 +99,7 @@ static int set_join_address(struct config *c, const char *text, struct errmsg *e
     if (c->n_join == CLUSTER_MEMBERS_MAX) {
         return err_set(em, E_INVALID, "more than %d members", CLUSTER_MEMBERS_MAX);
     }
-    int rv = env_addr_parse(text, DEFAULT_RAFT_PORT, &addr, em);
+    int rv = env_addr_parse(text, PORT_MEMBERS, &addr, em);
     if (!rv) {
         env_addr_format(&addr, c->join[c->n_join++], sizeof *c->join);
     }
@@ -159,13 +157,13 @@ static const struct config_key keys[] = {
     {"node", "data_dir", PATH(data_dir)},
     {"node", "site", CALL(set_site)},
     {"node", "workers", CALL(set_workers)},
-    {"mysql", "listen", ADDRESS(mysql_listen, DEFAULT_MYSQL_PORT)},
-    {"mysql", "advertise", ADDRESS(mysql_advertise, DEFAULT_MYSQL_PORT)},
+    {"mysql", "listen", ADDRESS(mysql_listen, PORT_CLIENTS)},
+    {"mysql", "advertise", ADDRESS(mysql_advertise, PORT_CLIENTS)},
     {"mysql", "socket", PATH(socket)},
     {"mysql", "ssl_ca", TEXT(mysql_ssl_ca)},
     {"mysql", "ssl_cert", TEXT(mysql_ssl_cert)},
     {"mysql", "ssl_key", TEXT(mysql_ssl_key)},
-    {"raft", "listen", ADDRESS(raft_listen, DEFAULT_RAFT_PORT)},
+    {"raft", "listen", ADDRESS(raft_listen, PORT_MEMBERS)},
     {"raft", "advertise", TEXT(raft_advertise)},
     {"raft", "ssl_ca", TEXT(raft_ssl_ca)},
     {"raft", "ssl_cert", TEXT(raft_ssl_cert)},
@@ -174,7 +172,7 @@ static const struct config_key keys[] = {
     {"raft", "secret_file", TEXT(raft_secret_file)},
     {"raft", "initial_cluster", LIST(set_member)},
     {"raft", "join", LIST(set_join_address)},
-    {"http", "listen", ADDRESS(http_listen, DEFAULT_HTTP_PORT)},
+    {"http", "listen", ADDRESS(http_listen, PORT_HTTP)},
     {"alarm", "command", PATH(alarm_command)},
     {"failover", "user", TEXT(failover_user)},
     {"failover", "password_file", PATH(failover_password_file)},
@@ -257,7 +255,7 @@ static int check_config_complete(const char *name, struct config *c, struct errm
         return err_set(
             em, E_INVALID,
             "%s: [raft] initial_cluster or join is missing; for a new cluster of one node: initial_cluster = %llu@127.0.0.1:%d",
-            name, (unsigned long long)c->id, DEFAULT_RAFT_PORT);
+            name, (unsigned long long)c->id, PORT_MEMBERS);
     }
     for (size_t i = 0; i < c->n_initial; i++) {
         listed = listed || c->initial[i].id == c->id;

@@ -48,8 +48,8 @@ static int archive_find_cluster(struct archive *a, struct errmsg *em)
     } else if (!rv && !search.n) {
         rv = err_set(em, E_IO, "there is no archive in %s", url);
     } else if (!rv) {
-        rv = err_set(em, E_INVALID, "%s has several clusters; choose one with --of-cluster: %.*s", url,
-                     CLUSTER_NAMES_MAX, buf_cstr(&search.names));
+        rv = err_set(em, E_INVALID, "%s has several clusters; choose one with --of-cluster: %.*s",
+                     url, CLUSTER_NAMES_MAX, buf_cstr(&search.names));
     }
     buf_free(&search.names);
     return rv;

@@ -12,6 +12,7 @@
 
 #include "build.h"
 #include "protocol/base/mem.h"
+#include "tools/client/local_clusters.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -374,6 +375,22 @@ static int args_read_socket(struct cli *cli, const char *path)
     return OUTCOME_OK;
 }
 
+/* Takes the socket of the cluster that -C names, or of the only one. Without any cluster it takes
+ * the usual socket, because a node's configuration may be elsewhere. */
+static int args_choose_local_node(struct cli *cli)
+{
+    LOCAL_CLUSTERS(list);
+    const char *dir = local_clusters_dir(cli->dir);
+    struct errmsg *em = &cli->node.not_chosen;
+    int rv = local_clusters_read(&list, dir, em);
+    if (!list.n && !cli->cluster && !local_clusters_own_dir(cli->dir)) {
+        return args_read_socket(cli, HOLDFAST_SOCKET);
+    }
+    const struct local_cluster *c = rv ? NULL : local_clusters_pick(&list, dir, cli->cluster, em);
+    cli->node.addrs[cli->node.naddrs++] = c ? c->socket : (struct env_addr){.is_path = true};
+    return OUTCOME_OK;
+}
+
 /* Returns the value of an option that is needed before the command line is read. NULL: it is not
  * among the first n arguments. */
 static const char *args_peek(const struct cli *cli, size_t n, const char *name)
@@ -390,16 +407,27 @@ static const char *args_peek(const struct cli *cli, size_t n, const char *name)
     return NULL;
 }
 
-/* If the command line says how to reach the node, drops what the defaults file says about it. The
- * other parameters are the values from the file. */
-static void args_override_file(struct cli *cli, const char *hosts, const char *socket,
-                               bool has_port)
+/* The options that say how to reach a node. */
+struct way_to_node {
+    const char *hosts, *socket, *cluster, *dir;
+    bool has_port;
+};
+
+/* If the command line says how to reach the node, drops what the defaults file says about it. */
+static void args_override_file(struct cli *cli, const struct way_to_node *file)
 {
-    if (cli->socket != socket && cli->hosts == hosts) {
+    bool by_network = cli->hosts != file->hosts || (cli->has_port && !file->has_port);
+    bool by_socket = cli->socket != file->socket;
+    bool by_name = cli->cluster != file->cluster || cli->dir != file->dir;
+    if (!by_network && (by_socket || by_name)) {
         cli->hosts = NULL;
-        cli->has_port = cli->has_port && !has_port;
-    } else if (cli->socket == socket && (cli->hosts != hosts || (cli->has_port && !has_port))) {
+        cli->has_port = false;
+    }
+    if (!by_socket && (by_network || by_name)) {
         cli->socket = NULL;
+    }
+    if (!by_name && (by_network || by_socket)) {
+        cli->cluster = NULL;
     }
 }
 
@@ -411,11 +439,16 @@ static int args_find_addresses(struct cli *cli)
     if (cli->has_port && cli->socket) {
         return report_usage("--port and --socket exclude each other");
     }
+    if (cli->cluster && (cli->hosts || cli->socket || cli->has_port)) {
+        return report_usage(
+            "-C chooses a node of this machine, so it excludes --host, --port and --socket");
+    }
     if (cli->has_port && !cli->hosts) {
         cli->hosts = "127.0.0.1";
     }
-    int rv = cli->hosts ? args_read_hosts(cli)
-                        : args_read_socket(cli, cli->socket ? cli->socket : HOLDFAST_SOCKET);
+    int rv = cli->hosts    ? args_read_hosts(cli)
+             : cli->socket ? args_read_socket(cli, cli->socket)
+                           : args_choose_local_node(cli);
     for (size_t i = 0; !rv && !cli->node.user && i < cli->node.naddrs; i++) {
         if (!cli->node.addrs[i].is_path) {
             rv = report_usage("--user is missing: over the network a node wants an account");
@@ -437,15 +470,14 @@ int args_parse(struct cli *cli, int argc, char **argv)
 {
     struct scoped_options scoped = {.n = 0};
     bool options = true;
-    cli->port = NODE_PORT;
+    cli->port = PORT_CLIENTS;
     cli->node.timeout = TIMEOUT_DEFAULT;
     int rv = args_copy(cli, argc, argv);
     size_t nargs = cli->nargs;
     const char *format = args_peek(cli, nargs, "--format");
     cli->json = format && strcmp(format, "json") == 0; /* also for an error in an earlier option */
     int nodes_rv = rv ? rv : optfile_read(cli, args_peek(cli, nargs, "--defaults-file"));
-    const char *hosts = cli->hosts, *socket = cli->socket;
-    bool has_port = cli->has_port;
+    struct way_to_node in_file = {cli->hosts, cli->socket, cli->cluster, cli->dir, cli->has_port};
     for (size_t i = 0; !rv && i < nargs; i++) {
         char *arg = cli->args[i];
         if (options && strcmp(arg, "--") == 0) {
@@ -459,7 +491,7 @@ int args_parse(struct cli *cli, int argc, char **argv)
         }
     }
     if (!rv) {
-        args_override_file(cli, hosts, socket, has_port);
+        args_override_file(cli, &in_file);
         rv = args_find_command(cli, &scoped);
     }
     if (rv) {
@@ -479,11 +511,11 @@ int args_parse(struct cli *cli, int argc, char **argv)
 void args_use_file(struct cli *cli, const char *path)
 {
     static struct cli file; /* cli->node points to its strings */
-    if (cli->hosts || cli->socket || cli->defaults_file) {
+    if (cli->hosts || cli->socket || cli->cluster || cli->defaults_file) {
         return;
     }
     args_free(&file);
-    file = (struct cli){.port = NODE_PORT, .node.timeout = cli->node.timeout};
+    file = (struct cli){.port = PORT_CLIENTS, .node.timeout = cli->node.timeout};
     if (optfile_read(&file, path) || args_find_addresses(&file)) {
         file.node.naddrs = 0;
     }

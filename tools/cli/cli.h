@@ -105,6 +105,7 @@ struct cli {
     /* the options of all commands; most are in `node` */
     struct node node;
     const char *hosts, *socket;
+    const char *cluster, *dir; /* see tools/client/local_clusters.h */
     uint16_t port;
     bool has_port, ask_password, has_password;
     const char *defaults_file; /* args_parse reads this file before all other options */

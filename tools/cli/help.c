@@ -116,8 +116,8 @@ static void help_common_options(struct buf *b)
     buf_str(b, "\n");
     help_put_wrapped(
         b,
-        "Without --host the command asks the node on this machine, through " HOLDFAST_SOCKET
-        ". The environment variable HOLDFAST_PASSWORD can replace --password.\n"
+        "Without --host the command asks a node on this machine, through its socket. Each file NAME.conf in " HOLDFAST_CONFIG_DIR
+        " is one cluster; -C chooses one if there are several. The environment variable HOLDFAST_PASSWORD can replace --password.\n"
         "\n"
         "Exit status: 0 done, 1 refused or failed, 2 invalid command line, 3 no node reachable.\n");
 }

@@ -69,6 +69,10 @@ int node_open(struct node *node)
     if (node->conn) {
         return OUTCOME_OK;
     }
+    if (!node->addrs[0].host[0] && node->not_chosen.text[0]) {
+        snprintf(node->error, sizeof node->error, "%s", node->not_chosen.text);
+        return OUTCOME_USAGE;
+    }
     if (!node->tls.ca) {
         return node_connect_first(node, NULL);
     }

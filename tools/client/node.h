@@ -6,12 +6,13 @@
 #ifndef HOLDFAST_TOOLS_CLIENT_NODE_H
 #define HOLDFAST_TOOLS_CLIENT_NODE_H
 
+#include "protocol/admin/ports.h"
 #include "tools/client/conn.h"
 #include "tools/client/password.h"
 #include "tools/client/report.h"
 #include "tools/client/rows.h"
 
-enum { NODE_ADDRS_MAX = 16, NODE_PORT = 3307 };
+enum { NODE_ADDRS_MAX = 16 };
 
 /* How a connection uses TLS, as options give it. */
 struct tls_choice {
@@ -26,6 +27,9 @@ enum tls_mode tls_choice_mode(const struct tls_choice *choice);
 struct node {
     struct env_addr addrs[NODE_ADDRS_MAX]; /* tried in this order */
     size_t naddrs;
+    /* Why no node of this machine could be chosen; addrs[0] is empty then. This is an error only
+     * for a command that needs a node. */
+    struct errmsg not_chosen;
     const char *user; /* NULL: root */
     char password[PASSWORD_SIZE];
     struct tls_choice tls;

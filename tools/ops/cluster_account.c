@@ -89,14 +89,14 @@ static void account_find_hosts(struct run *r, struct server *s, struct hosts *ho
     struct env_addr addr;
     char server[HOST_SIZE], ip[HOST_SIZE];
     bool has_local_node = false;
-    if (r->options.via && !env_addr_parse(r->options.via, NODE_PORT, &addr, NULL)) {
+    if (r->options.via && !env_addr_parse(r->options.via, PORT_CLIENTS, &addr, NULL)) {
         account_add_host(hosts, addr.host);
         return;
     }
     account_resolve(s->addr.host, server);
     run_sql(r, "SHOW CLUSTER MEMBERS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (env_addr_parse(rows_cell(&r->rows, i, "Address"), NODE_PORT, &addr, NULL)) {
+        if (env_addr_parse(rows_cell(&r->rows, i, "Address"), PORT_CLIENTS, &addr, NULL)) {
             continue;
         }
         account_resolve(addr.host, ip);

@@ -167,9 +167,9 @@ static void examine_put_rejoin(struct run *r, struct server *s, const struct nod
 {
     struct env_addr node = r->node->conn_addr;
     if (r->options.via) {
-        (void)env_addr_parse(r->options.via, NODE_PORT, &node, NULL);
+        (void)env_addr_parse(r->options.via, PORT_CLIENTS, &node, NULL);
     } else if (node.is_path) {
-        node = (struct env_addr){.host = "a-node", .port = NODE_PORT};
+        node = (struct env_addr){.host = "a-node", .port = PORT_CLIENTS};
         for (size_t i = nodes->n; i--;) {
             node = nodes->all[i].serves ? nodes->all[i].addr : node;
         }

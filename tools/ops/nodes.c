@@ -31,7 +31,7 @@ static bool nodes_ask(struct run *r, const struct server *s, const char *how, st
         if (node->applied > nodes->newest_applied) {
             nodes->newest_applied = node->applied;
         }
-        nodes->n += node->name[0] && !env_addr_parse(node->name, NODE_PORT, &node->addr, NULL) &&
+        nodes->n += node->name[0] && !env_addr_parse(node->name, PORT_CLIENTS, &node->addr, NULL) &&
                     !node->addr.is_path &&
                     (!env_host_is_loopback(node->addr.host) || env_host_is_loopback(s->addr.host));
         if (in.bad) {

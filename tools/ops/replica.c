@@ -27,7 +27,8 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
     if (usual && !via) {
         *node = *usual;
     } else {
-        known = !env_addr_parse(via ? via : run_status(r, STATUS_address), NODE_PORT, node, NULL);
+        known = !env_addr_parse(via ? via : run_status(r, STATUS_address), PORT_CLIENTS, node,
+                                NULL);
     }
     if (!known || node->is_path ||
         (!via && env_host_is_loopback(node->host) && !env_host_is_loopback(s->addr.host))) {

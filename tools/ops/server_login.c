@@ -102,7 +102,7 @@ static bool login_prepare(struct run *r, struct server_list named, bool with_nod
         login_read_address(r, "", named.addresses[i], SERVER_PORT, &addrs[i]);
     }
     if (r->options.via) {
-        login_read_address(r, "--via: ", r->options.via, NODE_PORT, &via);
+        login_read_address(r, "--via: ", r->options.via, PORT_CLIENTS, &via);
     }
     if (with_node) {
         run_connect(r); /* connect first, so that nobody types a password in vain */

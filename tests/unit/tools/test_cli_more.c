@@ -29,6 +29,44 @@ static void lost_connections_are_3(void)
     fake_node_stop(&node);
 }
 
+static void write_config(const char *name, const char *id, const char *socket)
+{
+    LOCAL_STR(path) = mem_printf("%s/%s.conf", unit_tmpdir(), name);
+    FILE *f = fopen(path, "w");
+    fprintf(f, "[node]\n%s\n[mysql]\nsocket = %s\n", id, socket);
+    fclose(f);
+}
+
+/* With several clusters, a command must never guess which one is meant. */
+static void a_cluster_of_this_machine_is_chosen(void)
+{
+    START(node, {"START REPLICA", "OK"});
+    const char *dir = unit_tmpdir();
+    struct ran r = cli_run("", "--dir", dir, "source", "start", NULL);
+    EXPECT(r, 2, "", "no cluster is configured in");
+    write_config("template", "#id = 1", "/nowhere");
+    write_config("shop", "id = 1", node.socket);
+    r = cli_run("", "--dir", dir, "source", "start", NULL);
+    EXPECT(r, 0, "starts following", "");
+    write_config("crm", "id = 2", "/nowhere");
+    r = cli_run("", "--dir", dir, "source", "start", NULL);
+    EXPECT(r, 2, "", "choose one with -C NAME: crm, shop");
+    r = cli_run("", "--dir", dir, "debug", "/nowhere", NULL); /* needs no node */
+    UNIT_TRUE(strstr(buf_cstr(&r.err), "-C") == NULL);
+    cli_ran_free(&r);
+    setenv("HOLDFAST_DIR", dir, 1);
+    r = cli_run("", "-C", "shop", "source", "start", NULL);
+    EXPECT(r, 0, "starts following", "");
+    r = cli_run("", "-C", "crm", "source", "start", NULL);
+    EXPECT(r, 3, "", "cannot connect to /nowhere");
+    r = cli_run("", "-C", "shoq", "source", "start", NULL);
+    EXPECT(r, 2, "", "unknown cluster 'shoq'");
+    r = cli_run("", "-C", "crm", "-S", node.socket, "source", "start", NULL);
+    EXPECT(r, 2, "", "excludes --host");
+    unsetenv("HOLDFAST_DIR");
+    fake_node_stop(&node);
+}
+
 static void network_login(void)
 {
     static const struct fake_answer answers[] = {{"START REPLICA", "OK"}};
@@ -601,9 +639,9 @@ static void recover_runs_the_daemon(void)
 }
 
 UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login),
-          UNIT_TEST(ps_shows_no_secret), UNIT_TEST(terminal_asks_twice_without_echo),
-          UNIT_TEST(interrupt_gives_echo_back), UNIT_TEST(early_reader_is_no_failure),
-          UNIT_TEST(source_set_follow_is_a_setting),
+          UNIT_TEST(a_cluster_of_this_machine_is_chosen), UNIT_TEST(ps_shows_no_secret),
+          UNIT_TEST(terminal_asks_twice_without_echo), UNIT_TEST(interrupt_gives_echo_back),
+          UNIT_TEST(early_reader_is_no_failure), UNIT_TEST(source_set_follow_is_a_setting),
           UNIT_TEST(a_followed_source_is_stopped_by_a_command),
           UNIT_TEST(release_names_the_replicas_that_get_nothing),
           UNIT_TEST(what_the_node_does_not_report_is_an_error),

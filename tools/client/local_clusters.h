@@ -1,0 +1,50 @@
+/* local_clusters.h: the clusters that have a node on this machine.
+ *
+ * A machine has one directory of configuration files. Each NAME.conf in it that sets a node id
+ * describes the node of the cluster NAME, whether `holdfast init`, a person or Ansible wrote it.
+ * There is no other list. Only holdfastd judges such a file; a few of its keys are read here. */
+#ifndef HOLDFAST_TOOLS_CLIENT_LOCAL_CLUSTERS_H
+#define HOLDFAST_TOOLS_CLIENT_LOCAL_CLUSTERS_H
+
+#include "protocol/base/env.h"
+
+enum { LOCAL_NAME_SIZE = 64, LOCAL_PATH_SIZE = 1024 };
+
+struct local_cluster {
+    char name[LOCAL_NAME_SIZE];
+    char config[LOCAL_PATH_SIZE + LOCAL_NAME_SIZE + 8]; /* path of the configuration file */
+    int error;                                          /* errno if it cannot be read, else 0 */
+    uint64_t id;                                        /* of the node */
+    char data_dir[LOCAL_PATH_SIZE];
+    struct env_addr socket;
+    struct env_addr mysql, raft, http; /* where the node listens; port 0: not configured */
+};
+
+struct local_clusters {
+    struct local_cluster *all; /* sorted by name */
+    size_t n;
+};
+
+#define LOCAL_CLUSTERS(name) \
+    __attribute__((cleanup(local_clusters_free))) struct local_clusters name = {0}
+
+/* The directory that --dir or else $HOLDFAST_DIR names. NULL: neither does. */
+const char *local_clusters_own_dir(const char *option);
+/* The same, or the directory of the installation, such as /etc/holdfast. */
+const char *local_clusters_dir(const char *option);
+
+/* Replaces the list. A directory that does not exist has no clusters. */
+int local_clusters_read(struct local_clusters *list, const char *dir, struct errmsg *em);
+const struct local_cluster *local_clusters_find(const struct local_clusters *list,
+                                                const char *name); /* NULL: unknown */
+/* The cluster `name`, or with NULL the only one. On failure returns NULL, and `em` says which
+ * clusters there are in `dir`. */
+const struct local_cluster *local_clusters_pick(const struct local_clusters *list, const char *dir,
+                                                const char *name, struct errmsg *em);
+void local_clusters_free(struct local_clusters *list);
+
+/* Letters, digits, - and _, beginning with a letter or a digit. Such a name needs no quoting in a
+ * path, a URL, a unit's name or a label. */
+bool local_cluster_name_is_valid(const char *name);
+
+#endif
