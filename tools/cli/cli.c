@@ -110,3 +110,19 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     }
     return rv;
 }
+
+int cli_read_machine(struct cli *cli, const char *command, struct local_clusters *list)
+{
+    struct errmsg em;
+    const char *dir = local_clusters_dir(cli->dir);
+    if (cli->hosts || cli->socket || cli->cluster) {
+        return report_usage(
+            "%s is for all clusters of this machine, so it excludes -C, --host and --socket",
+            command);
+    }
+    if (local_clusters_read(list, dir, &em) ||
+        (!list->n && !local_clusters_pick(list, dir, NULL, &em))) {
+        return report_error("%s", em.text);
+    }
+    return OUTCOME_OK;
+}

@@ -13,6 +13,7 @@
 #include "tools/archive/remote.h"
 #include "tools/client/clock.h"
 #include "tools/client/input.h"
+#include "tools/client/local_clusters.h"
 #include "tools/client/quote.h"
 #include "tools/client/status.h"
 #include "tools/gate/gate.h"
@@ -29,6 +30,7 @@ enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
 /* The options of single commands; the table in options.c says what each means. NULL, 0 and false:
  * not given. */
 struct command_options {
+    bool all; /* all clusters of this machine */
     struct {
         bool check;
     } status;
@@ -107,7 +109,7 @@ struct cli {
     const char *hosts, *socket;
     const char *cluster, *dir; /* see tools/client/local_clusters.h */
     uint16_t port;
-    bool has_port, ask_password, has_password;
+    bool has_port, has_timeout, ask_password, has_password;
     const char *defaults_file; /* args_parse reads this file before all other options */
     bool json, help, version;
 
@@ -155,6 +157,10 @@ int cli_list(struct cli *cli, const char *sql, const char *none);
 /* Reads one status variable of the node into `rows`. It is an error if the node lacks it. */
 int cli_read_status(struct cli *cli, enum status_variable variable, struct result *rows,
                     const char **value);
+
+/* Reads the clusters of this machine, for a command that acts on all of them. It is an error if
+ * there is none, or if an option chooses one node. */
+int cli_read_machine(struct cli *cli, const char *command, struct local_clusters *list);
 
 /* ---- the commands, in the files cmd_*.c ---- */
 

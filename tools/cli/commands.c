@@ -10,15 +10,18 @@
 
 /* clang-format off */
 const struct command COMMANDS_TABLE[] = {
-    {"status", TASK_WATCH, "are commits protected? problems, members, lag", "[--check]",
+    {"status", TASK_WATCH, "are commits protected? problems, members, lag", "[--all] [--check]",
      "show whether commits are protected, and the state of the cluster",
      "The first line is the verdict: \"protected: yes\", or \"protected: no\" with the reason. \"protected: yes, but ...\" names a risk. "
      "Each problem says what to do.\n"
      "\n"
+     "--all prints a line for each cluster of this machine, the worst first. LAG is that of the replica that lags most. "
+     "A cluster that does not answer within a second, or within --timeout, is unknown.\n"
+     "\n"
      "--check is for monitoring systems: it prints the verdict and the problems. "
      "Exit status: 0 no problem, 1 a warning, 2 a critical problem (such as commits that are not protected), 3 unknown.\n",
-     "holdfast status\nholdfast -h node1,node2 -u monitor -p --format json status\nholdfast -h node1,node2 -u monitor status --check\n",
-     "--check", 0, 0, cmd_status},
+     "holdfast status\nholdfast status --all\nholdfast -h node1,node2 -u monitor -p --format json status\nholdfast -h node1,node2 -u monitor status --check\n",
+     "--all --check", 0, 0, cmd_status},
     {"topology", TASK_WATCH, "the tree of source, nodes and replicas", "",
      "draw the source, the nodes and the replicas as a tree",
      "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the node has a [failover] account.\n"

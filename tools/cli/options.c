@@ -48,6 +48,12 @@ static int option_set_seconds(struct cli *cli, const struct option_row *row, con
     return rv;
 }
 
+static int option_set_timeout(struct cli *cli, const struct option_row *row, const char *value)
+{
+    cli->has_timeout = true;
+    return option_set_seconds(cli, row, value);
+}
+
 static int option_set_time(struct cli *cli, const struct option_row *row, const char *value)
 {
     return when_parse(value, time(NULL), option_member(cli, row))
@@ -213,7 +219,7 @@ const struct option_row OPTIONS[] = {
     {0, "format", "table|json", "format of the output (table)", NULL, "table json",
      option_set_format, 0},
     {0, "timeout", "SECONDS", "timeout of each connect and each answer (10)", NULL, "",
-     SECONDS(node.timeout)},
+     option_set_timeout, offsetof(struct cli, node.timeout)},
     {0, "ssl-mode", "MODE", "disabled, preferred (default), required, verify_ca, verify_identity",
      NULL, "disabled preferred required verify_ca verify_identity", TLS_MODE(node.tls)},
     {0, "ssl-ca", "FILE", "certificates to trust (PEM); implies verify_ca", NULL, "",
@@ -223,6 +229,7 @@ const struct option_row OPTIONS[] = {
      FLAG(node.public_key)},
     {0, "defaults-file", "FILE", "read options from FILE instead of ~/.holdfast.cnf", NULL, "",
      TEXT(defaults_file)},
+    {0, "all", NULL, "all clusters of this machine", "status", "", FLAG(options.all)},
     {0, "check", NULL, "only the verdict and the problems, with an exit status", "status", "",
      FLAG(options.status.check)},
     {0, "dsn-table", "DB.TABLE",

@@ -65,6 +65,11 @@ void conn_set_timeout(struct conn *c, unsigned answer_ms)
     c->answer_ms = answer_ms;
 }
 
+bool conn_has_ended(const struct conn *c)
+{
+    return poll(&(struct pollfd){.fd = c->fd, .events = POLLIN}, 1, 0) > 0;
+}
+
 static int conn_wait(struct conn *c, int fd, short events, struct errmsg *em)
 {
     for (;;) {

@@ -67,6 +67,9 @@ int conn_dump(struct conn *conn, const char *file, uint32_t server_id, const voi
 int conn_request_dump(struct conn *conn, const struct binlog_dump *dump, struct errmsg *em);
 int conn_dump_next(struct conn *conn, const uint8_t **event, size_t *n, struct errmsg *em);
 
+/* Between two statements: has the server closed the connection? */
+bool conn_has_ended(const struct conn *conn);
+
 const char *conn_version(const struct conn *conn); /* the server's version, from its greeting */
 
 /* Returns a sentence for the user: what to try after conn_open failed with this code. */

@@ -5,6 +5,7 @@
 #include "tools/client/local_clusters.h"
 
 #include "build.h"
+#include "protocol/admin/drain.h"
 #include "protocol/admin/ports.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
@@ -102,6 +103,7 @@ int local_clusters_read(struct local_clusters *list, const char *dir, struct err
     list->all = mem_new(((size_t)n + 1) * sizeof *list->all);
     for (int i = 0; i < n; i++) {
         list->n += read_config_file(&list->all[list->n], dir, files[i]->d_name);
+        list->is_drained = list->is_drained || !strcmp(files[i]->d_name, DRAIN_FILE);
         free(files[i]);
     }
     free(files);

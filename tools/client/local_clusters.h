@@ -23,6 +23,7 @@ struct local_cluster {
 struct local_clusters {
     struct local_cluster *all; /* sorted by name */
     size_t n;
+    bool is_drained; /* the machine is: see protocol/admin/drain.h */
 };
 
 #define LOCAL_CLUSTERS(name) \

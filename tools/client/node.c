@@ -9,6 +9,7 @@
  * - The node refuses a statement, or the connection is lost. */
 #include "tools/client/node.h"
 
+#include "tools/client/clock.h"
 #include "tools/client/input.h"
 
 #include <stdio.h>
@@ -22,6 +23,13 @@ enum tls_mode tls_choice_mode(const struct tls_choice *choice)
         return choice->mode;
     }
     return choice->ca ? TLS_VERIFY_CA : TLS_PREFERRED;
+}
+
+/* Shortens a timeout so that it ends at the deadline. */
+static unsigned node_limit_ms(const struct node *node, unsigned ms)
+{
+    double left_ms = (node->deadline - clock_seconds()) * 1000;
+    return node->deadline <= 0 || left_ms >= ms ? ms : left_ms >= 1 ? (unsigned)left_ms : 1;
 }
 
 /* Tries one address after the other. */
@@ -39,9 +47,10 @@ static int node_connect_first(struct node *node, const char *ca)
             .tls_mode = tls_choice_mode(&node->tls),
             .ssl_ca = ca,
             .public_key = node->public_key,
-            .connect_ms = ms_each < 1000 ? 1000 : ms_each,
+            .connect_ms = node_limit_ms(node, ms_each < 1000 ? 1000 : ms_each),
         };
         int code = conn_open(&opts, &node->conn, &refused, &em);
+        node->connect_error = code;
         env_addr_format(&opts.addr, name, sizeof name);
         if (!code) {
             node->conn_addr = opts.addr;
@@ -65,6 +74,7 @@ int node_open(struct node *node)
     LOCAL_BUF(ca, CA_MAX);
     node->error_number = 0;
     node->unanswered = false;
+    node->connect_error = 0;
     node->error[0] = 0;
     if (node->conn) {
         return OUTCOME_OK;
@@ -94,6 +104,11 @@ void node_close(struct node *node)
     node->conn = NULL;
 }
 
+bool node_is_stopped(const struct node *node)
+{
+    return node->connect_error == E_NOTFOUND || node->connect_error == E_REFUSED;
+}
+
 int node_try(struct node *node, const char *sql, struct result *result)
 {
     struct errmsg em;
@@ -103,7 +118,7 @@ int node_try(struct node *node, const char *sql, struct result *result)
     if (rv) {
         return rv;
     }
-    conn_set_timeout(node->conn, (node->timeout + node->extra_time) * 1000);
+    conn_set_timeout(node->conn, node_limit_ms(node, (node->timeout + node->extra_time) * 1000));
     rv = conn_query(node->conn, sql, result, &em);
     if (!rv) {
         return OUTCOME_OK;
@@ -125,7 +140,7 @@ int node_try(struct node *node, const char *sql, struct result *result)
 
 int node_report(const struct node *node, int outcome)
 {
-    if (outcome) {
+    if (outcome && !node->is_quiet) {
         report_numbered(outcome, node->error_number, "%s", node->error);
     }
     return outcome;

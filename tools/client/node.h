@@ -38,13 +38,16 @@ struct node {
     /* Seconds that are added to the timeout of each answer, for statements in which the node itself
      * has to wait, for example for a slow disk. */
     unsigned extra_time;
+    double deadline; /* no call waits beyond this time (clock_seconds); 0: there is none */
+    bool is_quiet;   /* failures are not reported; the caller finds them in `error` */
 
     struct conn *conn;         /* NULL: not connected */
     struct env_addr conn_addr; /* the address of `conn` */
     /* Why the last call failed. error_number: the node's answer to the statement; 0: the statement
      * got no answer, or the login failed. */
     unsigned error_number;
-    bool unanswered; /* the statement was sent, but the connection was lost: it may have run */
+    bool unanswered;   /* the statement was sent, but the connection was lost: it may have run */
+    int connect_error; /* why no connection was made: a code of protocol/base/err.h */
     char error[8192];
 };
 
@@ -61,5 +64,7 @@ int node_query(struct node *node, const char *sql, struct result *result);
 int node_open(struct node *node);
 int node_connect(struct node *node);
 void node_close(struct node *node);
+/* After a failure: has nobody listened at the node's socket? A node that hangs still listens. */
+bool node_is_stopped(const struct node *node);
 
 #endif

@@ -4,6 +4,7 @@
 #include "tools/client/out.h"
 #include "tools/client/progress.h"
 
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -14,6 +15,7 @@ static struct {
     char text[MESSAGE_MAX]; /* what does not fit is dropped */
     unsigned number;
 } failure;
+static pthread_mutex_t failure_lock = PTHREAD_MUTEX_INITIALIZER;
 
 int report_numbered(int outcome, unsigned number, const char *fmt, ...)
 {
@@ -22,9 +24,11 @@ int report_numbered(int outcome, unsigned number, const char *fmt, ...)
     BUF_FORMAT(&message, fmt);
     const char *text = buf_cstr(&message);
     if (outcome != OUTCOME_OK) {
+        pthread_mutex_lock(&failure_lock);
         size_t n = strlen(failure.text);
         snprintf(failure.text + n, sizeof failure.text - n, "%s%s", n ? "\n" : "", text);
         failure.number = failure.number ? failure.number : number;
+        pthread_mutex_unlock(&failure_lock);
     }
     /* Keep the line ends. Escape everything else that could move the terminal's cursor, because the
      * text may come from a server. */

@@ -1,7 +1,7 @@
 /* report.h: how a program tells of failures: its exit status, and messages on standard error.
  *
  * The messages of failures are also kept, so that the program can end with them in a form that
- * other programs read. One thread. */
+ * other programs read. Any thread may report, but only the last one may read them. */
 #ifndef HOLDFAST_TOOLS_CLIENT_REPORT_H
 #define HOLDFAST_TOOLS_CLIENT_REPORT_H
 

@@ -220,29 +220,34 @@ static void status_print_json(struct buf *b, const struct report *r)
 
 /* ---- for monitoring systems ---- */
 
-static enum status_check status_judge(const struct report *r)
+enum status_check status_judge(const struct result *status, const struct result *problems)
 {
-    const struct result *problems = &r->problems.rows;
-    if (!status_is_protected(r->status)) {
+    if (!status_is_protected(status)) {
         return CHECK_IS_CRITICAL;
+    }
+    if (!problems) {
+        return CHECK_IS_UNKNOWN;
     }
     for (size_t i = 0; i < problems->nrows; i++) {
         if (strcmp(rows_cell(problems, i, "Severity"), SEVERITY_WARNING) != 0) {
             return CHECK_IS_CRITICAL;
         }
     }
-    if (r->problems.em.text[0]) {
-        return CHECK_IS_UNKNOWN;
-    }
     /* The statement has a warning for each member whose problems are missing. */
     return problems->nrows || problems->warnings ? CHECK_IS_WARNING : CHECK_IS_OK;
 }
 
-static enum status_check status_print_check(struct buf *out, const struct report *r)
+void status_begin_check(struct buf *out, enum status_check state)
 {
     static const char *const words[] = {"OK", "WARNING", "CRITICAL", "UNKNOWN"};
-    enum status_check state = status_judge(r);
     buf_printf(out, "HOLDFAST %s - ", words[state]);
+}
+
+static enum status_check status_print_check(struct buf *out, const struct report *r)
+{
+    enum status_check state = status_judge(r->status,
+                                           r->problems.em.text[0] ? NULL : &r->problems.rows);
+    status_begin_check(out, state);
     status_verdict(out, r->status);
     if (r->problems.em.text[0]) {
         out_text(out, "  the problems are unknown: ", r->problems.em.text, "\n");

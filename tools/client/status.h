@@ -17,6 +17,10 @@ int status_show_verdict(struct node *node, enum status_form form, struct buf *ou
                         bool *is_protected);
 #define status_show(node, form, out) status_show_verdict(node, form, out, NULL)
 
+/* Judges the leader's status and the answer to SHOW PROBLEMS (NULL: there was none). */
+enum status_check status_judge(const struct result *status, const struct result *problems);
+void status_begin_check(struct buf *out, enum status_check state); /* "HOLDFAST OK - " */
+
 /* Finds a variable in the rows of SHOW STATUS. NULL: the node has not sent it, for example because
  * it runs another version. A caller that decides something must treat that as an error. */
 const char *status_value(const struct result *status, enum status_variable variable);
