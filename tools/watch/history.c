@@ -21,19 +21,17 @@ static void take_bucket(struct sample *s, const char *name, const char *value)
     }
 }
 
-void history_take_sample(struct watch *watch)
+static void read_sample(struct node *node, struct sample *s)
 {
     LOCAL_RESULT(r);
-    struct sample *s = &watch->history[watch->next];
-    *s = (struct sample){.at = clock_seconds(), .wall = (long long)time(NULL)};
-    watch->next = (watch->next + 1) % HISTORY_SAMPLES;
+    *s = (struct sample){.at = clock_seconds()};
     /* without a leader, SHOW CLUSTER METRICS below would wait for one */
-    if (node_try(&watch->node, "SHOW STATUS LIKE 'Holdfast_leader_id'", &r) ||
+    if (node_try(node, "SHOW STATUS LIKE 'Holdfast_leader_id'", &r) ||
         !strcmp(status_shown(&r, STATUS_leader_id), "0")) {
         return;
     }
     result_reset(&r);
-    if (node_try(&watch->node, "SHOW CLUSTER METRICS", &r)) {
+    if (node_try(node, "SHOW CLUSTER METRICS", &r)) {
         return;
     }
     for (size_t i = 0; i < r.nrows; i++) {
@@ -65,6 +63,25 @@ static double quantile_ms(const struct sample *from, const struct sample *to, do
     return all > 0 ? lower * 1000 : -1;
 }
 
+void history_take_sample(struct history *history, struct node *node)
+{
+    struct sample from = history->newest, *to = &history->newest;
+    read_sample(node, to);
+    if (from.at <= 0) {
+        return;
+    }
+    bool known = from.n_buckets && to->n_buckets && from.term == to->term &&
+                 to->transactions >= from.transactions;
+    pthread_mutex_lock(&history->lock);
+    history->points[history->next] = (struct history_point){
+        .wall = (long long)time(NULL),
+        .rate = known ? (to->transactions - from.transactions) / (to->at - from.at) : -1,
+        .median_ms = known ? quantile_ms(&from, to, 0.5) : -1,
+        .p99_ms = known ? quantile_ms(&from, to, 0.99) : -1};
+    history->next = (history->next + 1) % HISTORY_SAMPLES;
+    pthread_mutex_unlock(&history->lock);
+}
+
 static void put_number(struct buf *text, double value)
 {
     if (value < 0) {
@@ -78,24 +95,22 @@ static void put_number(struct buf *text, double value)
  * null. */
 int history_answer(struct watch *watch, struct buf *text)
 {
+    struct history *history = &watch->history;
     const char *comma = "";
     buf_str(text, "[");
-    for (size_t i = 1; i < HISTORY_SAMPLES; i++) {
-        const struct sample *from = &watch->history[(watch->next + i - 1) % HISTORY_SAMPLES],
-                            *to = &watch->history[(watch->next + i) % HISTORY_SAMPLES];
-        if (from->at <= 0 || to->at <= 0) {
-            continue;
+    pthread_mutex_lock(&history->lock);
+    for (size_t i = 0; i < HISTORY_SAMPLES; i++) {
+        const struct history_point *p = &history->points[(history->next + i) % HISTORY_SAMPLES];
+        if (p->wall) {
+            buf_printf(text, "%s[%lld", comma, p->wall);
+            put_number(text, p->rate);
+            put_number(text, p->median_ms);
+            put_number(text, p->p99_ms);
+            buf_str(text, "]");
+            comma = ",";
         }
-        bool known = from->n_buckets && to->n_buckets && from->term == to->term &&
-                     to->transactions >= from->transactions;
-        buf_printf(text, "%s[%lld", comma, to->wall);
-        put_number(text,
-                   known ? (to->transactions - from->transactions) / (to->at - from->at) : -1);
-        put_number(text, known ? quantile_ms(from, to, 0.5) : -1);
-        put_number(text, known ? quantile_ms(from, to, 0.99) : -1);
-        buf_str(text, "]");
-        comma = ",";
     }
+    pthread_mutex_unlock(&history->lock);
     buf_str(text, "]\n");
-    return 200;
+    return HTTP_OK;
 }

@@ -1,7 +1,7 @@
 /* hook.c: runs the operator's alarm hook when a problem begins, and when it ends: to send a mail,
  * or to call a pager. The hook is run without a shell, as
  *
- *     PROGRAM begins|ends KIND SUBJECT TEXT SEVERITY SINCE ACTION COMMAND
+ *     PROGRAM begins|ends KIND SUBJECT TEXT SEVERITY SINCE ACTION COMMAND [CLUSTER]
  *
  * Happy path: the node is asked for SHOW PROBLEMS every few seconds. A problem begins when it has
  * lasted for the delay of its kind, and ends when it has been absent for GONE_S. Each node has a
@@ -59,8 +59,9 @@ extern char **environ;
 static bool hook_start(struct hook *hook, const struct seen_problem *p, const char *event)
 {
     char *const *f = p->field;
-    const char *const argv[] = {hook->program, event,    f[KIND],   f[SUBJECT], f[TEXT],
-                                f[SEVERITY],   f[SINCE], f[ACTION], f[COMMAND], NULL};
+    const char *const argv[] = {hook->program, event,         f[KIND],  f[SUBJECT],
+                                f[TEXT],       f[SEVERITY],   f[SINCE], f[ACTION],
+                                f[COMMAND],    hook->cluster, NULL};
     posix_spawnattr_t attributes;
     struct hook_run *run = hook->running;
     while (run < hook->running + HOOK_RUNNING_MAX && run->pid) {
@@ -300,4 +301,5 @@ void hook_free(struct hook *hook)
     while (hook->seen) {
         hook_forget(hook, hook->seen);
     }
+    mem_free(hook->state_file);
 }

@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { HTTP_OK = 200, HTTP_BAD_REQUEST = 400, HTTP_UNAVAILABLE = 503 };
 enum { DEFAULT_LAG_S = 5, LAG_DIGITS_MAX = 9, TOPOLOGY_VALID_MS = 200 };
 
 static const struct topology_item *readers_find(const struct topology *t, const char *name)

@@ -1,18 +1,41 @@
-/* watch.h: the program holdfast-watch: tells others the state of one node. It answers HTTP requests
- * of monitoring systems, load balancers and people, and runs the alarm hook for each problem.
+/* watch.h: the program holdfast-watch: tells others the state of one node, or with --all that of
+ * all nodes of the machine. It answers HTTP requests of monitoring systems, load balancers and
+ * people, and runs the alarm hook for each problem.
  *
- * It is a process of its own, so that nothing that comes over HTTP can delay or end the node. The
- * node starts it if its configuration has [http] listen or [alarm] command. It asks the node with
- * the same functions as the command holdfast does. Everything runs on one thread. */
+ * It is a process of its own, so that nothing that comes over HTTP can delay or end a node. A node
+ * starts one for itself if its configuration has [http] listen or [alarm] command. It asks the
+ * nodes with the same functions as the command holdfast does.
+ *
+ * Each HTTP connection has a thread, and so has each node, for its history and its hook. These
+ * threads block. No lock of one node is needed for another, so a node that hangs delays only the
+ * requests about itself. */
 #ifndef HOLDFAST_WATCH_WATCH_H
 #define HOLDFAST_WATCH_WATCH_H
 
 #include "tools/client/clock.h"
 #include "tools/client/input.h"
+#include "tools/client/local_nodes.h"
 #include "tools/client/status.h"
 #include "tools/client/topology.h"
 
+#include <pthread.h>
+#include <stdatomic.h>
 #include <sys/types.h>
+
+enum { TEXT_MAX = 64 << 20 /* bytes of an answer */ };
+
+enum {
+    HTTP_OK = 200,
+    HTTP_BAD_REQUEST = 400,
+    HTTP_UNAUTHORIZED = 401,
+    HTTP_NOT_FOUND = 404,
+    HTTP_UNAVAILABLE = 503
+};
+
+#define TYPE_PLAIN "text/plain; charset=utf-8"
+#define TYPE_HTML "text/html; charset=utf-8"
+#define TYPE_JSON "application/json"
+#define TYPE_METRICS "text/plain; version=0.0.4; charset=utf-8"
 
 enum {
     HISTORY_STEP_S = 10, /* seconds between two samples */
@@ -23,8 +46,7 @@ enum {
 /* The leader's counters at one moment. The differences of two samples give the rate of commits and
  * the ACK times between them. */
 struct sample {
-    double at;      /* when it was taken (clock_seconds()); 0: there is no sample */
-    long long wall; /* when it was taken, in seconds since 1970 */
+    double at; /* when it was taken (clock_seconds()); 0: there is no sample */
     /* Raft's term. If two samples have different terms, another node may lead, whose counters are
      * its own. Then the samples cannot be compared. */
     double term;
@@ -34,16 +56,28 @@ struct sample {
     size_t n_buckets;
 };
 
+struct history {
+    struct sample newest;
+    pthread_mutex_t lock; /* for the rest */
+    /* A ring. Each point describes the time between two samples; a negative value is unknown. */
+    struct history_point {
+        long long wall; /* the end of that time, in seconds since 1970; 0: there is no point */
+        double rate, median_ms, p99_ms;
+    } points[HISTORY_SAMPLES];
+    size_t next; /* index in `points` */
+};
+
 enum { HOOK_LOOK_S = 2 /* seconds between two looks at the problems */, HOOK_RUNNING_MAX = 16 };
 
 /* The operator's alarm hook, and the problems that it was run for. */
 struct hook {
     const char *program; /* its path; NULL: there is no hook */
+    const char *cluster; /* its last argument; NULL: there is none */
     struct seen_problem *seen;
     /* when the list last had the problem no_leader, and one with SCOPE_LINK (clock_seconds) */
     double leaderless_at, linkless_at;
     /* keeps the problems that the hook was told of across restarts; NULL: there is no such file */
-    const char *state_file;
+    char *state_file;
     bool changed; /* these problems differ from those in the file */
     struct hook_run {
         pid_t pid;    /* 0: this slot of the array is free */
@@ -51,15 +85,95 @@ struct hook {
     } running[HOOK_RUNNING_MAX];
 };
 
+/* The last answer for a path. */
+struct answer {
+    struct buf text;
+    int code;
+    double made_at; /* when it was made (clock_seconds); 0: never */
+};
+
+enum { LOGINS = 16 /* that are remembered */, LOGIN_SIZE = 600 /* bytes of a header, at most */ };
+
+/* The accounts of a cluster that have logged in lately. */
+struct logins {
+    pthread_mutex_t lock;
+    struct login {
+        char header[LOGIN_SIZE];
+        double until;
+    } known[LOGINS];
+    size_t next;
+    double tried_at; /* when the node was last asked about a new login */
+};
+
+/* One node that is watched. */
 struct watch {
-    struct node node;                       /* the connection to the node */
-    bool draining;                          /* the node is about to end */
-    struct sample history[HISTORY_SAMPLES]; /* a ring of the newest samples */
-    size_t next;                            /* index in `history` for the next sample */
-    struct hook hook;
+    struct local_cluster cluster; /* without --all it has only the socket */
+    struct watch *next;           /* in machine.c */
+    atomic_uint users;
+    atomic_bool is_removed;
+    atomic_bool is_stopping; /* the node has told us that it is about to end */
+    struct logins logins;
+    struct history history;
+    struct hook hook; /* only the node's thread uses it */
+
+    /* The rest is for HTTP requests, between watch_lock and watch_unlock. */
+    pthread_mutex_t lock;
+    struct node node;
+    struct answer *answers;   /* one for each of PATHS */
     struct topology topology; /* for /replica/NAME and /replicas */
     double topology_at;       /* when the node was asked for it (clock_seconds); 0: never */
 };
+
+/* What the command line and watch.ini say. NULL: not given. */
+struct watch_options {
+    const char *listen, *cert, *key, *logins_file;
+    const char *alarm_command, *alarm_state;
+    const char *socket, *dir;
+    bool all, no_balance;
+};
+
+/* ---- watch.c ---- */
+
+/* Starts the node's thread. The caller is the first user. `state_file` may be NULL. */
+struct watch *watch_new(const struct local_cluster *cluster, const char *alarm_command,
+                        const char *state_file);
+void watch_release(struct watch *watch); /* the last user frees it */
+/* False: another request has been waiting for the node for too long. */
+bool watch_lock(struct watch *watch);
+void watch_unlock(struct watch *watch);
+
+/* ---- http.c ---- */
+
+/* Answers requests from now on: about `only`, or with NULL about the machine. `cert` and `key` are
+ * texts in PEM format; NULL: no TLS and no login. Returns an enum outcome. */
+int http_listen(const char *address, const char *cert, const char *key, struct watch *only);
+
+/* ---- login.c ---- */
+
+/* Reads the logins that may see all clusters of the machine. Returns an enum outcome. */
+int login_read_file(const char *path);
+/* Judges an Authorization header; NULL: there was none. Besides the logins of the file, the
+ * accounts of `watch` are accepted, unless that is NULL. Returns 200, 401, or 503 if it is unknown
+ * whether the account is right. */
+int login_check(struct watch *watch, const char *header);
+
+/* ---- machine.c ---- */
+
+/* Completes the options from watch.ini. Returns an enum outcome. */
+int machine_read_options(struct watch_options *options);
+/* Notices new and removed clusters. The main thread calls it every few seconds. */
+void machine_look(const struct watch_options *options);
+struct watch *machine_find(const char *name); /* NULL: unknown. Call watch_release afterwards */
+/* The answers about all clusters. They return the HTTP status. */
+int machine_overview(struct buf *text);
+int machine_metrics(struct buf *text);
+
+/* ---- metrics.c ---- */
+
+int metrics_of_node(struct watch *watch, struct buf *text); /* returns the HTTP status */
+void metrics_of_clusters(const struct local_clusters *list, struct buf *text);
+/* Converts the answer to /metrics from the text format of Prometheus to OpenMetrics. */
+void metrics_put_open(const char *metrics, struct buf *text);
 
 /* ---- answers.c ---- */
 
@@ -76,15 +190,10 @@ struct path {
 
 /* Answers /source/NAME from the answer to /source: is this server the source? */
 bool watch_names_source(const struct buf *source, const char *name);
-/* Converts the answer to /metrics from the text format of Prometheus to OpenMetrics. */
-void watch_put_open_metrics(const char *metrics, struct buf *text);
+void watch_put_overview_page(struct buf *text);
 
 extern const struct path PATHS[];
 extern const size_t PATHS_COUNT;
-
-/* May this account see the status of the node? UNKNOWN: the node did not answer. */
-enum admission { ADMISSION_NO, ADMISSION_YES, ADMISSION_UNKNOWN };
-enum admission watch_admits(const struct watch *watch, const char *user, const char *password);
 
 /* ---- readers.c ---- */
 
@@ -95,7 +204,7 @@ int readers_answer(struct watch *watch, const char *name, const char *lag, const
 
 /* ---- history.c ---- */
 
-void history_take_sample(struct watch *watch);
+void history_take_sample(struct history *history, struct node *node);
 int history_answer(struct watch *watch, struct buf *text);
 
 /* ---- hook.c ---- */
