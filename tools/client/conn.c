@@ -272,28 +272,104 @@ static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool 
     return rv;
 }
 
+static void conn_free(struct conn *c)
+{
+    if (c->fd >= 0) {
+        close(c->fd);
+    }
+    wire_free(c->wire);
+    mem_free(c);
+}
+
+/* Free *conn with conn_free, also after a failure. */
+static int conn_connect(const struct env_addr *addr, unsigned ms, struct conn **conn,
+                        struct errmsg *em)
+{
+    struct conn *c = *conn = mem_new(sizeof *c);
+    c->fd = -1;
+    c->wire = wire_new(PACKET_MAX);
+    conn_begin_step(c, ms);
+    return addr->is_path ? conn_connect_path(c, addr->host, em) : conn_connect_host(c, addr, em);
+}
+
 int conn_open(const struct conn_opts *opts, struct conn **conn, bool *refused, struct errmsg *em)
 {
-    struct conn *c = mem_new(sizeof *c);
-    c->fd = -1;
-    c->answer_ms = opts->answer_ms;
-    c->wire = wire_new(PACKET_MAX);
+    struct conn *c;
     *conn = NULL;
     *refused = false;
-    conn_begin_step(c, opts->connect_ms);
-    int rv = opts->addr.is_path ? conn_connect_path(c, opts->addr.host, em)
-                                : conn_connect_host(c, &opts->addr, em);
+    int rv = conn_connect(&opts->addr, opts->connect_ms, &c, em);
+    c->answer_ms = opts->answer_ms;
     rv = rv ? rv : conn_open_session(c, opts, refused, em);
     if (rv) {
-        if (c->fd >= 0) {
-            close(c->fd);
-        }
-        wire_free(c->wire);
-        mem_free(c);
+        conn_free(c);
         return rv;
     }
     *conn = c;
     return 0;
+}
+
+bool conn_is_listening(const struct env_addr *addr)
+{
+    struct conn *c;
+    struct errmsg em;
+    int rv = conn_connect(addr, 1000, &c, &em);
+    conn_free(c);
+    return !rv;
+}
+
+static int conn_exchange_bytes(struct conn *c, struct tls *tls, const struct buf *question,
+                               struct buf *answer, struct errmsg *em)
+{
+    struct buf *out = wire_output(c->wire);
+    int rv = tls_feed(tls, NULL, 0, answer, out, em);
+    while (!rv) {
+        if (question && tls_ready(tls)) {
+            rv = tls_write(tls, question->data, question->len, out, em);
+            question = NULL;
+        }
+        rv = rv ? rv : conn_flush(c, em);
+        rv = rv ? rv : conn_wait(c, c->fd, POLLIN, em);
+        ssize_t n = rv ? 0 : recv(c->fd, c->chunk, sizeof c->chunk, 0);
+        if (n == 0) {
+            break;
+        }
+        if (n > 0) {
+            rv = tls_feed(tls, c->chunk, (size_t)n, answer, out, em);
+        } else if (errno != EAGAIN && errno != EINTR) {
+            rv = err_errno(em, errno, "receive");
+        }
+    }
+    return rv;
+}
+
+static int conn_own_address(const struct conn *c, struct env_addr *own, struct errmsg *em)
+{
+    struct sockaddr_storage sa;
+    socklen_t n = sizeof sa;
+    *own = (struct env_addr){.port = 0};
+    return getsockname(c->fd, (struct sockaddr *)&sa, &n) ||
+                   getnameinfo((struct sockaddr *)&sa, n, own->host, sizeof own->host, NULL, 0,
+                               NI_NUMERICHOST)
+               ? err_errno(em, errno, "getsockname")
+               : 0;
+}
+
+int conn_exchange(const struct env_addr *addr, struct tls_ctx *ctx, unsigned ms,
+                  const struct buf *question, struct buf *answer, struct env_addr *own,
+                  struct errmsg *em)
+{
+    struct conn *c;
+    int rv = conn_connect(addr, ms, &c, em);
+    if (!rv && own) {
+        rv = conn_own_address(c, own, em);
+    }
+    if (!rv) {
+        struct tls *tls = tls_client_new(ctx, NULL, em);
+        rv = tls ? conn_exchange_bytes(c, tls, question, answer, em) : E_TLS;
+        tls_free(tls);
+    }
+    conn_free(c);
+    return rv;
 }
 
 void conn_close(struct conn *c)
@@ -305,9 +381,7 @@ void conn_close(struct conn *c)
     if (command_put(c->wire, COM_QUIT) == 0) {
         (void)conn_flush(c, NULL); /* a courtesy: the server notices the closed socket anyway */
     }
-    close(c->fd);
-    wire_free(c->wire);
-    mem_free(c);
+    conn_free(c);
 }
 
 static int conn_put_query(struct conn *c, const char *sql, struct result *result, struct errmsg *em)

@@ -38,6 +38,15 @@ struct conn_opts {
  * other failure *refused is false: for example, the server could not be reached. */
 int conn_open(const struct conn_opts *opts, struct conn **conn, bool *refused, struct errmsg *em);
 
+/* Not MySQL's protocol: connects with TLS, sends `question`, and appends to `answer` whatever comes
+ * until the peer closes the connection. `own`, unless NULL, gets our end's address. */
+int conn_exchange(const struct env_addr *addr, struct tls_ctx *tls, unsigned ms,
+                  const struct buf *question, struct buf *answer, struct env_addr *own,
+                  struct errmsg *em);
+
+/* Does a program accept connections at this address? Nothing is sent. */
+bool conn_is_listening(const struct env_addr *addr);
+
 /* Says goodbye to the server, closes and frees. NULL is allowed. */
 void conn_close(struct conn *conn);
 

@@ -9,10 +9,10 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Runs the holdfastd that belongs to this program. Returns only if there is none. */
+/* Runs the program of the same installation as this one. Returns only if there is none. */
 static void exec_installed(char *const *args)
 {
-    static const char *const places[] = {"holdfastd", "../sbin/holdfastd"};
+    static const char *const places[] = {"", "../sbin/"};
     char own[PATH_MAX], path[PATH_MAX + 32];
     ssize_t n = readlink("/proc/self/exe", own, sizeof own - 1);
     char *slash = n > 0 ? memrchr(own, '/', (size_t)n) : NULL;
@@ -21,7 +21,7 @@ static void exec_installed(char *const *args)
     }
     *slash = 0;
     for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-        snprintf(path, sizeof path, "%s/%s", own, places[i]);
+        snprintf(path, sizeof path, "%s/%s%s", own, places[i], args[0]);
         execv(path, args);
     }
 }
@@ -30,6 +30,6 @@ int holdfastd_exec(const char *command, char *const *args)
 {
     exec_installed(args);
     execvp(args[0], args);
-    return report_error("%s: cannot run holdfastd: %s; install it on this machine", command,
+    return report_error("%s: cannot run %s: %s; install it on this machine", command, args[0],
                         strerror(errno));
 }

@@ -1,9 +1,10 @@
-/* holdfastd.h: runs the daemon that belongs to this program. */
+/* holdfastd.h: runs the holdfastd or holdfast-watch that belongs to this program. */
 #ifndef HOLDFAST_TOOLS_CLIENT_HOLDFASTD_H
 #define HOLDFAST_TOOLS_CLIENT_HOLDFASTD_H
 
-/* Replaces this process by the holdfastd in the same directory, the one of the same installation,
- * or the first one in PATH. If there is none, reports that for `command`, and returns the outcome.
+/* Replaces this process by the program args[0] in the same directory, the one of the same
+ * installation, or the first one in PATH. If there is none, reports that for `command`, and returns
+ * the outcome.
  */
 int holdfastd_exec(const char *command, char *const *args);
 

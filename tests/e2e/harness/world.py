@@ -17,6 +17,7 @@ from pathlib import Path
 from . import ports
 from .cable import Cable
 from .cluster import Cluster
+from .host import Host
 from .ledger import Ledger, Load
 from .network import Network
 from .node import FAULT
@@ -34,6 +35,7 @@ class World:
         self.env = {**os.environ, "HOLDFAST_TARGET_PASSWORD": PASSWORD}
         self.ledger = Ledger()
         self.servers, self.nodes, self.processes, self.command_faults = [], [], [], []
+        self.hosts = {}
         self.cleanup = contextlib.ExitStack()
         self.closing, self.supervisors = threading.Event(), []
 
@@ -58,6 +60,15 @@ class World:
         if start:
             cluster.start()
         return cluster
+
+    def host(self, number):
+        """A machine for `holdfast init` and `join`. Its address is 127.X.Y.number; no other test has X.Y."""
+        if not self.hosts:
+            self.host_network = "127.{}.{}".format(*divmod(self.port(), 256))
+        if number not in self.hosts:
+            self.hosts[number] = Host(self, number, f"{self.host_network}.{number}")
+            self.cleanup.callback(self.hosts[number].close)
+        return self.hosts[number]
 
     def protected_source(self, cluster, name="source", cable=False, **options):
         """Starts a server that waits for the cluster's ACKs, and is ready for load() and replica().
@@ -185,11 +196,13 @@ class World:
     def faults(self):
         gates = [f"the gate of {server} reported: {fault}" for server in self.servers if server.gate_file
                  for fault in FAULT.findall(server.log.read_text(errors="replace"))]
-        return self.command_faults + gates + [fault for node in self.nodes for fault in node.faults()]
+        return self.command_faults + gates + [fault for node in [*self.nodes, *self.hosts.values()]
+                                              for fault in node.faults()]
 
     def ends_of_logs(self):
-        logs = {process.log: process for process in self.processes if process.log}
-        return [(f"the end of {log}", "\n".join(process.output.splitlines()[-15:])) for log, process in logs.items()]
+        logs = dict.fromkeys([*(process.log for process in self.processes if process.log),
+                              *self.dir.glob("host*/*/log")])
+        return [(f"the end of {log}", "\n".join(log.read_text(errors="replace").splitlines()[-15:])) for log in logs]
 
     def close(self):
         self.closing.set()

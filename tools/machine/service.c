@@ -1,0 +1,248 @@
+/* service.c: see service.h.
+ *
+ * A detached process holds a POSIX lock on its file `pid`. The lock survives exec, is not inherited
+ * by children, and ends with the process. So the kernel tells which process is ours, and a pid that
+ * a stranger has got meanwhile never gets a signal. The number in the file is only for people.
+ *
+ * Failure modes: a program that ends during its start is reported with the end of its log. One that
+ * ignores SIGTERM is reported too, and is not killed: it may be waiting for its disk. */
+#include "tools/machine/service.h"
+
+#include "protocol/admin/ports.h"
+#include "protocol/base/mem.h"
+#include "tools/client/clock.h"
+#include "tools/client/conn.h"
+#include "tools/client/holdfastd.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ini.h>
+#include <limits.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+enum {
+    START_S = 90,    /* time limit for a start, as in systemd */
+    STOP_S = 30,     /* time limit for a stop, as in holdfast.service */
+    LOOK_US = 10000, /* pause between two checks whether a process has started or ended */
+    LOG_END = 2048   /* bytes of the log that are shown after a failed start */
+};
+
+static struct service service_named(const char *dir_option, const char *name)
+{
+    struct service s = {.dir = ""};
+    const char *dir = local_clusters_own_dir(dir_option);
+    char absolute[PATH_MAX];
+    if (dir) {
+        snprintf(s.dir, sizeof s.dir, "%.*s", (int)sizeof s.dir - 1,
+                 realpath(dir, absolute) ? absolute : dir);
+    }
+    snprintf(s.name, sizeof s.name, "%s", name);
+    return s;
+}
+
+struct service service_of_node(const char *dir_option, const struct local_cluster *cluster)
+{
+    struct service s = service_named(dir_option, cluster->name);
+    bool plain = !strcmp(s.name, SERVICE_PLAIN);
+    snprintf(s.unit, sizeof s.unit, "holdfast%s%s.service", plain ? "" : "@",
+             plain ? "" : cluster->name);
+    s.listens = cluster->socket;
+    return s;
+}
+
+static int take_watch_key(void *arg, const char *section, const char *key, const char *value)
+{
+    if (!strcmp(section, "http") && !strcmp(key, "listen")) {
+        (void)env_addr_parse(value, PORT_HTTP, arg, NULL);
+    }
+    return 1;
+}
+
+struct service service_of_watch(const char *dir_option)
+{
+    struct service s = service_named(dir_option, SERVICE_WATCH);
+    LOCAL_STR(path) = mem_printf("%s/" SERVICE_WATCH_FILE, local_clusters_dir(dir_option));
+    snprintf(s.unit, sizeof s.unit, "holdfast-watch.service");
+    s.listens = (struct env_addr){.host = "127.0.0.1", .port = PORT_HTTP};
+    (void)ini_parse(path, take_watch_key, &s.listens);
+    return s;
+}
+
+char *service_path(const struct service *s, const char *file)
+{
+    return mem_printf("%s/%s/%s", s->dir, s->name, file);
+}
+
+char *service_log_command(const struct service *s)
+{
+    return s->dir[0] ? mem_printf("tail %s/%s/log", s->dir, s->name)
+                     : mem_printf("journalctl -eu %s", s->unit);
+}
+
+/* ---- systemd ---- */
+
+static bool systemctl_succeeds(const struct service *s, const char *verb)
+{
+    const char *argv[] = {"systemctl", "--quiet", verb, s->unit, NULL};
+    pid_t pid;
+    int status;
+    return !posix_spawnp(&pid, argv[0], NULL, NULL, (char **)(uintptr_t)argv, environ) &&
+           waitpid(pid, &status, 0) == pid && !status;
+}
+
+static int systemctl(const struct service *s, const char *verb)
+{
+    LOCAL_STR(log) = service_log_command(s);
+    return systemctl_succeeds(s, verb)
+               ? OUTCOME_OK
+               : report_error("systemctl %s %s has failed; see: %s", verb, s->unit, log);
+}
+
+/* ---- a detached process ---- */
+
+/* 0: the process does not run. */
+static pid_t detached_pid(const struct service *s)
+{
+    LOCAL_STR(path) = service_path(s, "pid");
+    struct flock lock = {.l_type = F_WRLCK};
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return 0;
+    }
+    bool locked = !fcntl(fd, F_GETLK, &lock) && lock.l_type != F_UNLCK;
+    close(fd);
+    return locked && lock.l_pid > 0 ? lock.l_pid : 0;
+}
+
+/* Runs in the child, whose output goes to the log already. Returns only after a failure. */
+static void detached_exec(const struct service *s)
+{
+    LOCAL_STR(pid_path) = service_path(s, "pid");
+    LOCAL_STR(config) = mem_printf("%s/%s.conf", s->dir, s->name);
+    const char *node[] = {"holdfastd", "--config", config, NULL};
+    const char *watch[] = {"holdfast-watch", "--all", "--dir", s->dir, NULL};
+    int pid_file = open(pid_path, O_WRONLY | O_CREAT, 0644);
+    if (pid_file < 0 || fcntl(pid_file, F_SETLK, &(struct flock){.l_type = F_WRLCK}) ||
+        ftruncate(pid_file, 0) || dprintf(pid_file, "%d\n", (int)getpid()) < 0 || chdir("/")) {
+        report_error("cannot lock and write %s: %s", pid_path, strerror(errno));
+        return;
+    }
+    holdfastd_exec("start", (char *const *)(uintptr_t)(s->listens.is_path ? node : watch));
+}
+
+/* The process keeps none of the caller's descriptors. Otherwise a script that reads our output, or
+ * holds a lock, would wait for the end of the node. */
+static pid_t detached_fork(const struct service *s, int log)
+{
+    pid_t pid = fork();
+    if (pid) {
+        return pid;
+    }
+    setsid();
+    umask(077);
+    signal(SIGINT, SIG_DFL); /* a shell ignores it in the commands that it runs in the background */
+    dup2(log, STDOUT_FILENO);
+    dup2(log, STDERR_FILENO);
+    dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
+    closefrom(STDERR_FILENO + 1);
+    detached_exec(s);
+    _exit(OUTCOME_FAILED);
+}
+
+/* `from`: the size of the log before the start. */
+static int detached_report_end(const struct service *s, int log, off_t from)
+{
+    char text[LOG_END + 1];
+    off_t end = lseek(log, 0, SEEK_END);
+    ssize_t n = pread(log, text, LOG_END, end - from > LOG_END ? end - LOG_END : from);
+    text[n > 0 ? n - 1 : 0] = 0;
+    return report_error("%s has ended during its start; %s/%s/log says:\n%s",
+                        s->listens.is_path ? "holdfastd" : "holdfast-watch", s->dir, s->name, text);
+}
+
+static int detached_wait_ready(const struct service *s, pid_t child, int log, off_t from)
+{
+    for (double begin = clock_seconds(); clock_seconds() - begin < START_S; usleep(LOOK_US)) {
+        bool ready = detached_pid(s) && conn_is_listening(&s->listens);
+        if (waitpid(child, NULL, WNOHANG) == child && !detached_pid(s)) {
+            return detached_report_end(s, log, from);
+        }
+        if (ready) {
+            return OUTCOME_OK;
+        }
+    }
+    return report_error("%s has not started within %d s; see %s/%s/log", s->name, START_S, s->dir,
+                        s->name);
+}
+
+static int detached_start(const struct service *s)
+{
+    LOCAL_STR(dir) = service_path(s, "");
+    LOCAL_STR(path) = service_path(s, "log");
+    if (detached_pid(s)) {
+        return OUTCOME_OK;
+    }
+    (void)mkdir(dir, 0700);
+    int log = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    if (log < 0) {
+        return report_error("cannot open %s: %s", path, strerror(errno));
+    }
+    off_t from = lseek(log, 0, SEEK_END);
+    pid_t child = detached_fork(s, log);
+    int rv = child < 0 ? report_error("cannot start a process: %s", strerror(errno))
+                       : detached_wait_ready(s, child, log, from);
+    close(log);
+    return rv;
+}
+
+static int detached_stop(const struct service *s)
+{
+    pid_t pid = detached_pid(s);
+    if (pid && kill(pid, SIGTERM) && errno != ESRCH) {
+        return report_error("cannot stop %s (pid %d): %s", s->name, (int)pid, strerror(errno));
+    }
+    for (double begin = clock_seconds(); pid && detached_pid(s) == pid; usleep(LOOK_US)) {
+        if (clock_seconds() - begin > STOP_S) {
+            return report_error("%s (pid %d) has not stopped within %d s; see %s/%s/log", s->name,
+                                (int)pid, STOP_S, s->dir, s->name);
+        }
+    }
+    return OUTCOME_OK;
+}
+
+/* ---- both ways ---- */
+
+bool service_runs(const struct service *s)
+{
+    return s->dir[0] ? detached_pid(s) != 0 : systemctl_succeeds(s, "is-active");
+}
+
+int service_enable(const struct service *s)
+{
+    return s->dir[0] ? OUTCOME_OK : systemctl(s, "enable");
+}
+
+int service_start(const struct service *s)
+{
+    return s->dir[0] ? detached_start(s) : systemctl(s, "start");
+}
+
+int service_stop(const struct service *s)
+{
+    return s->dir[0] ? detached_stop(s) : systemctl(s, "stop");
+}
+
+int service_restart(const struct service *s)
+{
+    if (!s->dir[0]) {
+        return systemctl(s, "restart");
+    }
+    int rv = detached_stop(s);
+    return rv ? rv : detached_start(s);
+}
