@@ -20,6 +20,7 @@
 
 #include <limits.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 
 struct tls_ctx {
@@ -27,7 +28,8 @@ struct tls_ctx {
     BIO_METHOD *method;
     enum tls_mode mode;
     atomic_uint refs;
-    uint8_t psk[TLS_PSK_BYTES]; /* the shared key; set only by tls_psk_ctx */
+    uint8_t psk[TLS_PSK_BYTES];
+    char psk_identity[64]; /* the name of that key in the handshake; "": there is no key */
     /* name that each peer's certificate must have (tls_ctx_require_peer), or NULL */
     char *peer_name;
 };
@@ -41,6 +43,9 @@ struct tls {
     bool ready;
     char *name;         /* expected name of the peer, for the text in `refused`; may be NULL */
     char refused[1024]; /* why the peer's certificate was refused */
+    tls_find_guest *find_guest; /* NULL: guests are refused */
+    void *find_guest_arg;
+    char guest[TLS_GUEST_NAME_SIZE]; /* "": the peer is not a guest */
 };
 
 /* ---- modes ---- */
@@ -244,32 +249,41 @@ static struct tls_ctx *tls_ctx_from_ssl(SSL_CTX *ssl, enum tls_mode mode)
 
 /* ---- a key that both sides know ---- */
 
-static const char PSK_IDENTITY[] = "holdfast";
-
-static unsigned put_psk(SSL *ssl, unsigned char *psk, unsigned max)
-{
-    const struct tls_ctx *ctx = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
-    if (!ctx || max < TLS_PSK_BYTES) {
-        return 0;
-    }
-    memcpy(psk, ctx->psk, TLS_PSK_BYTES);
-    return TLS_PSK_BYTES;
-}
+static const char PSK_IDENTITY[] = "holdfast", GUEST_PREFIX[] = "guest-";
 
 static unsigned psk_of_client(SSL *ssl, const char *hint, char *identity, unsigned max_identity,
                               unsigned char *psk, unsigned max)
 {
+    const struct tls_ctx *ctx = ((const struct tls *)SSL_get_app_data(ssl))->ctx;
     (void)hint;
-    if (max_identity < sizeof PSK_IDENTITY) {
+    if (max_identity < sizeof ctx->psk_identity || max < TLS_PSK_BYTES) {
         return 0;
     }
-    memcpy(identity, PSK_IDENTITY, sizeof PSK_IDENTITY);
-    return put_psk(ssl, psk, max);
+    memcpy(identity, ctx->psk_identity, sizeof ctx->psk_identity);
+    memcpy(psk, ctx->psk, TLS_PSK_BYTES);
+    return TLS_PSK_BYTES;
 }
 
+/* A server with certificates also speaks TLS 1.2. There, a key would allow a session without a key
+ * exchange, and whoever learns the key later could decrypt a recording. */
 static unsigned psk_of_server(SSL *ssl, const char *identity, unsigned char *psk, unsigned max)
 {
-    return strcmp(identity, PSK_IDENTITY) == 0 ? put_psk(ssl, psk, max) : 0;
+    struct tls *tls = SSL_get_app_data(ssl);
+    size_t prefix = strlen(GUEST_PREFIX);
+    if (!identity || !identity[0] || max < TLS_PSK_BYTES || SSL_version(ssl) < TLS1_3_VERSION) {
+        return 0;
+    }
+    if (!strcmp(identity, tls->ctx->psk_identity)) {
+        memcpy(psk, tls->ctx->psk, TLS_PSK_BYTES);
+        return TLS_PSK_BYTES;
+    }
+    if (!tls->find_guest || strncmp(identity, GUEST_PREFIX, prefix) != 0 || !identity[prefix] ||
+        strlen(identity + prefix) >= sizeof tls->guest ||
+        !tls->find_guest(tls->find_guest_arg, identity + prefix, psk)) {
+        return 0;
+    }
+    snprintf(tls->guest, sizeof tls->guest, "%s", identity + prefix);
+    return TLS_PSK_BYTES;
 }
 
 /* A peer that shows a certificate instead of the key is refused, because there is no CA that could
@@ -297,8 +311,32 @@ struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struc
     }
     struct tls_ctx *ctx = tls_ctx_from_ssl(ssl, TLS_REQUIRED);
     memcpy(ctx->psk, key, TLS_PSK_BYTES);
-    SSL_CTX_set_app_data(ssl, ctx);
+    memcpy(ctx->psk_identity, PSK_IDENTITY, sizeof PSK_IDENTITY);
     return ctx;
+}
+
+struct tls_ctx *tls_guest_ctx(const char *name, const uint8_t key[TLS_PSK_BYTES], struct errmsg *em)
+{
+    struct tls_ctx *ctx = tls_psk_ctx(false, key, em);
+    if (ctx) {
+        snprintf(ctx->psk_identity, sizeof ctx->psk_identity, "%s%s", GUEST_PREFIX, name);
+    }
+    return ctx;
+}
+
+/* The session issues no tickets. A guest could resume with one, without naming its key, and would
+ * then count as a usual peer. */
+void tls_accept_guests(struct tls *tls, tls_find_guest *find, void *arg)
+{
+    tls->find_guest = find;
+    tls->find_guest_arg = arg;
+    SSL_set_psk_server_callback(tls->ssl, psk_of_server);
+    CHECK(SSL_set_num_tickets(tls->ssl, 0) == 1);
+}
+
+const char *tls_guest(const struct tls *tls)
+{
+    return tls->guest[0] ? tls->guest : NULL;
 }
 
 void tls_ctx_require_peer(struct tls_ctx *ctx, const char *name)

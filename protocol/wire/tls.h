@@ -56,6 +56,18 @@ struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em)
 enum { TLS_PSK_BYTES = 32 };
 struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struct errmsg *em);
 
+/* A guest is a client with a key of its own, which the server looks up by the guest's name. As with
+ * tls_psk_ctx, each side proves that it knows the key. tls_guest_ctx is for the guest. */
+enum { TLS_GUEST_NAME_SIZE = 32 };
+struct tls_ctx *tls_guest_ctx(const char *name, const uint8_t key[TLS_PSK_BYTES],
+                              struct errmsg *em);
+/* Lets a new server session accept guests besides its usual peers. False: the name is unknown. */
+typedef bool tls_find_guest(void *arg, const char *name, uint8_t key[TLS_PSK_BYTES]);
+void tls_accept_guests(struct tls *tls, tls_find_guest *find, void *arg);
+/* The guest's name. NULL: the peer is not a guest. Ask before you trust the peer of such a session.
+ */
+const char *tls_guest(const struct tls *tls);
+
 /* From now on, sessions refuse every peer without a certificate that is signed by the CA and has
  * this name. For clients and servers. Call it before the first session is made. */
 void tls_ctx_require_peer(struct tls_ctx *ctx, const char *name);
