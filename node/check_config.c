@@ -44,7 +44,8 @@ static int check_tls(struct env *env, const struct config *config, struct errmsg
 {
     struct peers_tls peers;
     struct seal_key seal_key;
-    int rv = member_tls_open(env, config, &peers, &seal_key, em);
+    LOCAL_SECRET(secret, MEMBER_SECRET_MAX);
+    int rv = member_tls_open(env, config, &peers, &seal_key, &secret, em);
     tls_ctx_free(peers.server);
     tls_ctx_free(peers.client);
     explicit_bzero(&seal_key, sizeof seal_key);

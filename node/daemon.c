@@ -16,6 +16,7 @@
 #include "node/admin/forward.h"
 #include "node/admin/problems.h"
 #include "node/admin/retention.h"
+#include "node/admin/tokens.h"
 #include "node/certificate.h"
 #include "node/member_tls.h"
 #include "node/data_dir.h"
@@ -50,6 +51,7 @@ struct daemon {
     struct identity identity;
     char serves_at[MEMBER_ADDRESS_SIZE];
     struct certificate certificate;
+    struct buf secret;
     struct pem_request *reloading;
     struct cluster *cluster;
     struct source *source;
@@ -269,6 +271,24 @@ static void cluster_asked(void *owner, uint64_t from, uint64_t ticket, struct cu
     view_unref(view);
 }
 
+static bool cluster_token_key(void *owner, const char *id, uint8_t key[TLS_PSK_BYTES])
+{
+    const struct daemon *d = owner;
+    return !d->stopping && d->serve && tokens_find_key(&d->control, id, key);
+}
+
+static void cluster_redeem(void *owner, uint64_t ticket, const char *id,
+                           const struct token_request *request)
+{
+    struct daemon *d = owner;
+    if (d->stopping) {
+        return;
+    }
+    struct view *view = new_view(d);
+    redeem_begin(&d->control, view, ticket, id, request);
+    view_unref(view);
+}
+
 static void run_refused(struct env_msg *msg)
 {
     struct daemon *d = CONTAINER_OF(msg, struct daemon, refusal_msg);
@@ -324,6 +344,8 @@ static const struct cluster_handler cluster_handler = {.leading = cluster_is_lea
                                                        .restored = cluster_was_restored,
                                                        .refused = cluster_refused,
                                                        .asked = cluster_asked,
+                                                       .token_key = cluster_token_key,
+                                                       .redeem = cluster_redeem,
                                                        .need = cluster_need,
                                                        .reach = cluster_reaches,
                                                        .contact = cluster_has_contact};
@@ -422,7 +444,8 @@ static int open_parts(struct daemon *d, struct errmsg *em)
         rv = certificate_open(d->loop, config, &d->certificate, em);
     }
     options.incarnation = d->identity.incarnation;
-    rv = rv ? rv : member_tls_open(d->loop, config, &options.tls, &options.seal_key, em);
+    rv = rv ? rv
+            : member_tls_open(d->loop, config, &options.tls, &options.seal_key, &d->secret, em);
     if (!rv && !options.seal_key.id && !config->tls_off) {
         env_log(
             d->loop, ENV_WARN,
@@ -445,6 +468,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                   .source = d->source,
                                   .monitor = d->monitor,
                                   .address = own,
+                                  .secret = {d->secret.data, d->secret.len},
                                   .tables = source_tables_new(d->loop, d->cluster),
                                   .started_wall = env_wall(d->loop),
                                   .server_uuid = d->identity.server_uuid,
@@ -474,7 +498,8 @@ static int open_parts(struct daemon *d, struct errmsg *em)
 int daemon_start(struct env *env, const struct config *config, struct daemon **out,
                  struct errmsg *em)
 {
-    struct daemon *d = *out = MEM_NEW(struct daemon, .loop = env, .config = config);
+    struct daemon *d = *out = MEM_NEW(struct daemon, .loop = env, .config = config,
+                                      .secret = {.max = MEMBER_SECRET_MAX, .secret = true});
     int rv = open_parts(d, em);
     if (!rv) {
         env_log(env, ENV_INFO, "node: started id=%llu data_dir=%s", (unsigned long long)config->id,
@@ -531,6 +556,7 @@ static void cluster_closed(void *arg)
     errant_free(d->control.errant);
     pem_end(d->reloading);
     certificate_close(&d->certificate);
+    buf_wipe(&d->secret);
     mem_free(d);
     stopped(stopped_arg);
 }

@@ -17,9 +17,8 @@
 #include <sys/stat.h>
 
 enum {
-    SECRET_MIN = 16,    /* bytes of the shortest secret that is allowed */
-    FILE_MAX = 1 << 20, /* maximum size of the file with the secret, bytes */
-    ROUNDS = 200000     /* rounds of the key derivation */
+    SECRET_MIN = 16, /* bytes of the shortest secret that is allowed */
+    ROUNDS = 200000  /* rounds of the key derivation */
 };
 
 /* A node that has neither a secret nor certificates must be the only member, and must listen on a
@@ -45,12 +44,12 @@ static int check_alone(const struct config *config, struct errmsg *em)
  * derivation is slow on purpose: it takes about a tenth of a second. A node does it only at its
  * start. Somebody who has recorded a connection or has a backup of the data directory needs this
  * time for every secret that he tries. */
-static int derive_member_key(struct env *env, const char *path, uint8_t key[SHA256_DIGEST_LENGTH],
-                             struct errmsg *em)
+static int derive_member_key(struct env *env, const char *path, struct buf *secret,
+                             uint8_t key[SHA256_DIGEST_LENGTH], struct errmsg *em)
 {
     static const char purpose[] = "holdfast members";
     struct stat file;
-    LOCAL_SECRET(b, FILE_MAX);
+    LOCAL_SECRET(b, MEMBER_SECRET_MAX);
     int rv = env_read_file(env, path, &b, em);
     if (rv) {
         return rv;
@@ -64,6 +63,7 @@ static int derive_member_key(struct env *env, const char *path, uint8_t key[SHA2
             "%s: the secret has only %zu bytes, but needs at least %d; make one with: openssl rand -hex 32",
             path, b.len, SECRET_MIN);
     }
+    buf_bytes(secret, b.data, b.len);
     if (!stat(path, &file) && file.st_mode & (S_IRGRP | S_IROTH)) {
         env_log(env, ENV_WARN,
                 "raft: other users of this machine can read the members' secret; run: chmod 600 %s",
@@ -76,10 +76,10 @@ static int derive_member_key(struct env *env, const char *path, uint8_t key[SHA2
 }
 
 static int open_member_secret(struct env *env, const struct config *config, struct peers_tls *tls,
-                              struct seal_key *seal_key, struct errmsg *em)
+                              struct seal_key *seal_key, struct buf *secret, struct errmsg *em)
 {
     uint8_t key[SHA256_DIGEST_LENGTH];
-    int rv = derive_member_key(env, config->raft_secret_file, key, em);
+    int rv = derive_member_key(env, config->raft_secret_file, secret, key, em);
     if (rv) {
         return rv;
     }
@@ -124,14 +124,16 @@ static int open_member_certificates(struct env *env, const struct config *config
 }
 
 int member_tls_open(struct env *env, const struct config *config, struct peers_tls *tls,
-                    struct seal_key *seal_key, struct errmsg *em)
+                    struct seal_key *seal_key, struct buf *secret, struct errmsg *em)
 {
     *tls = (struct peers_tls){NULL, NULL};
     *seal_key = (struct seal_key){0};
     if (config->tls_off) {
         return 0;
     }
-    int rv = config->raft_secret_file[0] ? open_member_secret(env, config, tls, seal_key, em) : 0;
+    int rv = config->raft_secret_file[0]
+                 ? open_member_secret(env, config, tls, seal_key, secret, em)
+                 : 0;
     if (rv || tls->client) {
         return rv;
     }

@@ -8,10 +8,12 @@
 
 #include "node/admin/config.h"
 
+enum { MEMBER_SECRET_MAX = 1 << 20 /* bytes of the file with the secret */ };
+
 /* Reads the files of the configuration; call it at the start, because it blocks. If both pointers
  * in *tls are NULL, connections are not encrypted, and only loopback addresses are allowed. The
- * caller frees them with tls_ctx_free. */
+ * caller frees them with tls_ctx_free. The secret, if there is one, is appended to `secret`. */
 int member_tls_open(struct env *env, const struct config *config, struct peers_tls *tls,
-                    struct seal_key *seal_key, struct errmsg *em);
+                    struct seal_key *seal_key, struct buf *secret, struct errmsg *em);
 
 #endif

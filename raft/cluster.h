@@ -9,6 +9,7 @@
 #ifndef HOLDFAST_RAFT_CLUSTER_H
 #define HOLDFAST_RAFT_CLUSTER_H
 
+#include "protocol/admin/site.h"
 #include "protocol/base/env.h"
 #include "protocol/base/latency.h"
 #include "raft/peers/peers.h"
@@ -17,7 +18,7 @@
 
 struct cluster;
 
-enum { CLUSTER_MEMBERS_MAX = 16, CLUSTER_SITE_SIZE = 64 };
+enum { CLUSTER_MEMBERS_MAX = 16, CLUSTER_SITE_SIZE = SITE_SIZE };
 
 enum cluster_role {
     CLUSTER_VOTER,
@@ -182,6 +183,11 @@ struct cluster_handler {
     enum cluster_reach (*reach)(void *owner);
     /* Fills in this node's contact with the source. May be NULL. */
     void (*contact)(void *owner, struct cluster_contact *contact);
+    /* For holders of tokens, as in struct peers_handler. Answer with cluster_answer_holder. Both
+     * may be NULL. */
+    tls_find_guest *token_key;
+    void (*redeem)(void *owner, uint64_t ticket, const char *id,
+                   const struct token_request *request);
 };
 
 /* After a failure the process has to end with the message in `em`. Do not call cluster_close then:
@@ -234,6 +240,10 @@ bool cluster_transferring(const struct cluster *cluster);
  * plan waits for. */
 int cluster_plan_member(const struct cluster *cluster, const struct entry_member *wish,
                         struct entry_member *plan, struct errmsg *em);
+/* The same for a new voter at `address`, which gets the lowest id that was never used. plan->id 0:
+ * the cluster expects a node there already, so there is nothing to propose. */
+int cluster_plan_newcomer(const struct cluster *cluster, const char *address,
+                          struct entry_member *plan, struct errmsg *em);
 /* the cluster's feature level (raft/core/message.h) */
 uint32_t cluster_level(const struct cluster *cluster);
 
@@ -250,6 +260,8 @@ void cluster_ask(struct cluster *cluster, uint64_t node, struct buf *body,
 /* Answers question `ticket` of member `to`. body NULL: this node does not lead and has done
  * nothing, so the other one looks for the leader again. */
 void cluster_answer(struct cluster *cluster, uint64_t to, uint64_t ticket, const struct buf *body);
+
+void cluster_answer_holder(struct cluster *cluster, uint64_t ticket, struct buf *answer);
 
 /* Asks all other members for a new report. Calls done(arg) when all reachable members have sent one
  * (cluster_infos: polled), after CLUSTER_POLL_S seconds, or when the cluster closes. It is never

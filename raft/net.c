@@ -414,11 +414,33 @@ static void net_on_peer_gone(void *owner, uint64_t id)
     }
 }
 
+static bool net_find_token_key(void *owner, const char *id, uint8_t key[TLS_PSK_BYTES])
+{
+    struct cluster *c = owner;
+    return c->handler->token_key && c->handler->token_key(c->owner, id, key);
+}
+
+static void net_on_redeem(void *owner, uint64_t ticket, const char *id,
+                          const struct token_request *request)
+{
+    struct cluster *c = owner;
+    c->handler->redeem(c->owner, ticket, id, request);
+}
+
+void cluster_answer_holder(struct cluster *c, uint64_t ticket, struct buf *answer)
+{
+    if (c->peers) {
+        peers_answer_holder(c->peers, ticket, answer);
+    }
+}
+
 static const struct peers_handler peers_handler = {.hello = net_fill_hello,
                                                    .admit = net_admit_hello,
                                                    .welcomed = net_check_welcome,
                                                    .up = net_on_peer_up,
                                                    .join = cluster_admit_join,
+                                                   .token_key = net_find_token_key,
+                                                   .redeem = net_on_redeem,
                                                    .refused = net_on_refusal,
                                                    .message = net_on_message,
                                                    .receiving = net_on_receiving,

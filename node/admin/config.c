@@ -4,6 +4,7 @@
 
 #include "build.h"
 #include "protocol/admin/ports.h"
+#include "protocol/admin/site.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 
@@ -43,16 +44,10 @@ static int set_id(struct config *c, const char *v, struct errmsg *em)
     return config_put_number(v, 1, UINT32_MAX, &c->id, em);
 }
 
-/* Only lower case: "East" and "east" would count as two sites, and one fire would take both. */
 static int set_site(struct config *c, const char *v, struct errmsg *em)
 {
-    if (v[strspn(v, "abcdefghijklmnopqrstuvwxyz0123456789.-_")] || strlen(v) >= sizeof c->site) {
-        return err_set(em, E_INVALID,
-                       "invalid site '%s'; use up to %zu lower-case letters, digits and . - _", v,
-                       sizeof c->site - 1);
-    }
     snprintf(c->site, sizeof c->site, "%s", v);
-    return 0;
+    return site_check(v, em);
 }
 
 static int set_workers(struct config *c, const char *v, struct errmsg *em)
@@ -284,6 +279,8 @@ static int check_config_complete(const char *name, struct config *c, struct errm
 int config_parse(const char *name, const char *text, struct config *c, struct errmsg *em)
 {
     struct config_parsing p = {.name = name, .config = c, .em = em};
+    const char *file = strrchr(name, '/') ? strrchr(name, '/') + 1 : name;
+    snprintf(c->name, sizeof c->name, "%.*s", (int)strcspn(file, "."), file);
     int line = ini_parse_string(text, take_key, &p);
     if (p.rv) {
         return p.rv;

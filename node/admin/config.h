@@ -7,6 +7,7 @@
 #include "raft/cluster.h"
 
 struct config {
+    char name[64]; /* of the cluster on this machine: the file is NAME.conf */
     uint64_t id;
     char data_dir[1024];
     char site[CLUSTER_SITE_SIZE];

@@ -43,6 +43,7 @@ struct control {
      * there is no such certificate */
     uint64_t certificate_expires, member_certificate_expires;
     const struct tls_ctx *tls; /* has the certificate for clients; NULL: there is no TLS */
+    struct span secret;        /* the members' secret, for nodes that join with a token */
 
     struct serve_counters counters;
 
@@ -67,6 +68,7 @@ struct control {
     struct errant *errant;
     struct forward *forward; /* forward.c: statements that the leader runs for this node */
     unsigned storing_places; /* holds.c: its proposals that are under way */
+    unsigned redeeming;      /* redeem.c: holders of tokens that wait for their answer */
     struct roster roster;
     struct uploaders uploaders;
 };

@@ -241,13 +241,5 @@ void forward_asked(struct control *control, struct view *view, uint64_t from, ui
                                        .request.control = control, .request.worker = control->loop,
                                        .request.connection_id = session.connection_id,
                                        .request.done = remote_request_done);
-    session.vars = sql_vars_new();
-    enum sql_outcome outcome = sql_execute(&session, (const char *)text, n, &v->request.reply,
-                                           &v->request.statement);
-    sql_vars_free(session.vars);
-    if (outcome == SQL_DONE) {
-        remote_request_done(&v->request);
-    } else {
-        sql_run(control, &v->request);
-    }
+    sql_run_as(control, session, (const char *)text, n, &v->request);
 }

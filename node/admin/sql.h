@@ -32,6 +32,9 @@ bool sql_prepare(struct sql_session *session, const char *text, size_t n, struct
 /* Runs a statement on the loop. It replies with control_reply, either at once or later, for example
  * when a log entry has been applied. */
 void sql_run(struct control *control, struct sql_request *request);
+/* The same for a statement that no worker has read. request->worker must be the loop. */
+void sql_run_as(struct control *control, struct sql_session session, const char *text, size_t n,
+                struct sql_request *request);
 /* Call this when this node has applied a log entry: statements may be waiting for its GTIDs. */
 void sql_wait_applied(struct control *control);
 /* Called when this node sends a statement to the leader. Remembers who leads, if the statement is a

@@ -240,6 +240,30 @@ static bool build_member_plan(struct control *control, const void *what, struct 
     return true;
 }
 
+static bool build_newcomer_plan(struct control *control, const void *what, struct reply *reply,
+                                struct buf *entry)
+{
+    const struct entry_member *wish = what;
+    struct entry_member plan;
+    struct errmsg em;
+    if (cluster_plan_newcomer(control->cluster, wish->address, &plan, &em)) {
+        return reply_fail(reply, "%s", em.text);
+    }
+    if (plan.id) {
+        entry_put_member(entry, &plan);
+    }
+    reply_ok(reply);
+    return plan.id != 0;
+}
+
+void sql_expect_member(struct sql_call *call)
+{
+    struct entry_member wish = {.id = 0};
+    if (read_member_address(call, &wish, true) && sql_expect_end(call)) {
+        sql_propose(call, build_newcomer_plan, &wish, sizeof wish);
+    }
+}
+
 static void add_plan_step(struct table *t, const char *what)
 {
     TABLE_ROW(t, table_rows(t), what);

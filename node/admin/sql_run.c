@@ -427,6 +427,19 @@ static void send_asked_values(struct sql_call *call)
     }
 }
 
+void sql_run_as(struct control *control, struct sql_session session, const char *text, size_t n,
+                struct sql_request *request)
+{
+    session.vars = sql_vars_new();
+    enum sql_outcome outcome = sql_execute(&session, text, n, &request->reply, &request->statement);
+    sql_vars_free(session.vars);
+    if (outcome == SQL_DONE) {
+        request->done(request);
+    } else {
+        sql_run(control, request);
+    }
+}
+
 void sql_run(struct control *control, struct sql_request *request)
 {
     struct sql_statement *s = request->statement;

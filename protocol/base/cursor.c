@@ -140,3 +140,25 @@ int hex_digit(uint8_t c)
     c |= 0x20; /* lower case */
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
+
+bool hex_read(const char *text, uint8_t *bytes, size_t n)
+{
+    for (size_t i = 0; i < 2 * n; i++) {
+        int digit = hex_digit((uint8_t)text[i]);
+        if (digit < 0) {
+            return false;
+        }
+        bytes[i / 2] = (uint8_t)(i % 2 ? bytes[i / 2] | digit : digit << 4);
+    }
+    return !text[2 * n];
+}
+
+void hex_write(char *text, const uint8_t *bytes, size_t n)
+{
+    static const char digits[] = "0123456789abcdef";
+    for (size_t i = 0; i < n; i++) {
+        text[2 * i] = digits[bytes[i] >> 4];
+        text[2 * i + 1] = digits[bytes[i] & 15];
+    }
+    text[2 * n] = 0;
+}

@@ -208,6 +208,36 @@ int cluster_plan_member(const struct cluster *c, const struct entry_member *wish
                                       : plan_check_leave(c, plan, em);
 }
 
+static uint64_t plan_next_id(const struct cluster *c)
+{
+    const struct state_members *plans = &c->state->members;
+    uint64_t id = 1;
+    while (cluster_server(c, id) || state_members_plan(plans, id) ||
+           state_members_retired(plans, id)) {
+        id++;
+    }
+    return id;
+}
+
+int cluster_plan_newcomer(const struct cluster *c, const char *address, struct entry_member *plan,
+                          struct errmsg *em)
+{
+    struct entry_member wish = {
+        .verb = MEMBER_PLAN, .id = plan_next_id(c), .goal = MEMBER_VOTER, .fresh = true};
+    if (state_members_expected_at(&c->state->members, address)) {
+        *plan = (struct entry_member){.id = 0};
+        return 0;
+    }
+    snprintf(wish.address, sizeof wish.address, "%s", address);
+    int rv = cluster_plan_member(c, &wish, plan, em);
+    if (rv == E_EXISTS) {
+        struct errmsg taken = *em;
+        err_set(em, rv, "%.400s; if its data is lost, on a member run: holdfast member replace ID",
+                taken.text);
+    }
+    return rv;
+}
+
 void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text, size_t size)
 {
     const struct member_plan *p = state_members_plan(&c->state->members, id);

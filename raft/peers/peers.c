@@ -4,6 +4,9 @@
  * welcome. Then the connection is up, and frames are written as they come. On an incoming
  * connection the first frame is a hello. The owner admits the caller, and gets all further frames.
  *
+ * The holder of a token connects to the same port. It is never admitted: it sends one request, gets
+ * one answer, and counts as a connection without a hello meanwhile.
+ *
  * Failure modes: a connection ends with a reason. The reason is kept for `status`, and logged when
  * it is new. An outgoing connection is given up if a step of its setup takes CONNECT_S. An incoming
  * connection must bring a hello within HELLO_S, or NEIGHBOUR_S if it comes from a member's address.
@@ -22,6 +25,7 @@ enum {
     CONNECT_S = 1,   /* time limit for each round trip until an outgoing connection is up */
     HELLO_S = 1,     /* time limit for the hello on a connection from an unknown address */
     NEIGHBOUR_S = 5, /* time limit for the hello on a connection from a member's address */
+    HOLDER_S = 10,   /* time limit for the answer to the holder of a token */
     SILENCE_S = 3,   /* time limit for the answer to a report */
     /* Max incoming connections that have not said hello yet. Those from members' addresses and
      * those from other addresses are counted separately. */
@@ -47,6 +51,7 @@ struct conn {
     bool up;        /* hello and welcome were exchanged */
     bool neighbour; /* the connection comes from a member's address */
     char from[300];
+    uint64_t ticket; /* number of the request of a token's holder; 0: there is none */
     /* Outgoing: the reports that were sent and answered. One at a time is timed: number `timed`. */
     uint64_t reports, answers, timed, timed_at;
     uint64_t bytes;   /* sent since the last report */
@@ -81,6 +86,7 @@ struct peers {
     struct conn *dead;
     struct env_msg free_msg;
     bool closing;
+    uint64_t ticket;      /* the newest one of struct conn */
     uint64_t stranger_at; /* when a connection from a non-member was last logged */
     void (*closed)(void *arg);
     void *closed_arg;
@@ -444,6 +450,32 @@ static void conn_take_frames(struct conn *c)
     }
 }
 
+/* ---- holders of tokens ---- */
+
+static void conn_take_token_request(struct conn *c)
+{
+    struct token_request request;
+    int rv = token_request_get(&c->input, &request);
+    if (rv && rv != E_AGAIN) {
+        conn_end(c, rv, "invalid request from the holder of a token");
+    } else if (!rv && !c->ticket) {
+        c->ticket = ++c->peers->ticket;
+        env_timer_start(&c->timer, HOLDER_S * ENV_S);
+        c->peers->handler->redeem(c->peers->owner, c->ticket, tls_guest(c->tls), &request);
+    }
+}
+
+void peers_answer_holder(struct peers *p, uint64_t ticket, struct buf *answer)
+{
+    for (struct conn *c = p->incoming; c; c = c->next) {
+        if (c->ticket == ticket) {
+            conn_write(c, answer);
+            conn_drop(c);
+            return;
+        }
+    }
+}
+
 /* ---- streams ---- */
 
 static void conn_on_readable(void *owner, const uint8_t *data, size_t n)
@@ -467,9 +499,11 @@ static void conn_on_readable(void *owner, const uint8_t *data, size_t n)
     }
     if (rv) {
         conn_end(c, rv, em.text);
-        return;
+    } else if (c->tls && tls_guest(c->tls)) {
+        conn_take_token_request(c);
+    } else {
+        conn_take_frames(c);
     }
-    conn_take_frames(c);
 }
 
 static void conn_on_closed(void *owner, int code, const char *why)
@@ -591,6 +625,9 @@ static void peers_on_accepted(void *owner, struct env_socket *socket)
         env_socket_close(socket);
         conn_free(c);
         return;
+    }
+    if (c->tls && p->handler->token_key) {
+        tls_accept_guests(c->tls, p->handler->token_key, p->owner);
     }
     if (env_attach(p->loop, socket, &stream_handler, c, &c->stream)) {
         conn_free(c);

@@ -8,6 +8,7 @@
 #ifndef HOLDFAST_RAFT_PEERS_H
 #define HOLDFAST_RAFT_PEERS_H
 
+#include "protocol/admin/token.h"
 #include "protocol/base/env.h"
 #include "protocol/wire/tls.h"
 #include "raft/core/message.h"
@@ -35,6 +36,11 @@ struct peers_handler {
     void (*up)(void *owner, uint64_t id); /* messages can be sent to peer `id` now */
     /* May be NULL. An empty node asks to join: append a whole frame as the answer. */
     void (*join)(void *owner, struct cur *body, struct buf *answer);
+    /* May be NULL. Finds the key of the token with this id, during a TLS handshake. */
+    tls_find_guest *token_key;
+    /* The holder of that token asks. Answer with peers_answer_holder, now or later. */
+    void (*redeem)(void *owner, uint64_t ticket, const char *id,
+                   const struct token_request *request);
     void (*refused)(void *owner, uint64_t id, const struct message_refusal *why);
     void (*message)(void *owner, uint64_t id, enum message_kind kind, struct cur *body);
     /* May be NULL. Bytes of a message keep coming from the peer, but it is not complete yet. */
@@ -58,6 +64,9 @@ void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg);
 /* Adds a peer, or changes its address, and connects to it. */
 void peers_set(struct peers *peers, uint64_t id, const char *address);
 void peers_remove(struct peers *peers, uint64_t id);
+
+/* Sends the answer and ends the connection. Does nothing if that has ended already. */
+void peers_answer_holder(struct peers *peers, uint64_t ticket, struct buf *answer);
 
 bool peers_up(const struct peers *peers, uint64_t id);
 /* Bytes in flight to this peer; PEERS_PENDING_MAX if its connection is not up. */

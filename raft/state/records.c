@@ -62,6 +62,11 @@ static const struct field record_place_fields[] = {
     F(u32, slot), F(u64, hold), F(u8, state), F(flag, has_reader), F(u32, server_id), F(u64, era), F(text, file),
     F(u64, next_era), F(text, next_file), F(u64, next_at), F(u64, seen_at)};
 #undef F
+#define F(type, name) FIELD(type, struct record_token, name)
+static const struct field record_token_fields[] = {
+    F(u32, slot), F(text, id), F(u8, kind), F(u64, expires), F(bytes, key), F(u32, seal.key), F(bytes, seal.nonce),
+    F(bytes, seal.tag), F(u32, uses), F(u32, used), F(bytes, used_by)};
+#undef F
 /* clang-format on */
 
 static const struct record_format {

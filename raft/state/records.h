@@ -11,6 +11,8 @@
 #define HOLDFAST_RAFT_STATE_RECORDS_H
 
 #include "protocol/admin/archiving.h"
+#include "protocol/admin/token.h"
+#include "protocol/wire/seal.h"
 #include "raft/state/entry.h"
 
 /* The UUID under which the source knows the cluster as its replica. */
@@ -172,6 +174,19 @@ struct record_place {
     uint64_t next_at, seen_at; /* microseconds since 1970; seen_at: the last news of the reader */
 };
 
+/* A token (protocol/admin/token.h): see node/admin/sql_tokens.c. */
+struct record_token {
+    uint32_t slot;
+    char id[TOKEN_ID_SIZE]; /* "": the slot is free */
+    uint8_t kind;           /* enum token_kind */
+    uint64_t expires;       /* microseconds since 1970 */
+    uint8_t key[TLS_PSK_BYTES];
+    struct seal seal; /* of the key */
+    uint32_t uses, used;
+    uint8_t used_by[TOKEN_USES_MAX]
+                   [TOKEN_CLAIM_BYTES]; /* a hash of each request that has used it */
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -187,7 +202,8 @@ struct record_place {
     X(ARCHIVE, archive, record_archive, 0) \
     X(TRIAL, trial, record_trial, 0) \
     X(BACKUP, backup, record_backup, 1) \
-    X(PLACE, place, record_place, 1)
+    X(PLACE, place, record_place, 1) \
+    X(TOKEN, token, record_token, 1)
 
 /* clang-format off */
 enum record_kind {

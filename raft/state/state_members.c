@@ -31,6 +31,17 @@ const struct member_plan *state_members_plan(const struct state_members *m, uint
     return i < m->n_plans ? &m->plans[i] : NULL;
 }
 
+const struct member_plan *state_members_expected_at(const struct state_members *m,
+                                                    const char *address)
+{
+    for (size_t i = 0; i < m->n_plans; i++) {
+        if (m->plans[i].counter && !strcmp(m->plans[i].address, address)) {
+            return &m->plans[i];
+        }
+    }
+    return NULL;
+}
+
 bool state_members_retired(const struct state_members *m, uint64_t id)
 {
     for (size_t i = 0; i < m->n_retired; i++) {

@@ -39,6 +39,9 @@ void state_members_decode(struct cur *c, struct state_members *m);
 
 /* Returns the plan for this member, or NULL. */
 const struct member_plan *state_members_plan(const struct state_members *m, uint64_t id);
+/* Returns the plan that waits for a new data directory at this address, or NULL. */
+const struct member_plan *state_members_expected_at(const struct state_members *m,
+                                                    const char *address);
 bool state_members_retired(const struct state_members *m, uint64_t id);
 /* E_TOOBIG: all numbers for data directories (`counter`) are used up, so none can be added. */
 int state_members_check_counter(const struct state_members *m, struct errmsg *em);

@@ -13,7 +13,7 @@ TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (
 ONLY_TEXT = {"help", "completion", "recover", "debug", "tap", "server guard", "replica watch", "archive push", "archive pull"}
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
-ELSEWHERE = GATE | {"replica add"}  # test_replica_add.py has the servers for that one
+ELSEWHERE = GATE | {"replica add", "init", "join"}  # test_replica_add.py and test_setup.py compare these
 
 
 def read_page():
@@ -156,6 +156,9 @@ def check_lists(contract, source):
     contract.check("user passwd", "somebody", input=PASSWORD)
     contract.check("user drop", "somebody")
     contract.check("setting set", "failover_pause=0")
+    token = contract.check("token create")
+    assert contract.check("token list")
+    contract.check("token revoke", token["token_id"])
 
 
 def check_archive_readers(contract, world):

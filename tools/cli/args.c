@@ -1,9 +1,9 @@
 /* args.c: reads the command line, and the file with options.
  *
  * Options may be anywhere, also after the command; "--" ends them. Every argument is copied first.
- * Then the parts that may hold a secret (-pPASSWORD, password=…, the text of `sql`) are overwritten
- * in argv, because `ps` shows it. After `server gate`, "--" begins the database server's command,
- * which is left as it is.
+ * Then the parts that may hold a secret (-pPASSWORD, password=…, a token, the text of `sql`) are
+ * overwritten in argv, because `ps` shows it. After `server gate`, "--" begins the database
+ * server's command, which is left as it is.
  *
  * Failure mode: the command line is wrong: OUTCOME_USAGE, and a message that says what is wrong and
  * what would be right. */
@@ -46,10 +46,11 @@ static void args_hide_secret(char *arg, bool in_sql, bool in_options)
         }
     }
     char *value = strchr(arg, '=');
+    struct token token;
     if (value && (size_t)(value - arg) == strlen("password") &&
         strncasecmp(arg, "password", 8) == 0) {
         args_hide(value + 1);
-    } else if (in_sql && (arg[0] != '-' || !in_options)) {
+    } else if ((in_sql && (arg[0] != '-' || !in_options)) || token_parse(arg, &token)) {
         args_hide(arg);
     }
 }

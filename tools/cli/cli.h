@@ -15,10 +15,12 @@
 #include "tools/client/input.h"
 #include "tools/client/local_clusters.h"
 #include "tools/client/quote.h"
+#include "tools/client/redeem.h"
 #include "tools/client/status.h"
 #include "tools/gate/gate.h"
 #include "tools/log/find.h"
 #include "tools/log/show.h"
+#include "tools/machine/setup.h"
 #include "tools/ops/procedures.h"
 #include "tools/restore/restore.h"
 #include "tools/tap/tap.h"
@@ -66,6 +68,10 @@ struct command_options {
         unsigned wait;
         bool no_wait, standby, dry_run;
     } member;
+    struct {
+        const char *kind, *uses, *expires;
+    } token;
+    struct setup_options setup;
     struct {
         const char *data_dir;
         bool force_new_cluster, yes;
@@ -162,6 +168,24 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
  * there is none, or if an option chooses one node. */
 int cli_read_machine(struct cli *cli, const char *command, struct local_clusters *list);
 
+/* ---- cmd_member.c ---- */
+
+/* Warns if the source refuses the login of a new voter. */
+void cli_check_new_voter(struct cli *cli, const char *id);
+
+/* ---- cmd_token.c ---- */
+
+struct token_wish {
+    enum token_kind kind;
+    unsigned long uses, seconds;
+    const char *lifetime; /* the seconds, as the user has written them */
+};
+
+int cli_read_token_options(const struct cli *cli, struct token_wish *wish);
+/* Both tell the user of a new token: as fields of an open JSON object, and as the line to run. */
+void cli_put_token(struct json *j, const struct token_wish *wish, const struct new_token *made);
+void cli_print_token(struct cli *cli, const struct token_wish *wish, const struct new_token *made);
+
 /* ---- the commands, in the files cmd_*.c ---- */
 
 /* clang-format off */
@@ -173,6 +197,7 @@ int cli_read_machine(struct cli *cli, const char *command, struct local_clusters
     X(source_rewind) X(source_rejoin) X(source_fill) X(compensate) \
     X(server_install) X(server_uninstall) X(server_open) X(server_gate) X(server_guard) \
     X(server_leave) \
+    X(init) X(join) X(token_create) X(token_list) X(token_revoke) \
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
     X(replica_watch) X(replica_move) X(replica_add) X(topology) \

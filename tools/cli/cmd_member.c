@@ -14,6 +14,7 @@
 
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -98,12 +99,14 @@ static bool member_cannot_reach_source(struct cli *cli, const char *id)
     return false;
 }
 
-/* Warns if the source refuses the login of a new voter.
- *
- * The new voter tries to log in at once. If it cannot, the cluster looks protected until this voter
+/* The new voter tries to log in at once. If it cannot, the cluster looks protected until this voter
  * has to lead. Then commits stop. */
-static void member_check_login(struct cli *cli, const char *id)
+void cli_check_new_voter(struct cli *cli, const char *id)
 {
+    LOCAL_RESULT(r);
+    if (!node_try(&cli->node, "SHOW REPLICA STATUS", &r) && !r.nrows) {
+        return; /* there is no source */
+    }
     for (double begin = clock_seconds(); clock_seconds() - begin < LOGIN_S; clock_nap()) {
         if (member_cannot_reach_source(cli, id)) {
             fprintf(
@@ -143,14 +146,14 @@ static int member_watch(struct cli *cli, const char *id, const struct member_cha
                 "the change of node %s is not complete yet; the cluster continues by itself. To see the progress: holdfast member list%s",
                 id,
                 progress == PROGRESS_AWAITED
-                    ? "\nThe node has not joined: start holdfastd there, with an empty data directory and join = in its configuration"
+                    ? "\nThe node has not joined: run holdfast join there, or start holdfastd with an empty data directory and join = in its configuration"
                     : "");
         }
     }
     snprintf(done, sizeof done, "Node %s is %s.", id, change->done);
     cli_done_with(cli, done, "complete", true);
     if (change->role && !strcmp(change->role, "voter")) {
-        member_check_login(cli, id);
+        cli_check_new_voter(cli, id);
     }
     return OUTCOME_OK;
 }
@@ -169,6 +172,26 @@ static void member_warn_replicas(struct cli *cli, const char *id)
                         rows_cell(&r, i, "Account"), id);
         }
     }
+}
+
+/* The cluster does not know its members' files, so those of this machine's node are the example. */
+static void member_tell_remains(struct cli *cli)
+{
+    LOCAL_CLUSTERS(list);
+    struct errmsg em;
+    (void)local_clusters_read(&list, local_clusters_dir(cli->dir), &em);
+    for (const struct local_cluster *c = list.all; c && c < list.all + list.n; c++) {
+        if (!strcmp(c->socket.host, cli->node.conn_addr.host)) {
+            bool own = c->id == strtoull(cli->words[0], NULL, 10);
+            buf_printf(&cli->out, "Nothing was deleted. This is left on %s:\n",
+                       own ? "this machine" : "its machine, if that was set up like this one");
+            setup_list_remains(cli->dir, c, &cli->out);
+            return;
+        }
+    }
+    buf_str(
+        &cli->out,
+        "Nothing was deleted. Its service, its configuration, its copy of the secret and its data directory are left on its machine.\n");
 }
 
 static int member_change(struct cli *cli, struct member_change change)
@@ -225,8 +248,12 @@ int cmd_member_replace(struct cli *cli)
 
 int cmd_member_remove(struct cli *cli)
 {
-    return member_change(
+    int rv = member_change(
         cli, (struct member_change){"REMOVE", NULL, "removed; its id is never used again", false});
+    if (!rv && !cli->json && !cli->options.member.dry_run) {
+        member_tell_remains(cli);
+    }
+    return rv;
 }
 
 int cmd_member_promote(struct cli *cli)

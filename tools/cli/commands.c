@@ -285,6 +285,34 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast -h node1 -u admin -p compensate db2 --target-user ops --dry-run\n"
      "holdfast compensate db2:3306 --via node1:3307 --target-user ops --target-password-file /root/ops-password\n",
      "", 1, 16, cmd_compensate},
+    {"init", TASK_MACHINE, "make a new cluster, with a first node here", "--name NAME --address HOST[:P] [--site SITE] [--dry-run]",
+     "make a new cluster, with its first node on this machine",
+     "Chooses free ports, makes the members' secret, writes NAME.conf, and enables and starts the node and the status page. "
+     "Binlog files are kept for 30 days. "
+     "Then it prints the holdfast join to run on the other machines.\n"
+     "\n"
+     "The command can be repeated: it finishes what is missing, and prints a new token. "
+     "Without systemd give --dir DIR; all files are then below DIR, and the node is a detached process.\n",
+     "holdfast init --name shop --address 10.0.0.1\nholdfast init --name shop --address 127.0.0.1 --dir ~/machine1\n", "", 0, 0, cmd_init},
+    {"join", TASK_MACHINE, "add a node here to a cluster", "HOST[:P] [TOKEN] [--address HOST[:P]] [--site SITE] [--dry-run]",
+     "add a node on this machine to a cluster",
+     "HOST:P is the members' port of any member. holdfast init and holdfast token create print it, with the token. "
+     "Without TOKEN, or with -, the token is read from standard input.\n"
+     "\n"
+     "Gets the cluster's name, an id and the secret, chooses free ports, writes NAME.conf, enables and starts the node and the status page, and waits until the node is a voter. "
+     "The command may be interrupted and repeated; that costs no further use of the token. "
+     "Without systemd give --dir DIR.\n",
+     "holdfast join 10.0.0.1:4307 8c0f5d1e6b7a49c2a3e4f60718293a4b\nholdfast join 10.0.0.1:4307 --site fra-2 <token.txt\n", "", 1, 2, cmd_join},
+    {"token create", TASK_MACHINE, "tokens that let nodes and gates in", "[--for node|gate] [--uses N] [--expires TIME]",
+     "make a token, with which a new node or a gate gets into the cluster",
+     "Prints the command to run on the other machine. The token is shown only now; the cluster does not have it. "
+     "Treat it like a password until it is used up or has expired.\n",
+     "holdfast token create\nholdfast token create --uses 1 --expires 10m\n", "", 0, 0, cmd_token_create},
+    {"token list", TASK_MACHINE, NULL, "", "list the tokens, with their ids and the uses that are left", "",
+     "holdfast token list\n", "", 0, 0, cmd_token_list},
+    {"token revoke", TASK_MACHINE, NULL, "ID", "make a token invalid",
+     "ID is from holdfast token list; the token itself will do, too. Nodes and gates that have used it stay.\n",
+     "holdfast token revoke 5c1e07a2b9d4\n", "", 1, 1, cmd_token_revoke},
     {"member list", TASK_MEMBERS, "list and change the members", "",
      "list the members of the cluster",
      "Nodes that were added and have not joined yet are listed, too. "
@@ -293,6 +321,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast member list\n", "", 0, 0, cmd_member_list},
     {"member add", TASK_MEMBERS, NULL,
      "ID ADDR [--standby] [--wait SECONDS | --no-wait] [--dry-run]", "add a member to the cluster",
+     "This is for a node whose configuration you write yourself; otherwise use holdfast join. "
      "ID is a number that no member has or had. "
      "ADDR is the address at which the other members reach the node ([raft] listen there). "
      "Start holdfastd on the new node, before or after this command, with an empty data directory and join = (addresses of some members) in its configuration. "
@@ -306,13 +335,14 @@ const struct command COMMANDS_TABLE[] = {
      "replace the data directory of a member, or its machine",
      "For a member whose data directory is lost, damaged or an old image. "
      "The cluster refuses the old data directory from then on; a node that still runs with it stops. "
-     "Start holdfastd with an empty one, as for member add. The ID stays the same. "
+     "Then run holdfast join there, or start holdfastd with an empty one as for member add. The ID stays the same. "
      "ADDR is needed only if the address changes.\n",
      "holdfast member replace 2 10.0.0.2:4307\nholdfast member replace 2 --dry-run\n", "", 1, 2,
      cmd_member_replace},
     {"member remove", TASK_MEMBERS, NULL, "ID [--wait SECONDS | --no-wait] [--dry-run]",
      "remove a member for good",
      "The node stops, and logs the reason. Its ID can never be used again. "
+     "The command deletes nothing, and says what is left on the node's machine. "
      "If it leads, another voter takes over first. "
      "The last voter cannot be removed, nor a voter without which no majority is reachable.\n",
      "holdfast member remove 5\n", "", 1, 1, cmd_member_remove},

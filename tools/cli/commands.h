@@ -12,6 +12,7 @@ enum task {
     TASK_CHANGE,
     TASK_BRING_BACK,
     TASK_MEMBERS,
+    TASK_MACHINE,
     TASK_BINLOG,
     TASK_OTHER,
     TASKS

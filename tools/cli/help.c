@@ -99,6 +99,7 @@ void help_program(struct buf *b)
                                               [TASK_CHANGE] = "Switchover and failover",
                                               [TASK_BRING_BACK] = "Bring a server back",
                                               [TASK_MEMBERS] = "Members",
+                                              [TASK_MACHINE] = "This machine",
                                               [TASK_BINLOG] = "Binlog files and retention",
                                               [TASK_OTHER] = "Accounts, settings and the rest"};
     buf_str(b, "usage: holdfast [-h HOST -u USER -p] [--format json] COMMAND [ARGUMENT]...\n");

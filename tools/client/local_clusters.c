@@ -58,6 +58,8 @@ static int take_config_key(void *arg, const char *section, const char *key, cons
         (void)env_addr_parse(value, PORT_CLIENTS, &c->mysql, NULL);
     } else if (!strcmp(name, "raft.listen")) {
         (void)env_addr_parse(value, PORT_MEMBERS, &c->raft, NULL);
+    } else if (!strcmp(name, "raft.join") && !strchr(value, ',')) {
+        (void)env_addr_parse(value, PORT_MEMBERS, &c->join, NULL);
     } else if (!strcmp(name, "http.listen")) {
         (void)env_addr_parse(value, PORT_HTTP, &c->http, NULL);
     }

@@ -18,6 +18,7 @@ struct local_cluster {
     char data_dir[LOCAL_PATH_SIZE];
     struct env_addr socket;
     struct env_addr mysql, raft, http; /* where the node listens; port 0: not configured */
+    struct env_addr join; /* the member through which it has joined; port 0: none, or several */
 };
 
 struct local_clusters {

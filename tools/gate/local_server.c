@@ -5,6 +5,7 @@
 #include "tools/gate/local_server.h"
 
 #include "protocol/base/mem.h"
+#include "tools/client/file.h"
 #include "tools/client/input.h"
 
 #include <errno.h>
@@ -40,32 +41,11 @@ static const char *local_read(const struct local_server *s, const char *name, st
     return buf_cstr(text);
 }
 
-static bool local_sync_directory(const char *path)
-{
-    LOCAL_STR(dir) = mem_printf("%.*s/", (int)(strrchr(path, '/') - path), path);
-    int fd = open(dir, O_RDONLY | O_CLOEXEC);
-    bool synced = fd >= 0 && !fsync(fd);
-    return fd >= 0 && !close(fd) && synced;
-}
-
 bool local_file_write(struct run *r, const char *path, struct buf *content, uid_t uid, gid_t gid,
                       mode_t mode)
 {
-    LOCAL_STR(temporary) = mem_printf("%s.new", path);
-    if (!run_ok(r)) {
-        return false;
-    }
-    (void)unlink(temporary); /* from a run that was interrupted */
-    int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0 || (!geteuid() && fchown(fd, uid, gid)) || fchmod(fd, mode) ||
-        out_write(fd, content, NULL) || fsync(fd) || rename(temporary, path) ||
-        !local_sync_directory(path)) {
-        run_fail(r, "cannot write %s: %s", path, strerror(errno));
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
-    return run_ok(r);
+    return run_ok(r) && (file_replace(path, content, uid, gid, mode) ||
+                         run_fail(r, "cannot write %s: %s", path, strerror(errno)));
 }
 
 bool local_server_write(struct run *r, const struct local_server *s, const char *name,
@@ -78,7 +58,7 @@ bool local_server_write(struct run *r, const struct local_server *s, const char 
 static bool local_remove(struct run *r, const struct local_server *s, const char *name)
 {
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
-    if (run_ok(r) && (unlink(path) ? errno != ENOENT : !local_sync_directory(path))) {
+    if (run_ok(r) && (unlink(path) ? errno != ENOENT : !file_sync_directory_of(path))) {
         run_fail(r, "cannot remove %s: %s", path, strerror(errno));
     }
     return run_ok(r);

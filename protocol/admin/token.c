@@ -1,0 +1,92 @@
+/* token.c: see token.h. */
+#include "protocol/admin/token.h"
+
+#include "protocol/base/check.h"
+#include "protocol/base/fields.h"
+
+#include <openssl/hmac.h>
+
+#include <string.h>
+
+const char *const TOKEN_KIND_NAMES[TOKEN_KINDS] = {"node", "gate"};
+
+void token_derive_id(struct token *token)
+{
+    static const unsigned char purpose[] = "holdfast token id";
+    uint8_t digest[TLS_PSK_BYTES];
+    CHECK(HMAC(EVP_sha256(), token->key, sizeof token->key, purpose, sizeof purpose, digest, NULL));
+    hex_write(token->id, digest, TOKEN_ID_SIZE / 2);
+}
+
+bool token_parse(const char *text, struct token *token)
+{
+    static const unsigned char purpose[] = "holdfast token key";
+    uint8_t bytes[TOKEN_BYTES];
+    if (!hex_read(text, bytes, sizeof bytes)) {
+        return false;
+    }
+    CHECK(HMAC(EVP_sha256(), bytes, sizeof bytes, purpose, sizeof purpose, token->key, NULL));
+    token_derive_id(token);
+    return true;
+}
+
+/* clang-format off */
+#define F(type, name) FIELD(type, struct token_request, name)
+static const struct field request_fields[] = {F(u8, kind), F(flag, uses), F(bytes, claim), F(text, address)};
+#undef F
+#define F(type, name) FIELD(type, struct token_answer, name)
+static const struct field answer_fields[] = {
+    F(u8, verdict), F(text, why), F(text, name), F(u16, client_port), F(u16, member_port), F(text, members),
+    F(u64, node_id), F(u16, secret_length), F(bytes, secret)};
+#undef F
+/* clang-format on */
+
+static void token_message_put(struct buf *b, const void *message, const struct field *fields,
+                              size_t n)
+{
+    LOCAL_SECRET(body, TOKEN_MESSAGE_MAX);
+    fields_put(&body, message, fields, n);
+    CHECK(!body.err);
+    buf_u16(b, (uint16_t)body.len);
+    buf_bytes(b, body.data, body.len);
+}
+
+static int token_message_get(const struct buf *b, void *message, const struct field *fields,
+                             size_t n)
+{
+    struct cur c = cur_of(b->data, b->len);
+    size_t length = cur_u16(&c);
+    if (length > TOKEN_MESSAGE_MAX) {
+        return E_MALFORMED;
+    }
+    if (!cur_ok(&c) || cur_left(&c) < length) {
+        return E_AGAIN;
+    }
+    bool exact = cur_left(&c) == length;
+    fields_get(&c, message, fields, n);
+    return exact && cur_done(&c) ? 0 : E_MALFORMED;
+}
+
+void token_request_put(struct buf *b, const struct token_request *request)
+{
+    token_message_put(b, request, FIELDS(request_fields));
+}
+
+int token_request_get(const struct buf *b, struct token_request *request)
+{
+    int rv = token_message_get(b, request, FIELDS(request_fields));
+    return !rv && request->kind >= TOKEN_KINDS ? E_MALFORMED : rv;
+}
+
+void token_answer_put(struct buf *b, const struct token_answer *answer)
+{
+    token_message_put(b, answer, FIELDS(answer_fields));
+}
+
+int token_answer_get(const struct buf *b, struct token_answer *answer)
+{
+    int rv = token_message_get(b, answer, FIELDS(answer_fields));
+    return !rv && (answer->verdict > TOKEN_ACCEPTED || answer->secret_length > TOKEN_SECRET_MAX)
+               ? E_MALFORMED
+               : rv;
+}

@@ -1,0 +1,74 @@
+/* token.h: tokens, with which a new node or a gate gets into a cluster, and the exchange that
+ * redeems one. docs/security.md says what users see.
+ *
+ * A token is 128 random bits, written as hexadecimal digits. Only its holder has it. The cluster
+ * has a key that is derived from it, and a public id that is derived from the key. The holder opens
+ * TLS on the members' port with that key, sends one request, and gets one answer.
+ *
+ * Pure functions. The node's side is node/admin/redeem.c; the holder's is tools/client/redeem.c. */
+#ifndef HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
+#define HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
+
+#include "protocol/base/cursor.h"
+#include "protocol/wire/tls.h"
+
+enum {
+    TOKEN_BYTES = 16,
+    TOKEN_TEXT_SIZE = 2 * TOKEN_BYTES + 1,
+    TOKEN_ID_SIZE = 13,     /* 12 hexadecimal digits and the NUL */
+    TOKEN_CLAIM_BYTES = 16, /* see struct token_request */
+    TOKEN_USES_MAX = 64,    /* uses of one token */
+    TOKEN_LIFETIME_MAX_S = 365 * 86400,
+    TOKEN_SECRET_MAX = 1024,  /* bytes of the longest members' secret that an answer can carry */
+    TOKEN_MESSAGE_MAX = 16384 /* bytes of a request or an answer */
+};
+
+enum token_kind { TOKEN_FOR_NODE, TOKEN_FOR_GATE, TOKEN_KINDS };
+extern const char *const TOKEN_KIND_NAMES[TOKEN_KINDS];
+
+struct token {
+    char id[TOKEN_ID_SIZE];
+    uint8_t key[TLS_PSK_BYTES];
+};
+
+bool token_parse(const char *text, struct token *token); /* false: the text is not a token */
+void token_derive_id(struct token *token);               /* from token->key */
+
+struct token_request {
+    uint8_t kind; /* enum token_kind; a token of another kind is refused */
+    bool uses;    /* false: only asks for the description of the cluster, which costs no use */
+    /* A random number that the holder has stored before it asks. A request with the same claim and
+     * address repeats an earlier one, and costs no further use. */
+    uint8_t claim[TOKEN_CLAIM_BYTES];
+    char address[300]; /* of a new node: where the members will reach it */
+};
+
+enum token_verdict {
+    TOKEN_REFUSED,
+    TOKEN_TRY_AGAIN, /* for example, there is no leader */
+    TOKEN_ACCEPTED
+};
+
+struct token_answer {
+    uint8_t verdict; /* enum token_verdict */
+    char why[512];   /* unless it is accepted */
+
+    /* the description of the cluster */
+    char name[64];                     /* on the machine of the member that answers */
+    uint16_t client_port, member_port; /* of that member; 0: unknown */
+    char members[5000];                /* the members' addresses, each followed by a blank */
+
+    /* for a new node that has used the token */
+    uint64_t node_id;
+    uint16_t secret_length;
+    uint8_t secret[TOKEN_SECRET_MAX];
+};
+
+/* A message is its length in two bytes, and its fields. The get functions return 0, E_AGAIN if
+ * bytes are missing, or E_MALFORMED. */
+void token_request_put(struct buf *b, const struct token_request *request);
+int token_request_get(const struct buf *b, struct token_request *request);
+void token_answer_put(struct buf *b, const struct token_answer *answer);
+int token_answer_get(const struct buf *b, struct token_answer *answer);
+
+#endif

@@ -1,0 +1,101 @@
+/* join.c: `holdfast join`: makes a node on this machine a member of a cluster that exists.
+ *
+ * Happy path: ask a member for the cluster's name and ports, which costs no use of the token.
+ * Choose our own ports. Use the token, and get an id and the secret. Write the configuration, and
+ * start the node.
+ *
+ * Failure modes: whatever can be refused here is refused before the token is used. The claim is on
+ * disk by then, so a command that is repeated after a lost answer costs no second use. */
+#include "tools/machine/new_node.h"
+
+#include "protocol/admin/ports.h"
+#include "protocol/base/mem.h"
+#include "tools/client/redeem.h"
+
+#include <string.h>
+
+struct joining {
+    struct env_addr member;
+    struct token token;
+    struct token_answer answer;
+    unsigned timeout; /* seconds */
+};
+
+/* Finds the node that this command has made earlier. The token may have expired since. */
+static const struct local_cluster *join_find_earlier(const struct new_node *n,
+                                                     const struct env_addr *member)
+{
+    for (size_t i = 0; i < n->clusters.n; i++) {
+        const struct local_cluster *c = &n->clusters.all[i];
+        if (c->join.port == member->port && !strcmp(c->join.host, member->host)) {
+            return c;
+        }
+    }
+    return NULL;
+}
+
+static int join_check_same_cluster(const struct new_node *n, const struct joining *j)
+{
+    char own[300];
+    env_addr_format(&n->cluster->raft, own, sizeof own);
+    LOCAL_STR(members) = mem_printf(" %s", j->answer.members);
+    LOCAL_STR(word) = mem_printf(" %s ", own);
+    LOCAL_STR(why) = mem_printf(
+        "the name '%s' is taken by a node that is not a member of this cluster", n->cluster->name);
+    return strstr(members, word) ? OUTCOME_OK : new_node_refuse(n, why);
+}
+
+static int join_use_token(struct new_node *n, struct joining *j)
+{
+    struct token_request request = {.kind = TOKEN_FOR_NODE, .uses = true};
+    (void)hex_read(n->claim, request.claim, sizeof request.claim);
+    env_addr_format(&n->cluster->raft, request.address, sizeof request.address);
+    new_node_say(n, "  use the token for a node of %s at %s", n->cluster->name, request.address);
+    int rv = n->options->dry_run
+                 ? OUTCOME_OK
+                 : token_redeem(&j->member, &j->token, &request, j->timeout, &j->answer, NULL);
+    n->cluster->id = j->answer.node_id;
+    return rv;
+}
+
+static int join_write_files(struct new_node *n, struct joining *j)
+{
+    struct env_addr own;
+    int rv = token_redeem(&j->member, &j->token, &(struct token_request){.kind = TOKEN_FOR_NODE},
+                          j->timeout, &j->answer, &own);
+    rv = rv ? rv : new_node_name(n, n->options->name ? n->options->name : j->answer.name);
+    if (rv || n->result->existed) {
+        return rv ? rv : join_check_same_cluster(n, j);
+    }
+    n->address = n->options->address ? n->address : own;
+    if (env_host_is_loopback(n->address.host) && !env_host_is_loopback(own.host)) {
+        return report_usage("--address: the other members cannot reach %s", n->address.host);
+    }
+    rv = new_node_reserve(n, j->answer.client_port, j->answer.member_port);
+    rv = rv ? rv : join_use_token(n, j);
+    rv = rv ? rv
+            : new_node_write_secret(n, (struct span){j->answer.secret, j->answer.secret_length});
+    return rv ? rv : new_node_write_config(n, &j->member);
+}
+
+int setup_join(const struct setup_options *options, const char *member, const char *token,
+               struct node *node, struct setup_result *result)
+{
+    LOCAL_NEW_NODE(n);
+    struct joining j = {.timeout = node->timeout};
+    struct errmsg em;
+    if (env_addr_parse(member, PORT_MEMBERS, &j.member, &em)) {
+        return report_usage("invalid address of a member: %s", em.text);
+    }
+    int rv = token_read(token, &j.token);
+    rv = rv ? rv : new_node_open(&n, options, result);
+    const struct local_cluster *earlier = rv ? NULL : join_find_earlier(&n, &j.member);
+    if (earlier && (!options->name || !strcmp(options->name, earlier->name))) {
+        rv = new_node_name(&n, earlier->name);
+    } else if (!rv) {
+        rv = join_write_files(&n, &j);
+    }
+    explicit_bzero(&j, sizeof j);
+    rv = rv ? rv : new_node_start(&n, node);
+    return rv ? rv : new_node_finish(&n);
+}
