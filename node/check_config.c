@@ -62,10 +62,6 @@ int check_config(struct env *env, const struct config *config, struct errmsg *em
     parent_directory(config->socket, directory, sizeof directory);
     int rv = check_tls(env, config, em);
     rv = rv ? rv : check_directory(directory, "[mysql] socket", em);
-    if (!rv && config->failover_user[0] && access(config->failover_password_file, R_OK)) {
-        rv = err_set(em, E_INVALID, "[failover] password_file: cannot read %s: %m",
-                     config->failover_password_file);
-    }
     /* The first start makes the data directory. Until then, check that its parent is writable. */
     if (access(config->data_dir, F_OK) && errno == ENOENT) {
         parent_directory(config->data_dir, directory, sizeof directory);

@@ -476,8 +476,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                   .tls = d->certificate.tls,
                                   .certificate_expires = tls_ctx_expires(d->certificate.tls),
                                   .member_certificate_expires = member_certificate_expires};
-    d->control.failover = failover_new(d->loop, d->cluster, d->source, d->monitor,
-                                       config->failover_user[0]);
+    d->control.failover = failover_new(d->loop, d->cluster, d->source, d->monitor);
     d->control.lag = lag_new(d->loop, d->cluster);
     d->control.forward = forward_new(&d->control);
     d->retention = retention_new(&d->control);

@@ -1,13 +1,14 @@
 /* jobs.c: starts the programs with which the leader checks and changes the database servers.
  *
  * Happy path: node/monitor/job_queue.c names a job. The node runs `holdfast ...` for it, with the
- * account in [failover], just as a person would. When a new source takes writes, the node runs the
+ * account for failovers, just as a person would. When a new source takes writes, the node runs the
  * operator's hook ([failover] command), and records in the cluster that it has succeeded. The
  * output of both programs goes to the node's log.
  *
- * Every node with that account, leader or not, also keeps `holdfast replica watch` running.
+ * While the cluster has that account, every node, leader or not, also keeps `holdfast replica
+ * watch` running.
  *
- * A node without a [failover] account has one job only, with the account by which it follows the
+ * Without that account the leader has one job only, with the account by which it follows the
  * source: it switches semi-sync on after a restart of MariaDB.
  *
  * Failure modes: a job that fails is tried again. So is the hook, which is killed
@@ -18,6 +19,7 @@
 #include "node/archive_children.h"
 #include "node/child.h"
 #include "node/monitor/failover.h"
+#include "raft/state/servers.h"
 
 #include <inttypes.h>
 #include <signal.h>
@@ -41,28 +43,31 @@ static struct {
     struct env_timer timer;
     struct child runners[JOB_LANES], hook, replica_watch;
     struct archive_children archive;
+    struct record_failover_account account; /* the one that the running children have got */
     uint64_t hook_change; /* number of the source change for which the hook was last started */
     uint64_t hook_at;     /* earliest time to start the hook again for that change, ns */
 } jobs;
 
-/* Adds the login with which the cluster follows the source. Its password goes into `variable`, for
- * the child's environment, which other users cannot read. */
-static void add_cluster_account(struct command_line *line, struct buf *variable)
+/* Adds the login for the database servers. Its password goes into `variable`, for the child's
+ * environment, which other users cannot read. False: the password cannot be decrypted. */
+static bool add_login(struct command_line *line, const struct source_settings *login,
+                      struct buf *variable)
 {
-    struct cluster *cluster = daemon_cluster(jobs.daemon);
-    const struct source_settings *source = &cluster_state(cluster)->source;
     char password[SOURCE_PASSWORD_SIZE] = "";
-    (void)source_password(source, cluster_seal_key(cluster), password, NULL);
+    if (source_password(login, cluster_seal_key(daemon_cluster(jobs.daemon)), password, NULL)) {
+        return false;
+    }
     buf_printf(variable, "HOLDFAST_TARGET_PASSWORD=%s", password);
     explicit_bzero(password, sizeof password);
-    command_line_add(line, "--target-user", source->user);
-    command_line_add(line, "--target-ssl-mode", source->ssl_mode);
-    command_line_add(line, "--target-ssl-ca", source->ssl_ca);
-    command_line_add(line, "--target-ssl-cert", source->ssl_cert);
-    command_line_add(line, "--target-ssl-key", source->ssl_key);
-    if (source->public_key) {
+    command_line_add(line, "--target-user", login->user);
+    command_line_add(line, "--target-ssl-mode", login->ssl_mode);
+    command_line_add(line, "--target-ssl-ca", login->ssl_ca);
+    command_line_add(line, "--target-ssl-cert", login->ssl_cert);
+    command_line_add(line, "--target-ssl-key", login->ssl_key);
+    if (login->public_key) {
         line->words[line->n++] = "--get-server-public-key";
     }
+    return true;
 }
 
 static bool start_runner(struct child *runner, enum failover_job job, const char *address)
@@ -75,21 +80,23 @@ static bool start_runner(struct child *runner, enum failover_job job, const char
                                     [JOB_CHECK] = {"server", "check"},
                                     [JOB_REJOIN] = {"source", "rejoin", address},
                                     [JOB_WATCH_REPLICAS] = {"replica", "watch"}};
-    const struct config *config = jobs.config;
+    const struct state *state = cluster_state(daemon_cluster(jobs.daemon));
+    const struct record_failover_account *account = servers_account(state);
+    struct source_settings login = account ? servers_login(state, account) : state->source;
     struct command_line line;
     LOCAL_SECRET(password, 2 * SOURCE_PASSWORD_SIZE);
-    command_line_begin(&line, config->socket);
+    command_line_begin(&line, jobs.config->socket);
     command_line_add(&line, "--result-fd", CHILD_RESULT_FD);
-    if (config->failover_user[0]) {
-        command_line_add(&line, "--target-user", config->failover_user);
-        command_line_add(&line, "--target-password-file", config->failover_password_file);
-        command_line_add(&line, "--target-ssl-ca", config->failover_ssl_ca);
-    } else {
-        add_cluster_account(&line, &password);
+    if (!add_login(&line, &login, &password)) {
+        snprintf(
+            runner->result, sizeof runner->result,
+            "the password of %s was encrypted with another [raft] secret_file; run holdfast source account --renew",
+            login.user);
+        return false;
     }
     memcpy(line.words + line.n, words[job], sizeof words[job]);
     /* without HOME and the other HOLDFAST_..., so that no options of a person apply */
-    char *environment[] = {password.len ? (char *)(uintptr_t)buf_cstr(&password) : NULL, NULL};
+    char *environment[] = {(char *)(uintptr_t)buf_cstr(&password), NULL};
     bool started = child_start(runner, line.words, environment);
     runner->quiet = job == JOB_CHECK;
     return started;
@@ -112,13 +119,28 @@ static void tend_runner(struct failover *failover, enum job_lane lane)
     }
 }
 
+/* The old account is about to be dropped. `replica watch` would keep it for ever, and a check would
+ * store that no server lets it in. */
+static void notice_new_account(void)
+{
+    const struct records *records = &cluster_state(daemon_cluster(jobs.daemon))->records;
+    const struct record_failover_account *now =
+        &records_get(records, RECORD_FAILOVER_ACCOUNT)->failover_account;
+    if (strcmp(now->user, jobs.account.user) != 0 ||
+        memcmp(now->password, jobs.account.password, sizeof now->password) != 0) {
+        jobs.account = *now;
+        child_signal(&jobs.replica_watch, SIGTERM);
+        child_signal(&jobs.runners[LANE_CHECK], SIGKILL);
+    }
+}
+
 static void tend_replica_watch(void)
 {
     struct child *watch = &jobs.replica_watch;
     bool ok;
     if (watch->pid) {
         (void)child_has_ended(watch, &ok);
-    } else if (cluster_state(daemon_cluster(jobs.daemon))->has_source &&
+    } else if (jobs.account.user[0] && cluster_state(daemon_cluster(jobs.daemon))->has_source &&
                (!watch->since || env_now(jobs.loop) - watch->since >= WATCH_RETRY_S * ENV_S)) {
         (void)start_runner(watch, JOB_WATCH_REPLICAS, NULL);
     }
@@ -165,12 +187,11 @@ static void tend_hook(void)
 static void jobs_timer_fired(struct env_timer *timer)
 {
     struct failover *failover = daemon_failover(jobs.daemon);
+    notice_new_account();
     for (int lane = 0; lane < JOB_LANES; lane++) {
         tend_runner(failover, (enum job_lane)lane);
     }
-    if (jobs.config->failover_user[0]) {
-        tend_replica_watch();
-    }
+    tend_replica_watch();
     if (jobs.config->failover_command[0]) {
         tend_hook();
     }

@@ -169,9 +169,6 @@ static const struct config_key keys[] = {
     {"raft", "join", LIST(set_join_address)},
     {"http", "listen", ADDRESS(http_listen, PORT_HTTP)},
     {"alarm", "command", PATH(alarm_command)},
-    {"failover", "user", TEXT(failover_user)},
-    {"failover", "password_file", PATH(failover_password_file)},
-    {"failover", "ssl_ca", PATH(failover_ssl_ca)},
     {"failover", "command", PATH(failover_command)},
     {"log", "level", CALL(set_level)},
 };
@@ -264,10 +261,6 @@ static int check_config_complete(const char *name, struct config *c, struct errm
     if (given % 3) {
         return err_set(em, E_INVALID,
                        "%s: [raft] set all of ssl_ca, ssl_cert and ssl_key, or none of them", name);
-    }
-    if (!c->failover_user[0] != !c->failover_password_file[0]) {
-        return err_set(em, E_INVALID, "%s: [failover] set both user and password_file, or neither",
-                       name);
     }
     if (!c->mysql_ssl_cert[0] != !c->mysql_ssl_key[0]) {
         return err_set(em, E_INVALID, "%s: [mysql] set both ssl_cert and ssl_key, or neither",

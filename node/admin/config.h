@@ -29,9 +29,7 @@ struct config {
     size_t n_join;
     struct env_addr http_listen;
     bool has_http_listen;
-    char alarm_command[1024]; /* path of the program that is run for each alarm; "": none */
-    /* an administrator's account on the database servers, for source changes; "": none */
-    char failover_user[97], failover_password_file[1024], failover_ssl_ca[1024];
+    char alarm_command[1024];    /* path of the program that is run for each alarm; "": none */
     char failover_command[1024]; /* path of the program that announces a new source; "": none */
     enum env_level level;
     unsigned workers; /* threads that serve clients */

@@ -135,11 +135,14 @@ void control_close_changes(struct control *control);
 /* Encrypts passwords before they become part of a log entry. The key is made from the secret that
  * the members share.
  *
- * Like entry_put_source and entry_put_users, but with encrypted passwords. */
+ * Like entry_put_source, entry_put_users and entry_put_record, but with encrypted passwords. */
 void passwords_put_source(const struct control *control, struct source_settings *s,
                           struct buf *entry);
 void passwords_put_users(const struct control *control, struct entry_user *users, size_t n,
                          struct buf *entry);
+void passwords_put_failover_account(const struct control *control,
+                                    const struct record_failover_account *account,
+                                    struct buf *entry);
 
 /* Called on the leader when the state has changed. Encrypts passwords that are readable in it
  * because there was no secret when they were set. */

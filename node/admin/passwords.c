@@ -10,9 +10,9 @@
  *
  * Therefore both hashes are stored, encrypted with a key that is made from [raft] secret_file. This
  * file is outside the data directory, so a backup of the directory does not reveal the passwords.
- * The password for the source is stored in the same way, because the nodes must send it. Without
- * the key only the salted hash is readable, which MySQL stores too. Each guess at a password then
- * costs 5000 rounds of hashing.
+ * The passwords for the source and for failovers are stored in the same way, because the nodes must
+ * send them. Without the key only the salted hash is readable, which MySQL stores too. Each guess
+ * at a password then costs 5000 rounds of hashing.
  *
  * Failure modes: without a secret_file all of this is readable in the data directory, and the node
  * logs a warning at its start. If a secret_file is configured later, the leader encrypts the
@@ -22,6 +22,7 @@
 #include "node/admin/control.h"
 
 #include "protocol/base/mem.h"
+#include "raft/state/servers.h"
 
 #include <string.h>
 
@@ -51,11 +52,32 @@ void passwords_put_users(const struct control *control, struct entry_user *users
     entry_put_users(entry, users, n);
 }
 
+void passwords_put_failover_account(const struct control *control,
+                                    const struct record_failover_account *account,
+                                    struct buf *entry)
+{
+    const struct seal_key *key = cluster_seal_key(control->cluster);
+    struct record record = {.kind = RECORD_FAILOVER_ACCOUNT, .failover_account = *account};
+    struct record_failover_account *a = &record.failover_account;
+    uint8_t nonce[SEAL_NONCE];
+    if (key->id) {
+        env_random(control->loop, nonce, sizeof nonce);
+        seal_close(&a->seal, key, nonce, a->password, sizeof a->password);
+    }
+    entry_put_record(entry, &record);
+    explicit_bzero(a, sizeof *a);
+}
+
 /* ---- passwords that were set before there was a secret ---- */
 
 static bool is_secret_readable(const struct account_secret *s)
 {
     return !s->seal.key && !s->cold && !s->empty;
+}
+
+static bool is_failover_password_readable(const struct state *state)
+{
+    return servers_account(state) && !servers_account(state)->seal.key;
 }
 
 static bool build_sealed(struct control *control, const void *what, struct reply *reply,
@@ -75,6 +97,8 @@ static bool build_sealed(struct control *control, const void *what, struct reply
         passwords_put_users(control, users, n, entry);
     } else if (source.password[0] && !source.seal.key) {
         passwords_put_source(control, &source, entry);
+    } else if (is_failover_password_readable(state)) {
+        passwords_put_failover_account(control, servers_account(state), entry);
     }
     explicit_bzero(&source, sizeof source);
     explicit_bzero(users, AT_ONCE * sizeof *users);
@@ -95,7 +119,8 @@ static void seal_done(struct sql_request *request)
 void passwords_seal_old(struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
-    bool readable = state->source.password[0] && !state->source.seal.key;
+    bool readable = (state->source.password[0] && !state->source.seal.key) ||
+                    is_failover_password_readable(state);
     for (size_t i = 0; i < state->n_users && !readable; i++) {
         readable = is_secret_readable(&state->users[i].secret);
     }

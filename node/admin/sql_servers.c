@@ -49,7 +49,7 @@ static void put_server(struct table *table, const struct control *control,
 {
     enum server_role role = servers_role(cluster_state(control->cluster), s->server_id);
     /* Without an account on the servers, no node would make the source writable after its start. */
-    if (role == SERVER_SOURCE && !control->config->failover_user[0]) {
+    if (role == SERVER_SOURCE && !servers_account(cluster_state(control->cluster))) {
         role = SERVER_UNMANAGED;
     }
     TABLE_ROW(table, s->server_id, s->address, SERVER_ROLE_NAMES[role], yes_no(s->candidate),

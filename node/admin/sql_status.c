@@ -250,8 +250,10 @@ static void put_handovers(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
     TABLE_ROW(t, NAME(failover_reason), failover.reason);
     put_gates(f, t);
-    TABLE_ROW(t, NAME(failover_user), control->config->failover_user);
-    TABLE_ROW(t, NAME(failover_account), control->config->failover_user[0] ? "yes" : "no");
+    const struct record_failover_account *account =
+        servers_account(cluster_state(control->cluster));
+    TABLE_ROW(t, NAME(failover_user), account ? account->user : "");
+    TABLE_ROW(t, NAME(failover_account), account ? "yes" : "no");
     TABLE_ROW(t, NAME(drill), DRILL_STATE_NAMES[failover.drill]);
     TABLE_ROW(t, NAME(drill_result), failover.drill_result);
     TABLE_ROW(t, NAME(address), address);

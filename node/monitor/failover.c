@@ -49,12 +49,8 @@ static bool failover_has_candidates(const struct failover *f)
 static struct failover_obstacle failover_obstacle(struct failover *f)
 {
     const struct state *state = failover_state(f);
-    if (!f->has_account) {
-        return (struct failover_obstacle){
-            "the leader has no [failover] user in its configuration",
-            "Set [failover] user and password_file on every node, and restart one at a time", NULL};
-    }
-    if (!failover_has_candidates(f) || !failover_setting_is(f, SETTING_ID_start_read_only, "on")) {
+    if (!failover_has_account(f) || !failover_has_candidates(f) ||
+        !failover_setting_is(f, SETTING_ID_start_read_only, "on")) {
         return (struct failover_obstacle){
             "the servers are not prepared", "Name the replicas that may take over",
             "holdfast source prepare --auto HOST... --target-user USER"};
@@ -238,10 +234,10 @@ void failover_leading(struct failover *f)
 }
 
 struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
-                              struct monitor *monitor, bool has_account)
+                              struct monitor *monitor)
 {
     struct failover *f = MEM_NEW(struct failover, .loop = loop, .cluster = cluster,
-                                 .source = source, .monitor = monitor, .has_account = has_account);
+                                 .source = source, .monitor = monitor);
     env_timer_open(loop, &f->tick, failover_ticked);
     failover_settings_changed(f);
     return f;

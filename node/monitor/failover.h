@@ -15,9 +15,8 @@
 
 struct failover;
 
-/* has_account: this node's configuration has an administrator's account on the servers. */
 struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
-                              struct monitor *monitor, bool has_account);
+                              struct monitor *monitor);
 void failover_stop(struct failover *f); /* then free `f` with mem_free when cluster_close is done */
 void failover_leading(struct failover *f); /* this node has begun or ceased to lead */
 /* call it when the replicated state has changed, apart from binlog events */
@@ -99,7 +98,7 @@ void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const c
 /* Why do the jobs of this lane keep failing? NULL: they do not. */
 const char *failover_job_error(const struct failover *f, enum job_lane lane);
 #define FAILOVER_JOB_ACTION \
-    "Remove the cause that the text names. The leader uses the account in its section [failover], and tries again by itself"
+    "Remove the cause that the text names. The leader uses the account for failovers (holdfast source account), and tries again by itself"
 
 /* Call these when the runner of the unfinished handover gives a sign of life, or gives up. */
 void failover_runner_lives(struct failover *f);

@@ -14,7 +14,7 @@ struct failover {
     struct source *source;
     struct monitor *monitor;
     struct env_timer tick;
-    bool has_account, ticking;
+    bool ticking;
 
     /* silence.c */
     struct client *probe; /* the connection that tests whether the source answers */
@@ -58,6 +58,11 @@ struct failover {
 static inline const struct state *failover_state(const struct failover *f)
 {
     return cluster_state(f->cluster);
+}
+
+static inline bool failover_has_account(const struct failover *f)
+{
+    return servers_account(failover_state(f)) != NULL;
 }
 
 bool failover_setting_is(const struct failover *f, enum setting_id id, const char *value);

@@ -57,14 +57,15 @@ static bool source_needs_reopening(const struct failover *f)
     const struct state_era *era = state_era(failover_state(f));
     return era && failover_setting_is(f, SETTING_ID_protect, "on") &&
            (era->origin.flavour == FLAVOUR_MARIADB ||
-            (f->has_account && (failover_source(f).gate || failover_source(f).starts_read_only ||
-                                failover_setting_is(f, SETTING_ID_start_read_only, "on"))));
+            (failover_has_account(f) &&
+             (failover_source(f).gate || failover_source(f).starts_read_only ||
+              failover_setting_is(f, SETTING_ID_start_read_only, "on"))));
 }
 
 static enum failover_job choose_source_job(struct failover *f, const struct source_status *link)
 {
     bool unfinished = handover_unfinished(failover_state(f));
-    if (unfinished && !(f->has_account && failover_runner_is_gone(f))) {
+    if (unfinished && !(failover_has_account(f) && failover_runner_is_gone(f))) {
         return JOB_NONE;
     }
     if (failover_is_due(f)) {
@@ -78,7 +79,7 @@ static enum failover_job choose_source_job(struct failover *f, const struct sour
         return JOB_RESUME;
     }
     struct record_server source = failover_source(f);
-    bool has_passed_gate = f->has_account && source.starts && !source.checked_start;
+    bool has_passed_gate = failover_has_account(f) && source.starts && !source.checked_start;
     if (link->registered && (link->since_wall != f->link_seen || has_passed_gate) &&
         source_needs_reopening(f)) {
         f->link_seen = link->since_wall;
@@ -127,7 +128,7 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
         return JOB_NONE;
     }
     source_get_status(f->source, &link);
-    bool calm = f->has_account && link.registered && !handover_unfinished(state) &&
+    bool calm = failover_has_account(f) && link.registered && !handover_unfinished(state) &&
                 failover_setting_is(f, SETTING_ID_protect, "on");
     if (which == LANE_SOURCE) {
         lane->running = choose_source_job(f, &link);
@@ -223,7 +224,7 @@ void failover_ask_leave(struct failover *f, uint32_t server_id)
         return;
     }
     f->leaving = server_id;
-    if (!f->has_account || !failover_setting_is(f, SETTING_ID_failover, "auto")) {
+    if (!failover_has_account(f) || !failover_setting_is(f, SETTING_ID_failover, "auto")) {
         f->leave_state = LEAVE_NONE;
     } else if (f->wanted_switch == JOB_DRY_SWITCH) {
         f->leave_state = LEAVE_FAILED;

@@ -90,6 +90,7 @@ enum {
     C(administrators, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "read_only does not stop them, so they can write on an old source", "Revoke READ_ONLY ADMIN (older servers: SUPER) from applications. List people's accounts with holdfast setting set administrators=NAME,...") \
     C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Keep clients away from it, and see holdfast source check HOST") \
     C(privileges, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "a statement that is denied during a source change could leave clients without a source", "Grant what is missing") \
+    C(failover_account, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "a node may be unable to log in there, to change the source, or to compare a server", "Run holdfast source account; if you have made the account yourself, grant what is missing") \
     C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Let it replicate the cluster's account, or create that account there") \
     C(closed_login, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "the gate closes a source that has crashed, and it stays closed until the cluster has read its binlog", "Run that statement on the source") \
     C(backup_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its replication cannot be stopped meanwhile", "Wait until the backup has ended") \

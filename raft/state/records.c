@@ -48,6 +48,11 @@ static const struct field record_archive_fields[] = {
     F(u64, epoch), F(text, key_id), F(u64, unbroken_era), F(text, unbroken_file), F(u32, first_time),
     F(u32, last_time), F(text, expired)};
 #undef F
+#define F(type, name) FIELD(type, struct record_failover_account, name)
+static const struct field record_failover_account_fields[] = {
+    F(text, user), F(bytes, password), F(u32, seal.key), F(bytes, seal.nonce), F(bytes, seal.tag),
+    F(text, ssl_mode), F(text, ssl_ca)};
+#undef F
 #define F(type, name) FIELD(type, struct record_trial, name)
 static const struct field record_trial_fields[] = {
     F(u64, id), F(u8, step), F(text, url), F(text, cluster), F(text, credentials_file), F(text, ca_file),

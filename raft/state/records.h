@@ -187,6 +187,16 @@ struct record_token {
                    [TOKEN_CLAIM_BYTES]; /* a hash of each request that has used it */
 };
 
+/* The account with which the nodes check and change the database servers: see node/jobs.c. */
+struct record_failover_account {
+    char user[97];                       /* "": there is none */
+    char password[SOURCE_PASSWORD_SIZE]; /* encrypted like that of the source */
+    struct seal seal;
+    /* How the source's certificate was verified when the password was stored. "": it was not. An
+     * administrator can change the source's settings, and must not get the password by that. */
+    char ssl_mode[24], ssl_ca[512];
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -203,7 +213,8 @@ struct record_token {
     X(TRIAL, trial, record_trial, 0) \
     X(BACKUP, backup, record_backup, 1) \
     X(PLACE, place, record_place, 1) \
-    X(TOKEN, token, record_token, 1)
+    X(TOKEN, token, record_token, 1) \
+    X(FAILOVER_ACCOUNT, failover_account, record_failover_account, 0)
 
 /* clang-format off */
 enum record_kind {

@@ -17,6 +17,29 @@ void servers_set(struct state *s, const struct record_server *server)
     records_set(&s->records, &(struct record){.kind = RECORD_SERVER, .server = *server});
 }
 
+const struct record_failover_account *servers_account(const struct state *s)
+{
+    const struct record *r = records_get(&s->records, RECORD_FAILOVER_ACCOUNT);
+    return r->failover_account.user[0] ? &r->failover_account : NULL;
+}
+
+struct source_settings servers_login(const struct state *s,
+                                     const struct record_failover_account *account)
+{
+    struct source_settings login = s->source;
+    memcpy(login.user, account->user, sizeof login.user);
+    memcpy(login.password, account->password, sizeof login.password);
+    login.seal = account->seal;
+    if (!login.seal.key) { /* the record has it as bytes, which may lack the NUL */
+        login.password[sizeof login.password - 1] = 0;
+    }
+    if (account->ssl_mode[0]) {
+        memcpy(login.ssl_mode, account->ssl_mode, sizeof login.ssl_mode);
+        memcpy(login.ssl_ca, account->ssl_ca, sizeof login.ssl_ca);
+    }
+    return login;
+}
+
 static const struct record *servers_next_record(const struct state *s, enum record_kind kind,
                                                 size_t *at)
 {

@@ -22,6 +22,12 @@ const struct record_server *servers_next(const struct state *s, size_t *at);
 uint32_t servers_source_id(const struct state *s);
 enum server_role servers_role(const struct state *s, uint32_t server_id);
 
+/* The account for failovers. NULL: the cluster has none. */
+const struct record_failover_account *servers_account(const struct state *s);
+/* The source's settings with the login of that account. source_password reads its password. */
+struct source_settings servers_login(const struct state *s,
+                                     const struct record_failover_account *account);
+
 /* A condition that a server did not meet when it was last asked. */
 struct unmet_condition {
     struct record_server server;

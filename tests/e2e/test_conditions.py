@@ -117,7 +117,7 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     topology.refused("web@%", "switch", topology.heir, "--yes")
 
     source.sql("REVOKE READ_ONLY ADMIN ON *.* FROM web")
-    topology.set("administrators=shop")
+    topology.set("administrators=ops,shop")
     topology.heir.catch_up(source)
     topology.third.catch_up(source)
     topology.enable_failover()

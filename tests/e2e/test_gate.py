@@ -19,11 +19,12 @@ def gated(world, **options):
 
 def lone_source(world, **options):
     """Returns the nodes, and a protected source that has started through the gate."""
-    cluster = world.cluster(config={"failover": {"user": "ops", "password_file": world.file("password", PASSWORD)}})
+    cluster = world.cluster()
     source = world.server("db1", gate=cluster, **options)
     world.ledger.prepare(source)
     source.add_admin()
     cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    cluster.holdfast("source", "account", "--target-user", "ops")
     if source.flavour == MYSQL_5_7:  # nothing less gets into a closed server there
         source.sql("GRANT SUPER ON *.* TO holdfast@'127.0.0.1'")
     return cluster, source
@@ -83,8 +84,8 @@ def wait_rejoined(topology, server):
 
 
 def keep_cluster_out(server):
-    """The nodes' [failover] account cannot log in any more, so the server stays as the gate starts it."""
-    server.locally("ALTER USER ops ACCOUNT LOCK")
+    """The account for failovers cannot log in any more, so the server stays as the gate starts it."""
+    server.lock_failover_account()
 
 
 # ---- a replaced source
@@ -119,7 +120,7 @@ def test_a_replaced_source_is_rewound_and_starts_closed(world):
     assert [server_json(old, "gate")[name] for name in ("role", "rewound", "start")] == ["replaced", True, "closed"]
     old.start()
     assert old.closed
-    old.locally("ALTER USER ops ACCOUNT UNLOCK")
+    old.lock_failover_account("UNLOCK")
     wait_rejoined(topology, old)
     topology.check_all_equal()
 
@@ -136,7 +137,7 @@ def test_a_tail_with_many_tables_is_rewound(world):
     topology.promote(topology.heir)
     old.start()
     assert topology.cluster.any().rows("SHOW SOURCE CHANGES")[0]["Tables"] == "*"
-    old.locally("ALTER USER ops ACCOUNT UNLOCK")
+    old.lock_failover_account("UNLOCK")
     wait_rejoined(topology, old)
     topology.check_all_equal()
 
@@ -261,7 +262,7 @@ def test_no_setting_of_the_user_opens_a_crashed_source(world):
         source.restart()
         assert source.closed  # the cluster has still not opened it
 
-    source.locally("ALTER USER ops ACCOUNT UNLOCK")
+    source.lock_failover_account("UNLOCK")
     wait_until(lambda: writes(source))
     cluster.wait_protected()
 

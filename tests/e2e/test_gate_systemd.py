@@ -41,7 +41,7 @@ class Site(SqlEndpoint):
         self.address, self.host, self.port = DB1, "127.0.0.1", 3306
         self.unit = self.install_mysql() if world.flavour else self.install_mariadb()
         self.machine.install_holdfast()
-        self.configure_nodes(with_account=False)
+        self.configure_nodes()
         self.machine.boot()
 
     def __repr__(self):
@@ -72,18 +72,15 @@ class Site(SqlEndpoint):
             f"chmod o+x {' '.join(map(str, server.bin.parents))}")), quiet=True)
         return "mysqld"
 
-    def configure_nodes(self, with_account):
+    def configure_nodes(self):
         self.machine.write("/etc/holdfast/secret", "s" * 40, 0o600)
-        self.machine.write("/etc/holdfast/password", PASSWORD, 0o600)
         for n, address in enumerate(NODES, 1):
             self.machine.write(f"/etc/holdfast/{n}.conf", (
                 f"[node]\nid = {n}\ndata_dir = /var/lib/holdfast-{n}/data\n"
                 f"[mysql]\nlisten = {address}\nsocket = /run/holdfast-{n}/holdfast.sock\n"
                 f"[raft]\nlisten = 127.0.0.1:430{n}\nsecret_file = /etc/holdfast/secret\n"
-                "initial_cluster = 1@127.0.0.1:4301, 2@127.0.0.1:4302, 3@127.0.0.1:4303\n"
-                + "[failover]\nuser = ops\npassword_file = /etc/holdfast/password\n" * with_account))
-        self.world.run(*self.machine.in_new_namespaces(
-            "chown", "holdfast", "/etc/holdfast/secret", "/etc/holdfast/password"), quiet=True)
+                "initial_cluster = 1@127.0.0.1:4301, 2@127.0.0.1:4302, 3@127.0.0.1:4303\n"))
+        self.world.run(*self.machine.in_new_namespaces("chown", "holdfast", "/etc/holdfast/secret"), quiet=True)
 
     def holdfast(self, *words, **options):
         __tracebackhide__ = True
@@ -148,13 +145,12 @@ def install(site):
     machine = site.machine
     command = ["holdfast", *ADMIN, "server", "install"]
     wait_until(lambda: site.holdfast("user", "add", "admin", "--role", "admin", input=PASSWORD))
-    assert "[failover]" in machine.run(*command, check=False).err
-    site.configure_nodes(with_account=True)
-    machine.run("systemctl", "restart", *NODE_UNITS)
+    assert "no account for failovers" in machine.run(*command, check=False).err
 
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")
     wait_until(lambda: site.ops("protect", DB1))
+    site.ops("account")
     site.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0")
     refused = machine.run(*command, check=False)
     assert refused.status == 1
@@ -245,8 +241,6 @@ def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(sit
 
 
 def give_nodes_accounts(site):
-    site.configure_nodes(with_account=True)
-    site.machine.run("systemctl", "restart", *NODE_UNITS)
     wait_until(lambda: site.holdfast("user", "add", "admin", "--role", "admin", input=PASSWORD))
 
 
@@ -259,6 +253,7 @@ def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")
     site.ops("protect", DB1)
+    site.ops("account")
     right = "SUPER" if site.world.flavour == MYSQL_5_7 else "CONNECTION_ADMIN"
     site.sql(f"GRANT {right} ON *.* TO holdfast@'127.0.0.1'; REVOKE {right} ON *.* FROM holdfast@'127.0.0.1'")
     site.sql(machine.run("holdfast", *ADMIN, "server", "install", check=False).err.splitlines()[-1])

@@ -8,7 +8,7 @@ import secrets
 
 import pytest
 
-from harness import (BOTH, BUILD, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
+from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
                      flavours, holds_for, wait_for, wait_until)
 
 raises = pytest.mark.raises_problems
@@ -341,7 +341,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
 @flavours(full=MARIADB, soak=MYSQL)
 @raises("failover_not_possible", "server_condition", "server_refused")
 def test_a_failover_that_would_not_work(world, outputs):
-    cluster = outputs.new_cluster(config={"failover": {"user": "ops", "password_file": world.file("pw", PASSWORD)}})
+    cluster = outputs.new_cluster()
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
     ops(cluster, "prepare", "--auto", candidate.address)
@@ -357,7 +357,7 @@ def test_a_failover_that_would_not_work(world, outputs):
 @flavours(full=MARIADB)
 @raises("replica_stopped", "replica_stranded")
 def test_replicas_that_get_or_apply_nothing(world, outputs):
-    cluster = outputs.new_cluster(config={"failover": {"user": "ops", "password_file": world.file("pw", PASSWORD)}})
+    cluster = outputs.new_cluster()
     known = candidate_of(world, cluster, protect(world, cluster))
     ops(cluster, "prepare", known.address)
     unknown = world.replica(cluster[3])
@@ -375,17 +375,17 @@ def test_replicas_that_get_or_apply_nothing(world, outputs):
 @flavours(full=MARIADB)
 @raises("procedure_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
-    password = world.file("pw", PASSWORD)
-    cluster = outputs.new_cluster(config={"failover": {"user": "ops", "password_file": password}})
+    cluster = outputs.new_cluster()
     ops(cluster, "prepare", "--auto", candidate_of(world, cluster, protect(world, cluster)).address)
+    certificates = cluster.holdfast("member", "certificates").out
+    ca = world.file("ca.pem", certificates)
+    cluster.holdfast("source", "set", "ssl_mode=preferred", f"ssl_ca={ca}")
     cluster.wait_variable("failover", "^ready$")
 
-    password.unlink()
+    ca.unlink()
     outputs.expect("procedure_fails", "check")
     assert cluster.variable("failover") == "not possible"
-    assert "password_file" in world.run(BUILD / "holdfastd", "--config", cluster[1].dir / "holdfast.conf",
-                                        "--check-config", check=False).err
-    world.file("pw", PASSWORD)
+    world.file("ca.pem", certificates)
     outputs.expect_end("procedure_fails")
 
 
@@ -394,7 +394,7 @@ def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(w
     cluster, old = topology.cluster, topology.source
     topology.wait_rewindable()  # the monitor has seen the source protected, and goes on watching it
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
-    (world.dir / "password").unlink()  # so the leader cannot finish the change
+    cluster.holdfast("source", "account", "--remove")  # so the leader cannot finish the change
     world.start(*cluster[1].command(*topology.ops_words("promote", topology.heir, "--force", "--yes")),
                 env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="promote.log")
     wait_for(lambda: topology.change()["step"], "closed")

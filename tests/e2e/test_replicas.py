@@ -43,14 +43,6 @@ def wait_readable(topology):
                            for node in topology.cluster for replica in (topology.heir, topology.third)))
 
 
-def without_account(cluster):
-    """Restarts the nodes without their [failover] section."""
-    for node in cluster:
-        node.stop()
-        del node.config["failover"]
-    cluster.start()
-
-
 # ---- a node is lost
 
 @flavours(full=BOTH, soak=OLDER)
@@ -142,7 +134,7 @@ def test_mysql_changes_its_node_by_itself_and_never_gives_up(topology):
 @flavours(full=MARIADB)
 def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_named(topology):
     cluster, replica = topology.cluster, topology.heir
-    without_account(cluster)
+    cluster.holdfast("source", "account", "--remove")
     victim = node_of(cluster, replica)
     others = [node for node in cluster if node is not victim]
     wait_for(lambda: [seen(node, replica).get("state") for node in others], ["connected"] * 2)

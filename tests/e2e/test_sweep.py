@@ -11,6 +11,7 @@ import pytest
 from harness import BOTH, MARIADB, Unattended, flavours, limit, wait_until
 
 # The periodic checks of the nodes use the same account, but only read.
+USERS = ("ops", "holdfast_failover")  # a person's commands, and the leader's
 CHANGES = r"^(?!SELECT|SHOW|DO |SET SESSION|SET STATEMENT|SET @|XA RECOVER|CHECK TABLE)"
 TROUBLES = ["fails", "answer_lost", "procedure_killed", "server_killed"]
 
@@ -47,7 +48,7 @@ class Sweep:
                 cable.statements = statements
 
         self.run(arm=lambda: note_in(seen), strike=lambda: None, disarm=lambda: note_in([]))
-        return [s.text for s in seen if s.user == "ops" and re.search(CHANGES, s.text)]
+        return [s.text for s in seen if s.user in USERS and re.search(CHANGES, s.text)]
 
     def case(self, n, trouble):
         """Returns False if this run of the procedure had fewer than n statements."""
@@ -58,7 +59,7 @@ class Sweep:
         def arm():
             nonlocal fault
             make = {"fails": first.fail, "answer_lost": first.lose_answer}.get(trouble, first.hold)
-            fault = make(n, matching=CHANGES, user="ops")
+            fault = make(n, matching=CHANGES, user=USERS)
             for cable in others:
                 cable.add(fault)
 

@@ -95,6 +95,7 @@ struct command_options {
     struct candidate_options switchover;
     struct promote_options promote;
     struct prepare_options prepare;
+    struct account_options account;
     struct rewind_options rewind;
     struct rejoin_options rejoin;
     struct move_options move;
@@ -192,6 +193,7 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
 #define CLI_COMMANDS(X) \
     X(status) X(source_show) X(source_set) X(source_check) X(source_start) X(source_reset) \
     X(source_changes) X(source_stop) X(source_protect) X(source_release) X(source_examine) \
+    X(source_account) \
     X(source_switch) X(source_promote) X(source_resume) X(source_prepare) X(source_drill) \
     X(source_reopen) X(server_list) X(server_check) \
     X(source_rewind) X(source_rejoin) X(source_fill) X(compensate) \

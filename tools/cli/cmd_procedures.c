@@ -109,6 +109,17 @@ int cmd_source_prepare(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+int cmd_source_account(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    const struct account_options *options = &cli->options.account;
+    if (options->renew + options->existing + options->remove > 1) {
+        run_fail_usage(r, "source account: give only one of --renew, --existing and --remove");
+    }
+    set_failover_account(r, options);
+    return procedure_end(cli, r);
+}
+
 int cmd_source_reopen(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);

@@ -24,7 +24,7 @@ const struct command COMMANDS_TABLE[] = {
      "--all --check", 0, 0, cmd_status},
     {"topology", TASK_WATCH, "the tree of source, nodes and replicas", "",
      "draw the source, the nodes and the replicas as a tree",
-     "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the node has a [failover] account.\n"
+     "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the cluster has an account for failovers.\n"
      "--dsn-table and --replica-hosts are for tools that wait for replicas. They list only those servers, and none that is delayed on purpose.\n",
      "holdfast topology\nholdfast topology --dsn-table percona.dsns | mysql -h db1\nholdfast -h node1 -u monitor -p --format json topology\n", "", 0, 0,
      cmd_topology},
@@ -140,11 +140,10 @@ const struct command COMMANDS_TABLE[] = {
     {"source prepare", TASK_CHANGE, "candidates, automatic failover; rehearse it",
      "[HOST[:P]...] [--auto] [--priority N] [--remove] [--dry-run]",
      "check replicas that may become the source, and add them to the candidates",
-     "Installs the semi-sync plugin where it is missing. The servers and the present source are added to the candidates, from which --best and the automatic failover choose. "
+     "Creates the account for failovers (holdfast source account), and installs the semi-sync plugin where it is missing. The servers and the present source are added to the candidates, from which --best and the automatic failover choose. "
      "Of those that have caught up, the one with the highest priority is taken. --remove makes the cluster forget servers.\n"
      "\n"
-     "With --start-read-only all candidates start read-only from then on, and the leader makes the source writable after a restart. "
-     "For that each node needs an account in its section [failover] (man holdfast.conf).\n"
+     "With --start-read-only all candidates start read-only from then on, and the leader makes the source writable after a restart.\n"
      "\n"
      "--auto does that too, and sets failover=auto: the cluster promotes the best candidate when the source is gone.\n",
      "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n"
@@ -155,6 +154,15 @@ const struct command COMMANDS_TABLE[] = {
      "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the source, and runs the hook of [failover]. "
      "The old source is not killed: it hands over as in holdfast source switch.\n",
      "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill},
+    {"source account", TASK_CHANGE, NULL, "[--renew | --existing | --remove] [--dry-run]",
+     "create or replace the account with which the nodes change the servers",
+     "holdfast source prepare does this too. The account is created on the source, with a random password, and replicated from there. "
+     "The cluster stores the password encrypted, and no node has to be restarted.\n"
+     "\n"
+     "A working account is kept. One that lacks a privilege, or the network of a new node, is replaced by one with another name. "
+     "--renew does that to change the password. The old account works until every candidate has the new one.\n",
+     "holdfast source account --renew --target-user ops\nholdfast source account --existing --target-user failover\n",
+     "", 0, 0, cmd_source_account},
     {"source changes", TASK_CHANGE, "list changes; finish an interruption", "",
      "list the switchovers and failovers",
      "For each change: how far it came, where the old source's binlog ends, and which transactions a rewind has cut.\n",
@@ -162,12 +170,12 @@ const struct command COMMANDS_TABLE[] = {
     {"source resume", TASK_CHANGE, NULL, "",
      "finish or undo a source change whose command has died",
      "A switchover is undone if the new source cannot have taken writes yet. Every other change is finished. "
-     "A leader that has a [failover] account does this by itself after five seconds.\n",
+     "With an account for failovers, the leader does this by itself after five seconds.\n",
      "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume},
     {"source reopen", TASK_CHANGE, NULL, "",
      "protect a restarted source again, and let clients write there",
      "For a source that has started read-only, or without semi-sync. The command acts once for each start of the server, and only if a majority says that it is still the source. "
-     "A leader that has a [failover] account does this by itself.\n",
+     "With an account for failovers, the leader does this by itself.\n",
      "holdfast source reopen --target-user ops\n", "", 0, 0, cmd_source_reopen},
     {"source rewind", TASK_BRING_BACK, "cut a crashed source's unacknowledged tail",
      "--data-dir DIR [--server-config FILE] [--dry-run]",
@@ -206,7 +214,7 @@ const struct command COMMANDS_TABLE[] = {
     {"server check", TASK_CHANGE, NULL, "",
      "check all known servers for what would endanger a failover",
      "For each condition that a server does not meet, the command says why it matters and what to do. "
-     "The cluster stores the result, and status shows it. A leader that has a [failover] account does this every five seconds.\n",
+     "The cluster stores the result, and status shows it. With an account for failovers, the leader does this every five seconds.\n",
      "holdfast server check --target-user ops\n", "", 0, 0, cmd_server_check},
     {"server install", TASK_BRING_BACK, "the gate: rewind and rejoin without a person",
      "[--server-config FILE] [--unit NAME] [--dry-run]",
@@ -217,7 +225,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Run it as root while the server runs; the server is not restarted. "
      "-h names all nodes, and -u an administrator there. "
-     "The nodes need an account in their section [failover]. "
+     ""
      "The command can be run again, for example after the nodes have moved.\n",
      "holdfast -h node1,node2,node3 -u admin -p server install --dry-run\n"
      "holdfast -h node1,node2,node3 -u admin -p server install\n",
@@ -397,7 +405,7 @@ const struct command COMMANDS_TABLE[] = {
      0, cmd_replica_list},
     {"replica watch", TASK_WATCH, NULL, "",
      "measure the lag of the known replicas, and move those of a dead node",
-     "Every node that has a [failover] account runs this command by itself. It tells its node every second what each replica has applied. "
+     "With an account for failovers, every node runs this command by itself. It tells its node every second what each replica has applied. "
      "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
      "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch},
     {"replica move", TASK_PROTECT, "put replicas below the nodes; build one",

@@ -192,9 +192,11 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define SWITCH "source switch"
 #define PROMOTE "source promote"
 #define PREPARE "source prepare"
+#define ACCOUNT "source account"
 #define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin, replica move, replica add"
 #define LOGS_IN_TO_SERVER \
-    "log find, log show, undo, restore, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " CHANGES_ROLES
+    "log find, log show, undo, restore, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " ACCOUNT \
+    ", " CHANGES_ROLES
 #define RUN_BY_NODES \
     "source resume, source reopen, source rejoin, server check, replica watch, " SWITCH ", " PROMOTE
 #define INSTALLS "server install, server uninstall"
@@ -310,6 +312,8 @@ const struct option_row OPTIONS[] = {
      SECONDS(options.run.wait)},
     {0, "wait", "SECONDS", "timeout for catching up, before anything is changed (5)", SWITCH, "",
      SECONDS(options.run.wait)},
+    {0, "wait", "SECONDS", "timeout for each candidate to get a new account (60)",
+     PREPARE ", " ACCOUNT, "", SECONDS(options.run.wait)},
     {0, "wait", "SECONDS", "timeout for catching up (3600)", "source rejoin", "",
      SECONDS(options.run.wait)},
     {0, "wait", "SECONDS", "timeout for each replica to connect (15)", "replica move", "",
@@ -367,6 +371,13 @@ const struct option_row OPTIONS[] = {
      option_set_priority, 0},
     {0, "remove", NULL, "make the cluster forget these servers", PREPARE, "",
      FLAG(options.prepare.remove)},
+    {0, "renew", NULL, "replace the account by one with a new password", ACCOUNT, "",
+     FLAG(options.account.renew)},
+    {0, "existing", NULL, "create none: the nodes use the account of --target-user", ACCOUNT, "",
+     FLAG(options.account.existing)},
+    {0, "remove", NULL, "make the cluster forget the account", ACCOUNT, "",
+     FLAG(options.account.remove)},
+    {0, "dry-run", NULL, "only show what would be done", ACCOUNT, "", FLAG(options.run.dry_run)},
     {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "source rejoin", "",
      FLAG(options.rejoin.no_checksum)},
     {0, "to-source", NULL, "move them back: they read from the source itself", "replica move", "",

@@ -42,7 +42,7 @@ static bool install_check_nodes(struct run *r)
     if (run_read_status(r) && !run_status_is_yes(r, STATUS_failover_account)) {
         run_fail(
             r,
-            "the nodes have no account in their section [failover], so nobody would open the server after a start. See man holdfast.conf");
+            "the cluster has no account for failovers, so nobody would open the server after a start. Run first: holdfast source prepare");
     }
     if (run_ok(r) && r->node->naddrs < strtoul(run_status(r, STATUS_voters), NULL, 10)) {
         report_warn("-h names fewer nodes than the cluster has; the gate asks only these");

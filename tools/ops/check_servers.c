@@ -1,6 +1,6 @@
 /* check_servers.c: `holdfast server check` checks the conditions of all servers that the cluster
- * knows, and stores what it finds. A leader with a [failover] account runs it every few seconds.
- * Status shows each finding as a problem, and the automatic failover goes by them.
+ * knows, and stores what it finds. With an account for failovers, the leader runs it every few
+ * seconds. Status shows each finding as a problem, and the automatic failover goes by them.
  *
  * It changes no server, with one exception: for failover=auto the leader fills in a candidate's
  * errant transactions that change no data.

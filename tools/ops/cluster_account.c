@@ -14,16 +14,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    HOSTS_MAX = 16, /* create the account for at most this many hosts */
-    HOST_SIZE = 256 /* max bytes of a host name */
-};
-
-struct hosts {
-    char patterns[HOSTS_MAX][HOST_SIZE];
-    size_t n;
-};
-
 static bool account_exists(struct run *r, struct server *s, const char *user)
 {
     LOCAL_BUF(name, RUN_TEXT_MAX);
@@ -53,10 +43,10 @@ bool cluster_account_choose(struct run *r, struct server *s, const char *used,
 
 /* Adds the host of a node, as a pattern for the account. For an IPv4 address this is the network
  * (10.1.2.%), so that a node that is added later can use the account too. */
-static void account_add_host(struct hosts *hosts, const char *host)
+void cluster_account_add_host(struct account_hosts *hosts, const char *host)
 {
     unsigned char ip[4];
-    char pattern[HOST_SIZE];
+    char pattern[ACCOUNT_HOST_SIZE];
     if (inet_pton(AF_INET, host, ip) == 1 && ip[0] != 127) {
         snprintf(pattern, sizeof pattern, "%u.%u.%u.%%", ip[0], ip[1], ip[2]);
     } else {
@@ -67,32 +57,29 @@ static void account_add_host(struct hosts *hosts, const char *host)
             return;
         }
     }
-    if (hosts->n < HOSTS_MAX) {
-        snprintf(hosts->patterns[hosts->n++], HOST_SIZE, "%s", pattern);
+    if (hosts->n < ACCOUNT_HOSTS_MAX) {
+        snprintf(hosts->patterns[hosts->n++], ACCOUNT_HOST_SIZE, "%s", pattern);
     }
 }
 
-static void account_resolve(const char *name, char ip[HOST_SIZE])
+static void account_resolve(const char *name, char ip[ACCOUNT_HOST_SIZE])
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
     if (getaddrinfo(name, NULL, &hints, &found) ||
-        getnameinfo(found->ai_addr, found->ai_addrlen, ip, HOST_SIZE, NULL, 0, NI_NUMERICHOST)) {
-        snprintf(ip, HOST_SIZE, "%%"); /* the name is unknown here, so allow all hosts */
+        getnameinfo(found->ai_addr, found->ai_addrlen, ip, ACCOUNT_HOST_SIZE, NULL, 0,
+                    NI_NUMERICHOST)) {
+        snprintf(ip, ACCOUNT_HOST_SIZE, "%%"); /* the name is unknown here, so allow all hosts */
     }
     if (found) {
         freeaddrinfo(found);
     }
 }
 
-static void account_find_hosts(struct run *r, struct server *s, struct hosts *hosts)
+void cluster_account_find_hosts(struct run *r, struct server *s, struct account_hosts *hosts)
 {
     struct env_addr addr;
-    char server[HOST_SIZE], ip[HOST_SIZE];
+    char server[ACCOUNT_HOST_SIZE], ip[ACCOUNT_HOST_SIZE];
     bool has_local_node = false;
-    if (r->options.via && !env_addr_parse(r->options.via, PORT_CLIENTS, &addr, NULL)) {
-        account_add_host(hosts, addr.host);
-        return;
-    }
     account_resolve(s->addr.host, server);
     run_sql(r, "SHOW CLUSTER MEMBERS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
@@ -103,20 +90,20 @@ static void account_find_hosts(struct run *r, struct server *s, struct hosts *ho
         if (env_host_is_loopback(ip) && !env_host_is_loopback(server)) {
             has_local_node = true;
         } else {
-            account_add_host(hosts, ip);
+            cluster_account_add_host(hosts, ip);
         }
     }
     /* A node that is known only by a loopback address is on this machine. So it connects from the
      * same host as this program. */
     if (has_local_node) {
         const char *at = strrchr(server_value(r, s, "SELECT USER()"), '@');
-        account_add_host(hosts, at ? at + 1 : "%");
+        cluster_account_add_host(hosts, at ? at + 1 : "%");
     }
 }
 
 /* ---- creating it ---- */
 
-static bool account_check_commits_return(struct run *r, struct server *s)
+bool cluster_account_check_commits_return(struct run *r, struct server *s)
 {
     struct semi_sync_counters counters = semi_sync_count(r, s);
     if (counters.on && !counters.clients) {
@@ -183,7 +170,7 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
 
 /* Creates an existing account for the hosts of nodes that joined later. */
 static void account_extend(struct run *r, struct server *s, const struct cluster_account *a,
-                           const struct hosts *hosts)
+                           const struct account_hosts *hosts)
 {
     bool begun = false;
     for (size_t i = 0; i < hosts->n; i++) {
@@ -192,7 +179,8 @@ static void account_extend(struct run *r, struct server *s, const struct cluster
         sql_literal(&sql, " LIKE Host AS fits FROM mysql.user WHERE User = ", a->user);
         LOCAL_STR(from) =
             mem_str(server_value(r, s, "%s ORDER BY fits DESC LIMIT 1", buf_cstr(&sql)));
-        if (!strcmp(rows_cell(&r->rows, 0, "fits"), "0") && account_check_commits_return(r, s)) {
+        if (!strcmp(rows_cell(&r->rows, 0, "fits"), "0") &&
+            cluster_account_check_commits_return(r, s)) {
             if (!begun) {
                 run_say(r, "Extend the cluster's account to nodes at other addresses:");
             }
@@ -204,13 +192,18 @@ static void account_extend(struct run *r, struct server *s, const struct cluster
 
 bool cluster_account_create(struct run *r, struct server *s, struct cluster_account *a)
 {
-    struct hosts hosts = {.n = 0};
-    account_find_hosts(r, s, &hosts);
+    struct account_hosts hosts = {.n = 0};
+    struct env_addr via;
+    if (r->options.via && !env_addr_parse(r->options.via, PORT_CLIENTS, &via, NULL)) {
+        cluster_account_add_host(&hosts, via.host);
+    } else {
+        cluster_account_find_hosts(r, s, &hosts);
+    }
     if (!a->is_new) {
         account_extend(r, s, a, &hosts);
         return run_ok(r);
     }
-    account_check_commits_return(r, s);
+    cluster_account_check_commits_return(r, s);
     if (password_make(a->password)) {
         run_fail(r, "cannot make a password: no random numbers are available");
     }
@@ -229,7 +222,7 @@ bool cluster_account_admit_denied(struct run *r, struct server *s, const struct 
     LOCAL_STR(before) = mem_printf("Access denied for user '%s'@'", a->user);
     const char *at = a->is_new ? strstr(error, before) : NULL;
     size_t n = at ? strcspn(at + strlen(before), "'") : 0;
-    if (!n || n >= HOST_SIZE) {
+    if (!n || n >= ACCOUNT_HOST_SIZE) {
         return false;
     }
     LOCAL_STR(host) = mem_printf("%.*s", (int)n, at + strlen(before));

@@ -26,4 +26,22 @@ bool cluster_account_admit_denied(struct run *r, struct server *s, const struct 
 bool cluster_account_complete_grants(struct run *r, struct server *s,
                                      const struct cluster_account *a);
 
+/* ---- also for the account for failovers ---- */
+
+enum {
+    ACCOUNT_HOSTS_MAX = 16, /* create an account for at most this many hosts */
+    ACCOUNT_HOST_SIZE = 256 /* max bytes of a host name */
+};
+
+struct account_hosts {
+    char patterns[ACCOUNT_HOSTS_MAX][ACCOUNT_HOST_SIZE];
+    size_t n;
+};
+
+void cluster_account_add_host(struct account_hosts *hosts, const char *host);
+/* Adds the networks from which the members connect to the server; "%" for an unknown name. */
+void cluster_account_find_hosts(struct run *r, struct server *s, struct account_hosts *hosts);
+/* Fails if CREATE USER would wait for an ACK that nobody sends. Needs server_find_plugin. */
+bool cluster_account_check_commits_return(struct run *r, struct server *s);
+
 #endif

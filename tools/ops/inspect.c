@@ -10,7 +10,9 @@
 #include "protocol/base/mem.h"
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
+#include "tools/ops/failover_account.h"
 #include "tools/ops/own_transactions.h"
+#include "tools/ops/privileges.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
@@ -332,25 +334,11 @@ static void ask_semi_sync_clients(struct question *q)
     }
 }
 
-static bool grants_have(const struct result *grants, const char *name)
-{
-    for (size_t i = 0; i < grants->nrows; i++) {
-        const char *line = result_value(grants, i, 0, NULL),
-                   *end = line ? strstr(line, " ON *.* TO ") : NULL;
-        for (const char *at = line; end && (at = strstr(at + 1, name)) && at < end;) {
-            if (strchr(" ,", at[-1]) && strchr(" ,", at[strlen(name)])) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
 bool inspect_need_privileges(struct run *r, struct server *s, const char *const *names)
 {
     server_ask(r, s, "SHOW GRANTS");
-    for (; *names && !grants_have(&r->rows, "ALL PRIVILEGES"); names++) {
-        if (!grants_have(&r->rows, *names)) {
+    for (; *names; names++) {
+        if (!privileges_have(&r->rows, *names)) {
             return run_fail(r, "the account of --target-user lacks the privilege %s on %s", *names,
                             s->name);
         }
@@ -362,25 +350,34 @@ static void ask_privileges(struct question *q)
 {
     struct run *r = q->r;
     struct server *s = q->s;
-    bool mysql = s->flavour == FLAVOUR_MYSQL, planned = q->in->planned,
-         keeps = s->persists &&
-                 (q->in->will_start_read_only || run_setting_is_on(r, "start_read_only"));
+    bool planned = q->in->planned, keeps = s->persists && (q->in->will_start_read_only ||
+                                                           run_setting_is_on(r, "start_read_only"));
     /* Enabling a scheduled event whose definer is another account, maybe root, needs more
      * privileges. */
     bool events = s->persists && planned &&
                   server_value(r, s, "SELECT 1 FROM information_schema.EVENTS")[0];
-    if (!server_ask(r, s, "SHOW GRANTS") || grants_have(&r->rows, "ALL PRIVILEGES")) {
+    const char *user = r->options.user ? r->options.user : "root";
+    if (!server_ask(r, s, "SHOW GRANTS")) {
         return;
     }
-    bool super = grants_have(&r->rows, "SUPER");
+    if (s->flavour == FLAVOUR_MARIADB) {
+        LOCAL_BUF(lines, RUN_TEXT_MAX);
+        privileges_put_missing(s, &r->rows, planned ? NEEDED_TO_SWITCH : NEEDED_TO_PROMOTE, &lines);
+        const char *first = buf_cstr(&lines);
+        if (first[0]) {
+            found(q, "the account %s lacks %.*s there", user, (int)strcspn(first, "\n"), first);
+        }
+        return;
+    }
+    /* On MySQL a person's account can do without SUPER. */
+    bool super = privileges_have(&r->rows, "SUPER");
     const struct {
         const char *name;
         bool needed;
-    } privileges[] = {{"ALL PRIVILEGES", !mysql},
-                      {"RELOAD", mysql},
-                      {"PROCESS", mysql && planned},
-                      {"EVENT", mysql && planned},
-                      {"SUPER", (mysql && !s->persists) || events},
+    } privileges[] = {{"RELOAD", true},
+                      {"PROCESS", planned},
+                      {"EVENT", planned},
+                      {"SUPER", !s->persists || events},
                       {"SYSTEM_USER", events},
                       {"SYSTEM_VARIABLES_ADMIN", s->persists && (!super || keeps)},
                       {"REPLICATION_SLAVE_ADMIN", s->persists && !super},
@@ -388,10 +385,17 @@ static void ask_privileges(struct question *q)
                       {"XA_RECOVER_ADMIN", s->persists && planned},
                       {"PERSIST_RO_VARIABLES_ADMIN", keeps}};
     for (size_t i = 0; i < sizeof privileges / sizeof *privileges; i++) {
-        if (privileges[i].needed && !grants_have(&r->rows, privileges[i].name)) {
-            found(q, "the account %s lacks %s there", r->options.user ? r->options.user : "root",
-                  privileges[i].name);
+        if (privileges[i].needed && !privileges_have(&r->rows, privileges[i].name)) {
+            found(q, "the account %s lacks %s there", user, privileges[i].name);
         }
+    }
+}
+
+static void ask_failover_account(struct question *q)
+{
+    LOCAL_BUF(faults, RUN_TEXT_MAX);
+    if (!q->in->urgent && failover_account_put_faults(q->r, q->s, &faults) && faults.len) {
+        found(q, "%s", buf_cstr(&faults));
     }
 }
 
@@ -544,9 +548,11 @@ static void ask_administrators(struct question *q)
                                     rows_either(&r->rows, "Source_User", "Master_User"));
     buf_str(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (");
     put_administrators(q->s, &sql);
+    /* While the account for failovers is being replaced, there are two. */
     sql_literal(
         &sql,
-        ") a WHERE BINARY Host NOT IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname)) AND NOT FIND_IN_SET(BINARY User, REPLACE(",
+        ") a WHERE INSTR(User, '" FAILOVER_USER
+        "') <> 1 AND BINARY Host NOT IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname)) AND NOT FIND_IN_SET(BINARY User, REPLACE(",
         allowed);
     const char *accounts = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
     if (accounts[0]) {

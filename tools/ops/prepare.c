@@ -1,5 +1,6 @@
 /* prepare.c: `holdfast source prepare HOST...` finds out, before it is urgent, whether replicas can
- * become the source. It installs their semi-sync plugin, and adds them to the candidates. With
+ * become the source. It creates the account for failovers, installs their semi-sync plugin, and
+ * adds them to the candidates. With
  * --start-read-only all servers start read-only from then on; --auto also sets failover=auto.
  * --remove makes the cluster forget servers.
  *
@@ -9,6 +10,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/ops/candidate.h"
+#include "tools/ops/failover_account.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/semi_sync.h"
 
@@ -32,11 +34,6 @@ struct preparation {
 
 static void prepare_check_cluster(struct run *r, const struct preparation *p)
 {
-    if (p->read_only && !run_status_is_yes(r, STATUS_failover_account)) {
-        run_fail(
-            r,
-            "the nodes need an account on the servers.\nSet user and password_file in the section [failover] of each node, and restart one node after the other");
-    }
     if (p->read_only && (!run_setting_is_on(r, "protect") ||
                          (p->automatic && strcmp(run_setting(r, "give_up_after"), "0") != 0))) {
         run_fail(
@@ -60,7 +57,8 @@ static void prepare_inspect(struct run *r, struct preparation *p, struct prepare
         run_fail(r, "%s has the same server_id as the source", s->name);
     }
     inspect_server(r, s, in);
-    in->found[CONDITION_plugin][0] = 0; /* it is about to be installed */
+    in->found[CONDITION_plugin][0] = 0;           /* it is about to be installed */
+    in->found[CONDITION_failover_account][0] = 0; /* and a faulty account to be replaced */
     inspect_objects(in, DANGER_FAILOVER | (p->automatic ? DANGER_TWO_SOURCES : 0), CONDITION_BLOCKS,
                     &against);
     if (in->found[CONDITION_replicates][0]) {
@@ -120,20 +118,6 @@ static void prepare_confirm_start(struct run *r, struct prepared_server *e)
             r,
             "%s has to start read-only, or it could take writes beside a new source.\nInstall the gate there: holdfast server install. Or put read_only = ON into the configuration file of every server, also the source's, and confirm it with --yes; no restart is needed",
             s->name);
-    }
-}
-
-/* The leader's checks use another account. They must not take the operator's for an application's.
- */
-static void prepare_list_operator(struct run *r, const struct server *s)
-{
-    const char *user = r->options.user ? r->options.user : "root",
-               *listed = run_setting(r, "administrators");
-    LOCAL_STR(all) = mem_printf(",%s,%s,", listed, run_status(r, STATUS_failover_user));
-    LOCAL_STR(item) = mem_printf(",%s,", user);
-    LOCAL_STR(longer) = mem_printf("%s%s%s", listed, listed[0] ? "," : "", user);
-    if (!s->persists && !strstr(all, item)) {
-        run_set(r, "administrators", longer);
     }
 }
 
@@ -226,7 +210,8 @@ static void prepare_run(struct run *r, struct preparation *p)
             prepare_confirm_start(r, &p->all[i]);
         }
     }
-    prepare_list_operator(r, &p->all[0].server);
+    /* Without the account nobody would open a source that starts read-only. */
+    failover_account_provide(r, options->named, false);
     for (size_t i = 0; i < p->n && run_ok(r); i++) {
         prepare_store(r, p, &p->all[i]);
     }

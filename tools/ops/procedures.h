@@ -43,11 +43,18 @@ struct prepare_options {
     unsigned long priority;
 };
 
+struct account_options {
+    bool renew;    /* replace the account for failovers, even if it works */
+    bool existing; /* store the account of --target-user */
+    bool remove;
+};
+
 void switch_source(struct run *r, const struct candidate_options *options);
 void promote_replica(struct run *r, const struct promote_options *options);
 void resume_change(struct run *r);
 void prepare_candidates(struct run *r, const struct prepare_options *options);
 void remove_candidates(struct run *r, struct server_list named);
+void set_failover_account(struct run *r, const struct account_options *options);
 void check_servers(struct run *r);
 void reopen_source(struct run *r);
 void drill_failover(struct run *r);

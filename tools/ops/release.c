@@ -12,6 +12,7 @@
  *   so that commits go on. The cluster still follows the source when it has a leader again. */
 #include "tools/ops/procedures.h"
 
+#include "tools/ops/failover_account.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/semi_sync.h"
@@ -75,6 +76,7 @@ static void release_stop_following(struct run *r)
     run_change(r, "STOP REPLICA");
     json_bool(&r->json, "still_followed", r->options.dry_run);
     if (!r->options.dry_run) {
+        failover_account_say_left(r);
         run_done(
             r,
             "Released: commits on the source no longer wait, and the cluster no longer follows it. New commits there are not protected.\nIf its configuration file switches semi-sync on, remove that. To protect it again: holdfast source protect HOST");

@@ -11,7 +11,7 @@
  *
  * Failure modes: before "final", an error or a signal undoes the change. After it, the change can
  * only be finished. If this program dies, `source resume` does the one or the other; a leader with
- * a [failover] account runs it by itself. */
+ * an account for failovers runs it by itself. */
 #include "tools/ops/source_change.h"
 
 #include "protocol/base/mem.h"

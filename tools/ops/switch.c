@@ -37,10 +37,10 @@ static void switch_confirm_no_account(struct run *r)
     if (!r->options.dry_run && !run_status_is_yes(r, STATUS_failover_account) &&
         !run_confirm(
             r,
-            "The nodes have no [failover] account. If this command is killed, clients cannot write until somebody runs holdfast source resume. Continue?")) {
+            "The cluster has no account for failovers. If this command is killed, clients cannot write until somebody runs holdfast source resume. Continue?")) {
         run_fail(
             r,
-            "the nodes have no [failover] account (man holdfast.conf).\nSo if this command is killed, clients cannot write until somebody runs holdfast source resume. --yes accepts that");
+            "the cluster has no account for failovers (holdfast source prepare creates it).\nSo if this command is killed, clients cannot write until somebody runs holdfast source resume. --yes accepts that");
     }
 }
 

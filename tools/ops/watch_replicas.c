@@ -1,5 +1,5 @@
 /* watch_replicas.c: `holdfast replica watch` tells its node what each known replica has applied.
- * Every node with a [failover] account runs it. On the leader it also moves replicas
+ * With an account for failovers, every node runs it. On the leader it also moves replicas
  * (move_replica.h).
  *
  * Happy path: this process keeps one child for each known server but the source, so that a server
@@ -212,12 +212,6 @@ static void watcher_start(struct run *r, const struct known_server *k, struct wa
     if (!pid) {
         struct known_server known = *k; /* the child reads r->servers again */
         end_with_parent(parent, SIGTERM);
-        if (r->options.password_file) {
-            buf_reset(&r->ca);
-            buf_reset(&r->cert);
-            buf_reset(&r->key);
-            server_prepare_login(r, (struct server_list){.n = 0});
-        }
         watch_one_server(r, &known);
         node_close(r->node);
         _exit(OUTCOME_OK);

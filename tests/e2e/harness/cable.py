@@ -20,15 +20,19 @@ Statement = namedtuple("Statement", "user text")
 
 
 class Fault:
-    """Strikes once: at the n-th statement, from now on, of `user` that matches the expression `matching`."""
+    """Strikes once: at the n-th statement, from now on, of `user` that matches the expression `matching`.
+
+    `user` may be a tuple of names.
+    """
 
     def __init__(self, kind, n=1, matching="", user=None, error=1105):
-        self.kind, self.left, self.matching, self.user, self.error = kind, n, matching, user, error
+        self.kind, self.left, self.matching, self.error = kind, n, matching, error
+        self.users = (user,) if isinstance(user, str) else user
         self.statement = self.server = None  # the one that was struck, and where
         self.released = threading.Event()
 
     def strikes(self, statement):
-        if self.statement or self.user not in (None, statement.user):
+        if self.statement or self.users and statement.user not in self.users:
             return False
         self.left -= bool(re.search(self.matching, statement.text))
         if self.left == 0:

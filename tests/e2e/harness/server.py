@@ -180,6 +180,11 @@ class Server(SqlEndpoint):
             self.sql("SET GLOBAL super_read_only = OFF")
         self.sql(f"SET sql_log_bin = 0; {text}")
 
+    def lock_failover_account(self, word="LOCK"):
+        """The nodes cannot log in to this server any more, except to read its binlog. "UNLOCK" ends that."""
+        hosts = self.sql("SELECT Host FROM mysql.user WHERE User = 'holdfast_failover'")
+        self.locally("; ".join(f"ALTER USER holdfast_failover@'{host}' ACCOUNT {word}" for (host,) in hosts))
+
     @property
     def read_only(self):
         return self.value("SELECT @@read_only + 0") == 1

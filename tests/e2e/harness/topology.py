@@ -1,7 +1,8 @@
 """All that a source change needs: three nodes, a protected source, and two prepared replicas below a node.
 
 `source`, `heir` and `third` are the servers by their present roles. After a change, update_roles() makes the
-old source `third`. All servers start read-only, by their files or by the gate. The nodes have the account `ops`, and a hook.
+old source `third`. All servers start read-only, by their files or by the gate.
+Commands log in as `ops`. The nodes have the account that `source account` creates, and a hook.
 """
 import re
 import shlex
@@ -31,8 +32,8 @@ class Topology:
         if not gates:
             self.servers = start_servers(config=f"read_only = ON\n{config}")
         self.hook = world.hook("announce")
-        self.cluster = world.cluster(http=http, places=[place() for _ in range(3)], config={"failover": {
-            "user": "ops", "password_file": world.file("password", PASSWORD), "command": self.hook.path}})
+        self.cluster = world.cluster(http=http, places=[place() for _ in range(3)],
+                                     config={"failover": {"command": self.hook.path}})
         if gates:
             self.servers = start_servers(config=config, gate=self.cluster)
         self.source, self.heir, self.third = self.servers
@@ -43,6 +44,7 @@ class Topology:
         self.add_accounts()
         self.ops("protect", self.source)
         self.source.sql("SET GLOBAL read_only = OFF")
+        self.ops("account")
         for replica in (self.heir, self.third):
             replica.replicate_from(self.source, tls=False)
         for replica in (self.heir, self.third):
@@ -84,6 +86,10 @@ class Topology:
     def rewind_refused(self, reason, server):
         __tracebackhide__ = True
         return self.cluster.refused(reason, *self.rewind_words(server))
+
+    @property
+    def failover_user(self):
+        return self.cluster.variable("failover_user")
 
     def set(self, setting):
         self.cluster.holdfast("setting", "set", setting)

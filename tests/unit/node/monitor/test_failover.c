@@ -102,12 +102,13 @@ static void begin(void)
     master->timeout_ms = "4294967295";
     source_sim_start(w.source);
     for (size_t i = 0; i < 3; i++) {
-        snprintf(w.nodes[i].config.failover_user, sizeof w.nodes[i].config.failover_user, "ops");
         world_node_start(&w, i);
     }
     admin_sim_start(w.admin);
     source_sim_load(w.source, 10);
     world_run(&w, 20 * ENV_S);
+    ask("ALTER FAILOVER ACCOUNT '" SOURCE_SIM_USER "' IDENTIFIED BY '" SOURCE_SIM_PASSWORD "'",
+        "OK");
     ask("SET GLOBAL holdfast_failover = auto", "start read-only");
     ask("SET GLOBAL holdfast_protect = on", "OK");
     ask("ALTER SERVER 2 SET address = 'db2:3306', candidate = 1", "OK");

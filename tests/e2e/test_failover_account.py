@@ -1,0 +1,187 @@
+"""The account for failovers: `source prepare` creates it, and the cluster keeps it.
+
+The other tests of failovers and of the gate run with that account, too (harness/topology.py).
+"""
+import re
+from pathlib import Path
+
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES,
+                     Topology, flavours, need, wait_for, wait_until)
+from harness.network import Place
+from harness.node import Node
+
+
+def accounts(server):
+    return sorted(f"{user}@{host}" for user, host in server.sql(
+        "SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_failover%'"))
+
+
+def children(node):
+    """The command line and the environment of each program that the node runs."""
+    pid = node.process.pid
+    return [(Path(f"/proc/{child}/cmdline").read_text(), Path(f"/proc/{child}/environ").read_text())
+            for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+
+def password_of(node, user):
+    def find():
+        return next((re.search("HOLDFAST_TARGET_PASSWORD=([^\0]+)", environment)[1]
+                     for words, environment in children(node) if "\0watch" in words and f"\0{user}\0" in words), None)
+    return wait_until(find, what=f"{node} watches the replicas as {user}")
+
+
+def drill(topology):
+    topology.wait_failover_ready()
+    old = topology.source
+    topology.cluster.holdfast("source", "drill", "--yes")
+    topology.update_roles()
+    assert topology.source is not old
+
+
+def validate_passwords(server):
+    if server.is_mariadb:
+        plugins = need(f"plugins-{server.flavour}") / "root/usr/lib/mysql/plugin"
+        server.options += [f"--plugin-dir={plugins}", "--plugin-load-add=simple_password_check"]
+        server.restart()
+    else:
+        server.locally("INSTALL PLUGIN validate_password SONAME 'validate_password.so'")
+
+
+@flavours(full=[MYSQL_8_4, MARIADB_11], soak=ALL)
+def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
+    cluster = world.cluster(config={"log": {"level": "debug"}})
+    source, replica = world.server("db1"), world.server("db2")
+    source.add_admin()
+    source.add_user("repl")
+    replica.replicate_from(source, tls=False)
+    replica.catch_up(source)
+    validate_passwords(source)
+    validate_passwords(replica)
+    ops = ["--target-user", "ops"]
+    cluster.holdfast("source", "protect", source.address, *ops)
+    prepare = ["source", "prepare", replica.address, *ops]
+
+    assert "CREATE USER 'holdfast_failover'" in cluster.holdfast(*prepare, "--dry-run").out
+    assert (accounts(source), cluster.variable("failover_account")) == ([], "no")
+    said = cluster.holdfast(*prepare).text
+    assert accounts(replica) == ["holdfast_failover@127.0.0.1"]
+    password = password_of(cluster[1], "holdfast_failover")
+    assert "CREATE USER" not in cluster.holdfast(*prepare).out
+    assert {password_of(node, "holdfast_failover") for node in cluster} == {password}
+    assert not cluster.json("server", "check", *ops)["blocked"]  # so it is no errant transaction, either
+
+    cluster[1].wait_files_equal(source)
+    assert password not in said + "".join(words for node in cluster for words, _ in children(node))
+    files = [path for node in cluster for path in node.dir.rglob("*") if path.is_file()]
+    assert [path for path in files if password.encode() in path.read_bytes()] == []
+    assert any(b"holdfast_failover" in path.read_bytes() for path in files if path.name.startswith("wal-"))
+
+    page = (SOURCES / "docs/automatic-failover.md").read_text()
+    documented = {name for cell in re.findall(r"^\| (`[A-Z].*?) \|", page, re.M) for name in re.findall("`(.*?)`", cell)}
+    granted = {name.strip() for (line,) in source.sql("SHOW GRANTS FOR holdfast_failover@'127.0.0.1'")
+               for name in re.match("GRANT (.*) ON ", line)[1].split(",")}
+    assert granted <= documented and not granted & {"INSERT", "DELETE", "CREATE USER", "FILE"}
+
+    assert "source account --remove" in cluster.holdfast("source", "release", *ops).out
+    cluster.holdfast("source", "account", "--remove")
+    wait_for(lambda: [children(node) for node in cluster], [[], [], []])
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
+    topology = Topology(world, cables=True).prepare()
+    topology.enable_failover()
+    cluster, old_password = topology.cluster, password_of(topology.cluster[1], "holdfast_failover")
+
+    topology.third.sql("STOP REPLICA SQL_THREAD")
+    topology.refused("has not replicated the new account", "account", "--renew", "--wait", "7")
+    assert accounts(topology.source) == ["holdfast_failover@127.0.0.1"]
+    topology.third.sql("START REPLICA SQL_THREAD")
+    topology.cables[topology.third].cut()
+    topology.refused("Every candidate has to get the new account", "account", "--renew", "--timeout", "2")
+    topology.cables[topology.third].mend()
+
+    # Both accounts exist, and the cluster has the new one.
+    held = topology.cables[topology.source].hold(matching="DROP USER", user="ops")
+    renewal = world.background(topology.ops, "account", "--renew", "--timeout", "100")
+    wait_until(lambda: held.statement)
+    assert password_of(cluster[2], "holdfast_failover2") != old_password
+    assert not cluster.json("server", "check", "--target-user", "ops")["blocked"]
+    topology.wait_failover_ready()
+    held.release()
+    renewal.result(60)
+    wait_for(lambda: accounts(topology.heir), ["holdfast_failover2@127.0.0.1"])
+    drill(topology)
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(world, topology):
+    cluster, heir = topology.cluster, topology.heir
+    topology.enable_failover()
+    heir.locally("REVOKE TRIGGER ON *.* FROM holdfast_failover@'127.0.0.1'")
+    wait_for(lambda: topology.conditions(heir), ["failover_account"])
+    assert "lacks TRIGGER" in cluster.holdfast("server", "check", "--target-user", "ops").out
+    heir.locally("REVOKE RELOAD ON *.* FROM holdfast_failover@'127.0.0.1'")
+    wait_for(lambda: topology.conditions(heir), ["failover_account", "privileges"])
+    topology.ops("prepare", heir)
+    wait_for(lambda: topology.conditions(heir), [])
+
+    node = Node(world, 4, Place("127.0.0.4", ()))
+    node.configure({"raft": {"join": cluster[1].raft_address, "secret_file": cluster[1].config["raft"]["secret_file"]}})
+    world.nodes.append(node)
+    node.start(wait=False)
+    cluster.holdfast("member", "add", "4", node.raft_address)
+    cluster.nodes.append(node)
+    wait_for(lambda: topology.conditions(heir), ["failover_account"])
+    topology.ops("account")
+    assert accounts(heir) == ["holdfast_failover@127.0.0.1", "holdfast_failover@127.0.0.4"]
+    wait_until(lambda: cluster.holdfast("member", "lead", "4"))
+    drill(topology)
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_the_account_of_a_dba_is_used_and_kept(topology):
+    cluster, source = topology.cluster, topology.source
+    source.add_user("weak", "SELECT, SUPER, REPLICATION CLIENT ON *.*")
+    for replica in (topology.heir, topology.third):
+        replica.catch_up(source)
+    cluster.refused("weak lacks RELOAD", "source", "account", "--existing", "--target-user", "weak")
+    cluster.refused("refuses the new login", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
+    source.lock_failover_account()
+    topology.refused("cannot log in to the source", "account")
+
+    assert "Drop it on the source" in topology.ops("account", "--existing").out
+    topology.enable_failover()
+    assert password_of(cluster[1], "ops") == PASSWORD
+    cluster.refused("no node could open it", "source", "account", "--remove")
+    drill(topology)
+
+
+@flavours(full=MYSQL_8_4)
+def test_an_administrator_cannot_switch_off_the_check_of_the_servers_certificate(world):
+    certificate, key = world.certificate("db")
+    cluster = world.cluster(size=1)
+    source = world.server("db1", options=[f"--ssl-cert={certificate}", f"--ssl-key={key}"])
+    source.add_admin()
+    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    cluster.holdfast("source", "set", "ssl_mode=verify_ca", f"ssl_ca={certificate}")
+    cluster.holdfast("source", "account", "--target-user", "ops")
+
+    stranger = world.server("stranger")
+    stranger.add_admin()  # or it would refuse this host before TLS begins
+    cluster.holdfast("source", "set", "ssl_mode=preferred", "ssl_ca=")
+    cluster[1].stop()
+    cluster.start()  # so that its programs start with the new settings
+    cluster.any().sql(f"ALTER SERVER {stranger.port} SET address = '{stranger.address}', candidate = 1")
+    assert "certificate" in wait_until(lambda: [row["Text"] for row in cluster.any().rows("SHOW SERVER CONDITIONS")
+                                                if int(row["Server_id"]) == stranger.port])[0]
+
+
+@flavours(full=MYSQL_5_7)
+def test_a_candidate_with_a_newer_version_gets_the_privileges_of_that_version(world):
+    topology = Topology(world, flavours=(MYSQL_5_7, MYSQL_8_0, MYSQL_5_7))
+    topology.heir.locally("GRANT ALL ON *.* TO ops WITH GRANT OPTION; SET GLOBAL super_read_only = ON")
+    topology.ops("prepare", topology.heir)
+    assert "XA_RECOVER_ADMIN" in str(topology.heir.sql(f"SHOW GRANTS FOR {topology.failover_user}@'127.0.0.1'"))
+    assert topology.heir.value("SELECT @@super_read_only") == 1
+    assert not {"errant", "failover_account", "privileges"} & set(topology.conditions(topology.heir))

@@ -1,0 +1,97 @@
+/* privileges.c: see privileges.h.
+ *
+ * GRANT is replicated, and stops a replica that does not know a privilege. So the list has only
+ * names that all later versions know too. That is why MySQL gets SUPER: the privilege to name the
+ * definer of an event is SET_USER_ID in 8.0 and SET_ANY_DEFINER in 8.4. */
+#include "tools/ops/privileges.h"
+
+#include "protocol/base/mem.h"
+
+#include <string.h>
+
+#define EVERYTHING "*.*"
+enum { NEVER = 999999 }; /* as a version */
+
+/* Rows with the same object are next to each other. */
+static const struct privilege {
+    const char *name, *object;
+    unsigned mysql_since, mariadb_since; /* the first version on which it is needed */
+    enum privilege_need need;
+} PRIVILEGES[] = {
+    {"SUPER", EVERYTHING, 0, 0, NEEDED_TO_PROMOTE},
+    {"RELOAD", EVERYTHING, 0, 0, NEEDED_TO_PROMOTE},
+    {"SELECT", EVERYTHING, 0, 0, NEEDED_TO_PROMOTE},
+    {"PROCESS", EVERYTHING, 0, 0, NEEDED_TO_SWITCH},
+    {"EVENT", EVERYTHING, 0, 0, NEEDED_TO_SWITCH},
+    {"REPLICATION SLAVE", EVERYTHING, 0, 0, NEEDED_BY_LEADER},
+    {"LOCK TABLES", EVERYTHING, 0, 0, NEEDED_BY_LEADER},
+    {"SHOW VIEW", EVERYTHING, 0, 0, NEEDED_BY_LEADER},
+    {"TRIGGER", EVERYTHING, 0, 0, NEEDED_BY_LEADER},
+    {"SYSTEM_VARIABLES_ADMIN", EVERYTHING, 80000, NEVER, NEEDED_TO_PROMOTE},
+    {"PERSIST_RO_VARIABLES_ADMIN", EVERYTHING, 80000, NEVER, NEEDED_TO_PROMOTE},
+    {"XA_RECOVER_ADMIN", EVERYTHING, 80000, NEVER, NEEDED_TO_SWITCH},
+    {"SYSTEM_USER", EVERYTHING, 80016, NEVER, NEEDED_TO_SWITCH},
+    {"READ_ONLY ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
+    {"REPLICATION SLAVE ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
+    {"REPLICATION MASTER ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
+    {"CONNECTION ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
+    {"BINLOG ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
+    {"BINLOG REPLAY", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
+    {"BINLOG MONITOR", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
+    {"SLAVE MONITOR", EVERYTHING, NEVER, 100509, NEEDED_TO_PROMOTE},
+    {"SET USER", EVERYTHING, NEVER, 100502, NEEDED_TO_SWITCH},
+    {"UPDATE", "`mysql`.`event`", NEVER, 0, NEEDED_BY_LEADER},
+    /* The table does not exist, and without CREATE the server refuses to grant anything on it. */
+    {"CREATE", "`mysql`.`holdfast_commits_something`", NEVER, 0, NEEDED_TO_PROMOTE},
+    {"DROP", "`mysql`.`holdfast_commits_something`", NEVER, 0, NEEDED_TO_PROMOTE},
+};
+
+/* A line of SHOW GRANTS is "GRANT NAME, NAME ON OBJECT TO ...". */
+static bool grants_have_on(const struct result *grants, const char *name, const char *object)
+{
+    LOCAL_STR(on) = mem_printf(" ON %s TO ", object);
+    for (size_t i = 0; grants && i < grants->nrows; i++) {
+        const char *line = result_value(grants, i, 0, NULL), *end = line ? strstr(line, on) : NULL;
+        if (!end || strncmp(line, "GRANT ", strlen("GRANT ")) != 0) {
+            continue;
+        }
+        LOCAL_STR(names) = mem_printf("%.*s", (int)(end - line), line);
+        for (char *rest = names + strlen("GRANT"), *item; (item = strsep(&rest, ","));) {
+            item += strspn(item, " ");
+            if (!strcmp(item, name) || !strcmp(item, "ALL PRIVILEGES")) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+bool privileges_have(const struct result *grants, const char *name)
+{
+    return grants_have_on(grants, name, EVERYTHING);
+}
+
+static bool privilege_is_granted(const struct result *grants, const struct privilege *p)
+{
+    return privileges_have(grants, p->name) ||
+           (strcmp(p->object, EVERYTHING) != 0 && (grants_have_on(grants, p->name, "`mysql`.*") ||
+                                                   grants_have_on(grants, p->name, p->object)));
+}
+
+void privileges_put_missing(const struct server *s, const struct result *grants,
+                            enum privilege_need need, struct buf *lines)
+{
+    const struct privilege *end = PRIVILEGES + sizeof PRIVILEGES / sizeof *PRIVILEGES;
+    bool line_is_open = false;
+    for (const struct privilege *p = PRIVILEGES; p < end; p++) {
+        unsigned since = s->flavour == FLAVOUR_MYSQL ? p->mysql_since : p->mariadb_since;
+        if (s->version >= since && p->need <= need && !privilege_is_granted(grants, p)) {
+            buf_printf(lines, "%s%s", line_is_open ? ", " : "", p->name);
+            line_is_open = true;
+        }
+        if (line_is_open && (p + 1 == end || strcmp(p[1].object, p->object) != 0)) {
+            buf_printf(lines, " ON %s\n", p->object);
+            line_is_open = false;
+        }
+    }
+}
