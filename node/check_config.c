@@ -42,13 +42,7 @@ static int check_certificate(struct env *env, const struct config *config, struc
 
 static int check_tls(struct env *env, const struct config *config, struct errmsg *em)
 {
-    struct peers_tls peers;
-    struct seal_key seal_key;
-    LOCAL_SECRET(secret, MEMBER_SECRET_MAX);
-    int rv = member_tls_open(env, config, &peers, &seal_key, &secret, em);
-    tls_ctx_free(peers.server);
-    tls_ctx_free(peers.client);
-    explicit_bzero(&seal_key, sizeof seal_key);
+    int rv = member_tls_check(env, config, em);
     /* If no certificate is configured, there is nothing to check: the first start makes one. */
     if (!rv && config->mysql_ssl_cert[0]) {
         rv = check_certificate(env, config, em);

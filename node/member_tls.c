@@ -40,48 +40,40 @@ static int check_alone(const struct config *config, struct errmsg *em)
                      host);
 }
 
+static int read_member_secret(struct env *env, const char *path, struct buf *secret,
+                              struct errmsg *em)
+{
+    int rv = env_read_file(env, path, secret, em);
+    if (rv) {
+        return rv;
+    }
+    while (secret->len && isspace(secret->data[secret->len - 1])) {
+        secret->len--;
+    }
+    if (secret->len < SECRET_MIN) {
+        return err_set(
+            em, E_INVALID,
+            "%s: the secret has only %zu bytes, but needs at least %d; make one with: openssl rand -hex 32",
+            path, secret->len, SECRET_MIN);
+    }
+    return 0;
+}
+
 /* The keys are derived from the secret, so any text that is long enough can be the secret. The
  * derivation is slow on purpose: it takes about a tenth of a second. A node does it only at its
  * start. Somebody who has recorded a connection or has a backup of the data directory needs this
  * time for every secret that he tries. */
-static int derive_member_key(struct env *env, const char *path, struct buf *secret,
-                             uint8_t key[SHA256_DIGEST_LENGTH], struct errmsg *em)
+static int use_member_secret(const struct config *config, const struct buf *secret,
+                             struct peers_tls *tls, struct seal_key *seal_key, struct errmsg *em)
 {
     static const char purpose[] = "holdfast members";
-    struct stat file;
-    LOCAL_SECRET(b, MEMBER_SECRET_MAX);
-    int rv = env_read_file(env, path, &b, em);
-    if (rv) {
-        return rv;
-    }
-    while (b.len && isspace(b.data[b.len - 1])) {
-        b.len--;
-    }
-    if (b.len < SECRET_MIN) {
-        return err_set(
-            em, E_INVALID,
-            "%s: the secret has only %zu bytes, but needs at least %d; make one with: openssl rand -hex 32",
-            path, b.len, SECRET_MIN);
-    }
-    buf_bytes(secret, b.data, b.len);
-    if (!stat(path, &file) && file.st_mode & (S_IRGRP | S_IROTH)) {
-        env_log(env, ENV_WARN,
-                "raft: other users of this machine can read the members' secret; run: chmod 600 %s",
-                path);
-    }
-    return PKCS5_PBKDF2_HMAC((const char *)b.data, (int)b.len, (const unsigned char *)purpose,
-                             sizeof purpose, ROUNDS, EVP_sha256(), SHA256_DIGEST_LENGTH, key) == 1
-               ? 0
-               : err_set(em, E_TLS, "cannot derive a key from the secret in %s", path);
-}
-
-static int open_member_secret(struct env *env, const struct config *config, struct peers_tls *tls,
-                              struct seal_key *seal_key, struct buf *secret, struct errmsg *em)
-{
     uint8_t key[SHA256_DIGEST_LENGTH];
-    int rv = derive_member_key(env, config->raft_secret_file, secret, key, em);
-    if (rv) {
-        return rv;
+    int rv = 0;
+    if (PKCS5_PBKDF2_HMAC((const char *)secret->data, (int)secret->len,
+                          (const unsigned char *)purpose, sizeof purpose, ROUNDS, EVP_sha256(),
+                          sizeof key, key) != 1) {
+        return err_set(em, E_TLS, "cannot derive a key from the secret in %s",
+                       config->raft_secret_file);
     }
     seal_key_derive(seal_key, key);
     if (!config->raft_ssl_cert[0]) {
@@ -123,20 +115,40 @@ static int open_member_certificates(struct env *env, const struct config *config
     return rv;
 }
 
+/* Does everything but the slow derivation. */
+static int read_member_files(struct env *env, const struct config *config, struct peers_tls *tls,
+                             struct buf *secret, struct errmsg *em)
+{
+    const char *path = config->raft_secret_file;
+    int rv = path[0] ? read_member_secret(env, path, secret, em) : 0;
+    if (!rv && config->raft_ssl_cert[0]) {
+        return open_member_certificates(env, config, tls, em);
+    }
+    return rv || path[0] ? rv : check_alone(config, em);
+}
+
+int member_tls_check(struct env *env, const struct config *config, struct errmsg *em)
+{
+    struct peers_tls tls = {NULL, NULL};
+    struct stat file;
+    LOCAL_SECRET(secret, MEMBER_SECRET_MAX);
+    int rv = config->tls_off ? 0 : read_member_files(env, config, &tls, &secret, em);
+    tls_ctx_free(tls.server);
+    tls_ctx_free(tls.client);
+    if (secret.len && !stat(config->raft_secret_file, &file) &&
+        file.st_mode & (S_IRGRP | S_IROTH)) {
+        env_log(env, ENV_WARN,
+                "raft: other users of this machine can read the members' secret; run: chmod 600 %s",
+                config->raft_secret_file);
+    }
+    return rv;
+}
+
 int member_tls_open(struct env *env, const struct config *config, struct peers_tls *tls,
                     struct seal_key *seal_key, struct buf *secret, struct errmsg *em)
 {
     *tls = (struct peers_tls){NULL, NULL};
     *seal_key = (struct seal_key){0};
-    if (config->tls_off) {
-        return 0;
-    }
-    int rv = config->raft_secret_file[0]
-                 ? open_member_secret(env, config, tls, seal_key, secret, em)
-                 : 0;
-    if (rv || tls->client) {
-        return rv;
-    }
-    return config->raft_ssl_cert[0] ? open_member_certificates(env, config, tls, em)
-                                    : check_alone(config, em);
+    int rv = config->tls_off ? 0 : read_member_files(env, config, tls, secret, em);
+    return !rv && secret->len ? use_member_secret(config, secret, tls, seal_key, em) : rv;
 }

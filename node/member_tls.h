@@ -15,5 +15,7 @@ enum { MEMBER_SECRET_MAX = 1 << 20 /* bytes of the file with the secret */ };
  * caller frees them with tls_ctx_free. The secret, if there is one, is appended to `secret`. */
 int member_tls_open(struct env *env, const struct config *config, struct peers_tls *tls,
                     struct seal_key *seal_key, struct buf *secret, struct errmsg *em);
+/* Finds the same errors, but quickly. */
+int member_tls_check(struct env *env, const struct config *config, struct errmsg *em);
 
 #endif
