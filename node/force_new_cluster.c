@@ -188,7 +188,7 @@ static void show_loss(const struct recover *r)
         "  A new cluster begins, with node %" PRIu64
         " as its only voter. It keeps everything in this node's log: binlog files, accounts, settings and the source.\n"
         "  The source sees a new replica (with a new server_id and server_uuid). Members of the old cluster %s are refused if they come\n"
-        "  back: empty their data directories first. New members join with: holdfast member add ID ADDR\n",
+        "  back: empty their data directories first. To let new members join: holdfast token create\n",
         r->formation.self, r->formation.cluster);
     if (state_archive(r->state)->url[0]) {
         printf("  The archive is only read, until you run holdfast archive set again.\n");

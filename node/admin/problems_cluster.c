@@ -134,7 +134,8 @@ static void find_member_problems(const struct control *control, struct problem_l
     if (voters == 2 && !missing) {
         problem_advise(problem_add(list, PROBLEM_two_voters, "cluster",
                                    "with two voters the failure of either stops commits"),
-                       "Add a third node", "holdfast member add ID HOST:PORT");
+                       "Add a third node: this prints the command to run on its machine",
+                       "holdfast token create");
     }
 }
 

@@ -230,7 +230,8 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
     if (facts->voters < 2 && facts->leader) {
         problem_advise(
             problem_add(list, PROBLEM_single_voter, "cluster", "one voter, no redundancy"),
-            "Add two more nodes", "holdfast member add ID HOST:PORT");
+            "Add two more nodes: this prints the command to run on their machines",
+            "holdfast token create");
     }
     if (!facts->leader) {
         find_no_leader(list, facts);

@@ -51,7 +51,7 @@ bool cluster_refuse_removed(const struct cluster *c, uint64_t id, struct message
     return message_refuse(
         why, REFUSAL_REMOVED,
         "node %" PRIu64
-        " was removed from cluster %s; its id is never used again. To bring it back, on any member run: holdfast member add ID ADDR with a new id; then start it with that id and an empty data directory",
+        " was removed from cluster %s; its id is never used again. To bring it back, delete its configuration, secret and data, and on any member run: holdfast token create",
         id, c->formation.cluster);
 }
 

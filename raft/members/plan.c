@@ -30,7 +30,7 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
         return err_set(
             em, E_INVALID,
             "node %" PRIu64
-            " is the last voter and cannot be %s; first add another one: holdfast member add ID ADDR",
+            " is the last voter and cannot be %s; first add another one: holdfast token create",
             id, what);
     }
     if (cluster_majority_without(c, id, &up, &voters)) {

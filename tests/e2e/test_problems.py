@@ -147,7 +147,7 @@ def test_a_cluster_that_is_being_set_up(outputs):
     first.start()
     second.start()
 
-    outputs.expect("single_voter", command="holdfast member add")
+    outputs.expect("single_voter", command="holdfast token create")
     outputs.expect("no_source", command="holdfast source protect")
     advice = outputs.expect("not_a_member", "node 2", "holdfast member add 2", node=second)["command"]
 
