@@ -165,11 +165,25 @@ static void redeem_statement_done(struct sql_request *statement)
     }
 }
 
-/* The address becomes a part of statements that run with all privileges. */
-static bool redeem_address_is_plain(const char *address)
+/* The address becomes a part of statements that run with all privileges. That of a new node must
+ * have the form in which the cluster stores it, or the use would be counted in vain. */
+static bool redeem_address_is_valid(const struct token_request *request)
 {
-    return !address[strspn(address,
-                           "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.:-_[]")];
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.:-_[]";
+    char stored[sizeof request->address];
+    struct env_addr addr;
+    if (request->address[strspn(request->address, plain)]) {
+        return false;
+    }
+    if (!request->uses || request->kind != TOKEN_FOR_NODE) {
+        return true;
+    }
+    if (env_addr_parse(request->address, 0, &addr, NULL)) {
+        return false;
+    }
+    env_addr_format(&addr, stored, sizeof stored);
+    return addr.port && !strcmp(stored, request->address);
 }
 
 static int redeem_check(const struct control *control, const char *id,
@@ -186,7 +200,7 @@ static int redeem_check(const struct control *control, const char *id,
             "this token is not for a %s; on a member run: holdfast token create --for %s",
             TOKEN_KIND_NAMES[request->kind], TOKEN_KIND_NAMES[request->kind]);
     }
-    if (!redeem_address_is_plain(request->address)) {
+    if (!redeem_address_is_valid(request)) {
         return err_set(em, E_INVALID, "invalid address");
     }
     return tokens_check_kind(control, t->kind, em);

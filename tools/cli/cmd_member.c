@@ -41,8 +41,7 @@ struct member_change {
 
 enum progress {
     PROGRESS_GOES_ON,
-    PROGRESS_AWAITED,  /* the node has not connected yet */
-    PROGRESS_OWN_NODE, /* the node that we ask is being removed, so it cannot report the end */
+    PROGRESS_AWAITED, /* the node has not connected yet */
     PROGRESS_DONE
 };
 
@@ -67,7 +66,7 @@ static enum progress member_progress(const struct result *r, size_t row, const c
     if (!strcmp(rows_cell(r, row, "State"), MEMBER_STATUS_NAMES[MEMBER_IS_AWAITED])) {
         return PROGRESS_AWAITED;
     }
-    return !role && value_is_yes(rows_cell(r, row, "Self")) ? PROGRESS_OWN_NODE : PROGRESS_GOES_ON;
+    return PROGRESS_GOES_ON;
 }
 
 /* Prints the member's state, unless it is the same as in `printed`. */
@@ -137,10 +136,6 @@ static int member_watch(struct cli *cli, const char *id, const struct member_cha
         if (row < r.nrows && !cli->json) {
             member_print_state(&r, row, printed);
         }
-        if (progress == PROGRESS_OWN_NODE) {
-            cli_done_with(cli, "The change is complete when this node stops.", "complete", false);
-            return OUTCOME_OK;
-        }
         if (wait ? spent > wait : progress == PROGRESS_AWAITED && spent > COME_S) {
             return report_error(
                 "the change of node %s is not complete yet; the cluster continues by itself. To see the progress: holdfast member list%s",
@@ -174,6 +169,13 @@ static void member_warn_replicas(struct cli *cli, const char *id)
     }
 }
 
+static bool member_is_own(struct cli *cli, const char *id)
+{
+    LOCAL_RESULT(r);
+    (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &r);
+    return value_is_yes(rows_cell(&r, member_find_row(&r, id), "Self"));
+}
+
 /* The cluster does not know its members' files, so those of this machine's node are the example. */
 static void member_tell_remains(struct cli *cli)
 {
@@ -185,7 +187,7 @@ static void member_tell_remains(struct cli *cli)
             bool own = c->id == strtoull(cli->words[0], NULL, 10);
             buf_printf(&cli->out, "Nothing was deleted. This is left on %s:\n",
                        own ? "this machine" : "its machine, if that was set up like this one");
-            setup_list_remains(cli->dir, c, &cli->out);
+            setup_list_remains(cli->dir, c, own, &cli->out);
             return;
         }
     }
@@ -203,6 +205,7 @@ static int member_change(struct cli *cli, struct member_change change)
     if (id[0] == '0' || input_read_number(id, UINT32_MAX, &number)) {
         return report_usage("member: invalid node id '%s'; holdfast member list shows the ids", id);
     }
+    bool stops_own_node = !change.role && member_is_own(cli, id);
     if (!change.role) {
         member_warn_replicas(cli, id);
     }
@@ -224,6 +227,10 @@ static int member_change(struct cli *cli, struct member_change change)
             stderr,
             "Clients that verify the nodes' own certificates need a new file when node %s runs: holdfast member certificates\n",
             id);
+    }
+    if (stops_own_node) { /* so it cannot report the end */
+        cli_done_with(cli, "The change is complete when this node stops.", "complete", false);
+        return OUTCOME_OK;
     }
     if (!cli->options.member.no_wait) {
         return member_watch(cli, id, &change);

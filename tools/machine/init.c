@@ -27,7 +27,7 @@ static int init_check_repeated(const struct new_node *n)
             "the name '%s' is taken by the node in %s, which this command has not made; choose another name with --name",
             c->name, c->config);
     }
-    if (!n->is_pending && !n->options->dry_run && !new_node_has_data(n)) {
+    if (!n->was_pending && !n->options->dry_run && !new_node_has_data(n)) {
         return new_node_refuse(
             n,
             "the node of this name has lost its data; if its cluster has other members, it has to come back with holdfast join");
@@ -75,7 +75,7 @@ int setup_init(const struct setup_options *options, struct node *node, struct se
     rv = rv ? rv : new_node_name(&n, options->name ? options->name : SERVICE_PLAIN);
     rv = rv ? rv : result->existed ? init_check_repeated(&n) : init_write_files(&n);
     rv = rv ? rv : new_node_start(&n, node);
-    if (!rv && n.is_pending) {
+    if (!rv && (!result->existed || n.was_pending)) {
         rv = init_set_retention(&n, node);
     }
     return rv ? rv : new_node_finish(&n);

@@ -54,6 +54,9 @@ static int join_use_token(struct new_node *n, struct joining *j)
     int rv = n->options->dry_run
                  ? OUTCOME_OK
                  : token_redeem(&j->member, &j->token, &request, j->timeout, &j->answer, NULL);
+    if (rv == OUTCOME_FAILED && j->answer.verdict == TOKEN_REFUSED && !n->was_pending) {
+        (void)new_node_finish(n); /* nothing was begun, so nothing is to be finished */
+    }
     n->cluster->id = j->answer.node_id;
     return rv;
 }

@@ -198,7 +198,7 @@ int new_node_name(struct new_node *n, const char *name)
     snprintf(n->pending, sizeof n->pending, "%s/%s" PENDING_SUFFIX, n->dir, name);
     snprintf(n->secret, sizeof n->secret, "%s/%s%s%s", n->dir, name, n->detached ? "/" : ".",
              "secret");
-    n->is_pending = !access(n->pending, F_OK);
+    n->was_pending = !access(n->pending, F_OK);
     n->result->existed = found != NULL;
     if (found) {
         *n->cluster = *found;
@@ -209,13 +209,15 @@ int new_node_name(struct new_node *n, const char *name)
     return OUTCOME_OK;
 }
 
-void setup_list_remains(const char *dir_option, const struct local_cluster *c, struct buf *out)
+void setup_list_remains(const char *dir_option, const struct local_cluster *c, bool is_here,
+                        struct buf *out)
 {
     struct service s = service_of_node(dir_option, c);
-    LOCAL_STR(secret) = mem_printf("%s/%s.secret", local_clusters_dir(dir_option), c->name);
-    buf_printf(out, "  the configuration  %s\n", c->config);
+    const char *dir = !s.dir[0] ? local_clusters_dir(NULL) : is_here ? s.dir : "DIR";
+    LOCAL_STR(secret) = mem_printf("%s/%s.secret", dir, c->name);
+    buf_printf(out, "  the configuration  %s/%s.conf\n", dir, c->name);
     if (s.dir[0]) {
-        buf_printf(out, "  secret, data, log  %s/%s\n", s.dir, c->name);
+        buf_printf(out, "  secret, data, log  %s/%s\n", dir, c->name);
         return;
     }
     if (!access(secret, F_OK)) { /* a secret of another name may serve other clusters too */
@@ -228,7 +230,7 @@ void setup_list_remains(const char *dir_option, const struct local_cluster *c, s
 int new_node_refuse(const struct new_node *n, const char *why)
 {
     LOCAL_BUF(remains, FILE_MAX);
-    setup_list_remains(n->options->dir, n->cluster, &remains);
+    setup_list_remains(n->options->dir, n->cluster, true, &remains);
     remains.len--; /* the last line break */
     return report_error(
         "%s. Choose another name with --name. Or, if the earlier node is stopped for good, delete what is left of it:\n%s",
@@ -269,10 +271,10 @@ static int new_node_check_remains(const struct new_node *n)
 {
     const struct local_cluster *c = n->cluster;
     bool has_settings = ini_parse(c->config, refuse_any_key, NULL) > 0;
-    const char *path = has_settings                                 ? c->config
-                       : new_node_has_data(n)                       ? c->data_dir
-                       : !n->is_pending && !access(n->secret, F_OK) ? n->secret
-                                                                    : NULL;
+    const char *path = has_settings                                  ? c->config
+                       : new_node_has_data(n)                        ? c->data_dir
+                       : !n->was_pending && !access(n->secret, F_OK) ? n->secret
+                                                                     : NULL;
     LOCAL_STR(why) = path ? mem_printf("%s exists already", path) : NULL;
     return path ? new_node_refuse(n, why) : OUTCOME_OK;
 }
@@ -324,7 +326,6 @@ int new_node_reserve(struct new_node *n, uint16_t client_port, uint16_t member_p
                "# holdfast init or join has not finished. Run the same command again.\n"
                "claim = %s\n[mysql]\nlisten = %s\n[raft]\nlisten = %s\n",
                n->claim, mysql, raft);
-    n->is_pending = true;
     return new_node_write(n, n->pending, &text, geteuid(), getegid(), 0600);
 }
 

@@ -33,7 +33,7 @@ struct new_node {
     /* known after new_node_name */
     char pending[LOCAL_PATH_SIZE + 2 * LOCAL_NAME_SIZE],
         secret[LOCAL_PATH_SIZE + 2 * LOCAL_NAME_SIZE];
-    bool is_pending; /* NAME.pending exists */
+    bool was_pending; /* an earlier command has left NAME.pending */
     char claim[2 * TOKEN_CLAIM_BYTES + 1];
 };
 
