@@ -21,17 +21,23 @@ struct joining {
     unsigned timeout; /* seconds */
 };
 
-/* Finds the node that this command has made earlier. The token may have expired since. */
-static const struct local_cluster *join_find_earlier(const struct new_node *n,
-                                                     const struct env_addr *member)
+/* Finds the node that this command has made earlier. It needs no token, which may have expired
+ * since. */
+static bool join_find_earlier(const struct setup_options *options, const struct env_addr *member,
+                              char name[LOCAL_NAME_SIZE])
 {
-    for (size_t i = 0; i < n->clusters.n; i++) {
-        const struct local_cluster *c = &n->clusters.all[i];
-        if (c->join.port == member->port && !strcmp(c->join.host, member->host)) {
-            return c;
+    LOCAL_CLUSTERS(list);
+    struct errmsg em;
+    (void)local_clusters_read(&list, local_clusters_dir(options->dir), &em);
+    for (size_t i = 0; i < list.n; i++) {
+        const struct local_cluster *c = &list.all[i];
+        if (c->join.port == member->port && !strcmp(c->join.host, member->host) &&
+            (!options->name || !strcmp(options->name, c->name))) {
+            memcpy(name, c->name, LOCAL_NAME_SIZE);
+            return true;
         }
     }
-    return NULL;
+    return false;
 }
 
 static int join_check_same_cluster(const struct new_node *n, const struct joining *j)
@@ -90,14 +96,11 @@ int setup_join(const struct setup_options *options, const char *member, const ch
     if (env_addr_parse(member, PORT_MEMBERS, &j.member, &em)) {
         return report_usage("invalid address of a member: %s", em.text);
     }
-    int rv = token_read(token, &j.token);
+    char name[LOCAL_NAME_SIZE];
+    bool repeats = join_find_earlier(options, &j.member, name);
+    int rv = repeats ? OUTCOME_OK : token_read(token, &j.token);
     rv = rv ? rv : new_node_open(&n, options, result);
-    const struct local_cluster *earlier = rv ? NULL : join_find_earlier(&n, &j.member);
-    if (earlier && (!options->name || !strcmp(options->name, earlier->name))) {
-        rv = new_node_name(&n, earlier->name);
-    } else if (!rv) {
-        rv = join_write_files(&n, &j);
-    }
+    rv = rv ? rv : repeats ? new_node_name(&n, name) : join_write_files(&n, &j);
     explicit_bzero(&j, sizeof j);
     rv = rv ? rv : new_node_start(&n, node);
     return rv ? rv : new_node_finish(&n);
