@@ -3,7 +3,8 @@
  * Happy path: TLS has proved that the holder has the token. This member runs a few statements for
  * it, one after the other. They go to the leader like those of any client. The first one counts the
  * use. For a new node, the second one lets the cluster expect it. Only when all are committed does
- * the answer get the node's id and the members' secret.
+ * the answer get the node's id and the members' secret. For a gate, the other statements create its
+ * account, with the password that the holder has chosen; the answer has nothing secret.
  *
  * Failure modes: the first statement that fails ends the work, and its error is the answer. If the
  * holder gets no answer, it sends the same request again, so each statement must be repeatable. */
@@ -13,6 +14,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "raft/state/servers.h"
 
 #include <openssl/sha.h>
 
@@ -63,6 +65,22 @@ static void redeem_describe(const struct control *control, struct token_answer *
     }
 }
 
+static void redeem_describe_for_gate(const struct control *control, const char *id,
+                                     uint32_t server_id, struct token_answer *answer)
+{
+    const struct record_token *t = tokens_find(control, id);
+    LOCAL_STR(user) = mem_printf(GATE_USER_FORMAT, server_id);
+    LOCAL_BUF(pem, TOKEN_MESSAGE_MAX);
+    (void)tls_ctx_certificate(control->tls, &pem);
+    snprintf(answer->certificate, sizeof answer->certificate, "%s", buf_cstr(&pem));
+    _Static_assert(sizeof answer->client_address >= MEMBER_ADDRESS_SIZE, "room");
+    nodes_own_address(control, answer->client_address);
+    snprintf(answer->source_user, sizeof answer->source_user, "%s",
+             cluster_state(control->cluster)->source.user);
+    answer->has_gate_account = tokens_account_exists(control, user);
+    answer->is_used_up = !t || t->used >= t->uses;
+}
+
 /* All statements have succeeded. */
 static void redeem_grant(struct control *control, const struct redemption *r)
 {
@@ -79,14 +97,17 @@ static void redeem_grant(struct control *control, const struct redemption *r)
         answer.node_id = plan->id;
         answer.secret_length = (uint16_t)control->secret.len;
         memcpy(answer.secret, control->secret.data, control->secret.len);
+    } else {
+        redeem_describe_for_gate(control, r->id, r->request.server_id, &answer);
     }
-    env_log(control->loop, ENV_INFO, "tokens: a token was used id=%s kind=%s address=%s", r->id,
-            TOKEN_KIND_NAMES[r->request.kind], r->request.address);
+    env_log(control->loop, ENV_INFO,
+            "tokens: a token was used id=%s kind=%s address=%s server_id=%" PRIu32, r->id,
+            TOKEN_KIND_NAMES[r->request.kind], r->request.address, r->request.server_id);
     redeem_send(control, r->ticket, &answer);
 }
 
 /* The log gets only a hash of the claim, so its readers cannot repeat a request. The hash covers
- * the address, so that one claim admits one node. */
+ * the address and the server_id, so that one claim admits one node or one gate. */
 static void redeem_put_use(const struct redemption *r, struct buf *sql)
 {
     uint8_t digest[SHA256_DIGEST_LENGTH];
@@ -97,6 +118,8 @@ static void redeem_put_use(const struct redemption *r, struct buf *sql)
     buf_printf(sql, "ALTER TOKEN '%s' USE '%s'", r->id, use);
     if (r->request.kind == TOKEN_FOR_NODE) {
         buf_printf(sql, " FOR MEMBER '%s'", r->request.address);
+    } else {
+        buf_printf(sql, " FOR GATE '" GATE_USER_FORMAT "'", r->request.server_id);
     }
 }
 
@@ -107,6 +130,15 @@ static void redeem_put_statement(const struct redemption *r, struct buf *sql)
         redeem_put_use(r, sql);
     } else if (r->step == 1 && r->request.kind == TOKEN_FOR_NODE) {
         buf_printf(sql, "ALTER CLUSTER EXPECT MEMBER '%s'", r->request.address);
+    } else if (r->step == 1) {
+        char password[2 * TOKEN_CLAIM_BYTES + 1];
+        hex_write(password, r->request.claim, sizeof r->request.claim);
+        buf_printf(
+            sql, "CREATE USER IF NOT EXISTS '" GATE_USER_FORMAT "' IDENTIFIED BY '%s' REQUIRE SSL",
+            r->request.server_id, password);
+        explicit_bzero(password, sizeof password);
+    } else if (r->step == 2 && r->request.kind == TOKEN_FOR_GATE) {
+        buf_printf(sql, "GRANT SERVER_GATE ON *.* TO '" GATE_USER_FORMAT "'", r->request.server_id);
     }
 }
 
@@ -203,6 +235,11 @@ static int redeem_check(const struct control *control, const char *id,
     if (!redeem_address_is_valid(request)) {
         return err_set(em, E_INVALID, "invalid address");
     }
+    if (t->kind == TOKEN_FOR_GATE && !servers_account(cluster_state(control->cluster))) {
+        return err_set(
+            em, E_INVALID,
+            "the cluster has no account for failovers, so nobody would open the server after a start; on a member run: holdfast source prepare");
+    }
     return tokens_check_kind(control, t->kind, em);
 }
 
@@ -215,6 +252,9 @@ void redeem_begin(struct control *control, struct view *view, uint64_t ticket, c
         redeem_refuse(control, ticket, TOKEN_REFUSED, em.text);
     } else if (!request->uses) {
         redeem_describe(control, &answer);
+        if (request->kind == TOKEN_FOR_GATE) {
+            redeem_describe_for_gate(control, id, request->server_id, &answer);
+        }
         redeem_send(control, ticket, &answer);
     } else if (control->redeeming == REDEEMING_MAX) {
         redeem_refuse(control, ticket, TOKEN_TRY_AGAIN, "too many tokens are being used at once");

@@ -79,6 +79,8 @@ void replicas_renew(struct control *control);
 struct cluster_member_info;
 /* "": unknown, or the node does not listen on the network. */
 const char *nodes_address(const struct control *control, const struct cluster_member_info *m);
+/* The same for this node. */
+void nodes_own_address(const struct control *control, char address[MEMBER_ADDRESS_SIZE]);
 enum member_status nodes_status(const struct cluster_member_info *m);
 /* On the leader: stores an address that has changed, so that it is known when its node is dead. */
 void nodes_store_addresses(struct control *control);

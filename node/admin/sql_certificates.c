@@ -1,4 +1,5 @@
-/* sql_certificates.c: SHOW CLUSTER CERTIFICATES: the certificates that the members show to clients.
+/* sql_certificates.c: SHOW CLUSTER CERTIFICATES: the certificates that the members show to clients,
+ * and the addresses at which they do so.
  *
  * Happy path: this node asks each other member for its row (the same statement with LOCAL). The
  * answers come over the connections on which the members have proved who they are.
@@ -9,7 +10,7 @@
 
 enum { CERTIFICATE_MAX = 64 << 10 /* bytes of PEM text */ };
 
-static const char COLUMNS[] = "#Node Certificate Note";
+static const char COLUMNS[] = "#Node Certificate Note Address";
 
 static void certificates_gathered(void *arg, const struct gathered *all)
 {
@@ -19,7 +20,7 @@ static void certificates_gathered(void *arg, const struct gathered *all)
         table_copy_row(table, all->rows, row);
     }
     for (size_t i = 0; i < all->n_silent; i++) {
-        TABLE_ROW(table, all->silent[i].id, "", all->silent[i].why);
+        TABLE_ROW(table, all->silent[i].id, "", all->silent[i].why, "");
     }
     reply_rows(&request->reply, table);
     control_reply(request);
@@ -34,9 +35,11 @@ void sql_show_certificates(struct sql_call *call)
     }
     LOCAL_BUF(pem, CERTIFICATE_MAX);
     struct table *own = table_of(COLUMNS);
+    char address[MEMBER_ADDRESS_SIZE];
+    nodes_own_address(control, address);
     bool has_one = tls_ctx_certificate(control->tls, &pem);
     TABLE_ROW(own, cluster_id(control->cluster), has_one ? buf_cstr(&pem) : "",
-              has_one ? "" : "it has no TLS");
+              has_one ? "" : "it has no TLS", address);
     if (local) {
         reply_rows(call->reply, own);
         return;

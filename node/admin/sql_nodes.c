@@ -24,6 +24,14 @@ const char *nodes_address(const struct control *control, const struct cluster_me
     return m->reported ? m->serves_at : found ? found->node.address : "";
 }
 
+void nodes_own_address(const struct control *control, char address[MEMBER_ADDRESS_SIZE])
+{
+    address[0] = 0;
+    if (control->address.host[0]) {
+        env_addr_format(&control->address, address, MEMBER_ADDRESS_SIZE);
+    }
+}
+
 enum member_status nodes_status(const struct cluster_member_info *m)
 {
     return m->role == CLUSTER_INVITED ? MEMBER_IS_AWAITED

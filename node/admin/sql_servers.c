@@ -25,10 +25,10 @@ static const char *yes_no(bool value)
 }
 
 /* The machine of a replica must not be able to speak for the source. */
-static bool may_speak_for(struct sql_call *call, uint64_t server_id, uint32_t roles)
+static bool may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles)
 {
     char account[32];
-    snprintf(account, sizeof account, "gate_%" PRIu64, server_id);
+    snprintf(account, sizeof account, GATE_USER_FORMAT, server_id);
     return !strcmp(call->session->user, account) || sql_require_role(call, roles);
 }
 

@@ -230,12 +230,10 @@ static void put_handovers(const struct status_facts *f, struct table *t)
 {
     const struct control *control = f->control;
     const struct state_era *era = state_era(f->state);
-    char address[MEMBER_ADDRESS_SIZE] = "";
+    char address[MEMBER_ADDRESS_SIZE];
     struct failover_report failover;
     failover_get_report(control->failover, &failover);
-    if (control->address.host[0]) {
-        env_addr_format(&control->address, address, sizeof address);
-    }
+    nodes_own_address(control, address);
     TABLE_ROW(t, NAME(source_server_id), servers_source_id(f->state));
     TABLE_ROW(t, NAME(era_server_id), era ? era->origin.server_id : 0);
     TABLE_ROW(t, NAME(source_registered), f->source.registered ? "yes" : "no");

@@ -53,6 +53,17 @@ bool tokens_is_expired(const struct control *control, const struct record_token 
     return env_wall(control->loop) >= token->expires;
 }
 
+bool tokens_account_exists(const struct control *control, const char *user)
+{
+    const struct state *state = cluster_state(control->cluster);
+    for (size_t i = 0; user[0] && i < state->n_users; i++) {
+        if (!strcmp(state->users[i].name, user)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int tokens_check_kind(const struct control *control, enum token_kind kind, struct errmsg *em)
 {
     const struct config *config = control->config;
@@ -178,6 +189,7 @@ struct token_change {
     char id[TOKEN_ID_SIZE];
     uint8_t use[TOKEN_CLAIM_BYTES];
     char address[MEMBER_ADDRESS_SIZE]; /* of a new node; "": none */
+    char gate[32];                     /* the account of a new gate; "": none */
 };
 
 static bool build_revoked_token(struct control *control, const void *what, struct reply *reply,
@@ -220,6 +232,10 @@ static bool build_used_token(struct control *control, const void *what, struct r
     if (at >= t->uses || at == TOKEN_USES_MAX) {
         return reply_fail(reply, "the token is used up; on a member run: holdfast token create");
     }
+    /* The holder names any server_id, and must not get the account of another server's gate. */
+    if (at == t->used && tokens_account_exists(control, change->gate)) {
+        return reply_fail(reply, GATE_ACCOUNT_EXISTS, change->gate, change->gate);
+    }
     /* A node that cannot be added must not cost a use. */
     if (change->address[0] &&
         cluster_plan_newcomer(control->cluster, change->address, &plan, &em)) {
@@ -238,6 +254,8 @@ void sql_use_token(struct sql_call *call)
     if (sql_read_text(call, "the id", change.id, sizeof change.id) && sql_need_word(call, "USE") &&
         read_hex_string(call, change.use, sizeof change.use) && sql_match(call, "FOR MEMBER")) {
         sql_read_text(call, "the address", change.address, sizeof change.address);
+    } else if (!call->failed && sql_match(call, "FOR GATE")) {
+        sql_read_text(call, "the account", change.gate, sizeof change.gate);
     }
     if (sql_expect_end(call)) {
         sql_propose(call, build_used_token, &change, sizeof change);

@@ -6,6 +6,7 @@
 
 #include <openssl/hmac.h>
 
+#include <stdio.h>
 #include <string.h>
 
 const char *const TOKEN_KIND_NAMES[TOKEN_KINDS] = {"node", "gate"};
@@ -22,9 +23,13 @@ bool token_parse(const char *text, struct token *token)
 {
     static const unsigned char purpose[] = "holdfast token key";
     uint8_t bytes[TOKEN_BYTES];
-    if (!hex_read(text, bytes, sizeof bytes)) {
+    char digits[TOKEN_TEXT_SIZE];
+    size_t n = strcspn(text, "@");
+    snprintf(digits, sizeof digits, "%s", text);
+    if (n != sizeof digits - 1 || !hex_read(digits, bytes, sizeof bytes)) {
         return false;
     }
+    snprintf(token->member, sizeof token->member, "%s", text[n] ? text + n + 1 : "");
     CHECK(HMAC(EVP_sha256(), bytes, sizeof bytes, purpose, sizeof purpose, token->key, NULL));
     token_derive_id(token);
     return true;
@@ -32,11 +37,13 @@ bool token_parse(const char *text, struct token *token)
 
 /* clang-format off */
 #define F(type, name) FIELD(type, struct token_request, name)
-static const struct field request_fields[] = {F(u8, kind), F(flag, uses), F(bytes, claim), F(text, address)};
+static const struct field request_fields[] = {F(u8, kind), F(flag, uses), F(bytes, claim), F(text, address),
+    F(u32, server_id)};
 #undef F
 #define F(type, name) FIELD(type, struct token_answer, name)
 static const struct field answer_fields[] = {
     F(u8, verdict), F(text, why), F(text, name), F(u16, client_port), F(u16, member_port), F(text, members),
+    F(text, client_address), F(text, certificate), F(text, source_user), F(flag, has_gate_account), F(flag, is_used_up),
     F(u64, node_id), F(u16, secret_length), F(bytes, secret)};
 #undef F
 /* clang-format on */

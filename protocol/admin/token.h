@@ -5,6 +5,9 @@
  * has a key that is derived from it, and a public id that is derived from the key. The holder opens
  * TLS on the members' port with that key, sends one request, and gets one answer.
  *
+ * A token for gates ends with @HOST:PORT, the members' port of a member. So it is all that a
+ * database machine needs.
+ *
  * Pure functions. The node's side is node/admin/redeem.c; the holder's is tools/client/redeem.c. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
 #define HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
@@ -12,9 +15,12 @@
 #include "protocol/base/cursor.h"
 #include "protocol/wire/tls.h"
 
+#include <inttypes.h>
+
 enum {
     TOKEN_BYTES = 16,
     TOKEN_TEXT_SIZE = 2 * TOKEN_BYTES + 1,
+    TOKEN_ADDRESS_SIZE = 300,
     TOKEN_ID_SIZE = 13,     /* 12 hexadecimal digits and the NUL */
     TOKEN_CLAIM_BYTES = 16, /* see struct token_request */
     TOKEN_USES_MAX = 64,    /* uses of one token */
@@ -29,10 +35,16 @@ extern const char *const TOKEN_KIND_NAMES[TOKEN_KINDS];
 struct token {
     char id[TOKEN_ID_SIZE];
     uint8_t key[TLS_PSK_BYTES];
+    char member[TOKEN_ADDRESS_SIZE]; /* the text after its @; "": there is none */
 };
 
 bool token_parse(const char *text, struct token *token); /* false: the text is not a token */
 void token_derive_id(struct token *token);               /* from token->key */
+
+#define GATE_USER_FORMAT "gate_%" PRIu32 /* with the server_id */
+/* The arguments are the name of the account, twice. */
+#define GATE_ACCOUNT_EXISTS \
+    "the nodes have an account %s already, and a token cannot take it over.\nIs the server_id unique? If the old gate is gone, run on a node: holdfast user drop %s"
 
 struct token_request {
     uint8_t kind; /* enum token_kind; a token of another kind is refused */
@@ -40,7 +52,8 @@ struct token_request {
     /* A random number that the holder has stored before it asks. A request with the same claim and
      * address repeats an earlier one, and costs no further use. */
     uint8_t claim[TOKEN_CLAIM_BYTES];
-    char address[300]; /* of a new node: where the members will reach it */
+    char address[300];  /* of a new node: where the members will reach it */
+    uint32_t server_id; /* of a gate's server; the claim, in hexadecimal, becomes its password */
 };
 
 enum token_verdict {
@@ -57,6 +70,12 @@ struct token_answer {
     char name[64];                     /* on the machine of the member that answers */
     uint16_t client_port, member_port; /* of that member; 0: unknown */
     char members[5000];                /* the members' addresses, each followed by a blank */
+
+    /* for a gate */
+    char client_address[TOKEN_ADDRESS_SIZE]; /* of the member that answers */
+    char certificate[8192];                  /* which it shows to clients, as PEM */
+    char source_user[97];                    /* the cluster's own account on the servers */
+    bool has_gate_account, is_used_up;
 
     /* for a new node that has used the token */
     uint64_t node_id;

@@ -47,6 +47,9 @@ struct tls_files {
 struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files,
                                struct errmsg *em);
 
+/* Lets a client trust each certificate of `ca`, even a server's own one that a CA has signed. */
+void tls_ctx_trust_each(struct tls_ctx *ctx);
+
 /* `cert` and `key` are required. With `ca`, a client may show a certificate, which must then be
  * signed by that CA. */
 struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em);

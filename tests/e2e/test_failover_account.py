@@ -82,6 +82,10 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
                for name in re.match("GRANT (.*) ON ", line)[1].split(",")}
     assert granted <= documented and not granted & {"INSERT", "DELETE", "CREATE USER", "FILE"}
 
+    if source.is_mariadb:  # a source change sends these only after some rewinds
+        source.sql("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = 1000; "
+                   "DROP TABLE IF EXISTS mysql.holdfast_commits_something", user="holdfast_failover", password=password)
+
     assert "source account --remove" in cluster.holdfast("source", "release", *ops).out
     cluster.holdfast("source", "account", "--remove")
     wait_for(lambda: [children(node) for node in cluster], [[], [], []])

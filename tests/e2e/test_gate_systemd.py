@@ -15,11 +15,10 @@ from test_json import differences, promised
 
 NODES = [f"127.0.0.1:330{n}" for n in (7, 8, 9)]
 NODE_UNITS = ["holdfast@1", "holdfast@2", "holdfast@3"]
-ADMIN = ["-h", ",".join(NODES), "-u", "admin", f"--password={PASSWORD}"]
 DB1 = "127.0.0.1:3306"
 GATE_FILES = ["/etc/systemd/system/mariadb.service.d", "/etc/systemd/system/holdfast-guard-mariadb.service",
               "/etc/mysql/mariadb.conf.d/zz-holdfast-gate.cnf", "/etc/holdfast/gate-mariadb.cnf",
-              "/var/lib/mysql/holdfast-gate.sql"]
+              "/var/lib/holdfast_gate-mariadb", "/var/lib/mysql/holdfast-gate.sql"]
 
 
 MYSQL_UNIT = """[Service]
@@ -105,6 +104,10 @@ class Site(SqlEndpoint):
         wait_until(replica.replicates)
         return replica
 
+    def gate_token(self):
+        create = ["--format", "json", "token", "create", "--for", "gate", "--uses", "1"]
+        return json.loads(wait_until(lambda: self.holdfast(*create)).out)["token"]
+
     def gtids(self):
         return self.value("SELECT @@gtid_binlog_pos")
 
@@ -143,8 +146,7 @@ def site(world):
 
 def install(site):
     machine = site.machine
-    command = ["holdfast", *ADMIN, "server", "install"]
-    wait_until(lambda: site.holdfast("user", "add", "admin", "--role", "admin", input=PASSWORD))
+    command = ["holdfast", "server", "install", site.gate_token()]
     assert "no account for failovers" in machine.run(*command, check=False).err
 
     site.world.ledger.prepare(site)
@@ -240,15 +242,11 @@ def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(sit
     uninstall(site)
 
 
-def give_nodes_accounts(site):
-    wait_until(lambda: site.holdfast("user", "add", "admin", "--role", "admin", input=PASSWORD))
-
-
 @flavours(full=MYSQL_8_4, soak=[MYSQL, MYSQL_5_7])
 def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     machine, config = site.machine, site.machine.path("/etc/my.cnf")
     before = config.read_text()
-    give_nodes_accounts(site)
+    token = site.gate_token()
     wait_until(lambda: site.value("SELECT 1"))
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")
@@ -256,10 +254,10 @@ def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     site.ops("account")
     right = "SUPER" if site.world.flavour == MYSQL_5_7 else "CONNECTION_ADMIN"
     site.sql(f"GRANT {right} ON *.* TO holdfast@'127.0.0.1'; REVOKE {right} ON *.* FROM holdfast@'127.0.0.1'")
-    site.sql(machine.run("holdfast", *ADMIN, "server", "install", check=False).err.splitlines()[-1])
+    site.sql(machine.run("holdfast", "server", "install", token, check=False).err.splitlines()[-1])
 
     site.sql("SET GLOBAL super_read_only = ON")  # as on a replica
-    machine.run("holdfast", *ADMIN, "server", "install")
+    machine.run("holdfast", "server", "install", token)
     assert site.value("SELECT @@super_read_only")
     for end in (["kill", "--signal=KILL"], ["restart"]):
         machine.run("systemctl", *end, "mysqld")
@@ -277,9 +275,13 @@ def test_the_gates_options_win_over_a_later_line_of_the_user(site):
     config.write_text(config.read_text() + "[mysqld]\nread_only = OFF\ninit_file = /etc/mysql/own.sql\n")
     machine.write("/etc/mysql/own.sql", "SET GLOBAL max_connections = 77;\n")
     before = config.read_text()
-    give_nodes_accounts(site)
+    token = site.gate_token()
+    wait_until(lambda: site.value("SELECT 1"))
+    site.add_user("ops", "ALL ON *.*")
+    site.ops("protect", DB1)
+    site.ops("account")
     for _ in range(2):
-        machine.run("holdfast", *ADMIN, "server", "install")
+        machine.run("holdfast", "server", "install", token)
     assert config.read_text().count("holdfast-gate") == 1
 
     machine.run("systemctl", "restart", "mariadb")

@@ -499,7 +499,7 @@ int args_parse(struct cli *cli, int argc, char **argv)
         return rv;
     }
     if (!nodes_rv && !cli->help && !cli->version && cli->command->run != cmd_help &&
-        cli->command->run != cmd_completion) {
+        cli->command->run != cmd_completion && cli->command->run != cmd_server_install) {
         nodes_rv = args_find_addresses(cli);
     }
     if (nodes_rv && args_works_without_nodes(cli->command)) {

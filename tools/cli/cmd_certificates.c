@@ -11,8 +11,6 @@
  *   client with that file would work until the others are down. */
 #include "tools/cli/cli.h"
 
-#include <stdlib.h>
-
 enum { FILE_MAX = 1 << 20 /* bytes */ };
 
 static bool certificates_connection_is_trusted(const struct node *node)
@@ -24,26 +22,11 @@ static bool certificates_connection_is_trusted(const struct node *node)
     return local || tls_choice_mode(&node->tls) >= TLS_VERIFY_CA;
 }
 
-/* Returns the row with the lowest id above `*id`, and updates `*id`. r->nrows: there is none.
- * With the members in this order, each node prints the same file. */
-static size_t certificates_next_row(const struct result *r, unsigned long long *id)
-{
-    unsigned long long after = *id;
-    size_t next = r->nrows;
-    for (size_t row = 0; row < r->nrows; row++) {
-        unsigned long long node = strtoull(rows_cell(r, row, "Node"), NULL, 10);
-        if (node > after && (next == r->nrows || node < *id)) {
-            next = row;
-            *id = node;
-        }
-    }
-    return next;
-}
-
+/* With the members in the order of their ids, each node prints the same file. */
 static void certificates_join(const struct result *r, struct buf *file)
 {
     unsigned long long id = 0;
-    for (size_t row; (row = certificates_next_row(r, &id)) < r->nrows;) {
+    for (size_t row; (row = rows_next_by_number(r, "Node", &id)) < r->nrows;) {
         const char *pem = rows_cell(r, row, "Certificate");
         struct tls_cert_names names;
         if (tls_cert_describe(pem, 0, &names) && names.self_signed) {

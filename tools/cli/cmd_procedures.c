@@ -277,10 +277,21 @@ int cmd_server_open(struct cli *cli)
 
 int cmd_server_install(struct cli *cli)
 {
+    struct token token;
+    if (cli->dir && cli->options.gate.unit) {
+        return report_usage(
+            "server install: --dir is for a machine without systemd, so it excludes --unit");
+    }
+    int rv = token_read(cli->nwords ? cli->words[0] : NULL, &token);
+    if (rv) {
+        return rv;
+    }
     struct run *r = procedure_begin(cli);
     struct local_server *s = procedure_find_server(cli, r, false);
-    if (s) {
-        gate_install(r, s, cli->options.gate.unit);
+    if (s && cli->dir) {
+        gate_install_files(r, s, &token, cli->dir);
+    } else if (s) {
+        gate_install(r, s, &token, cli->options.gate.unit);
     }
     return procedure_end(cli, r);
 }

@@ -43,11 +43,13 @@ void cli_put_token(struct json *j, const struct token_wish *wish, const struct n
 
 void cli_print_token(struct cli *cli, const struct token_wish *wish, const struct new_token *made)
 {
-    buf_printf(&cli->out,
-               wish->kind == TOKEN_FOR_NODE
-                   ? "On the other machines run: holdfast join %s %s\n"
-                   : "On the database machines run: holdfast server install %s %s\n",
-               made->member, made->text);
+    if (wish->kind == TOKEN_FOR_NODE) {
+        buf_printf(&cli->out, "On the other machines run: holdfast join %s %s\n", made->member,
+                   made->text);
+    } else {
+        buf_printf(&cli->out, "On each database machine run: holdfast server install %s\n",
+                   made->text);
+    }
     buf_printf(&cli->out,
                "This token admits %lu %s%s within %s. To revoke it: holdfast token revoke %s\n",
                wish->uses, TOKEN_KIND_NAMES[wish->kind], wish->uses == 1 ? "" : "s", wish->lifetime,

@@ -217,19 +217,19 @@ const struct command COMMANDS_TABLE[] = {
      "The cluster stores the result, and status shows it. With an account for failovers, the leader does this every five seconds.\n",
      "holdfast server check --target-user ops\n", "", 0, 0, cmd_server_check},
     {"server install", TASK_BRING_BACK, "the gate: rewind and rejoin without a person",
-     "[--server-config FILE] [--unit NAME] [--dry-run]",
+     "[TOKEN] [--server-config FILE] [--unit NAME | --dir DIR] [--dry-run]",
      "put the gate into the systemd unit of the database server on this machine",
      "From then on the server asks the cluster before each start, and tells it before each stop. "
      "It always starts read-only, and the cluster opens it in its role. "
      "A source that was replaced is rewound and becomes a replica, without a person.\n"
      "\n"
      "Run it as root while the server runs; the server is not restarted. "
-     "-h names all nodes, and -u an administrator there. "
-     ""
-     "The command can be run again, for example after the nodes have moved.\n",
-     "holdfast -h node1,node2,node3 -u admin -p server install --dry-run\n"
-     "holdfast -h node1,node2,node3 -u admin -p server install\n",
-     "", 0, 0, cmd_server_install},
+     "TOKEN comes from holdfast source prepare, or from holdfast token create --for gate; without it, the command reads one from standard input. "
+     "Running it again costs no further use of the token.\n"
+     "\n"
+     "Without systemd, --dir DIR only writes the files for holdfast server gate below DIR.\n",
+     "holdfast server install TOKEN --dry-run\nholdfast server install TOKEN\n",
+     "", 0, 1, cmd_server_install},
     {"server uninstall", TASK_BRING_BACK, NULL, "[--server-config FILE] [--unit NAME] [--dry-run]",
      "remove the gate from a systemd unit",
      "Without options it removes every gate of this machine. No node has to answer. "

@@ -250,6 +250,7 @@ static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool 
         if (!tls) {
             return E_TLS;
         }
+        tls_ctx_trust_each(tls); /* a gate knows the nodes' certificates, and not their CA */
     }
     const struct client_auth_attr attrs[] = {{"program_name", "holdfast"},
                                              {"_client_name", "holdfast"},

@@ -16,18 +16,22 @@ enum { UNKNOWN_S = 1 };
 static int token_find_member(struct node *node, struct new_token *made)
 {
     LOCAL_RESULT(r);
-    int rv = node_query(node, "SHOW CLUSTER MEMBERS", &r);
+    int rv = node_try(node, "SHOW CLUSTER MEMBERS", &r);
     made->member[0] = 0;
     for (size_t i = 0; i < r.nrows; i++) {
         if (value_is_yes(rows_cell(&r, i, "Self"))) {
             snprintf(made->member, sizeof made->member, "%s", rows_cell(&r, i, "Address"));
         }
     }
-    return rv || made->member[0] ? rv : report_error("this node is not a member of a cluster yet");
+    if (!rv && !made->member[0]) {
+        snprintf(node->error, sizeof node->error, "this node is not a member of a cluster yet");
+        return OUTCOME_FAILED;
+    }
+    return rv;
 }
 
-int token_create(struct node *node, enum token_kind kind, unsigned long uses, unsigned long seconds,
-                 struct new_token *made)
+int token_try_create(struct node *node, enum token_kind kind, unsigned long uses,
+                     unsigned long seconds, struct new_token *made)
 {
     struct token token;
     char key[2 * sizeof token.key + 1];
@@ -44,10 +48,19 @@ int token_create(struct node *node, enum token_kind kind, unsigned long uses, un
     }
     (void)token_parse(made->text, &token);
     memcpy(made->id, token.id, sizeof made->id);
+    if (kind == TOKEN_FOR_GATE) {
+        snprintf(made->text + TOKEN_TEXT_SIZE - 1, TOKEN_ADDRESS_SIZE + 1, "@%s", made->member);
+    }
     hex_write(key, token.key, sizeof token.key);
     buf_printf(&sql, "CREATE TOKEN FOR %s IDENTIFIED BY '%s' USES %lu EXPIRES %lu",
                TOKEN_KIND_NAMES[kind], key, uses, seconds);
-    return node_query(node, buf_cstr(&sql), &r);
+    return node_try(node, buf_cstr(&sql), &r);
+}
+
+int token_create(struct node *node, enum token_kind kind, unsigned long uses, unsigned long seconds,
+                 struct new_token *made)
+{
+    return node_report(node, token_try_create(node, kind, uses, seconds, made));
 }
 
 int token_read(const char *word, struct token *token)
@@ -83,9 +96,9 @@ static int token_exchange(const struct env_addr *member, const struct token *tok
     return rv;
 }
 
-int token_redeem(const struct env_addr *member, const struct token *token,
-                 const struct token_request *request, unsigned seconds, struct token_answer *answer,
-                 struct env_addr *own)
+int token_try_redeem(const struct env_addr *member, const struct token *token,
+                     const struct token_request *request, unsigned seconds,
+                     struct token_answer *answer, struct env_addr *own, struct errmsg *why)
 {
     char name[300];
     struct errmsg em;
@@ -97,18 +110,31 @@ int token_redeem(const struct env_addr *member, const struct token *token,
             return OUTCOME_OK;
         }
         if (!rv && (answer->verdict == TOKEN_REFUSED || spent > seconds)) {
-            return report_error("%s refuses: %s", name, answer->why);
+            (void)err_set(why, E_DENIED, "%s refuses: %s", name, answer->why);
+            return OUTCOME_FAILED;
         }
         if (rv == E_TLS && spent > UNKNOWN_S) {
-            return report_error(
+            (void)err_set(
+                why, E_DENIED,
                 "%s does not accept the token (%s)\nThe token is mistyped, revoked, expired or of another cluster, or this is not the members' port. On a member run: holdfast token create",
                 name, em.text);
+            return OUTCOME_FAILED;
         }
         if (rv == E_REFUSED || rv == E_NOTFOUND || (rv && spent > seconds)) {
-            return report_fail(
-                OUTCOME_UNREACHABLE,
+            (void)err_set(
+                why, rv,
                 "cannot ask %s: %s\nDoes the node run, and does a firewall let this port through? Any other member will do, too.",
                 name, em.text);
+            return OUTCOME_UNREACHABLE;
         }
     }
+}
+
+int token_redeem(const struct env_addr *member, const struct token *token,
+                 const struct token_request *request, unsigned seconds, struct token_answer *answer,
+                 struct env_addr *own)
+{
+    struct errmsg why;
+    int rv = token_try_redeem(member, token, request, seconds, answer, own, &why);
+    return rv ? report_fail(rv, "%s", why.text) : rv;
 }

@@ -1,5 +1,5 @@
 /* redeem.h: the holder's side of a token (protocol/admin/token.h). The functions return an enum
- * outcome, and have reported a failure. */
+ * outcome. They have reported a failure, except those with "try" in their name. */
 #ifndef HOLDFAST_TOOLS_CLIENT_REDEEM_H
 #define HOLDFAST_TOOLS_CLIENT_REDEEM_H
 
@@ -7,13 +7,17 @@
 #include "tools/client/node.h"
 
 struct new_token {
-    char text[TOKEN_TEXT_SIZE], id[TOKEN_ID_SIZE];
+    char text[TOKEN_TEXT_SIZE + TOKEN_ADDRESS_SIZE], id[TOKEN_ID_SIZE];
     char member[300]; /* the members' port of the node that was asked, as HOST:PORT */
 };
 
 /* Makes a token, and stores its key in the cluster. */
 int token_create(struct node *node, enum token_kind kind, unsigned long uses, unsigned long seconds,
                  struct new_token *made);
+
+/* After a failure, node->error says why. */
+int token_try_create(struct node *node, enum token_kind kind, unsigned long uses,
+                     unsigned long seconds, struct new_token *made);
 
 /* Reads a token from the command line; NULL or "-": from the terminal or standard input. */
 int token_read(const char *word, struct token *token);
@@ -24,5 +28,8 @@ int token_read(const char *word, struct token *token);
 int token_redeem(const struct env_addr *member, const struct token *token,
                  const struct token_request *request, unsigned seconds, struct token_answer *answer,
                  struct env_addr *own);
+int token_try_redeem(const struct env_addr *member, const struct token *token,
+                     const struct token_request *request, unsigned seconds,
+                     struct token_answer *answer, struct env_addr *own, struct errmsg *why);
 
 #endif

@@ -72,3 +72,17 @@ bool row_is_yes(struct row_reader *in, const char *column)
 {
     return value_is_yes(row_text(in, column));
 }
+
+size_t rows_next_by_number(const struct result *r, const char *column, unsigned long long *number)
+{
+    unsigned long long after = *number;
+    size_t next = r->nrows;
+    for (size_t row = 0; row < r->nrows; row++) {
+        unsigned long long value = strtoull(rows_cell(r, row, column), NULL, 10);
+        if (value > after && (next == r->nrows || value < *number)) {
+            next = row;
+            *number = value;
+        }
+    }
+    return next;
+}

@@ -33,4 +33,8 @@ int row_state(struct row_reader *in, const char *column, const char *const *name
 
 bool value_is_yes(const char *value); /* Is it yes, on, 1 or true? NULL is not. */
 
+/* Returns the row with the lowest number above `*number` in this column, and updates `*number`.
+ * r->nrows: there is none. */
+size_t rows_next_by_number(const struct result *r, const char *column, unsigned long long *number);
+
 #endif

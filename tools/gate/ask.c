@@ -1,8 +1,9 @@
 /* ask.c: see ask.h. */
 #include "tools/gate/ask.h"
 
-#include "tools/gate/start.h"
 #include "protocol/admin/errors.h"
+#include "tools/gate/node_list.h"
+#include "tools/gate/start.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,11 +16,27 @@ enum { ATTEMPT_S = 2 }; /* timeout of a connect, and of an answer */
  * seconds for each silent name server. */
 #define QUICK_LOOKUP "timeout:1 attempts:1"
 
+/* Takes the addresses of a list of nodes. False: it has none. */
+static bool ask_use_list(struct asker *a, const char *list)
+{
+    size_t n = node_list_addresses(list, a->addrs);
+    if (n) {
+        a->n = n;
+        a->at = 0;
+        a->r->node->addrs[0] = a->addrs[0];
+    }
+    return n;
+}
+
 struct asker ask_begin(struct run *r, uint32_t server_id)
 {
     struct node *node = r->node;
     struct asker a = {.r = r, .server_id = server_id, .n = node->naddrs, .timeout = node->timeout};
     memcpy(a.addrs, node->addrs, sizeof a.addrs);
+    LOCAL_BUF(list, NODE_LIST_MAX);
+    if (node_list_read(node, &list)) {
+        ask_use_list(&a, buf_cstr(&list));
+    }
     node_close(node);
     node->naddrs = 1;
     node->timeout = ATTEMPT_S;
@@ -116,4 +133,22 @@ bool ask_tell_start(struct asker *a, const char *verb, const struct local_server
         buf_printf(&words, " MAX_USER_CONNECTIONS %lu", start_user_limit(s));
     }
     return ask_alter(a, "%s%s", verb, buf_cstr(&words));
+}
+
+void ask_renew_nodes(struct asker *a, const struct local_server *s)
+{
+    struct node *node = a->r->node;
+    LOCAL_BUF(list, NODE_LIST_MAX);
+    LOCAL_BUF(next, NODE_LIST_MAX);
+    if (!node_list_read(node, &list)) {
+        return;
+    }
+    node->extra_time = ATTEMPT_S; /* the node waits that long for a silent member */
+    bool fetched = node_list_fetch(node, buf_cstr(&list), &next);
+    node->extra_time = 0;
+    if (fetched && strcmp(buf_cstr(&list), buf_cstr(&next)) != 0 &&
+        ask_use_list(a, buf_cstr(&next))) {
+        local_file_write(a->r, node->tls.ca, &next, s->uid, s->gid, 0600);
+        run_say(a->r, "The nodes have changed. The gate now knows %zu of them.", a->n);
+    }
 }

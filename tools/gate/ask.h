@@ -45,5 +45,8 @@ bool ask_state_of_any(struct asker *a, struct standing *state);
 /* Sends ALTER SERVER with the verb STARTS or STARTED. */
 bool ask_tell_start(struct asker *a, const char *verb, const struct local_server *s,
                     struct start_news news);
+/* Renews the list of nodes (node_list.h), if the gate has one. Call it only after a majority has
+ * answered: a node that is cut off may not know the present members. */
+void ask_renew_nodes(struct asker *a, const struct local_server *s);
 
 #endif

@@ -7,12 +7,14 @@
  *     leave.c      before an orderly stop
  *     wrapper.c    does all three around the server's command
  *     install.c    makes systemd do all three; systemd.c has its files
+ *     enrol.c      gets the account on the nodes with a token; node_list.c knows the nodes
  *     open.c       the way out if no node answers
  *
  * They are procedures (tools/ops/run.h): the caller does run_begin before and run_end after. */
 #ifndef HOLDFAST_TOOLS_GATE_GATE_H
 #define HOLDFAST_TOOLS_GATE_GATE_H
 
+#include "protocol/admin/token.h"
 #include "tools/gate/local_server.h"
 
 /* Returns when the server may start, or fails. */
@@ -26,7 +28,11 @@ void gate_leave(struct run *r, const struct local_server *s);
 void gate_open(struct run *r, const struct local_server *s, bool writable);
 
 /* `unit` NULL: the unit in which the server runs. */
-void gate_install(struct run *r, struct local_server *s, const char *unit);
+void gate_install(struct run *r, struct local_server *s, const struct token *token,
+                  const char *unit);
+/* Without systemd: only gets the account on the nodes, and writes its files below `dir`. */
+void gate_install_files(struct run *r, struct local_server *s, const struct token *token,
+                        const char *dir);
 /* Removes the gates that match the options which are given; without any, all of this machine.
  * `use_credentials` makes r->node use the nodes and the account of an option file. */
 void gate_uninstall(struct run *r, const struct local_options *options, const char *unit,

@@ -7,6 +7,8 @@
  * Happy path: take the server's process, and then ask twice a second. The order matters: an answer
  * from before the process started could be about its predecessor.
  *
+ * The guard also keeps the gate's list of nodes current (node_list.h).
+ *
  * Failure mode: no majority answers. Nothing happens then. */
 #include "tools/gate/gate.h"
 
@@ -17,6 +19,7 @@
 enum {
     ASK_MS = 500,     /* between two questions */
     DENIED_MS = 5000, /* the same after a refused login, which the node logs */
+    NODES_S = 10,     /* between two renewals of the list of nodes */
     LOOK_MS = 100     /* between two looks for a server */
 };
 
@@ -53,14 +56,19 @@ static void guard_watch(struct asker *a, const struct local_server *s,
                         const struct local_process *p)
 {
     size_t failures = 0; /* in a row */
+    double renew_at = 0;
     do {
         struct standing state;
         if (ask_state(a, &state)) {
             if (failures > a->n) {
                 run_say(a->r, "The guard reaches a majority of the nodes again.");
             }
-            failures = 0;
             guard_obey(a, s, p, &state);
+            if (failures || clock_seconds() >= renew_at) {
+                ask_renew_nodes(a, s);
+                renew_at = clock_seconds() + NODES_S;
+            }
+            failures = 0;
         } else if (failures++ == a->n) {
             report_warn("the guard reaches no majority of the nodes: %s", a->error);
         }

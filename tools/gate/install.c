@@ -2,8 +2,8 @@
  * server uninstall` takes it out.
  *
  * Happy path of install: check that the cluster could open a closed server. Create the gate's two
- * accounts, one on the server and one on the nodes. Write the files (systemd.h), and start the
- * guard. The server is not restarted.
+ * accounts: one on the nodes, with a token (enrol.h), and one on the server. Write the files
+ * (systemd.h), and start the guard. The server is not restarted.
  *
  * Failure modes: a check fails: nothing was changed. A later step fails: the server can still
  * start, because the init file is written before the option that names it, and removed after it.
@@ -13,6 +13,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/gate/ask.h"
+#include "tools/gate/enrol.h"
 #include "tools/gate/start.h"
 #include "tools/gate/systemd.h"
 #include "tools/ops/read_only.h"
@@ -32,24 +33,6 @@ static bool install_check_root(struct run *r)
            run_fail(r, "this command changes files in /etc; run it as root");
 }
 
-static bool install_check_nodes(struct run *r)
-{
-    if (r->node->addrs[0].is_path) {
-        return run_fail_usage(
-            r,
-            "name all nodes, as this machine reaches them, and an administrator's account there: -h HOST,HOST,HOST -u USER -p");
-    }
-    if (run_read_status(r) && !run_status_is_yes(r, STATUS_failover_account)) {
-        run_fail(
-            r,
-            "the cluster has no account for failovers, so nobody would open the server after a start. Run first: holdfast source prepare");
-    }
-    if (run_ok(r) && r->node->naddrs < strtoul(run_status(r, STATUS_voters), NULL, 10)) {
-        report_warn("-h names fewer nodes than the cluster has; the gate asks only these");
-    }
-    return run_ok(r);
-}
-
 /* Debian's root needs no password on the socket, so that is tried before a password is asked for.
  */
 static bool install_log_in(struct run *r, const struct local_server *s, struct server *session)
@@ -59,7 +42,7 @@ static bool install_log_in(struct run *r, const struct local_server *s, struct s
     }
     if (!local_server_connect(r, s, session)) {
         run_recover(r, NULL);
-        server_prepare_login(r, (struct server_list){NULL, 0});
+        server_prepare_login_without_node(r, (struct server_list){NULL, 0});
         local_server_connect(r, s, session);
     }
     char dir[PATH_MAX];
@@ -75,10 +58,10 @@ static bool install_log_in(struct run *r, const struct local_server *s, struct s
 }
 
 /* A crashed source starts closed, and the cluster has to read its binlog before it is opened. */
-static bool install_check_cluster_account(struct run *r, struct server *session)
+static bool install_check_cluster_account(struct run *r, struct server *session, const char *user)
 {
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
-    read_only_check_cluster_login(r, session, "\n", &remedy);
+    read_only_check_cluster_login(r, session, user, "\n", &remedy);
     if (remedy.len) {
         run_fail(r,
                  "the cluster's account could not log in to a closed server. Run on the source:%s",
@@ -138,71 +121,76 @@ static void install_local_account(struct run *r, struct local_server *s, struct 
     }
 }
 
-static void install_node_account(struct run *r, const struct local_server *s, const char *password)
-{
-    static const char *const verbs[] = {"CREATE USER IF NOT EXISTS", "ALTER USER"};
-    run_say(r, "Create the gate's account on the nodes:");
-    for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
-        LOCAL_SECRET(sql, RUN_TEXT_MAX);
-        LOCAL_STR(shown) = mem_printf("%s 'gate_%" PRIu32 "' IDENTIFIED BY '...'", verbs[i],
-                                      s->server_id);
-        buf_printf(&sql, "%s 'gate_%" PRIu32 "' IDENTIFIED BY '%s'", verbs[i], s->server_id,
-                   password);
-        run_change_secret(r, buf_cstr(&sql), shown);
-    }
-    run_change(r, "GRANT SERVER_GATE ON *.* TO 'gate_%" PRIu32 "'", s->server_id);
-}
-
-/* The gate reaches the nodes as this command does. `ca`: "" if there is none. */
-static void install_credentials(struct run *r, const struct local_server *s, const char *ca)
-{
-    const struct node *node = r->node;
-    LOCAL_SECRET(text, RUN_TEXT_MAX);
-    char password[64] = "", address[SERVER_NAME_SIZE];
-    if (password_make(password)) {
-        run_fail(r, "cannot make a password: no random numbers are available");
-    }
-    install_node_account(r, s, password);
-    buf_str(&text, "# Written by holdfast server install.\n[client]\nhost = ");
-    for (size_t i = 0; i < node->naddrs; i++) {
-        env_addr_format(&node->addrs[i], address, sizeof address);
-        buf_printf(&text, "%s%s", i ? "," : "", address);
-    }
-    buf_printf(&text, "\nuser = gate_%" PRIu32 "\npassword = %s\nssl-mode = %s\n", s->server_id,
-               password, tls_mode_name(tls_choice_mode(&node->tls)));
-    if (ca[0]) {
-        buf_printf(&text, "ssl-ca = %s\n", ca);
-    }
-    explicit_bzero(password, sizeof password);
-    run_say(r, "Put the gate into the server's unit:");
-    systemd_write(r, s->credentials, &text, s);
-}
-
 /* ---- the commands ---- */
 
-void gate_install(struct run *r, struct local_server *s, const char *unit)
+static void install_finish(struct run *r, const struct local_server *s, const char *unit)
 {
+    json_u64(&r->json, "server_id", s->server_id);
+    json_str(&r->json, "unit", unit);
+    json_str(&r->json, "credentials", s->credentials);
+    if (r->options.dry_run) {
+        run_done(r, "Nothing was changed.");
+    } else if (unit) {
+        run_done(r, "%s now starts and stops through the gate. It need not be restarted.", unit);
+    } else {
+        run_done(
+            r,
+            "From now on, start the server like this:\nholdfast --defaults-file %s server gate -- mysqld ...",
+            s->credentials);
+    }
+}
+
+void gate_install_files(struct run *r, struct local_server *s, const struct token *token,
+                        const char *dir)
+{
+    static struct enrolment e; /* r->node points into it */
+    char absolute[PATH_MAX];
+    if (!realpath(dir, absolute)) {
+        run_fail(r, "cannot find %s: %s", dir, strerror(errno));
+        return;
+    }
+    e.token = *token;
+    snprintf(e.dir, sizeof e.dir, "%.4000s/gate-%" PRIu32, absolute, s->server_id);
+    snprintf(e.credentials, sizeof e.credentials, "%.4050s/gate.cnf", e.dir);
+    memcpy(s->credentials, e.credentials, sizeof s->credentials);
+    if (enrol_ask(r, s, &e) && install_check_access(r, s, absolute, X_OK)) {
+        enrol_finish(r, s, &e);
+    }
+    install_finish(r, s, NULL);
+}
+
+void gate_install(struct run *r, struct local_server *s, const struct token *token,
+                  const char *unit)
+{
+    static struct enrolment e; /* r->node points into it */
     LOCAL_SERVER(session);
     LOCAL_PROCESS(p) = local_server_process(r, s);
     struct installation in = {0};
-    char ca[PATH_MAX] = "", program[PATH_MAX];
+    char program[PATH_MAX];
     if (p.fd < 0) {
         run_fail(r, "no server is running on %s. Start it first", s->dir);
     }
-    if (!run_ok(r) || !install_check_root(r) || !install_check_nodes(r) ||
-        !install_log_in(r, s, &session) || !install_check_cluster_account(r, &session) ||
-        !systemd_plan(r, s, p.pid, unit, &in)) {
+    if (!run_ok(r) || !install_check_root(r) || !systemd_plan(r, s, p.pid, unit, &in)) {
         return;
     }
-    if (r->node->tls.ca && realpath(r->node->tls.ca, ca)) {
-        install_check_access(r, s, ca, R_OK);
+    LOCAL_STR(dir) = systemd_state_directory(&in);
+    e.token = *token;
+    snprintf(e.dir, sizeof e.dir, "%s", dir);
+    memcpy(e.credentials, in.credentials, sizeof e.credentials);
+    memcpy(s->credentials, in.credentials, sizeof s->credentials);
+    if (!enrol_ask(r, s, &e) || !install_log_in(r, s, &session) ||
+        !install_check_cluster_account(r, &session, e.cluster.source_user)) {
+        return;
     }
     if (realpath("/proc/self/exe", program)) {
         install_check_access(r, s, program, X_OK);
     }
-    snprintf(s->credentials, sizeof s->credentials, "%s", in.credentials);
+    if (run_ok(r) && !r->options.dry_run) {
+        systemd_make_directory_of(in.credentials);
+    }
+    enrol_finish(r, s, &e);
     install_local_account(r, s, &session);
-    install_credentials(r, s, ca);
+    run_say(r, "Put the gate into the server's unit:");
     /* This init file is only for a start by hand: systemd runs the gate, which writes its own. */
     run_say(r, "  write %s/" GATE_INIT_FILE, s->dir);
     if (!r->options.dry_run) {
@@ -216,13 +204,7 @@ void gate_install(struct run *r, struct local_server *s, const char *unit)
         r->failure = failure;
     }
     run_change(r, "ALTER SERVER %" PRIu32 " GATE ON", s->server_id);
-    json_u64(&r->json, "server_id", s->server_id);
-    json_str(&r->json, "unit", in.unit);
-    if (r->options.dry_run) {
-        run_done(r, "Nothing was changed.");
-    } else {
-        run_done(r, "%s now starts and stops through the gate. It need not be restarted.", in.unit);
-    }
+    install_finish(r, s, in.unit);
 }
 
 static bool uninstall_is_same_path(const char *given, const char *stored)
@@ -253,14 +235,20 @@ static void uninstall_remove(struct run *r, const struct installation *in)
     systemd_remove_units(r, in);
     uninstall_tell_cluster(r, in); /* only now: the guard would say GATE ON again */
     systemd_remove(r, in->credentials);
+    LOCAL_STR(dir) = systemd_state_directory(in);
+    LOCAL_STR(list) = mem_printf("%s/" ENROL_NODE_LIST, dir);
+    if (systemd_remove(r, list) && !r->options.dry_run) {
+        (void)rmdir(dir);
+    }
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         LOCAL_STR(path) = server_config_path(in->data_dir, files[i], "");
         systemd_remove(r, path);
     }
-    run_say(r,
-            "Two accounts remain, and nobody knows their passwords: " GATE_LOCAL_USER
-            "@localhost on the server, and gate_%s on the nodes.",
-            in->server_id);
+    run_say(
+        r,
+        "Two accounts remain, and nobody knows their passwords: " GATE_LOCAL_USER
+        "@localhost on the server, and gate_%s on the nodes. Before another install, run on a node: holdfast user drop gate_%s",
+        in->server_id, in->server_id);
     json_str(&r->json, NULL, in->unit);
 }
 

@@ -79,6 +79,13 @@ static char *systemd_guard_unit(const struct installation *in)
     return mem_printf("holdfast-guard-%s" SERVICE, stem);
 }
 
+/* /var/lib/holdfast-NAME is for the node of a cluster, which may have any name. */
+char *systemd_state_directory(const struct installation *in)
+{
+    LOCAL_STR(stem) = systemd_stem(in);
+    return mem_printf("/var/lib/holdfast_gate-%s", stem);
+}
+
 static char *systemd_drop_in_path(const struct installation *in)
 {
     return mem_printf(SYSTEMD_DIR "/%s.d/" SYSTEMD_DROP_IN, in->unit);
@@ -115,7 +122,7 @@ bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const 
     if (!systemd_is_running()) {
         return run_fail(
             r,
-            "systemd is not running here. Put the gate around the server's command instead: holdfast server gate -- mysqld ...");
+            "systemd is not running here. Give --dir DIR, and put the gate around the server's command");
     }
     if (!name || strchr(name, '/') || strlen(name) >= sizeof in->unit) {
         return run_fail(r, "the server's systemd unit is unknown; name it with --unit NAME");
@@ -153,19 +160,22 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
 
 /* ---- files and commands ---- */
 
-bool systemd_write(struct run *r, const char *path, struct buf *content,
-                   const struct local_server *owner)
+void systemd_make_directory_of(const char *path)
 {
     LOCAL_STR(dir) = directory_of(path);
+    if (!mkdir(dir, 0755)) {
+        (void)chmod(dir, 0755); /* whatever the umask is, the server's user has to get in */
+    }
+}
+
+static bool systemd_write(struct run *r, const char *path, struct buf *content)
+{
     run_say(r, "  write %s", path);
     if (!run_ok(r) || r->options.dry_run) {
         return run_ok(r);
     }
-    if (!mkdir(dir, 0755)) {
-        (void)chmod(dir, 0755); /* whatever the umask is, the server's user has to get in */
-    }
-    return owner ? local_file_write(r, path, content, owner->uid, owner->gid, 0400)
-                 : local_file_write(r, path, content, 0, 0, 0644);
+    systemd_make_directory_of(path);
+    return local_file_write(r, path, content, 0, 0, 0644);
 }
 
 bool systemd_remove(struct run *r, const char *path)
@@ -244,7 +254,7 @@ static bool systemd_write_options(struct run *r, const struct local_server *s, c
     snprintf(in->option_file, sizeof in->option_file, "%s", path);
     buf_str(&text, HEADING "# The gate opens the server again, in the init file.\n[mysqld]\n");
     start_put_options(s, &text);
-    return systemd_check_word(r, path) && systemd_write(r, path, &text, NULL);
+    return systemd_check_word(r, path) && systemd_write(r, path, &text);
 }
 
 /* A file in the last !includedir leaves the user's files as they are, so that is tried first. */
@@ -324,7 +334,7 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
                        "NoNewPrivileges=yes\nProtectSystem=full\n",
                in->unit, in->unit, (unsigned)s->uid, (unsigned)s->gid);
     systemd_put_command(r, in, "ExecStart=", "guard", &text);
-    systemd_write(r, guard_path, &text, NULL);
+    systemd_write(r, guard_path, &text);
 
     buf_reset(&text);
     buf_printf(&text, HEADING "[Unit]\nWants=network-online.target %s\nAfter=network-online.target",
@@ -338,7 +348,7 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
     for (const struct field *f = FIELDS; f < FIELDS + N_FIELDS; f++) {
         buf_printf(&text, "%s%s\n", f->key, (const char *)in + f->offset);
     }
-    systemd_write(r, drop_in_path, &text, NULL);
+    systemd_write(r, drop_in_path, &text);
     return systemd_control(r, "daemon-reload", NULL) && systemd_control(r, "restart", guard);
 }
 

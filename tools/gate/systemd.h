@@ -4,7 +4,8 @@
  *     /etc/systemd/system/mariadb.service.d/holdfast-gate.conf   the drop-in: gate and leave
  *     /etc/systemd/system/holdfast-guard-mariadb.service         the guard
  *     /etc/mysql/mariadb.conf.d/zz-holdfast-gate.cnf             the server's options (start.h)
- *     /etc/holdfast/gate-mariadb.cnf                             the nodes, and the gate's account
+ *     /etc/holdfast/gate-mariadb.cnf                             the gate's account on the nodes
+ *     /var/lib/holdfast_gate-mariadb/nodes.pem                   the nodes (node_list.h)
  *
  * The drop-in names the others, so that they can be removed whatever has become of the server. The
  * functions print what they change; with --dry-run they do nothing else. */
@@ -34,9 +35,9 @@ bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const 
                   struct installation *in);
 bool systemd_read_drop_in(struct run *r, const char *path, struct installation *in);
 
-/* Writes a file that belongs to root, or to `owner` if that is not NULL; then it is secret. */
-bool systemd_write(struct run *r, const char *path, struct buf *content,
-                   const struct local_server *owner);
+/* Returns the directory in which the guard may write; the caller frees the name. */
+char *systemd_state_directory(const struct installation *in);
+void systemd_make_directory_of(const char *path);     /* if it is missing */
 bool systemd_remove(struct run *r, const char *path); /* a missing file is not an error */
 
 /* Writes the option file at a place where it wins over the user's files. */

@@ -426,7 +426,11 @@ static void ask_cluster_account(struct question *q)
 static void ask_closed_login(struct question *q)
 {
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
-    if (q->known.gate && read_only_check_cluster_login(q->r, q->s, " ", &remedy) && remedy.len) {
+    if (!q->known.gate || !run_sql(q->r, "SHOW REPLICA STATUS")) {
+        return;
+    }
+    const char *account = rows_either(&q->r->rows, "Source_User", "Master_User");
+    if (read_only_check_cluster_login(q->r, q->s, account, " ", &remedy) && remedy.len) {
         found(q, "the cluster's account could not log in while the server is closed. It needs:%s",
               buf_cstr(&remedy));
     }

@@ -9,6 +9,7 @@
 #include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
+#include "tools/client/redeem.h"
 #include "tools/ops/candidate.h"
 #include "tools/ops/failover_account.h"
 #include "tools/ops/read_only.h"
@@ -116,7 +117,7 @@ static void prepare_confirm_start(struct run *r, struct prepared_server *e)
     if (!run_confirm(r, "Does the configuration file of %s have read_only = ON?", s->name)) {
         run_fail(
             r,
-            "%s has to start read-only, or it could take writes beside a new source.\nInstall the gate there: holdfast server install. Or put read_only = ON into the configuration file of every server, also the source's, and confirm it with --yes; no restart is needed",
+            "%s has to start read-only, or it could take writes beside a new source.\nInstall the gate there; this command prints how if you leave out --auto and --start-read-only. Or put read_only = ON into the configuration file of every server, also the source's, and confirm it with --yes; no restart is needed",
             s->name);
     }
 }
@@ -162,6 +163,31 @@ static void prepare_store(struct run *r, const struct preparation *p, struct pre
     known_server_alter(
         r, s->server_id, "SET candidate = 1, version = %u, priority = %lu", s->version,
         e->named && p->options->has_priority ? p->options->priority : (unsigned long)k.priority);
+}
+
+/* Makes a token with one use for each server that has no gate. */
+static void prepare_offer_gates(struct run *r, const struct preparation *p)
+{
+    enum { LIFETIME_S = 3600 };
+    LOCAL_BUF(names, RUN_TEXT_MAX);
+    struct new_token made;
+    unsigned long n = 0;
+    for (size_t i = 0; i < p->n; i++) {
+        if (!known_server_find(r, p->all[i].server.server_id).gate) {
+            buf_printf(&names, "%s%s", n++ ? ", " : "", p->all[i].server.name);
+        }
+    }
+    bool offers = n && run_ok(r) && !r->options.dry_run;
+    if (offers && token_try_create(r->node, TOKEN_FOR_GATE, n, LIFETIME_S, &made)) {
+        run_say(r, "There is no token for holdfast server install: %s", r->node->error);
+        offers = false;
+    }
+    json_str(&r->json, "gate_token", offers ? made.text : NULL);
+    if (offers) {
+        run_say(r, "To install the gate, run this within an hour as root on the machine%s of %s:",
+                n == 1 ? "" : "s", buf_cstr(&names));
+        run_say(r, "  holdfast server install %s", made.text);
+    }
 }
 
 static void prepare_say_candidates(struct run *r, bool automatic)
@@ -222,6 +248,7 @@ static void prepare_run(struct run *r, struct preparation *p)
     if (options->automatic) {
         run_set(r, "failover", "auto");
     }
+    prepare_offer_gates(r, p);
     prepare_say_candidates(r, options->automatic);
 }
 
@@ -279,5 +306,6 @@ void remove_candidates(struct run *r, struct server_list named)
             prepare_forget(r, k);
         }
     }
+    json_str(&r->json, "gate_token", NULL);
     prepare_say_candidates(r, false);
 }

@@ -128,8 +128,8 @@ bool read_only_admit_clients(struct run *r, struct server *s)
                          known_server_find(r, s->server_id).max_user_connections);
 }
 
-bool read_only_check_cluster_login(struct run *r, struct server *s, const char *separator,
-                                   struct buf *remedy)
+bool read_only_check_cluster_login(struct run *r, struct server *s, const char *account,
+                                   const char *separator, struct buf *remedy)
 {
     bool mariadb = s->flavour == FLAVOUR_MARIADB, old = s->version < 80000;
     const char *gets_in =
@@ -138,8 +138,7 @@ bool read_only_check_cluster_login(struct run *r, struct server *s, const char *
             ? "Super_priv = 'Y'"
             : "Super_priv = 'Y' OR (User, Host) IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'CONNECTION_ADMIN')";
     LOCAL_BUF(user, RUN_TEXT_MAX);
-    run_sql(r, "SHOW REPLICA STATUS");
-    sql_literal(&user, "", rows_either(&r->rows, "Source_User", "Master_User"));
+    sql_literal(&user, "", account);
     server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = %s AND User != '' AND NOT (%s)",
                buf_cstr(&user), gets_in);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {

@@ -27,7 +27,7 @@ bool read_only_is_closed(struct run *r, struct server *s);
 bool read_only_admit_clients(struct run *r, struct server *s);
 /* Appends the statements that would let the cluster's own account into the server while it is
  * closed; nothing if it gets in. Each has a `separator` before it. */
-bool read_only_check_cluster_login(struct run *r, struct server *s, const char *separator,
-                                   struct buf *remedy);
+bool read_only_check_cluster_login(struct run *r, struct server *s, const char *account,
+                                   const char *separator, struct buf *remedy);
 
 #endif

@@ -1,0 +1,161 @@
+"""`holdfast server install TOKEN`, without systemd. test_gate_systemd.py has the same with it."""
+import json
+import re
+
+from harness import MARIADB, MYSQL, flavours, wait_for, wait_until
+from harness.node import Node
+from harness.programs import built
+from test_json import differences, promised
+
+
+class Site:
+    """A protected source without a gate, and a directory for the files of gates."""
+
+    def __init__(self, world, size=3):
+        self.world, self.cluster, self.source = world, world.cluster(size), world.server("db1")
+        self.dir = world.dir / "gates"
+        self.dir.mkdir()
+        self.source.add_admin()
+        world.ledger.prepare(self.source)
+        self.ops("protect", self.source.address)
+
+    def ops(self, *words):
+        return self.cluster.holdfast("source", *words, "--target-user", "ops")
+
+    def token(self, *words):
+        return self.cluster.json("token", "create", "--for", "gate", *words)["token"]
+
+    def uses_left(self):
+        return sum(int(row["Uses_left"]) for row in self.cluster.any().rows("SHOW TOKENS"))
+
+    def install(self, *words, server_id=None, directory=None, **options):
+        """With `server_id`, the machine claims to have another server."""
+        config = self.world.file("claimed.cnf", self.source.config.read_text()
+                                 + f"server-id = {server_id or self.source.port}\n")
+        return self.world.run(built("holdfast"), "server", "install", *words, "--server-config", config,
+                              "--dir", directory or self.dir, **options)
+
+    def refused(self, reason, *words, **options):
+        result = self.install(*words, check=False, **options)
+        assert result.status and re.search(reason, result.err), result
+
+    def credentials(self, server_id=None):
+        return self.dir / f"gate-{server_id or self.source.port}/gate.cnf"
+
+    def as_gate(self, *words, server_id=None):
+        return self.world.run(built("holdfast"), "--defaults-file", self.credentials(server_id), *words, check=False)
+
+    def start_through_gate(self):
+        self.source.gate_file = self.credentials()
+        self.source.restart()
+        wait_until(lambda: not self.source.read_only)
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
+    site = Site(world)
+    site.refused("no account for failovers", site.token("--uses", "1"))
+    site.cluster.holdfast("token", "revoke", site.cluster.any().rows("SHOW TOKENS")[0]["Id"])
+    token = re.search(r"holdfast server install (\S+)", site.ops("prepare", site.source.address).out)[1]
+
+    site.install(token, "--dry-run")
+    assert (site.uses_left(), list(site.dir.iterdir())) == (1, [])
+    document = json.loads(site.install("--format", "json", input=token).out)
+    assert not list(differences(document, list(promised("server install"))))
+    before = site.credentials().read_text()
+    site.install(token)  # although it is used up
+    assert (site.uses_left(), site.credentials().read_text()) == (0, before)
+    assert site.credentials().stat().st_mode & 0o777 == 0o400
+    site.refused("used up", token, "--dry-run", server_id=7)
+
+    site.start_through_gate()
+    assert "server install" not in site.ops("prepare", site.source.address).out
+    site.cluster[1].kill()  # the token has named only this node
+    with world.load(site.source):
+        site.source.kill()
+        site.source.start()
+        world.ledger.wait_commits()
+    world.ledger.check(site.source)
+
+    hidden = [token.split("@")[0], re.search("password = (.*)", before)[1]]
+    assert [path for node in site.cluster for path in node.dir.rglob("*")
+            if path.is_file() and any(text.encode() in path.read_bytes() for text in hidden)] == []
+
+
+@flavours(full=MARIADB)
+def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
+    site = Site(world, size=1)
+    cluster, source = site.cluster, site.source
+    site.ops("account")
+    token = site.token("--uses", "3")
+    digits, member = token.split("@")
+    site.install(token)
+    site.install(token, server_id=7)
+
+    for_nodes = cluster.json("token", "create")["token"]
+    site.refused("not for a gate", for_nodes, server_id=8)
+    site.refused("not for a gate", f"{for_nodes}@{member}", server_id=8)
+    site.refused("does not accept the token", f"{'0' * 32}@{member}", server_id=8)
+    short_lived = site.token("--expires", "1s")
+    wait_until(lambda: site.refused("expired", short_lived, "--dry-run", server_id=8) or True)
+    joined = world.run(built("holdfast"), "join", member, digits, "--dir", world.dir / "joins", check=False)
+    assert "not for a node" in joined.err
+
+    # Another machine claims the source's server_id. With a file that looks like an interrupted install, its
+    # command does not stop by itself.
+    thief = world.dir / "thief"
+    (thief / f"gate-{source.port}").mkdir(parents=True)
+    left = site.uses_left()
+    site.refused("cannot take it over", token, directory=thief)
+    (thief / f"gate-{source.port}/gate.cnf.new").write_text(f"\nuser = gate_{source.port}\npassword = {'a' * 32}\n")
+    site.refused("cannot take it over", token, directory=thief)
+    assert site.uses_left() == left and site.as_gate("sql", f"SHOW SERVERS {source.port}").status == 0
+
+    for statement in (f"ALTER SERVER {source.port} LEAVES", f"ALTER USER gate_{source.port} IDENTIFIED BY 'x'",
+                      "ALTER SERVER 7 SET address = 'thief:3306', candidate = 1", "SHOW BINLOG EVENTS", "SHOW USERS",
+                      "SHOW TOKENS", "CHECK FAILOVER ACCOUNT"):
+        assert "Access denied" in site.as_gate("sql", statement, server_id=7).err, statement
+    assert "denied" in site.as_gate("log", "show", "--since", "1h", server_id=7).err
+
+    stranger = Node(world, 9)
+    world.nodes.append(stranger)
+    stranger.configure({"raft": {"initial_cluster": f"9@{stranger.raft_address}"}})
+    stranger.start()
+    assert "certificate" in site.as_gate("-h", stranger.address, "sql", "SELECT 1").err
+
+    old = site.credentials(7).read_text()
+    cluster.holdfast("user", "drop", "gate_7")
+    site.install(token, server_id=7)
+    assert site.credentials(7).read_text() != old and site.as_gate("sql", "SHOW SERVERS 7", server_id=7).status == 0
+
+
+@flavours(full=MARIADB)
+def test_a_gate_follows_the_cluster_when_all_its_members_are_replaced(world):
+    site = Site(world, size=1)
+    cluster, old = site.cluster, site.cluster[1]
+    site.ops("account")
+    site.install(site.token())
+    site.start_through_gate()
+
+    ca, ca_key = world.certificate("ca")  # the gate does not know it
+    certificate, key = world.dir / "node2.pem", world.dir / "node2.key"
+    world.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
+              "/CN=node2", "-CA", ca, "-CAkey", ca_key, "-keyout", key, "-out", certificate, quiet=True)
+    new = Node(world, 2)
+    new.configure({"raft": {"join": old.raft_address, "secret_file": old.config["raft"]["secret_file"]},
+                   "mysql": {"ssl_cert": certificate, "ssl_key": key}})
+    world.nodes.append(new)
+    new.start(wait=False)
+    cluster.holdfast("member", "add", "2", new.raft_address)
+
+    def known():
+        return re.findall(r"# node \d+ (.*)", site.credentials().with_name("nodes.pem").read_text())
+
+    wait_for(known, [old.address, new.address])
+    old.expect_end()
+    new.holdfast("member", "remove", "1")
+    cluster.nodes = [new]
+    wait_for(known, [new.address])
+    site.source.kill()  # after a crash it starts only if a majority answers
+    site.source.start()
+    wait_until(lambda: not site.source.read_only)

@@ -1,0 +1,27 @@
+/* enrol.h: gets the gate's account on the nodes with a token, for `holdfast server install`. */
+#ifndef HOLDFAST_TOOLS_GATE_ENROL_H
+#define HOLDFAST_TOOLS_GATE_ENROL_H
+
+#include "protocol/admin/token.h"
+#include "tools/gate/local_server.h"
+
+struct enrolment {
+    /* The caller sets these. The paths are absolute. */
+    struct token token;
+    char credentials[PATH_MAX]; /* the option file with the gate's account */
+    char dir[PATH_MAX];         /* for the list of nodes; it will belong to the server's user */
+
+    struct env_addr member;      /* whom the token names */
+    struct token_answer cluster; /* set by enrol_ask */
+    char user[32], list[PATH_MAX];
+};
+
+#define ENROL_NODE_LIST "nodes.pem" /* in enrolment.dir */
+
+/* Asks the cluster, and fails if it would refuse this server. That costs no use of the token. */
+bool enrol_ask(struct run *r, const struct local_server *s, struct enrolment *e);
+/* Writes both files. The token is used unless they have a working account already. Afterwards
+ * r->node is logged in as the gate. `e` has to live as long as that. */
+bool enrol_finish(struct run *r, const struct local_server *s, struct enrolment *e);
+
+#endif

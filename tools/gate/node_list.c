@@ -1,0 +1,83 @@
+/* node_list.c: see node_list.h. */
+#include "tools/gate/node_list.h"
+
+#include "protocol/admin/ports.h"
+#include "protocol/base/mem.h"
+#include "tools/client/input.h"
+
+#include <string.h>
+
+#define HEADING "# The nodes of the cluster. holdfast server guard keeps this file current."
+#define NODE_LINE "\n# node "
+
+/* Returns the length of the text before the next node. */
+static int list_part_length(const char *text)
+{
+    const char *end = strstr(text, NODE_LINE);
+    return (int)(end ? (size_t)(end - text) : strlen(text));
+}
+
+void node_list_begin(struct buf *list, const char *authorities, const char *address,
+                     const char *certificate)
+{
+    buf_str(list, HEADING "\n");
+    /* `member certificates` writes such lines too, and they must not be taken for ours. */
+    LOCAL_STR(lines) = mem_str(authorities);
+    for (char *rest = lines, *line; (line = strsep(&rest, "\n"));) {
+        if (line[0] && line[0] != '#') {
+            buf_printf(list, "%s\n", line);
+        }
+    }
+    buf_printf(list, NODE_LINE "0 %s\n%s", address, certificate);
+}
+
+bool node_list_read(const struct node *node, struct buf *list)
+{
+    return node->tls.ca && !input_read_path(node->tls.ca, list) &&
+           !strncmp(buf_cstr(list), HEADING, strlen(HEADING));
+}
+
+size_t node_list_addresses(const char *list, struct env_addr addrs[NODE_ADDRS_MAX])
+{
+    size_t n = 0;
+    for (const char *at = list; n < NODE_ADDRS_MAX && (at = strstr(at, NODE_LINE));) {
+        struct env_addr addr;
+        at += strlen(NODE_LINE);
+        at += strspn(at, "0123456789");
+        at += strspn(at, " ");
+        LOCAL_STR(address) = mem_printf("%.*s", (int)strcspn(at, "\n"), at);
+        /* A local socket would be used without TLS. */
+        if (!env_addr_parse(address, PORT_CLIENTS, &addr, NULL) && !addr.is_path) {
+            addrs[n++] = addr;
+        }
+    }
+    return n;
+}
+
+static void list_put_node(const struct result *rows, size_t row, const char *list, struct buf *next)
+{
+    const char *address = rows_cell(rows, row, "Address"),
+               *certificate = rows_cell(rows, row, "Certificate");
+    LOCAL_STR(line) = mem_printf(NODE_LINE "%s ", rows_cell(rows, row, "Node"));
+    const char *known = strstr(list, line);
+    if (certificate[0] && address[0]) {
+        buf_printf(next, "%s%s\n%s", line, address, certificate);
+    } else if (known) {
+        buf_printf(next, "%.*s", 1 + list_part_length(known + 1), known);
+    }
+}
+
+bool node_list_fetch(struct node *node, const char *list, struct buf *next)
+{
+    LOCAL_RESULT(rows);
+    if (node_try(node, "SHOW CLUSTER CERTIFICATES", &rows)) {
+        return false;
+    }
+    buf_printf(next, "%.*s", list_part_length(list), list);
+    /* The rows come in the order of the members' answers. The file must not change with that. */
+    unsigned long long id = 0;
+    for (size_t row; (row = rows_next_by_number(&rows, "Node", &id)) < rows.nrows;) {
+        list_put_node(&rows, row, list, next);
+    }
+    return true;
+}
