@@ -43,7 +43,7 @@ static void redeem_refuse(struct control *control, uint64_t ticket, enum token_v
                           const char *why)
 {
     struct token_answer answer = {.verdict = (uint8_t)verdict};
-    snprintf(answer.why, sizeof answer.why, "%s", why);
+    snprintf(answer.why, sizeof answer.why, "%.*s", (int)sizeof answer.why - 1, why);
     redeem_send(control, ticket, &answer);
 }
 
