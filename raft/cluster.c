@@ -266,7 +266,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
                                         : buf->len;
     /* counts the decompressed size, because these bytes are in memory until storage has written
      * them */
-    cluster_snapshot_count(c, raw, effect.purge || effect.reset || effect.cut);
+    cluster_snapshot_count(c, raw, &effect);
     c->log_bytes.raw += raw;
     c->log_bytes.stored += buf->len;
     if (cluster_proposal_applied(c, &effect) && effect.head.kind == ENTRY_NOOP &&
@@ -474,7 +474,9 @@ int cluster_open(const struct cluster_options *o, const struct cluster_handler *
         env_timer_open(c->loop, &c->tell, cluster_tell_commit_now);
         rv = cluster_open_net(c, o, em);
     }
-    rv = rv ? rv : cluster_fetch_open(c, o->data_dir, em);
+    if (!rv) {
+        cluster_fetch_open(c, o->data_dir);
+    }
     if (!rv && start) {
         rv = cluster_start_raft(c, em);
     }
@@ -569,6 +571,11 @@ int cluster_transfer(struct cluster *c, uint64_t to)
     const struct cluster_speed *speed = cluster_speed_of(c, to);
     /* it could not take over, and commits would wait for the attempt */
     return speed && speed->stalled_ms ? E_IO : cluster_begin_transfer(c, to);
+}
+
+void cluster_trim(struct cluster *c)
+{
+    peers_trim(c->peers);
 }
 
 void cluster_leave(struct cluster *c)

@@ -34,10 +34,13 @@ enum cluster_need_cause {
     NEED_JUST_STARTED /* the member does not know yet which replicas will come back */
 };
 
-/* Bytes that have to be freed on a member's disk, so that it is no longer almost full, and so that
- * it has at least half of that room. */
+/* What a member's disk lacks; node/admin/disk_budget.h has the rules. */
 struct disk_need {
+    /* bytes that have to be freed, so that the disk is no longer almost full, and so that it has at
+     * least half of that room */
     uint64_t wanted, urgent;
+    uint64_t keep;       /* the binlog files have to shrink to this many bytes; 0: they need not */
+    bool is_out_of_room; /* more binlog would take the last room from other clusters */
 };
 
 /* The oldest binlog file that the replicas of a member need, and its need of disk space. */
@@ -45,9 +48,9 @@ struct cluster_need {
     uint64_t era; /* era of the file; 0: the replicas need no file */
     char name[FILE_NAME_SIZE];
     enum cluster_need_cause cause;
-    char who[176];         /* name of the replica that needs the file; "" with NEED_JUST_STARTED */
-    uint32_t up_s;         /* NEED_JUST_STARTED: seconds since the member's start */
-    struct disk_need disk; /* only with an archive */
+    char who[176]; /* name of the replica that needs the file; "" with NEED_JUST_STARTED */
+    uint32_t up_s; /* NEED_JUST_STARTED: seconds since the member's start */
+    struct disk_need disk;
 };
 
 /* Can a member reach the source? UNKNOWN: there is no result yet, or the member does not try, for
@@ -230,6 +233,7 @@ const struct cluster_member_info *cluster_faster_leader(const struct cluster *cl
 /* This node is about to end: it does not take the lead any more. If it leads already, it continues
  * to lead until cluster_transfer succeeds. */
 void cluster_leave(struct cluster *cluster);
+void cluster_trim(struct cluster *cluster); /* frees buffers that large messages have left */
 /* The lead is being handed over. The transfer ends after one election timeout at the latest,
  * whether it has succeeded or not. */
 bool cluster_transferring(const struct cluster *cluster);

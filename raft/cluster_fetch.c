@@ -123,10 +123,10 @@ static void cluster_fetch_on_restored(struct env_msg *msg)
 
 /* ---- what the other files call ---- */
 
-int cluster_fetch_open(struct cluster *c, const char *data_dir, struct errmsg *em)
+void cluster_fetch_open(struct cluster *c, const char *data_dir)
 {
     c->installing = MEM_NEW(struct installing, .cluster = c);
-    return fetch_open(c->loop, data_dir, &fetch_handler, c, &c->fetch, em);
+    c->fetch = fetch_open(c->loop, data_dir, &fetch_handler, c);
 }
 
 void cluster_fetch_restored(struct cluster *c)

@@ -93,12 +93,11 @@ bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effe
 
 /* cluster_snapshot.c */
 void cluster_snapshot_open(struct cluster *c, const struct cluster_options *o);
-/* An entry of n bytes was applied. If the log has grown enough since the last snapshot, lets
- * libraft take a new one. `outdated`: the entry removed something that the last manifest names, so
- * a new snapshot is due at once. */
-void cluster_snapshot_count(struct cluster *c, size_t n, bool outdated);
-/* If the last snapshot is outdated or not on disk, proposes a NOOP, so that libraft takes a new
- * one. Call this while nothing is queued or in flight. */
+/* An entry of n bytes was applied. Lets libraft take a snapshot if the log has grown enough since
+ * the last one, or if the entry's effect calls for one. */
+void cluster_snapshot_count(struct cluster *c, size_t n, const struct state_effect *effect);
+/* Proposes a NOOP, so that libraft takes a snapshot: if the last one is outdated or not on disk, or
+ * if the cluster has become quiet. Call this while nothing is queued or in flight. */
 void cluster_snapshot_renew(struct cluster *c);
 /* Callbacks of libraft: the replicated state as bytes, and back. */
 int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs);
@@ -175,7 +174,7 @@ void cluster_join_close(struct cluster *c);
 /* If the process ended while fetched files were being installed, finishes that. Call it before
  * storage is opened. */
 int cluster_fetch_resume(struct cluster *c, const char *data_dir, struct errmsg *em);
-int cluster_fetch_open(struct cluster *c, const char *data_dir, struct errmsg *em);
+void cluster_fetch_open(struct cluster *c, const char *data_dir);
 void cluster_fetch_heard(struct cluster *c, uint64_t from, enum message_kind kind,
                          struct cur *body);
 /* Called from inside libraft, when it has restored the state machine from a snapshot. */
@@ -218,8 +217,8 @@ uint64_t cluster_stored_by(const struct cluster *c, uint64_t id);
  * needs this, because libraft sends it nothing. */
 uint64_t cluster_reported_leader(const struct cluster *c);
 /* The index up to which all members have applied the log. None of them needs these entries any
- * more. */
-uint64_t cluster_applied_by_all(const struct cluster *c);
+ * more. `only_up`: members that cannot be reached do not count. */
+uint64_t cluster_applied_by_all(const struct cluster *c, bool only_up);
 /* Checks the waiting calls of cluster_poll. Call it when a report came or a member has died. */
 void cluster_poll_wake(struct cluster *c);
 /* Checks the waiting calls of cluster_read. Call it when a report came or an entry was applied. */

@@ -72,7 +72,8 @@ static const struct field site_fields[] = {F(text, site)};
 static const struct field speed_fields[] = {
     F(u64, speed.disk_us), F(u64, speed.stalled_ms), F(u64, speed.source_us), F(u64, speed.commit_us),
     F(u64, speed.silent_ms), F(u64, speed.heard_ms)};
-static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need.disk.urgent)};
+static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need.disk.urgent),
+    F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room)};
 #undef F
 /* clang-format on */
 
@@ -207,13 +208,13 @@ uint64_t cluster_stored_by(const struct cluster *c, uint64_t id)
     return id == c->id ? core_stored(c->core) : r ? r->stored : 0;
 }
 
-uint64_t cluster_applied_by_all(const struct cluster *c)
+uint64_t cluster_applied_by_all(const struct cluster *c, bool only_up)
 {
     struct formation_member m;
     uint64_t keep = c->state->index;
     for (size_t i = 0; cluster_member_at(c, i, &m); i++) {
         const struct cluster_member_info *r = cluster_report_of(c, m.id);
-        if (m.id != c->id) {
+        if (m.id != c->id && (!only_up || cluster_is_up(c, m.id))) {
             keep = !r ? 0 : r->applied < keep ? r->applied : keep;
         }
     }

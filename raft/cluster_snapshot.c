@@ -2,7 +2,14 @@
  *
  * Happy path: after SNAPSHOT_BYTES of log, libraft takes a snapshot: the state with the list of
  * binlog files (the manifest). Most of the log before it is dropped. More of it stays while members
- * are slow. During a large transaction, a snapshot only frees memory. Failure: while a snapshot is
+ * are slow. During a large transaction, a snapshot only frees memory.
+ *
+ * A machine may have nodes of many clusters, most of them quiet. So when little has been written
+ * for some seconds, the leader proposes a quiet NOOP. Each member that applies it takes a snapshot,
+ * and drops nearly all of its log, from the memory and from the disk. This needs an entry, because
+ * libraft takes a snapshot only after it has applied one.
+ *
+ * Failure: while a snapshot is
  * not possible, the log grows, and libraft tries again after each entry. */
 #include "raft/cluster_impl.h"
 
@@ -20,6 +27,10 @@ enum { WAL_BLOCK = 4096 };
  * further behind fetches binlog files instead. */
 #define KEEP_BYTES (64ull << 20)
 #define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
+
+/* A sixteenth of SNAPSHOT_BYTES is not worth a snapshot: 1 MiB, or 256 small commits. The cluster
+ * is quiet if its log needs longer for that than it would at QUIET_RATE: ten seconds. */
+enum { QUIET_DIVISOR = 16, QUIET_RATE = 100 << 10 /* bytes per second */ };
 
 /* So many snapshots in a row may stay in memory. The log on disk has spare files for that. */
 enum { IN_MEMORY_MAX = 7 };
@@ -42,6 +53,12 @@ struct snapshots {
     } marks[KEEP_MARKS];
     size_t n_marks;
     uint64_t bytes_total;
+    uint64_t bytes_at_quiet; /* bytes_total at the last quiet NOOP */
+    bool quiet;              /* the snapshot for that NOOP has not been taken yet */
+    /* when the leader last looked whether the cluster is quiet, and the log at that time */
+    struct {
+        uint64_t at, index, bytes;
+    } looked;
 };
 
 void cluster_snapshot_open(struct cluster *c, const struct cluster_options *o)
@@ -67,24 +84,43 @@ static bool cluster_in_large_transaction(const struct cluster *c)
     return c->state->file.size - c->state->boundary >= c->snapshots->every / 32;
 }
 
-/* Proposes a NOOP, so that libraft takes a new snapshot. Either the last one is only in memory, or
- * its manifest names bytes that were cut or purged. A member that tries to fetch those bytes has to
- * wait for a new manifest. Whether a snapshot is due is checked only when an entry is applied
- * (cluster_snapshot_count), and perhaps nobody writes now. The NOOP changes nothing, because it is
- * proposed only while no transaction is open. */
+/* A member that is catching up would have to fetch files if it lost the log now. One that is down
+ * will do so: the log could stay for days otherwise. */
+static bool cluster_has_become_quiet(struct cluster *c)
+{
+    struct snapshots *s = c->snapshots;
+    uint64_t now = env_now(c->loop), little = s->every / QUIET_DIVISOR;
+    if (now - s->looked.at < little * ENV_S / QUIET_RATE) {
+        return false;
+    }
+    bool quiet = s->bytes_total - s->looked.bytes < little &&
+                 s->bytes_total - s->bytes_at_quiet >= little &&
+                 cluster_applied_by_all(c, true) >= s->looked.index;
+    s->looked.at = now;
+    s->looked.index = c->state->index;
+    s->looked.bytes = s->bytes_total;
+    return quiet;
+}
+
+/* A member that tries to fetch bytes that were cut or purged has to wait for a new manifest.
+ * Whether a snapshot is due is checked only when an entry is applied (cluster_snapshot_count), and
+ * perhaps nobody writes now. The NOOP changes nothing, because it is proposed only while no
+ * transaction is open. */
 void cluster_snapshot_renew(struct cluster *c)
 {
     struct snapshots *s = c->snapshots;
     uint64_t now = env_now(c->loop);
-    if (!(s->manifest_old || s->in_memory) || c->state->boundary != c->state->file.size ||
-        core_takes_snapshot(c->core) || cluster_change_is_open(c) ||
-        now < s->renewed_at + RENEW_MS * ENV_MS) {
+    if (c->state->boundary != c->state->file.size || core_takes_snapshot(c->core) ||
+        cluster_change_is_open(c) || now < s->renewed_at + RENEW_MS * ENV_MS) {
         return;
     }
-    LOCAL_BUF(b, ENTRY_MAX);
-    s->renewed_at = now;
-    entry_noop(&b);
-    cluster_propose(c, &b, NULL, NULL);
+    bool is_overdue = s->manifest_old || s->in_memory || s->quiet;
+    if (is_overdue || cluster_has_become_quiet(c)) {
+        LOCAL_BUF(b, ENTRY_MAX);
+        s->renewed_at = now;
+        (is_overdue ? entry_noop : entry_quiet_noop)(&b);
+        cluster_propose(c, &b, NULL, NULL);
+    }
 }
 
 /* Returns the index from which the log has to stay: that of the last entry that all members have
@@ -93,7 +129,7 @@ void cluster_snapshot_renew(struct cluster *c)
 static uint64_t cluster_first_to_keep(struct cluster *c)
 {
     struct snapshots *s = c->snapshots;
-    uint64_t keep = cluster_applied_by_all(c), applied = c->state->index;
+    uint64_t keep = cluster_applied_by_all(c, s->quiet), applied = c->state->index;
     for (size_t i = s->n_marks < KEEP_MARKS ? 0 : s->n_marks - KEEP_MARKS; i < s->n_marks; i++) {
         size_t at = i % KEEP_MARKS;
         if (s->bytes_total - s->marks[at].bytes <= s->keep) {
@@ -107,10 +143,10 @@ static uint64_t cluster_first_to_keep(struct cluster *c)
     return keep < applied ? keep : applied;
 }
 
-void cluster_snapshot_count(struct cluster *c, size_t n, bool outdated)
+void cluster_snapshot_count(struct cluster *c, size_t n, const struct state_effect *effect)
 {
     struct snapshots *s = c->snapshots;
-    if (outdated) {
+    if (effect->purge || effect->reset || effect->cut) {
         /* a snapshot is due at once, because the last manifest names bytes that are gone */
         s->bytes_since += s->every;
         s->manifest_old = true;
@@ -119,7 +155,13 @@ void cluster_snapshot_count(struct cluster *c, size_t n, bool outdated)
     s->entries_since++;
     s->bytes_since += n;
     s->bytes_total += n;
-    bool due = s->bytes_since >= s->every || (s->in_memory && !cluster_in_large_transaction(c));
+    if (effect->quiet) {
+        env_log(c->loop, ENV_DEBUG, "raft: dropping the log, because little is being written");
+        s->quiet = true;
+        s->bytes_at_quiet = s->bytes_total;
+    }
+    bool due = s->bytes_since >= s->every || s->quiet ||
+               (s->in_memory && !cluster_in_large_transaction(c));
     if (due && !cluster_change_is_open(c) && !core_takes_snapshot(c->core)) {
         core_snapshot_after(c->core, 1);
     }
@@ -131,7 +173,7 @@ void cluster_snapshot_count(struct cluster *c, size_t n, bool outdated)
  * change while the snapshot is being stored. */
 static void cluster_set_trailing(struct cluster *c)
 {
-    uint64_t trailing = c->snapshots->entries_since / 2,
+    uint64_t trailing = c->snapshots->quiet ? 0 : c->snapshots->entries_since / 2,
              behind = core_applied(c->core) - cluster_first_to_keep(c) + 1;
     trailing = trailing > behind ? trailing : behind;
     core_set_trailing(c->core, (unsigned)(trailing < 1         ? 1
@@ -159,8 +201,10 @@ int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsi
     cluster_set_trailing(c);
     bool in_memory = cluster_snapshot_can_wait(c);
     c->snapshots->in_memory = in_memory ? c->snapshots->in_memory + 1 : 0;
-    rio_snapshot_in_memory(c->rio, in_memory);
-    c->snapshots->manifest_old = false;
+    rio_snapshot_kind(c->rio, in_memory             ? RIO_SNAPSHOT_IN_MEMORY
+                              : c->snapshots->quiet ? RIO_SNAPSHOT_QUIET
+                                                    : RIO_SNAPSHOT_USUAL);
+    c->snapshots->manifest_old = c->snapshots->quiet = false;
     buf_init(&b, SNAPSHOT_DATA_MAX);
     state_encode(c->state, &b);
     *bufs = raft_malloc(sizeof **bufs);

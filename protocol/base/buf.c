@@ -9,7 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUF_FIRST = 256 /* capacity after a small first append, in bytes */ };
+enum {
+    BUF_FIRST = 256,     /* capacity after a small first append, in bytes */
+    BUF_LARGE = 32 << 10 /* buf_trim keeps up to this capacity */
+};
 
 void buf_init(struct buf *b, size_t max)
 {
@@ -28,6 +31,13 @@ void buf_wipe(struct buf *b)
         explicit_bzero(b->data, b->cap);
     }
     buf_free(b);
+}
+
+void buf_trim(struct buf *b)
+{
+    if (!b->len && !b->err && !b->secret && b->cap > BUF_LARGE) {
+        buf_free(b);
+    }
 }
 
 void buf_reset(struct buf *b)

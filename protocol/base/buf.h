@@ -37,6 +37,7 @@ void buf_wipe(struct buf *b);
 /* As LOCAL_BUF, but the end of the block calls buf_wipe. */
 #define LOCAL_SECRET(name, max_) \
     __attribute__((cleanup(buf_wipe))) struct buf name = {.max = (max_), .secret = true}
+void buf_trim(struct buf *b);  /* frees the memory of a buffer that is large and empty */
 void buf_reset(struct buf *b); /* empties the buffer and clears err; keeps the memory */
 /* Frees the old content of `to` and moves that of `from` there, with its maximum and its error.
  * Afterwards `from` is empty and has its old maximum. */

@@ -59,9 +59,16 @@ void rio_receive(struct rio *rio, struct raft_message *m);
 
 /* The newest snapshot; NULL: none. Valid until the loop continues. */
 const struct snapshot *rio_snapshot(const struct rio *rio);
-/* Says whether the snapshot that libraft is taking now stays in memory. Then the disk keeps the
- * snapshot before it and the whole log since, and nothing has to be synced. */
-void rio_snapshot_in_memory(struct rio *rio, bool in_memory);
+
+enum rio_snapshot_kind {
+    RIO_SNAPSHOT_USUAL,
+    /* It stays in memory. The disk keeps the snapshot before it and the whole log since, and
+       nothing has to be synced. */
+    RIO_SNAPSHOT_IN_MEMORY,
+    RIO_SNAPSHOT_QUIET /* little is being written, so the log also gives back its spare files */
+};
+/* Sets the kind of the snapshot that libraft is taking now. */
+void rio_snapshot_kind(struct rio *rio, enum rio_snapshot_kind kind);
 
 /* ---- installing a leader's snapshot (raft/fetch/fetch.h) ---- */
 

@@ -62,7 +62,7 @@ struct put { /* the snapshot that is being stored; there is only one at a time *
     struct snapshot snapshot;
     uint64_t compact_to;
     bool replaces_log;
-    bool in_memory; /* see rio_snapshot_in_memory */
+    enum rio_snapshot_kind kind;
     /* the fetched files of a leader's snapshot; they belong to the caller of rio_install */
     const struct install *install;
     bool busy;
@@ -191,6 +191,7 @@ int rio_truncate(struct raft_io *io, raft_index index);
 /* begins to write all queued appends and truncations as one batch, unless a batch is being
  * written */
 void rio_start_batch(struct rio *rio);
+void rio_tend_spares(struct rio *rio);   /* on the wal env: begins a job of wal_spare_begin */
 bool rio_writing(const struct rio *rio); /* something is being written to the log, or is queued */
 /* Cancels what is queued, newest first. The other order would make libraft truncate the same
  * entries twice. */

@@ -59,6 +59,10 @@ static void snapshot_put_write(struct env_msg *msg)
     if (rv) {
         env_fatal(rio->wal_env, "cannot store the snapshot: %s; this node stops", em.text);
     }
+    if (!put->replaces_log && put->kind == RIO_SNAPSHOT_QUIET) {
+        wal_shrink(rio->wal);
+        rio_tend_spares(rio);
+    }
     msg->run = put->replaces_log ? snapshot_put_files : snapshot_put_finished;
     env_post(rio->loop, msg);
 }
@@ -74,6 +78,8 @@ static void snapshot_put_reset_log(struct env_msg *msg)
         env_fatal(rio->wal_env, "cannot restart the log after the snapshot: %s; this node stops",
                   em.text);
     }
+    wal_shrink(rio->wal); /* this node has missed the log that would have told it to shrink */
+    rio_tend_spares(rio);
     env_post_run(rio->loop, msg, snapshot_put_finished);
 }
 
@@ -106,9 +112,9 @@ static void snapshot_put_drained(void *arg)
     env_post_run(rio->loop, &rio->put.msg, snapshot_put_finished);
 }
 
-void rio_snapshot_in_memory(struct rio *rio, bool in_memory)
+void rio_snapshot_kind(struct rio *rio, enum rio_snapshot_kind kind)
 {
-    rio->put.in_memory = in_memory;
+    rio->put.kind = kind;
 }
 
 int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
@@ -142,7 +148,7 @@ int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snaps
         rio->next_index = snapshot->index + 1;
         rio_start_batch(rio); /* the offer may have brought a new term, which is stored first */
         snapshot_put_begin(rio);
-    } else if (put->in_memory) {
+    } else if (put->kind == RIO_SNAPSHOT_IN_MEMORY) {
         /* libraft frees the entries afterwards, and storage reads them where they are */
         store_drain(rio->store, snapshot_put_drained, rio);
     } else {

@@ -57,26 +57,32 @@ static void rio_write_items(struct rio *rio, struct item *items)
     }
 }
 
-static void rio_on_spare_made(struct env_msg *msg);
-
-static void rio_make_spare(struct env_msg *msg)
-{
-    struct rio *rio = CONTAINER_OF(msg, struct rio, spare.msg);
-    wal_spare_make(&rio->spare.file);
-    env_post_run(rio->wal_env, msg, rio_on_spare_made);
-}
-
-static void rio_on_spare_made(struct env_msg *msg)
+static void rio_on_spare_done(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, spare.msg);
     if (rio->spare.file.rv) {
         /* Only a warning: the append that needs this log file tries to create it again, and fails
          * if the disk is still full. */
-        env_log(rio->wal_env, ENV_WARN, "wal: cannot preallocate the next log file: %s",
+        env_log(rio->wal_env, ENV_WARN, "wal: cannot %s log file: %s",
+                rio->spare.file.n_surplus ? "delete an unused" : "preallocate the next",
                 rio->spare.file.em.text);
     }
     if (rio->wal) { /* otherwise the log was closed meanwhile, and the next start finds the file */
         wal_spare_take(rio->wal, &rio->spare.file);
+    }
+}
+
+static void rio_run_spare(struct env_msg *msg)
+{
+    struct rio *rio = CONTAINER_OF(msg, struct rio, spare.msg);
+    wal_spare_run(&rio->spare.file);
+    env_post_run(rio->wal_env, msg, rio_on_spare_done);
+}
+
+void rio_tend_spares(struct rio *rio)
+{
+    if (wal_spare_begin(rio->wal, &rio->spare.file)) {
+        env_post_run(rio->spare_env, &rio->spare.msg, rio_run_spare);
     }
 }
 
@@ -128,9 +134,7 @@ static void rio_write_batch(struct env_msg *msg)
     uint64_t began = env_now(rio->wal_env);
     rio_write_items(rio, rio->batch.items);
     rio->batch.took = env_now(rio->wal_env) - began;
-    if (wal_spare_begin(rio->wal, &rio->spare.file)) {
-        env_post_run(rio->spare_env, &rio->spare.msg, rio_make_spare);
-    }
+    rio_tend_spares(rio);
     env_post_run(rio->loop, msg, rio_on_batch_written);
 }
 

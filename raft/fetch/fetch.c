@@ -964,21 +964,26 @@ static void fetch_on_disk_answer(void *owner, struct fetch_task *t)
 static const struct fetch_index_handler index_handler = {.made = fetch_on_index_made,
                                                          .passed = fetch_on_piece_indexed};
 
-int fetch_open(struct env *loop, const char *data_dir, const struct fetch_handler *handler,
-               void *owner, struct fetch **out, struct errmsg *em)
+static void ignore_name(void *arg, const char *name)
+{
+    (void)arg;
+    (void)name;
+}
+
+struct fetch *fetch_open(struct env *loop, const char *data_dir,
+                         const struct fetch_handler *handler, void *owner)
 {
     struct fetch *f = MEM_NEW(struct fetch, .loop = loop, .handler = handler, .owner = owner,
                               .manifest.max = SNAPSHOT_DATA_MAX);
-    int rv = fetch_disk_open(loop, data_dir, fetch_on_disk_answer, f, &f->disk);
-    rv = rv ? rv : fetch_index_open(loop, data_dir, &index_handler, f, &f->index);
-    if (rv) {
-        return err_set(em, rv, "cannot start the thread that fetches files: %s", err_text(rv));
-    }
+    LOCAL_STR(leftovers) = mem_printf("%s/fetch", data_dir);
+    f->disk = fetch_disk_new(loop, data_dir, fetch_on_disk_answer, f);
+    f->index = fetch_index_new(loop, data_dir, &index_handler, f);
     env_timer_open(loop, &f->tick, fetch_on_tick);
     env_timer_open(loop, &f->retry, fetch_send_answers);
-    env_timer_start(&f->tick, LEFTOVER_S * ENV_S);
-    *out = f;
-    return 0;
+    if (env_list_dir(loop, leftovers, ignore_name, NULL, NULL) != E_NOTFOUND) {
+        env_timer_start(&f->tick, LEFTOVER_S * ENV_S);
+    }
+    return f;
 }
 
 void fetch_close(struct fetch *f)

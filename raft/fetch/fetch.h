@@ -46,8 +46,8 @@ struct fetch_progress {
     uint64_t done, of; /* bytes: fetched so far, and in total */
 };
 
-int fetch_open(struct env *loop, const char *data_dir, const struct fetch_handler *handler,
-               void *owner, struct fetch **fetch, struct errmsg *em);
+struct fetch *fetch_open(struct env *loop, const char *data_dir,
+                         const struct fetch_handler *handler, void *owner);
 void fetch_close(struct fetch *fetch);
 
 /* A leader offers a snapshot. Takes the message's configuration. `sum`: the checksum of the

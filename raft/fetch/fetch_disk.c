@@ -384,39 +384,44 @@ static void fetch_disk_answer(struct env_msg *msg)
     }
 }
 
+struct env *fetch_thread(struct env *loop, const char *name, struct env **thread)
+{
+    if (!*thread) {
+        int rv = env_spawn(loop, name, thread);
+        if (rv) {
+            env_fatal(loop, "raft: cannot start the thread %s: %s; this node stops", name,
+                      err_text(rv));
+        }
+        env_background(*thread); /* lower the thread's priority, so that commits are not delayed */
+    }
+    return *thread;
+}
+
 void fetch_disk_do(struct fetch_disk *d, const struct fetch_task *task)
 {
     struct fetch_task *t = mem_dup(task, sizeof *task);
     t->msg.run = fetch_disk_run_task;
     t->disk = d;
     d->tasks++;
-    env_post(d->env, &t->msg);
+    env_post(fetch_thread(d->loop, "fetch", &d->env), &t->msg);
 }
 
-int fetch_disk_open(struct env *loop, const char *data_dir,
-                    void (*answer)(void *owner, struct fetch_task *task), void *owner,
-                    struct fetch_disk **out)
+struct fetch_disk *fetch_disk_new(struct env *loop, const char *data_dir,
+                                  void (*answer)(void *owner, struct fetch_task *task), void *owner)
 {
-    struct fetch_disk *d = MEM_NEW(struct fetch_disk, .loop = loop, .answer = answer,
-                                   .owner = owner, .data_dir = mem_str(data_dir),
-                                   .binlog_dir = mem_printf("%s/binlog", data_dir));
-    int rv = env_spawn(loop, "fetch", &d->env);
-    if (rv) {
-        fetch_disk_free(d);
-        return rv;
-    }
-    env_background(d->env); /* lower the thread's priority, so that commits are not delayed */
-    *out = d;
-    return 0;
+    return MEM_NEW(struct fetch_disk, .loop = loop, .answer = answer, .owner = owner,
+                   .data_dir = mem_str(data_dir), .binlog_dir = mem_printf("%s/binlog", data_dir));
 }
 
 void fetch_disk_close(struct fetch_disk *d)
 {
-    struct fetch_task *t = MEM_NEW(struct fetch_task, .msg.run = fetch_disk_close_all, .disk = d);
     d->closed = true;
     atomic_store(&d->stop, true);
-    env_post(d->env, &t->msg);
-    env_join(d->env);
+    if (d->env) {
+        env_post(d->env,
+                 &MEM_NEW(struct fetch_task, .msg.run = fetch_disk_close_all, .disk = d)->msg);
+        env_join(d->env);
+    }
     if (!d->tasks) { /* otherwise the last answer in the loop's queue frees `d` */
         fetch_disk_free(d);
     }

@@ -81,9 +81,11 @@ struct fetch_task {
 };
 
 /* `answer` is called for each task. */
-int fetch_disk_open(struct env *loop, const char *data_dir,
-                    void (*answer)(void *owner, struct fetch_task *task), void *owner,
-                    struct fetch_disk **disk);
+struct fetch_disk *fetch_disk_new(struct env *loop, const char *data_dir,
+                                  void (*answer)(void *owner, struct fetch_task *task),
+                                  void *owner);
+/* Returns *thread, and starts it first if it is NULL: most nodes never fetch anything. */
+struct env *fetch_thread(struct env *loop, const char *name, struct env **thread);
 void fetch_disk_close(struct fetch_disk *disk); /* waits for all tasks */
 /* Queues a copy of the task. The copy takes over the task's piece, data and list of files. */
 void fetch_disk_do(struct fetch_disk *disk, const struct fetch_task *task);

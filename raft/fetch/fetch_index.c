@@ -174,27 +174,20 @@ static struct index_task *fetch_index_task_new(struct fetch_index *x, enum task_
                    .generation = atomic_load(&x->generation), .made.max = INDEX_MAX);
 }
 
-int fetch_index_open(struct env *loop, const char *data_dir,
-                     const struct fetch_index_handler *handler, void *owner,
-                     struct fetch_index **out)
+struct fetch_index *fetch_index_new(struct env *loop, const char *data_dir,
+                                    const struct fetch_index_handler *handler, void *owner)
 {
-    struct fetch_index *x = MEM_NEW(struct fetch_index, .loop = loop, .handler = handler,
-                                    .owner = owner, .data_dir = mem_str(data_dir));
-    int rv = env_spawn(loop, "fetch-index", &x->env);
-    if (rv) {
-        fetch_index_free(x);
-        return rv;
-    }
-    env_background(x->env);
-    *out = x;
-    return 0;
+    return MEM_NEW(struct fetch_index, .loop = loop, .handler = handler, .owner = owner,
+                   .data_dir = mem_str(data_dir));
 }
 
 void fetch_index_close(struct fetch_index *x)
 {
     x->closed = true;
     fetch_index_drop(x);
-    env_join(x->env);
+    if (x->env) {
+        env_join(x->env);
+    }
     if (!x->tasks) { /* otherwise the last answer in the loop's queue frees `x` */
         fetch_index_free(x);
     }
@@ -205,7 +198,7 @@ void fetch_index_begin(struct fetch_index *x, const struct fetch_file *file, uin
     struct index_task *t = fetch_index_task_new(x, TASK_BEGIN);
     t->file = *file;
     t->there = there;
-    env_post(x->env, &t->msg);
+    env_post(fetch_thread(x->loop, "fetch-index", &x->env), &t->msg);
 }
 
 void fetch_index_there(struct fetch_index *x, struct fetch_piece *piece)
@@ -217,7 +210,7 @@ void fetch_index_there(struct fetch_index *x, struct fetch_piece *piece)
     bool begins = x->begins > 0;
     t->there = piece->end;
     t->piece = begins ? NULL : piece;
-    env_post(x->env, &t->msg);
+    env_post(fetch_thread(x->loop, "fetch-index", &x->env), &t->msg);
     if (begins) {
         x->handler->passed(x->owner, piece);
     }
@@ -227,11 +220,13 @@ void fetch_index_end(struct fetch_index *x, uint64_t boundary)
 {
     struct index_task *t = fetch_index_task_new(x, TASK_END);
     t->boundary = boundary;
-    env_post(x->env, &t->msg);
+    env_post(fetch_thread(x->loop, "fetch-index", &x->env), &t->msg);
 }
 
 void fetch_index_drop(struct fetch_index *x)
 {
     atomic_fetch_add(&x->generation, 1);
-    env_post(x->env, &fetch_index_task_new(x, TASK_DROP)->msg);
+    if (x->env) {
+        env_post(x->env, &fetch_index_task_new(x, TASK_DROP)->msg);
+    }
 }

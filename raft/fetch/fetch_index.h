@@ -20,9 +20,8 @@ struct fetch_index_handler {
     void (*passed)(void *owner, struct fetch_piece *piece);
 };
 
-int fetch_index_open(struct env *loop, const char *data_dir,
-                     const struct fetch_index_handler *handler, void *owner,
-                     struct fetch_index **index);
+struct fetch_index *fetch_index_new(struct env *loop, const char *data_dir,
+                                    const struct fetch_index_handler *handler, void *owner);
 void fetch_index_close(struct fetch_index *index); /* waits for the current task */
 
 /* Begins the index of a file, of which `there` bytes are on disk already. */

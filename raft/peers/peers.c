@@ -714,6 +714,18 @@ void peers_remove(struct peers *p, uint64_t id)
     }
 }
 
+void peers_trim(struct peers *p)
+{
+    for (size_t i = 0; i < p->n; i++) {
+        if (p->list[i]->out) {
+            buf_trim(&p->list[i]->out->wire);
+        }
+        if (p->list[i]->in) {
+            buf_trim(&p->list[i]->in->input);
+        }
+    }
+}
+
 bool peers_up(const struct peers *p, uint64_t id)
 {
     const struct peer *peer = peers_find(p, id);

@@ -67,6 +67,7 @@ void peers_remove(struct peers *peers, uint64_t id);
 
 /* Sends the answer and ends the connection. Does nothing if that has ended already. */
 void peers_answer_holder(struct peers *peers, uint64_t ticket, struct buf *answer);
+void peers_trim(struct peers *peers); /* frees buffers that large messages have left */
 
 bool peers_up(const struct peers *peers, uint64_t id);
 /* Bytes in flight to this peer; PEERS_PENDING_MAX if its connection is not up. */

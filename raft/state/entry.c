@@ -116,6 +116,13 @@ void entry_noop(struct buf *b)
     entry_end(b);
 }
 
+void entry_quiet_noop(struct buf *b)
+{
+    entry_begin(b, ENTRY_NOOP);
+    buf_u8(b, 1);
+    entry_end(b);
+}
+
 int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *body)
 {
     struct cur c = cur_of(data, n);

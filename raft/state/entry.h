@@ -280,6 +280,8 @@ void entry_own(struct buf *b, uint64_t node, uint64_t term, uint64_t seq);
 void entry_set_level(struct buf *b, uint32_t level);
 
 void entry_noop(struct buf *b);
+/* A NOOP that also says: little is being written, so drop the log before this entry. */
+void entry_quiet_noop(struct buf *b);
 void entry_put_file(struct buf *b, const struct entry_file *f);
 /* txns: built with entry_txn_put; bytes: the events. */
 void entry_put_events(struct buf *b, const struct entry_events *e, const struct buf *txns,

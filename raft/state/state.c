@@ -768,6 +768,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     s->index = index;
     switch (effect->head.kind) {
     case ENTRY_NOOP:
+        effect->quiet = cur_left(&body) && cur_u8(&body);
         if (!MUTATED(NOOP_CUT)) {
             state_cut_tail(s, effect);
         }

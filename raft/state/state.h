@@ -93,7 +93,8 @@ struct state_effect {
     /* 0, or why the entry changed nothing (E_CONTRADICTION: for example, it does not continue the
      * files). */
     int status;
-    bool cut; /* the newest file is cut to cut_to */
+    bool quiet; /* see entry_quiet_noop */
+    bool cut;   /* the newest file is cut to cut_to */
     uint64_t cut_to;
     const struct state_file *new_file;
     uint32_t sealed_sum; /* with new_file: checksum of the previous file, which is complete now */

@@ -46,20 +46,42 @@ static int wal_make_spare(struct env *env, const char *path, uint8_t *zeros, str
     return rv ? rv : wal_zero(file, 0, zeros, em);
 }
 
+/* Each new segment is a reason to expect more. */
+static size_t wal_spares_wanted(const struct wal *wal)
+{
+    return wal->rolls < 1 ? 1 : wal->rolls < WAL_SPARES_READY ? wal->rolls : WAL_SPARES_READY;
+}
+
 bool wal_spare_begin(struct wal *wal, struct wal_spare *spare)
 {
     char name[WAL_NAME_MAX];
-    if (wal->spare_begun || wal->spare_failed || wal->n_spares >= WAL_SPARES_READY) {
+    wal->shrinks = wal->shrinks && wal->n_spares > 1;
+    if (wal->spare_begun || wal->spare_failed ||
+        (!wal->shrinks && wal->n_spares >= wal_spares_wanted(wal))) {
         return false;
     }
     wal->spare_begun = true;
     spare->rv = 0;
-    wal_spare_name(wal, name, spare->path);
+    spare->n_surplus = wal->shrinks ? wal->n_spares - 1 : 0;
+    if (spare->n_surplus) {
+        memcpy(spare->surplus, wal->spares + 1, spare->n_surplus * WAL_NAME_MAX);
+        snprintf(spare->path, sizeof spare->path, "%s", wal->dir);
+        wal->n_spares = 1;
+    } else {
+        wal_spare_name(wal, name, spare->path);
+    }
     return true;
 }
 
-void wal_spare_make(struct wal_spare *spare)
+void wal_spare_run(struct wal_spare *spare)
 {
+    for (size_t i = 0; i < spare->n_surplus && !spare->rv; i++) {
+        LOCAL_STR(path) = mem_printf("%s/%s", spare->path, spare->surplus[i]);
+        spare->rv = env_unlink(spare->env, path, &spare->em);
+    }
+    if (spare->n_surplus) {
+        return;
+    }
     uint8_t *zeros = aligned_alloc(ENV_BLOCK, WAL_ZERO_CHUNK);
     CHECK(zeros);
     spare->rv = wal_make_spare(spare->env, spare->path, zeros, &spare->em);
@@ -73,10 +95,25 @@ void wal_spare_take(struct wal *wal, struct wal_spare *spare)
 {
     wal->spare_begun = false;
     wal->spare_failed = spare->rv != 0;
-    if (!spare->rv) {
+    if (!spare->rv && !spare->n_surplus) {
         CHECK(wal->n_spares < WAL_SPARES_MAX); /* wal_retire_oldest leaves room for this file */
         snprintf(wal->spares[wal->n_spares++], WAL_NAME_MAX, "%s", strrchr(spare->path, '/') + 1);
     }
+}
+
+/* A new buffer takes memory only as far as writes fill it. */
+static void wal_renew_block(struct wal *wal)
+{
+    free(wal->block);
+    wal->block = aligned_alloc(ENV_BLOCK, WAL_WRITE_MAX + ENV_BLOCK);
+    CHECK(wal->block);
+}
+
+void wal_shrink(struct wal *wal)
+{
+    wal->rolls = 0;
+    wal->shrinks = true;
+    wal_renew_block(wal);
 }
 
 /* ---- segments ---- */
@@ -100,7 +137,8 @@ static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
         wal_spare_name(wal, name, path);
         rv = wal_make_spare(wal->env, path, wal->block, em);
     }
-    wal->spare_failed = false;
+    wal->spare_failed = wal->shrinks = false;
+    wal->rolls++;
     return rv ? rv : wal_open_file(wal, path, em);
 }
 
@@ -254,10 +292,9 @@ int wal_open(struct env *env, const char *dir, struct wal **out, struct wal_foun
              struct errmsg *em)
 {
     struct wal *wal = MEM_NEW(struct wal, .env = env, .dir = mem_str(dir), .write_no = 1,
-                              .spares = mem_array(WAL_SPARES_MAX, WAL_NAME_MAX),
-                              .block = aligned_alloc(ENV_BLOCK, WAL_WRITE_MAX + ENV_BLOCK));
+                              .spares = mem_array(WAL_SPARES_MAX, WAL_NAME_MAX));
     *found = (struct wal_found){0};
-    CHECK(wal->block);
+    wal_renew_block(wal);
     int rv = wal_recover(wal, found, em);
     if (!rv && !wal->n_segments) {
         rv = wal_roll(wal, em);

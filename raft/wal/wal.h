@@ -6,11 +6,11 @@
  *
  * Layout: files raft/wal-EPOCH (16 hex digits, ascending) of WAL_SEGMENT bytes. They are zeroed
  * before their first use. A file for a later segment is called raft/spare-N. It is an old segment
- * that will be used again, or was made ahead. With fewer than two of them, another one is made; at
- * most WAL_SPARES_MAX are kept. Block 0 is the segment's header. Each write begins at a new block,
- * so it never touches a block with acknowledged records. A record has the epoch of its segment, the
- * number of its write, and the checksum of the record before it. So leftovers in a recycled segment
- * are never taken for records.
+ * that will be used again, or was made ahead. A quiet log has one of them. A log that grows makes
+ * more, and keeps at most WAL_SPARES_MAX. Block 0 is the segment's header. Each write begins at a
+ * new block, so it never touches a block with acknowledged records. A record has the epoch of its
+ * segment, the number of its write, and the checksum of the record before it. So leftovers in a
+ * recycled segment are never taken for records.
  *
  * At open, a bad record in the last write is a torn tail: it is cut, and the rest is zeroed. A bad
  * record that is followed by a valid one of a later write is corruption: E_CORRUPT with file and
@@ -20,7 +20,8 @@
 
 #include "protocol/base/env.h"
 
-enum { WAL_SEGMENT = 16 << 20, WAL_WRITE_MAX = 8 << 20, WAL_PATH_MAX = 4096 };
+enum { WAL_SEGMENT = 8 << 20, WAL_WRITE_MAX = WAL_SEGMENT - ENV_BLOCK };
+enum { WAL_SPARES_MAX = 20, WAL_NAME_MAX = 32, WAL_PATH_MAX = 4096 };
 
 struct wal;
 
@@ -60,23 +61,29 @@ int wal_reset(struct wal *wal, uint64_t index, struct errmsg *em);
  * newest one always stays. Dropped files are kept for reuse, or deleted. */
 int wal_compact(struct wal *wal, uint64_t index, struct errmsg *em);
 
-/* A spare file: it will become a later file (segment) of the log, and is filled with zeros in
- * advance, so that an append does not wait for that. Only one file is made at a time.
- * wal_spare_begin and wal_spare_take are called on the env that appends. wal_spare_make is called
+/* Says that little is being written. The log frees its buffer, and needs only one spare file until
+ * it grows again. */
+void wal_shrink(struct wal *wal);
+
+/* Work on spare files, which would make an append wait. Either one is filled with zeros to become a
+ * later segment, or those that are not needed are deleted. There is one such job at a time.
+ * wal_spare_begin and wal_spare_take are called on the env that appends. wal_spare_run is called
  * between them, on another env. */
 struct wal_spare {
-    struct env *env; /* the env on which wal_spare_make runs */
-    char path[WAL_PATH_MAX];
+    struct env *env;         /* the env on which wal_spare_run runs */
+    char path[WAL_PATH_MAX]; /* the file to make, or the directory of `surplus` */
+    char surplus[WAL_SPARES_MAX][WAL_NAME_MAX];
+    size_t n_surplus; /* 0: the job makes a file */
     int rv;
     struct errmsg em;
 };
 
-/* returns false if no spare file is needed now */
+/* returns false if there is nothing to do now */
 bool wal_spare_begin(struct wal *wal, struct wal_spare *spare);
-/* Blocks while it writes a whole segment. */
-void wal_spare_make(struct wal_spare *spare);
-/* After a failure (spare->rv) no file is made ahead until the next segment begins. An append that
- * finds no file makes its own, or fails. */
+/* Blocks while it writes a whole segment, or deletes files. */
+void wal_spare_run(struct wal_spare *spare);
+/* After a failure (spare->rv) no job begins until the next segment does. An append that finds no
+ * file makes its own, or fails. */
 void wal_spare_take(struct wal *wal, struct wal_spare *spare);
 
 #endif

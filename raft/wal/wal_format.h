@@ -11,10 +11,8 @@ enum {
     WAL_VERSION = 1,
     WAL_HEADER_BYTES = 36, /* used bytes of a segment's header; the rest of block 0 is zero */
     WAL_RECORD_HEAD = 56,  /* bytes of a record's header */
-    WAL_SPARES_MAX = 10,
-    WAL_SPARES_READY = 2, /* with fewer preallocated (spare) files than this, another one is made */
+    WAL_SPARES_READY = 4,  /* most spare files that are made ahead for a log that grows */
     WAL_ZERO_CHUNK = 1 << 20,
-    WAL_NAME_MAX = 32,
 };
 
 /* Record types in addition to raft's own (1 to 255). */
@@ -43,7 +41,9 @@ struct wal {
     uint64_t next_spare; /* N in the name of the next preallocated file, spare-N */
     char (*spares)[WAL_NAME_MAX];
     size_t n_spares;
-    bool spare_begun; /* a spare file is being made */
+    bool spare_begun; /* a spare file is being made or deleted */
+    size_t rolls;     /* segments that were begun since wal_open or wal_shrink */
+    bool shrinks;     /* spare files beyond the first are being deleted */
     /* making a spare file failed; the next attempt comes when the next segment begins */
     bool spare_failed;
     struct env_file *file; /* the last segment, open for writing */

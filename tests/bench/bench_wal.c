@@ -174,7 +174,7 @@ static void note_spare_made(struct env_msg *msg)
 static void make_spare(struct env_msg *msg)
 {
     struct spare_job *m = CONTAINER_OF(msg, struct spare_job, msg);
-    wal_spare_make(&m->spare);
+    wal_spare_run(&m->spare);
     msg->run = note_spare_made;
     env_post(loop, msg);
 }

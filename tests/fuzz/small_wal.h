@@ -1,4 +1,4 @@
-/* small_wal.h: raft/wal/wal.h with segments of 64 KiB instead of 16 MiB, and with smaller buffers.
+/* small_wal.h: raft/wal/wal.h with segments of 64 KiB instead of 8 MiB, and with smaller buffers.
  * Only for fuzz_wal.
  *
  * Each open reads and zeroes whole segments, and each log has a buffer of 8 MiB. With the real

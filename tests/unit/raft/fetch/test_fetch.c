@@ -133,7 +133,6 @@ static struct state *offered_state(const struct rig *r)
 
 static void rig_open_with(struct rig *r, const char *name, size_t pieces)
 {
-    struct errmsg em;
     *r = (struct rig){
         .loop = test_env_new(unit_seed()), .dir = binlog_dir(name), .here = state_new()};
     for (size_t i = 0; i < FILES; i++) {
@@ -145,7 +144,7 @@ static void rig_open_with(struct rig *r, const char *name, size_t pieces)
     r->there = offered_state(r);
     buf_init(&r->manifest, SNAPSHOT_DATA_MAX);
     state_encode(r->there, &r->manifest);
-    UNIT_REQUIRE(fetch_open(r->loop, r->dir, &handler, r, &r->fetch, &em) == 0);
+    r->fetch = fetch_open(r->loop, r->dir, &handler, r);
 }
 
 static void rig_open(struct rig *r, const char *name)
@@ -726,9 +725,8 @@ static void no_piece_waits_for_an_index_to_begin(void)
     char *dir = binlog_dir("begins");
     struct fetch_file file = {
         .era = 1, .name = "mysql-bin.000001", .size = 8 * MESSAGE_PIECE_MAX, .sum = 1};
-    struct fetch_index *x;
     unsigned passed = 0;
-    UNIT_REQUIRE(fetch_index_open(loop, dir, &of_index, &passed, &x) == 0);
+    struct fetch_index *x = fetch_index_new(loop, dir, &of_index, &passed);
     fetch_index_begin(x, &file, MESSAGE_PIECE_MAX);
     piece_there(x, 2 * MESSAGE_PIECE_MAX);
     piece_there(x, 3 * MESSAGE_PIECE_MAX);

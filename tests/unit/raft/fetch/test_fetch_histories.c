@@ -507,8 +507,7 @@ static void take(struct rig *r)
 
 static void fetch_starts(struct rig *r)
 {
-    struct errmsg em;
-    UNIT_REQUIRE(fetch_open(r->loop, r->dir, &handler, r, &r->fetch, &em) == 0);
+    r->fetch = fetch_open(r->loop, r->dir, &handler, r);
     r->n_waiting = 0;
     r->checked = 0;
     counts.starts++;

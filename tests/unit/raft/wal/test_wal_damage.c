@@ -252,7 +252,7 @@ static unsigned files_in(struct sim_host *host, const char *prefix)
 
 static void big_append(struct wal *wal, uint64_t index)
 {
-    static uint8_t data[4 << 20];
+    static uint8_t data[WAL_SEGMENT / 4];
     struct wal_record record = {
         .index = index, .term = 1, .type = 1, .data = data, .len = sizeof data};
     struct errmsg em;
@@ -264,6 +264,15 @@ static uint64_t disk_bytes(const struct wal *wal)
     return (uint64_t)(wal->n_segments + wal->n_spares) * WAL_SEGMENT;
 }
 
+static void tend_spares(struct wal *wal, struct wal_spare *spare)
+{
+    while (wal_spare_begin(wal, spare)) {
+        wal_spare_run(spare);
+        UNIT_INT(spare->rv, 0);
+        wal_spare_take(wal, spare);
+    }
+}
+
 static void grow_and_compact(struct env *env, struct sim_host *host)
 {
     struct wal *wal;
@@ -273,11 +282,11 @@ static void grow_and_compact(struct env *env, struct sim_host *host)
     uint64_t index = 1, most = 0;
     UNIT_REQUIRE(wal_open(env, "/d", &wal, &found, &em) == 0);
     for (unsigned round = 0; round < 6; round++) {
-        for (unsigned i = 0; i < 20; i++) { /* 80 MiB: 7 segments */
+        for (unsigned i = 0; i < 20; i++) { /* 7 segments */
             bool begun = wal_spare_begin(wal, &spare);
             big_append(wal, index++);
             if (begun) {
-                wal_spare_make(&spare);
+                wal_spare_run(&spare);
                 UNIT_INT(spare.rv, 0);
                 wal_spare_take(wal, &spare);
             }
@@ -293,6 +302,17 @@ static void grow_and_compact(struct env *env, struct sim_host *host)
     UNIT_TRUE(wal->n_spares >= 7 &&
               wal->n_spares <= WAL_SPARES_MAX); /* a round needs no new file */
     UNIT_TRUE(!wal_spare_begin(wal, &spare));   /* there are enough spare files */
+
+    /* A quiet log is its last segment and one spare file, until it grows again. */
+    UNIT_INT(wal_compact(wal, index, &em), 0);
+    wal_shrink(wal);
+    tend_spares(wal, &spare);
+    UNIT_UINT(files_in(host, "wal-") + files_in(host, "spare-"), 2);
+    for (unsigned i = 0; i < 4 * WAL_SPARES_READY; i++) {
+        big_append(wal, index++);
+        tend_spares(wal, &spare);
+    }
+    UNIT_UINT(files_in(host, "spare-"), WAL_SPARES_READY);
     wal_close(wal);
 }
 
@@ -308,7 +328,7 @@ static void no_room_ahead(struct env *env, struct sim_host *host)
     UNIT_TRUE(wal_spare_begin(wal, &spare));
     UNIT_TRUE(!wal_spare_begin(wal, &(struct wal_spare){.env = env})); /* one at a time */
     sim_fail_call(host, SIM_WRITE, 3, E_NOSPACE, true);
-    wal_spare_make(&spare);
+    wal_spare_run(&spare);
     UNIT_INT(spare.rv, E_NOSPACE);
     UNIT_TRUE(strstr(spare.em.text, spare.path) != NULL);
     wal_spare_take(wal, &spare);
@@ -321,7 +341,7 @@ static void no_room_ahead(struct env *env, struct sim_host *host)
     }
     UNIT_UINT(files_in(host, "wal-"), 2);
     UNIT_TRUE(wal_spare_begin(wal, &spare));
-    wal_spare_make(&spare);
+    wal_spare_run(&spare);
     wal_spare_take(wal, &spare);
     UNIT_UINT(files_in(host, "spare-"), 1);
     wal_close(wal);
@@ -353,7 +373,7 @@ static void spares_at_start(struct env *env, struct sim_host *host)
     struct env_file *file;
     UNIT_REQUIRE(wal_open(env, "/d", &wal, &found, &em) == 0);
     UNIT_TRUE(wal_spare_begin(wal, &spare));
-    wal_spare_make(&spare);
+    wal_spare_run(&spare);
     wal_close(wal); /* before the log has taken the spare file */
     UNIT_INT(env_open(env, "/d/spare-77", ENV_WRITE | ENV_CREATE, &file, &em), 0);
     UNIT_INT(env_pwrite(file, "half", 4, 0, &em), 0);

@@ -35,7 +35,7 @@ static void write_log(struct env *main_env, const char *dir)
     UNIT_REQUIRE(wal_open(main_env, dir, &wal, &found, &em) == 0);
     UNIT_UINT(found.n, 0);
     UNIT_TRUE(wal_spare_begin(wal, &spare));
-    wal_spare_make(&spare);
+    wal_spare_run(&spare);
     UNIT_INT(spare.rv, 0);
     wal_spare_take(wal, &spare);
     for (uint64_t i = 1; i <= ENTRIES; i++) { /* fills more than one segment */
