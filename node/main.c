@@ -7,7 +7,9 @@
 #include "node/admin/roster.h"
 #include "node/admin/config.h"
 #include "node/data_dir.h"
+#include "node/free_memory.h"
 #include "node/jobs.h"
+#include "node/neighbours.h"
 #include "node/notify.h"
 #include "node/offline.h"
 #include "node/source/pem.h"
@@ -73,6 +75,8 @@ static void program_stop(struct program *p)
     notify_stopping();
     watcher_stopping();
     jobs_stop();
+    free_memory_stop();
+    neighbours_stop();
     daemon_stop(p->daemon, daemon_stopped, p);
 }
 
@@ -163,6 +167,8 @@ static int run_node(struct program *p)
     watcher_begin(p->env, &p->config);
     roster_begin(daemon_control(p->daemon));
     jobs_begin(p->env, &p->config, p->daemon);
+    free_memory_begin(daemon_control(p->daemon));
+    neighbours_begin(daemon_control(p->daemon), p->config_path);
     env_uv_signal(p->env, SIGTERM, handle_end_signal, p);
     env_uv_signal(p->env, SIGINT, handle_end_signal, p);
     env_uv_signal(p->env, SIGHUP, handle_hangup, p);

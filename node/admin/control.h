@@ -45,6 +45,8 @@ struct control {
     const struct tls_ctx *tls; /* has the certificate for clients; NULL: there is no TLS */
     struct span secret;        /* the members' secret, for nodes that join with a token */
 
+    size_t disk_neighbours; /* other nodes of this machine that use the same disk */
+
     struct serve_counters counters;
 
     /* The rest is private to the files named below, and zero at first. */

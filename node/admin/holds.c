@@ -10,6 +10,7 @@
 #include "node/admin/holds.h"
 
 #include "node/admin/handler.h"
+#include "node/admin/disk_budget.h"
 #include "node/admin/retention.h"
 #include "node/monitor/problem_list.h"
 #include "raft/state/settings.h"
@@ -314,7 +315,7 @@ static void renew_place(struct control *control, const struct user_account *a,
     if (p.state != PLACE_HELD) {
         /* With less room than this, the place would soon be given up again. */
         if (seen.needs != NO_FILE && bytes_from(state, seen.needs) <= holds_max_bytes(a) / 2 &&
-            !room_needed(control).wanted) {
+            !disk_cluster_need(control).wanted) {
             p.seen_at = p.next_at = env_wall(control->loop);
             set_files(state, &p, seen.needs, seen.needs);
             store_place(control, &p);
@@ -456,7 +457,7 @@ static void find_place_problem(const struct control *control, const struct user_
             list, PROBLEM_hold_at_risk, name.text,
             "this reader has been away for half of its hold; its files are given up after %s",
             until);
-    } else if (bytes && !archive_keeps_it && room_needed(control).wanted) {
+    } else if (bytes && !archive_keeps_it && disk_cluster_need(control).wanted) {
         found = problem_add(
             list, PROBLEM_hold_at_risk, name.text,
             "a node's disk is almost full; the files that are held for this reader are given up before it fills");

@@ -150,7 +150,15 @@ static void find_stalled_commits(const struct control *control, const struct sou
     monitor_get_report(control->monitor, &report);
     uint64_t stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
     uint64_t seconds = stalled_s > report.waiting_s ? stalled_s : report.waiting_s;
-    if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
+    if (link->waits_for_room) {
+        problem_advise(
+            problem_add(
+                list, PROBLEM_out_of_room, link->address,
+                "the cluster has stopped reading from %s: the disks that it shares with other clusters are nearly full, and it exceeds its disk_budget",
+                link->address),
+            "Commits wait until there is room. Enlarge the disks, or see what keeps old files from being purged",
+            "holdfast log purge --before 1h --dry-run");
+    } else if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
         problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
                                    "commits on %s have been waiting for an ACK for %" PRIu64 " s",
                                    link->address, seconds),

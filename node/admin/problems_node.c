@@ -1,7 +1,7 @@
 /* problems_node.c: finds the problems that only this node knows: of its disk, its certificates, its
  * secret and its clients. See problems.h. Each function looks at one topic. */
 #include "node/admin/problems.h"
-#include "node/admin/retention.h"
+#include "node/admin/disk_budget.h"
 
 #include "node/admin/handler.h"
 #include "storage/store.h"
@@ -32,11 +32,15 @@ static void find_damaged_files(const struct control *control, const char *node,
 static void find_full_disk(const struct control *control, const char *node,
                            struct problem_list *list)
 {
-    uint64_t left;
-    if (disk_lacks(control, &left).wanted) {
+    if (disk_own_need(control).wanted) {
+        struct disk_use disk = disk_use(control);
         problem_advise(problem_add(list, PROBLEM_disk_almost_full, node,
-                                   "the disk of %s is almost full: %" PRIu64 " MiB are left", node,
-                                   left >> 20),
+                                   "the disk of %s is almost full: %" PRIu64
+                                   " MiB are left; this cluster's binlog files take %" PRIu64
+                                   " MiB, and its disk_budget is %" PRIu64 " MiB",
+                                   node, disk.left >> 20,
+                                   disk_binlog_bytes(cluster_state(control->cluster)) >> 20,
+                                   disk.budget >> 20),
                        "Enlarge the disk, or purge old binlog files on all nodes",
                        "holdfast log purge --before 7d");
     }

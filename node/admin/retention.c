@@ -13,8 +13,10 @@
 #include "node/admin/retention.h"
 
 #include "node/serve/serve.h"
+#include "node/admin/disk_budget.h"
 #include "node/admin/holds.h"
 #include "node/serve/session.h"
+#include "node/source/source.h"
 #include "raft/state/settings.h"
 #include "storage/filelist.h"
 
@@ -25,9 +27,6 @@
 #include <string.h>
 
 enum { NEW_DUMP_S = 10 }; /* seconds in which a dump counts as being where it began */
-
-/* The disk is almost full if less than a tenth of it is free, and less than this many bytes. */
-#define LITTLE_ROOM (20ull << 30)
 
 struct need_search {
     /* Bytes before a replica's position that it may not have received yet (setting replica_margin).
@@ -94,12 +93,6 @@ bool replica_needs(const struct control *control, const struct serve_replica *r,
     return true;
 }
 
-/* Only then is there something to give up for room. */
-static bool watches_disks(const struct state *state)
-{
-    return state_archive(state)->url[0] || holds_exist(state);
-}
-
 static void search_own_need(const struct control *control, struct need_search *s)
 {
     const struct state *state = cluster_state(control->cluster);
@@ -117,17 +110,6 @@ static void search_own_need(const struct control *control, struct need_search *s
     }
 }
 
-struct disk_need disk_lacks(const struct control *control, uint64_t *left)
-{
-    uint64_t size;
-    if (!env_room(control->loop, control->config->data_dir, left, &size)) {
-        return (struct disk_need){0};
-    }
-    uint64_t least = size / 10 < LITTLE_ROOM ? size / 10 : LITTLE_ROOM;
-    return (struct disk_need){.wanted = *left < least ? least - *left : 0,
-                              .urgent = *left < least / 2 ? least / 2 - *left : 0};
-}
-
 void purge_own_need(const struct control *control, struct cluster_need *need)
 {
     struct need_search s;
@@ -141,10 +123,7 @@ void purge_own_need(const struct control *control, struct cluster_need *need)
         need->era = file.era;
         snprintf(need->name, sizeof need->name, "%s", file.name);
     }
-    uint64_t left;
-    if (watches_disks(cluster_state(control->cluster))) {
-        need->disk = disk_lacks(control, &left);
-    }
+    need->disk = disk_own_need(control);
 }
 
 static uint64_t silence_of(const struct control *control, const struct cluster_member_info *m)
@@ -351,11 +330,12 @@ enum {
 
 struct retention {
     struct control *control;
-    struct env_timer timer;
+    struct env_timer timer, disk_timer;
+    uint64_t keep; /* of struct disk_need, at the beginning of the present check */
     struct store_age_search older;
     /* busy: a search, a question to the members or a proposal is under way */
     bool leading, busy, stopped;
-    bool is_hurried; /* the archive is behind, or a disk is almost full (watches_disks) */
+    bool is_hurried;              /* the archive is behind, or a disk is almost full */
     struct filelist_file awaited; /* the newest file at the time `awaited_since` */
     uint64_t awaited_since;
     struct filelist_file stays;     /* the oldest file that age and total size allow to stay */
@@ -373,10 +353,7 @@ static size_t count_beyond_size(const struct state *state, uint64_t most)
 {
     size_t n = filelist_count(state->files), go = filelist_first_local(state->files);
     struct filelist_walk w;
-    uint64_t sum = n ? state->file.size : 0;
-    for (filelist_walk_begin(&w, state->files, go); filelist_walk_next(&w);) {
-        sum += w.file.size;
-    }
+    uint64_t sum = disk_binlog_bytes(state);
     for (filelist_walk_begin(&w, state->files, go);
          sum > most && go + 1 < n && filelist_walk_next(&w); go++) {
         sum -= w.file.size;
@@ -410,23 +387,6 @@ static void update_held_alarm(struct retention *r, const struct purge_plan *plan
         /* after a failure the next check tries again */
         cluster_propose(r->control->cluster, &entry, NULL, NULL);
     }
-}
-
-struct disk_need room_needed(const struct control *control)
-{
-    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
-    struct cluster_need own;
-    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    purge_own_need(control, &own);
-    struct disk_need most = own.disk;
-    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
-        /* a member that is copying files gets no purge, so its disk would not get emptier */
-        if (!m->self && m->reported && m->age < HURRIED_LOOK_S * ENV_S && !m->to_fetch) {
-            most.wanted = m->need.disk.wanted > most.wanted ? m->need.disk.wanted : most.wanted;
-            most.urgent = m->need.disk.urgent > most.urgent ? m->need.disk.urgent : most.urgent;
-        }
-    }
-    return most;
 }
 
 /* Has a closed file been waiting for the archive for long? A working archive must not get a gap
@@ -464,7 +424,7 @@ static void plan_for_room(const struct state *state, uint64_t bytes, size_t end,
 static void make_room(struct retention *r, struct purge_plan *plan)
 {
     const struct state *state = state_of(r);
-    struct disk_need need = room_needed(r->control);
+    struct disk_need need = disk_cluster_need(r->control);
     struct purge_plan harmless;
     purge_plan(r->control, filelist_count(state->files) - 1, PURGE_USUAL, &harmless);
     plan_for_room(state, need.wanted, harmless.n, plan);
@@ -490,7 +450,7 @@ static void members_reported(void *arg)
                     plan.why);
             snprintf(r->warned_of, sizeof r->warned_of, "%s", plan.file);
         }
-        if (plan.is_held && room_needed(r->control).urgent && plan.n == plan.first) {
+        if (plan.is_held && disk_cluster_need(r->control).urgent && plan.n == plan.first) {
             holds_give_up_oldest(r->control);
         }
         update_held_alarm(r, &plan);
@@ -500,8 +460,9 @@ static void members_reported(void *arg)
         return;
     }
     filelist_get(state_of(r)->files, plan.n, &file);
-    env_log(r->control->loop, ENV_INFO, "retention: purging binlog files files=%zu up_to=%s",
-            plan.n - plan.first, file.name);
+    env_log(r->control->loop, ENV_INFO, "retention: purging binlog files files=%zu up_to=%s%s",
+            plan.n - plan.first, file.name,
+            r->keep ? " why=\"a disk is almost full, and the files exceed disk_budget\"" : "");
     LOCAL_BUF(entry, ENTRY_MAX);
     purge_entry(state_of(r), plan.n, &entry);
     cluster_propose(r->control->cluster, &entry, purge_proposed, r);
@@ -522,6 +483,7 @@ static void purge_due(struct retention *r, size_t wanted)
 static size_t due_by_size(const struct retention *r)
 {
     uint64_t most = setting_number(state_of(r), SETTING_ID_max_binlog_total_size);
+    most = r->keep && (!most || r->keep < most) ? r->keep : most;
     return most ? count_beyond_size(state_of(r), most) : 0;
 }
 
@@ -556,9 +518,12 @@ static void check_retention(struct env_timer *timer)
         return;
     }
     r->busy = true;
-    r->is_hurried = watches_disks(state_of(r)) && state_file(state_of(r)) &&
-                    ((state_archive(state_of(r))->url[0] && archive_is_behind(r)) ||
-                     room_needed(r->control).wanted);
+    const struct state *state = state_of(r);
+    struct disk_need need = disk_cluster_need(r->control);
+    bool has_archive = state_archive(state)->url[0];
+    r->keep = need.keep;
+    r->is_hurried = state_file(state) && ((has_archive && archive_is_behind(r)) || need.keep ||
+                                          (need.wanted && (has_archive || holds_exist(state))));
     if (age && now > age) {
         r->older = (struct store_age_search){
             .time = now - age > UINT32_MAX ? UINT32_MAX : (uint32_t)(now - age)};
@@ -568,10 +533,28 @@ static void check_retention(struct env_timer *timer)
     }
 }
 
+/* A busy source can fill the rest of a disk between two checks. */
+static void check_disks(struct env_timer *timer)
+{
+    struct retention *r = CONTAINER_OF(timer, struct retention, disk_timer);
+    struct disk_need need = r->leading ? disk_cluster_need(r->control) : (struct disk_need){0};
+    source_wait_for_room(r->control->source, need.is_out_of_room);
+    if (need.keep && !r->is_hurried && !r->busy) {
+        env_timer_start(&r->timer, 0);
+    }
+    if (r->leading) {
+        env_timer_start(timer, ENV_S);
+    }
+}
+
 void retention_leading(struct retention *r, bool leading)
 {
     r->leading = leading;
     r->warned_of[0] = '\0';
+    r->is_hurried = false;
+    if (!r->stopped) {
+        env_timer_start(&r->disk_timer, 0);
+    }
     if (leading && !r->busy && !r->stopped) {
         env_timer_start(&r->timer, LOOK_S * ENV_S);
     }
@@ -588,6 +571,7 @@ struct retention *retention_new(struct control *control)
 {
     struct retention *r = MEM_NEW(struct retention, .control = control);
     env_timer_open(control->loop, &r->timer, check_retention);
+    env_timer_open(control->loop, &r->disk_timer, check_disks);
     return r;
 }
 
@@ -595,4 +579,5 @@ void retention_stop(struct retention *r)
 {
     r->stopped = true;
     env_timer_close(&r->timer);
+    env_timer_close(&r->disk_timer);
 }

@@ -54,12 +54,6 @@ bool purge_alarm(const struct control *control, const struct purge_plan *plan,
 /* Appends to `entry` the log entry that removes the files before number n. */
 void purge_entry(const struct state *state, size_t n, struct buf *entry);
 
-/* Says whether this node's disk is almost full. If it is, *left are the bytes that are free. */
-struct disk_need disk_lacks(const struct control *control, uint64_t *left);
-
-/* The most that the disk of any member lacks. It is known only with an archive or a hold. */
-struct disk_need room_needed(const struct control *control);
-
 struct serve_replica;
 struct filelist_file;
 /* Finds the file from which a replica of this node would go on, if it had lost its connection at
@@ -75,10 +69,11 @@ void purge_own_need(const struct control *control, struct cluster_need *need);
 
 /* ---- removing files automatically ---- */
 
-/* Old binlog files are removed by age and by total size (settings
- * binlog_expire_logs_seconds and max_binlog_total_size). The leader does this. Files that replicas
- * need stay, as with PURGE BINARY LOGS. So do files that are not archived yet, but only while all
- * disks have room: a dead archive must not stop commits. The same goes for held files.
+/* Old binlog files are removed by age and by total size (settings binlog_expire_logs_seconds and
+ * max_binlog_total_size), and when a disk is almost full (disk_budget.h). The leader does this.
+ * Files that replicas need stay, as with PURGE BINARY LOGS. So do files that are not archived yet,
+ * but only while all disks have room: a dead archive must not stop commits. The same goes for held
+ * files.
  *
  * The daemon owns struct retention; everything runs on its loop. */
 

@@ -1,6 +1,7 @@
 /* sql_status.c: SHOW STATUS and FLUSH STATUS. Each function puts the rows of one topic. The first
  * variable is the verdict on whether commits are protected. Everything runs on the loop. */
 #include "build.h"
+#include "node/admin/disk_budget.h"
 #include "node/admin/handler.h"
 #include "node/admin/problems.h"
 #include "protocol/admin/status_variables.h"
@@ -127,10 +128,10 @@ static void put_cluster(const struct status_facts *f, struct table *t)
 /* Puts what can make this node stop working: a full disk, and certificates that expire. */
 static void put_limits(const struct control *control, struct table *t)
 {
-    uint64_t left, size;
-    bool known = env_room(control->loop, control->config->data_dir, &left, &size);
-    TABLE_ROW(t, NAME(disk_size), known ? size : 0);
-    TABLE_ROW(t, NAME(disk_free), known ? left : 0);
+    struct disk_use disk = disk_use(control);
+    TABLE_ROW(t, NAME(disk_size), disk.size);
+    TABLE_ROW(t, NAME(disk_free), disk.left);
+    TABLE_ROW(t, NAME(disk_budget), disk.budget);
     TABLE_ROW(t, NAME(certificate_expires));
     table_number_if(t, control->certificate_expires, control->certificate_expires);
     TABLE_ROW(t, NAME(member_certificate_expires));

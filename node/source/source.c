@@ -332,13 +332,19 @@ void source_reconnect(struct source *s)
 {
     struct source_status now;
     source_get_status(s, &now);
-    if (now.phase == SOURCE_STREAMING && !now.catching_up && now.acked == now.received &&
-        !strcmp(now.acked_file, now.file)) {
+    if (now.phase == SOURCE_STREAMING && !now.catching_up && !now.waits_for_room &&
+        now.acked == now.received && !strcmp(now.acked_file, now.file)) {
         env_log(s->loop, ENV_WARN,
                 "source: commits wait on the source, but it sends nothing; reconnecting source=%s",
                 s->status.address);
         source_prepare(s);
     }
+}
+
+void source_trim(struct source *s)
+{
+    buf_trim(&s->batch.bytes);
+    buf_trim(&s->batch.txns);
 }
 
 const char *const SOURCE_STAGES[STAGES] = {"receive", "wal", "peers", "ack", "total"};

@@ -61,7 +61,8 @@ struct source_status {
     /* For how long proposed log entries have been waiting without any being committed, ns. 0: no
      * entry is waiting. */
     uint64_t stalled;
-    uint64_t heard_at; /* when the last bytes came from a source, ns */
+    bool waits_for_room; /* see source_wait_for_room */
+    uint64_t heard_at;   /* when the last bytes came from a source, ns */
 };
 
 struct source *source_new(struct env *loop, struct cluster *cluster);
@@ -72,6 +73,9 @@ void source_leading(struct source *source, bool leading);
 /* True for some seconds after a dump began. The source may then still count ended connections of
  * this node, or of the previous leader, among its semi-sync clients. */
 bool source_is_new(const struct source *source);
+/* While `waits` is set, the binlog is not read, so commits wait: the disks have no room for it. */
+void source_wait_for_room(struct source *source, bool waits);
+void source_trim(struct source *source); /* frees buffers that large transactions have left */
 void source_settings_changed(struct source *source);
 /* Call this when the source has semi-sync. The link reconnects if its dump began without semi-sync:
  * the source takes ACKs only from dumps that registered at their start, so its commits would wait

@@ -547,7 +547,7 @@ static void pause_or_resume_reading(struct source *s)
 {
     struct store *store = cluster_store(s->cluster);
     bool slow = store_pending(store) > SOURCE_STORE_MAX;
-    bool pause = s->in_flight > SOURCE_IN_FLIGHT_MAX || slow;
+    bool pause = s->in_flight > SOURCE_IN_FLIGHT_MAX || slow || s->status.waits_for_room;
     if (slow && !s->draining) {
         s->draining = true;
         store_drain(store, source_store_drained, s);
@@ -555,6 +555,24 @@ static void pause_or_resume_reading(struct source *s)
     if (s->link.stream && pause != s->paused) {
         s->paused = pause;
         env_stream_pause(s->link.stream, pause);
+    }
+}
+
+void source_wait_for_room(struct source *s, bool waits)
+{
+    if (waits == s->status.waits_for_room) {
+        return;
+    }
+    s->status.waits_for_room = waits;
+    if (s->leading) {
+        env_log(
+            s->loop, waits ? ENV_ERROR : ENV_INFO, "source: %s",
+            waits
+                ? "not reading the binlog: the disks are nearly full, and this cluster exceeds its disk_budget"
+                : "reading the binlog again: the disks have room");
+    }
+    if (s->status.phase == SOURCE_STREAMING) {
+        pause_or_resume_reading(s);
     }
 }
 

@@ -36,6 +36,7 @@
     V(log_writing, "holdfast_log_writing_seconds", false, "for how long the log's disk has not answered; more than a few seconds: it hangs") \
     V(disk_size, "holdfast_disk_size_bytes", false, "size of the disk with the data directory") \
     V(disk_free, "holdfast_disk_free_bytes", false, "free space on that disk") \
+    V(disk_budget, "holdfast_disk_budget_bytes", false, "size of the binlog files that stay when that disk is almost full") \
     V(certificate_expires, "holdfast_certificate_expiry_timestamp_seconds{certificate=\"clients\"}", false, "when this node's certificates for clients and for the other members expire") \
     V(member_certificate_expires, "holdfast_certificate_expiry_timestamp_seconds{certificate=\"members\"}", false, "") \
     V(source, "", true, "address of the source") \

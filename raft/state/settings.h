@@ -41,6 +41,8 @@ enum setting_kind {
       "purge binlog files whose last event is older than this, unless a replica needs them; 0: never") \
     X(max_binlog_total_size, SETTING_BYTES, 0, 1ull << 50, NULL, "0", \
       "maximum size of a node's binlog files; above it the oldest are purged, unless a replica needs them; 0: no limit") \
+    X(disk_budget, SETTING_BYTES, 0, 1ull << 50, NULL, "0", \
+      "when a node's disk is almost full, the oldest binlog files beyond this size are purged, unless a replica needs them; 0: half of the disk, divided by the nodes on it") \
     X(archive_interval, SETTING_NUMBER, 1, 3600, NULL, "10", \
       "seconds between two uploads of the newest transactions to the archive") \
     X(archive_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \

@@ -1,0 +1,111 @@
+/* neighbours.c: see neighbours.h.
+ *
+ * Happy path: they are counted at the start, then once a minute, and more often while the disk is
+ * almost full. A thread that lives only for this reads the files, because the loop must not wait
+ * for a disk.
+ *
+ * Failure mode: a configuration that cannot be read, or whose data directory is missing, does not
+ * count. The budget is then too large, which purges less. */
+#include "node/neighbours.h"
+
+#include "node/admin/disk_budget.h"
+#include "protocol/base/mem.h"
+
+#include <dirent.h>
+#include <fnmatch.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+enum { LOOK_S = 2, COUNT_EVERY_S = 60, ALMOST_FULL_EVERY_S = 10 };
+
+static struct {
+    struct control *control;
+    char dir[4096];
+    struct env_timer timer;
+    uint64_t counted_at;
+    bool was_almost_full;
+    struct env *thread; /* NULL unless it is counting */
+    struct env_msg msg;
+    size_t found; /* the thread's result */
+} neighbours;
+
+static bool is_neighbour(const char *name, const struct stat *own)
+{
+    struct config config;
+    struct stat theirs;
+    LOCAL_STR(path) = mem_printf("%s/%s", neighbours.dir, name);
+    config_defaults(&config);
+    return fnmatch("*.conf", name, FNM_PERIOD) == 0 && !stat(path, &theirs) &&
+           S_ISREG(theirs.st_mode) && !config_read(path, &config, NULL) &&
+           !stat(config.data_dir, &theirs) && theirs.st_dev == own->st_dev &&
+           theirs.st_ino != own->st_ino;
+}
+
+static size_t count_neighbours(void)
+{
+    struct stat own;
+    size_t n = 0;
+    DIR *dir = stat(neighbours.control->config->data_dir, &own) ? NULL : opendir(neighbours.dir);
+    if (dir) {
+        for (const struct dirent *entry; (entry = readdir(dir));) {
+            n += is_neighbour(entry->d_name, &own);
+        }
+        closedir(dir);
+    }
+    return n;
+}
+
+static void end_counting(void)
+{
+    if (neighbours.thread) {
+        env_join(neighbours.thread);
+        neighbours.thread = NULL;
+        neighbours.control->disk_neighbours = neighbours.found;
+    }
+}
+
+static void neighbours_counted(struct env_msg *msg)
+{
+    (void)msg;
+    end_counting();
+}
+
+static void count_on_thread(struct env_msg *msg)
+{
+    neighbours.found = count_neighbours();
+    env_post_run(neighbours.control->loop, msg, neighbours_counted);
+}
+
+static void count_if_due(struct env_timer *timer)
+{
+    struct env *loop = neighbours.control->loop;
+    bool is_almost_full = disk_own_need(neighbours.control).wanted > 0;
+    uint64_t every = !is_almost_full              ? COUNT_EVERY_S
+                     : neighbours.was_almost_full ? ALMOST_FULL_EVERY_S
+                                                  : 0;
+    neighbours.was_almost_full = is_almost_full;
+    if (!neighbours.thread && env_now(loop) - neighbours.counted_at >= every * ENV_S &&
+        !env_spawn(loop, "neighbours", &neighbours.thread)) {
+        neighbours.counted_at = env_now(loop);
+        env_post_run(neighbours.thread, &neighbours.msg, count_on_thread);
+    }
+    env_timer_start(timer, LOOK_S * ENV_S);
+}
+
+void neighbours_begin(struct control *control, const char *config_path)
+{
+    LOCAL_STR(path) = mem_str(config_path);
+    snprintf(neighbours.dir, sizeof neighbours.dir, "%s", dirname(path));
+    neighbours.control = control;
+    neighbours.counted_at = env_now(control->loop);
+    control->disk_neighbours = count_neighbours();
+    env_timer_open(control->loop, &neighbours.timer, count_if_due);
+    env_timer_start(&neighbours.timer, LOOK_S * ENV_S);
+}
+
+void neighbours_stop(void)
+{
+    env_timer_close(&neighbours.timer);
+    end_counting();
+}
