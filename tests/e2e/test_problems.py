@@ -502,6 +502,26 @@ def test_a_disk_that_is_almost_full(world, outputs):
 
 
 @flavours(full=MARIADB)
+@raises("out_of_room")
+def test_a_cluster_beyond_its_budget_on_shared_disks_that_are_nearly_full(world, outputs):
+    cluster = outputs.new_cluster(start=False)
+    disks = [SmallDisk(world, node) for node in cluster]
+    cluster.start()
+    source = world.protected_source(cluster)
+    cluster.holdfast("setting", "set", "disk_budget=1")
+    for disk in disks:
+        disk.share()
+    with world.load(source, pause=0.1):
+        disks[0].fill(0.02)
+        holds_for(lambda: not outputs.listed("out_of_room"), 5)  # the other two are a majority
+        disks[1].fill(0.02)
+        outputs.expect("out_of_room", source.address, "holdfast log purge")
+        disks[1].empty()
+        outputs.expect_end("out_of_room")
+        world.ledger.wait_commits()
+
+
+@flavours(full=MARIADB)
 @raises("replica_waits_for_archive")
 def test_a_replica_whose_file_the_archive_does_not_deliver(world, outputs):
     cluster = outputs.new_cluster()

@@ -2,6 +2,7 @@
 from .browser import Browser
 from .busy_source import BusySource
 from .disk import SickDisk, SmallDisk
+from .fleet import Fleet
 from .haproxy import Clients, Haproxy
 from .process import CommandFailed
 from .programs import BUILD, SOURCES, need, need_program
@@ -16,7 +17,7 @@ from .uploads import Uploads
 from .world import World
 
 __all__ = [
-    "ALL", "BOTH", "BUILD", "Browser", "BusySource", "Clients", "CommandFailed", "Haproxy", "MARIADB", "MARIADB_11",
+    "ALL", "BOTH", "BUILD", "Browser", "BusySource", "Clients", "CommandFailed", "Fleet", "Haproxy", "MARIADB", "MARIADB_11",
     "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "SOURCES", "SickDisk",
     "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
     "check_times", "flavours", "holds_for",

@@ -54,5 +54,11 @@ class SmallDisk:
         with open(self.ballast, "w") as file:
             os.posix_fallocate(file.fileno(), 0, int((disk.f_bavail - disk.f_blocks * free) * disk.f_frsize))
 
+    def share(self):
+        """Configures a node of another cluster on this disk. It does not run."""
+        (self.ballast.parent / "neighbour").mkdir()
+        (self.node.dir / "neighbour.conf").write_text(f"[node]\nid = 1\ndata_dir = {self.node.dir}/data/neighbour\n"
+                                                      "[raft]\ninitial_cluster = 1@127.0.0.1:1\n")
+
     def empty(self):
         self.ballast.unlink()

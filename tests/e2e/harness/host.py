@@ -9,9 +9,12 @@ import os
 import re
 import signal
 import struct
+from pathlib import Path
+
+import pytest
 
 from .node import FAULT
-from .process import Child
+from .process import Child, Process
 from .programs import built
 from .timing import wait_until
 
@@ -23,14 +26,24 @@ class Host:
         self.world, self.number, self.address = world, number, address
         self.dir = world.dir / f"host{number}"
         self.dir.mkdir()
+        self.enter, self.files, self.mounts = [], self.dir, None  # see use_small_disk
 
     def __repr__(self):
         return f"host{self.number}"
 
+    def use_small_disk(self, megabytes):
+        """Puts a tmpfs at `dir`, in a mount namespace. The test itself finds it at `files`. Call it before init."""
+        self.mounts = Process(["unshare", "--mount", "sh", "-ec", f'mount -t tmpfs -o size={megabytes}m tmpfs "$0"; '
+                               "echo mounted; exec sleep infinity", self.dir])
+        if not self.mounts.popen.stdout.readline():
+            pytest.skip("no right to mount a small disk")
+        self.enter = ["nsenter", f"--mount=/proc/{self.mounts.pid}/ns/mnt"]
+        self.files = Path(f"/proc/{self.mounts.pid}/root{self.dir}")
+
     # ---- the command line tool, as in Node
 
     def command(self, *words):
-        return [built("holdfast"), "--dir", self.dir, *words]
+        return [*self.enter, built("holdfast"), "--dir", self.dir, *words]
 
     def holdfast(self, *words, **options):
         __tracebackhide__ = True
@@ -59,14 +72,14 @@ class Host:
 
     def pid(self, name):
         """The process of the node of a cluster, or of "watch". None: it does not run."""
-        with contextlib.suppress(FileNotFoundError), open(self.dir / name / "pid") as file:
+        with contextlib.suppress(FileNotFoundError), open(self.files / name / "pid") as file:
             kind, *_, pid = struct.unpack(FLOCK, fcntl.fcntl(file, fcntl.F_GETLK,
                                                              struct.pack(FLOCK, fcntl.F_WRLCK, 0, 0, 0, 0)))
             return None if kind == fcntl.F_UNLCK else pid
         return None
 
     def names(self):
-        return sorted(path.stem for path in self.dir.glob("*.conf"))
+        return sorted(path.stem for path in self.files.glob("*.conf"))
 
     def pids(self, *names):
         """The processes of these nodes that run; without names, those of all nodes."""
@@ -91,12 +104,14 @@ class Host:
             Child(pid).resume()
 
     def log_text(self, name):
-        return (self.dir / name / "log").read_text(errors="replace")
+        return (self.files / name / "log").read_text(errors="replace")
 
     def faults(self):
-        return [f"{log} reported: {line}" for log in self.dir.glob("*/log")
+        return [f"{log} reported: {line}" for log in self.files.glob("*/log")
                 for line in FAULT.findall(log.read_text(errors="replace"))]
 
     def close(self):
-        if names := [path.parent.name for path in self.dir.glob("*/pid")]:
+        if names := [path.parent.name for path in self.files.glob("*/pid")]:
             self.kill(*names)
+        if self.mounts:
+            self.mounts.kill()

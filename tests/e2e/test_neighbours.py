@@ -1,0 +1,104 @@
+"""Nodes of several clusters share a machine: a quiet one is small, and none takes the disk from the others."""
+import os
+import time
+from collections import namedtuple
+
+import pytest
+
+from harness import MARIADB, PASSWORD, Fleet, flavours, footprint, holds_for, limit, wait_until
+
+MB = 10**6
+Upstream = namedtuple("Upstream", "host port")
+
+
+def is_small(node):
+    memory, disk = footprint.own_memory(node.process.pid), footprint.disk_beside_binlog(node.dir / "data")
+    assert memory < 8 * MB and disk < 20 * MB, f"{node}: {memory / MB:.1f} MB of memory, {disk / MB:.1f} MB of disk"
+    return True
+
+
+@flavours(full=MARIADB)
+def test_a_node_is_small_again_after_much_binlog_also_while_a_member_is_down(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    replica = world.replica(cluster.leader())
+    footprint.write_binlog(source, 100)
+    for node in cluster:
+        assert footprint.disk_beside_binlog(node.dir / "data") > 20 * MB
+    for node in cluster:
+        wait_until(lambda: is_small(node), 40)
+        assert "fetch" not in footprint.threads(node.process.pid)
+
+    away = cluster.followers()[0]
+    away.kill()
+    footprint.write_binlog(source, 100)
+    wait_until(lambda: all(is_small(node) for node in cluster if node.awake), 40)
+    away.start()
+    away.wait_files_equal(source)
+    replica.catch_up(source)
+    wait_until(lambda: all(is_small(node) for node in cluster), 40)
+
+
+def two_clusters_on_small_disks(world):
+    """Each has a budget of 100 MB. The quiet one has some old files, which must stay."""
+    fleet = Fleet(world, disk_megabytes=400)
+    for name in ("busy", "quiet"):
+        fleet.add_cluster(name)
+        fleet.add_source(name, config="max_binlog_size = 4M")
+    footprint.write_binlog(fleet.sources["quiet"], 30)
+    return fleet
+
+
+def files_of(fleet, name):
+    return sorted(path.name for path in fleet.hosts[0].files.glob(f"{name}/data/binlog/1/mysql-bin.0*"))
+
+
+def write_for_long(source, megabytes):
+    for _ in range(megabytes // 2):
+        footprint.write_binlog(source, 2)
+        time.sleep(0.4)  # the last tenth of a real disk does not fill within a second either
+
+
+@pytest.mark.timeout(600)
+@flavours(full=MARIADB)
+def test_a_busy_cluster_makes_room_and_its_neighbour_loses_no_file(world):
+    fleet = two_clusters_on_small_disks(world)
+    fleet.holdfast("busy", "setting", "set", "replica_grace=1")
+    with fleet.load("quiet", pause=0.2):
+        write_for_long(fleet.sources["busy"], 450)
+        fleet.wait_commits("quiet")
+    assert files_of(fleet, "quiet")[0] == "mysql-bin.000001"
+    assert len(files_of(fleet, "busy")) > 30, "a cluster may exceed its budget while there is room"
+    assert fleet.ledgers["quiet"].longest_pause() < limit(2)
+    assert all(len(host.pids()) == 2 for host in fleet.hosts)
+
+
+@pytest.mark.timeout(600)
+@flavours(full=MARIADB)
+def test_a_cluster_that_may_not_purge_waits_and_its_neighbour_goes_on(world):
+    fleet = two_clusters_on_small_disks(world)
+    busy = fleet.sources["busy"]
+    fleet.holdfast("busy", "user", "add", "repl", input=PASSWORD)
+    replica = world.server("replica")
+    address = fleet.hosts[0].json("-C", "busy", "topology")["nodes"][0]["address"]
+    replica.replicate_from(Upstream(*address.split(":")))
+    replica.catch_up(busy)
+    replica.sql("STOP REPLICA")
+
+    def kinds():
+        return [problem["kind"] for problem in fleet.status("busy")["problems"]]
+
+    with fleet.load("quiet", pause=0.2):
+        writer = world.background(write_for_long, busy, 400)
+        wait_until(lambda: "out_of_room" in kinds(), 200)
+        holds_for(lambda: "out_of_room" in kinds() and not writer.done(), 5)
+        fleet.wait_commits("quiet")
+        assert files_of(fleet, "busy")[0] == "mysql-bin.000001", "the replica needs it"
+        assert all(os.statvfs(host.files).f_bavail for host in fleet.hosts)
+
+        replica.sql("START REPLICA")  # now its files may go
+        writer.result(120)
+    replica.catch_up(busy)
+    assert busy.semi_sync()["no_tx"] == 0
+    assert fleet.ledgers["quiet"].longest_pause() < limit(2)
+    assert all(len(host.pids()) == 2 for host in fleet.hosts)
