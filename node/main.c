@@ -15,9 +15,12 @@
 #include "node/source/pem.h"
 #include "node/uv/env_uv.h"
 #include "node/watcher.h"
+#include "protocol/admin/drain.h"
+#include "protocol/base/mem.h"
 
 #include <errno.h>
 #include <getopt.h>
+#include <limits.h>
 #include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
@@ -149,6 +152,19 @@ static void return_large_blocks(void)
 #endif
 }
 
+/* Call this when the node's socket is open, and before its loop runs. `holdfast drain` writes the
+ * file first and then tells each node that listens, so no node misses both. */
+static void take_drain_file(struct program *p)
+{
+    char directory[PATH_MAX];
+    parent_directory(p->config_path, directory, sizeof directory);
+    LOCAL_STR(path) = mem_printf("%s/" DRAIN_FILE, directory);
+    if (!access(path, F_OK)) {
+        env_log(p->env, ENV_INFO, "node: drained, because %s exists", path);
+        cluster_drain(daemon_cluster(p->daemon), true);
+    }
+}
+
 static int run_node(struct program *p)
 {
     struct errmsg em;
@@ -162,6 +178,7 @@ static int run_node(struct program *p)
         daemon_start(p->env, &p->config, &p->daemon, &em)) {
         return report_refusal(em.text);
     }
+    take_drain_file(p);
     daemon_on_refusal(p->daemon, handle_refusal, p);
     notify_begin(p->env, p->daemon);
     watcher_begin(p->env, &p->config);

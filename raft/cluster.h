@@ -10,6 +10,7 @@
 #define HOLDFAST_RAFT_CLUSTER_H
 
 #include "protocol/admin/site.h"
+#include "protocol/admin/states.h"
 #include "protocol/base/env.h"
 #include "protocol/base/latency.h"
 #include "raft/peers/peers.h"
@@ -116,6 +117,10 @@ struct cluster_member_info {
     bool polled; /* the member made its report after our last cluster_poll or cluster_read */
     enum cluster_reach reach;
     struct cluster_speed speed;
+    uint8_t drain; /* enum drain_state */
+    /* The term for which the member has handed the lead over because an operator said so; 0: none
+     */
+    uint64_t chosen_term;
     uint64_t behind_for;  /* only on the leader: for how long the voter has not caught up, in ns */
     uint64_t at;          /* when the report came, in ns of the loop's clock */
     uint64_t incarnation; /* of the data directory that sent the report */
@@ -225,6 +230,17 @@ bool cluster_joining(const struct cluster *cluster);
  * and nobody is told. E_NOTLEADER, E_NOTFOUND (there is no such voter, or it is not reachable),
  * E_BUSY (another transfer is under way), E_IO (its disk hangs). */
 int cluster_transfer(struct cluster *cluster, uint64_t to);
+/* The same, because an operator has asked for it. The next leader then stays: cluster_may_balance
+ * says no. */
+int cluster_transfer_by_hand(struct cluster *cluster, uint64_t to);
+/* On the leader: may the lead go to voter `to` only to spread the leaders over the machines? */
+bool cluster_may_balance(const struct cluster *cluster, uint64_t to);
+/* Like cluster_transfer, for that purpose. E_AGAIN: cluster_may_balance says no. */
+int cluster_balance(struct cluster *cluster, uint64_t to);
+/* A drained node leads only if no other voter can, and its reports tell the others that it is
+ * drained. cluster_drain_for drains it for `ns` (0: ends that), independently of cluster_drain. */
+void cluster_drain(struct cluster *cluster, bool drained);
+void cluster_drain_for(struct cluster *cluster, uint64_t ns);
 /* The member in `infos` to which the lead will move by itself, because commits would clearly be
  * faster there. NULL: it stays where it is. */
 const struct cluster_member_info *cluster_faster_leader(const struct cluster *cluster,
@@ -269,9 +285,10 @@ void cluster_answer_holder(struct cluster *cluster, uint64_t ticket, struct buf 
 
 /* Asks all other members for a new report. Calls done(arg) when all reachable members have sent one
  * (cluster_infos: polled), after CLUSTER_POLL_S seconds, or when the cluster closes. It is never
- * called inside the call. */
+ * called inside the call. Returns the number of the round: see `answered` in cluster_member_info.
+ */
 enum { CLUSTER_POLL_S = 2 };
-void cluster_poll(struct cluster *cluster, void (*done)(void *arg), void *arg);
+uint64_t cluster_poll(struct cluster *cluster, void (*done)(void *arg), void *arg);
 
 /* Calls done(arg, 0) when everything that was committed before this call is applied here and is in
  * the binlog files. The status is E_TIMEOUT after a second, and E_CANCELED when the cluster closes.

@@ -55,19 +55,30 @@ static uint64_t election_handicap(const struct cluster_speed *speed)
                : UINT64_MAX;
 }
 
-/* The number of reachable voters that ask for votes before this node: those that are clearly
- * faster, and of the equal ones those with a lower id. */
+/* Does the voter `id` ask for votes before this node? A drained voter lets the others go first,
+ * unless only it reaches the source. Then the one that is clearly faster goes first, and of equal
+ * ones that with the lower id. */
+static bool election_goes_first(const struct cluster *c, uint64_t id, uint64_t own)
+{
+    uint64_t other = election_handicap(cluster_speed_of(c, id));
+    bool drained = cluster_drain_of(c, id), own_drained = cluster_drain_of(c, c->id);
+    if (drained != own_drained && (other == UINT64_MAX) == (own == UINT64_MAX)) {
+        return own_drained;
+    }
+    bool faster = other < own && cluster_is_clearly_faster(other, own),
+         slower = own < other && cluster_is_clearly_faster(own, other);
+    return faster || (!slower && id < c->id);
+}
+
+/* The number of reachable voters that ask for votes before this node. */
 static unsigned election_rank(const struct cluster *c, const struct cluster_speed *speed)
 {
     struct formation_member m;
-    uint64_t own = election_handicap(speed);
     unsigned before = 0;
     for (size_t i = 0; cluster_member_at(c, i, &m); i++) {
-        uint64_t other = election_handicap(cluster_speed_of(c, m.id));
-        bool faster = other < own && cluster_is_clearly_faster(other, own),
-             slower = own < other && cluster_is_clearly_faster(own, other);
         before += m.role == RAFT_VOTER && m.id != c->election->gone_leader &&
-                  peers_up(c->peers, m.id) && (faster || (!slower && m.id < c->id));
+                  peers_up(c->peers, m.id) &&
+                  election_goes_first(c, m.id, election_handicap(speed));
     }
     return before;
 }

@@ -37,7 +37,10 @@ struct cluster {
     struct env_timer tell;
     bool tells_later; /* the timer `tell` is running */
     bool leading;
-    bool leaving; /* see cluster_leave */
+    bool leaving;           /* see cluster_leave */
+    bool drained;           /* see cluster_drain */
+    uint64_t drained_until; /* see cluster_drain_for */
+    uint64_t chosen_term;   /* see struct cluster_member_info */
     bool closing;
     uint64_t led_by;
     uint64_t leaderless_since;
@@ -210,6 +213,8 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b);
 void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body);
 /* The member's last status report. NULL: none has come from its current data directory. */
 const struct cluster_member_info *cluster_report_of(const struct cluster *c, uint64_t id);
+/* Is the member drained, by its last report? The member may be this node. */
+enum drain_state cluster_drain_of(const struct cluster *c, uint64_t id);
 /* Index of the last entry that this member has on disk, by its last report; 0: unknown. The member
  * may be this node. */
 uint64_t cluster_stored_by(const struct cluster *c, uint64_t id);

@@ -74,6 +74,7 @@ static const struct field speed_fields[] = {
     F(u64, speed.silent_ms), F(u64, speed.heard_ms)};
 static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need.disk.urgent),
     F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room)};
+static const struct field lead_fields[] = {F(u8, drain), F(u64, chosen_term)};
 #undef F
 /* clang-format on */
 
@@ -87,7 +88,9 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
         .term = rio_term(c->rio),
         .applied = c->state->index,
         .stored = core_stored(c->core),
-        .leader_id = cluster_leader(c)};
+        .leader_id = cluster_leader(c),
+        .drain = cluster_drain_of(c, c->id),
+        .chosen_term = c->chosen_term};
     snprintf(r->version, sizeof r->version, "%s", c->version);
     snprintf(r->serves_at, sizeof r->serves_at, "%s", c->serves_at);
     snprintf(r->site, sizeof r->site, "%s", c->site);
@@ -119,6 +122,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(site_fields));
     fields_put(b, &r, FIELDS(speed_fields));
     fields_put(b, &r, FIELDS(room_fields));
+    fields_put(b, &r, FIELDS(lead_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -160,6 +164,10 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(room_fields));
     }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(lead_fields));
+    }
+    r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);
     r.at = env_now(c->loop);
     if (cur_ok(body) && cluster_find_member(c, id, &known)) {
@@ -219,6 +227,31 @@ uint64_t cluster_applied_by_all(const struct cluster *c, bool only_up)
         }
     }
     return keep;
+}
+
+/* ---- drained members ---- */
+
+enum drain_state cluster_drain_of(const struct cluster *c, uint64_t id)
+{
+    if (id != c->id) {
+        const struct cluster_member_info *r = cluster_report_of(c, id);
+        return r ? (enum drain_state)r->drain : DRAIN_NONE;
+    }
+    return c->drained                            ? DRAIN_MACHINE
+           : env_now(c->loop) < c->drained_until ? DRAIN_RESTART
+                                                 : DRAIN_NONE;
+}
+
+void cluster_drain(struct cluster *c, bool drained)
+{
+    c->drained = drained;
+    net_report(c, 0);
+}
+
+void cluster_drain_for(struct cluster *c, uint64_t ns)
+{
+    c->drained_until = env_now(c->loop) + ns;
+    net_report(c, 0);
 }
 
 /* ---- all that is known of each member ---- */
@@ -353,7 +386,7 @@ static void cluster_poll_look(struct env_timer *timer)
     }
 }
 
-void cluster_poll(struct cluster *c, void (*done)(void *arg), void *arg)
+uint64_t cluster_poll(struct cluster *c, void (*done)(void *arg), void *arg)
 {
     struct waiter *p = waiter_new(c, CLUSTER_POLL_S * ENV_S, arg);
     p->polled = done;
@@ -361,6 +394,7 @@ void cluster_poll(struct cluster *c, void (*done)(void *arg), void *arg)
     c->reports->polls.first = p;
     net_report(c, 0);
     env_timer_start(&c->reports->polls.timer, poll_all_answered(c) ? 0 : CLUSTER_POLL_S * ENV_S);
+    return p->round;
 }
 
 /* ---- reads ---- */

@@ -1,16 +1,21 @@
 /* cluster_succession.c: when the leader hands the lead to another voter by itself, and to which.
  *
- * It does so for three reasons:
+ * It does so for four reasons:
  * - Its disk hangs: a majority without it has stored an entry, and its own write does not return.
  *   If all disks stall, or too few other voters are left, another leader would not help.
  * - It has lost the source: another voter has had answers for a second in which this node had none.
  *   If the source is dead or stalls, nobody has answers, and the lead stays.
+ * - It is drained, because its machine is about to go down. A drained voter is the last choice for
+ *   the two reasons above, and none for the others.
  * - Commits would clearly be faster with another voter (raft/cluster_cost.c). That covers a slow
  *   disk, a far leader, and a source that has moved to another site.
  *
  * Only the last reason could make the lead flap. So the difference has to last, the longer the
  * smaller it is. And a node that was handed the lead keeps it for a time, which doubles whenever
  * the node gives the lead away for this reason.
+ *
+ * A node does not know the other clusters of its machine. `holdfast balance` does, and asks the
+ * leader whether the lead may move to spread the leaders (cluster_may_balance).
  *
  * Failure: the other voter does not take over. This node then leads on, and tries again. */
 #include "raft/cluster_impl.h"
@@ -37,6 +42,9 @@ enum {
     HOLD_FIRST_S = 5,
     HOLD_DOUBLINGS = 6,  /* up to 320 s */
     HOLD_FORGET_S = 900, /* the doublings are forgotten after this long without a move */
+    /* Seconds for which all voters must have been well before the lead moves for balance. They
+     * double like the hold. */
+    CALM_S = 10,
     CAUGHT_UP_MS =
         500, /* a voter has caught up if it has what the log had one or two such times ago */
     /* The next leader reads an unfinished transaction again from its start. So do not move the lead
@@ -54,11 +62,14 @@ struct succession {
     /* Since when some voter is clearly faster than this node, and by how much it was then. An
      * advantage of 0: none is. */
     uint64_t faster_since, advantage_us;
-    unsigned moves; /* how often this node has given the lead to a faster one lately */
+    unsigned moves; /* how often this node has given the lead away lately, without an emergency */
     uint64_t moved_at;
     /* ---- the rest is valid while this node leads in `term` ---- */
     uint64_t term;
     uint64_t hold_from; /* 0: this node was elected, and may give the lead away at once */
+    bool drain_holds;   /* the hold also applies although this node is drained */
+    bool is_chosen;     /* an operator has made this node the leader */
+    uint64_t calm_since;
     /* the end of the log at `marked_at`, and at the mark before that */
     uint64_t marked_at, last_mark, caught_up_index;
     uint64_t overtaken_since, overtaken_at_index; /* a majority has more than this node's disk */
@@ -80,6 +91,7 @@ static uint64_t unfinished_bytes(const struct cluster *c)
 struct successor {
     uint64_t id, matched;
     bool fit; /* it has caught up, and its disk has not stalled */
+    bool drained;
     const struct cluster_speed *speed;
 };
 
@@ -97,6 +109,7 @@ static bool successor_next(const struct cluster *c, unsigned *at, struct success
             const struct cluster_speed *speed = cluster_speed_of(c, s->id);
             *out = (struct successor){.id = s->id,
                                       .matched = rio_matched(c->rio, s->id, s->address),
+                                      .drained = cluster_drain_of(c, s->id),
                                       .speed = speed ? speed : &unknown};
             out->fit = out->matched && out->matched >= c->succession->caught_up_index &&
                        !out->speed->stalled_ms;
@@ -114,6 +127,9 @@ static bool successor_is_better(const struct successor *a, const struct successo
     }
     if (!cost_a != !cost_b) {
         return cost_a != 0;
+    }
+    if (a->drained != b->drained) {
+        return b->drained;
     }
     return cluster_is_clearly_faster(cost_a, cost_b) ||
            (!cluster_is_clearly_faster(cost_b, cost_a) && a->matched > b->matched);
@@ -244,7 +260,7 @@ static bool is_faster(const struct cluster *c, const struct successor *s,
                       const struct cluster_speed *own)
 {
     (void)c;
-    return costs_less(s->speed, own);
+    return !s->drained && costs_less(s->speed, own);
 }
 
 static bool moves_for_speed(const struct cluster *c)
@@ -261,7 +277,7 @@ const struct cluster_member_info *cluster_faster_leader(const struct cluster *c,
         leader = infos[i].leader ? &infos[i] : leader;
     }
     for (size_t i = 0; i < n && leader && moves_for_speed(c); i++) {
-        if (infos[i].up && costs_less(&infos[i].speed, &leader->speed) &&
+        if (infos[i].up && !infos[i].drain && costs_less(&infos[i].speed, &leader->speed) &&
             (!best || infos[i].speed.commit_us < best->speed.commit_us)) {
             best = &infos[i];
         }
@@ -269,13 +285,24 @@ const struct cluster_member_info *cluster_faster_leader(const struct cluster *c,
     return best;
 }
 
-static bool succession_holds(const struct cluster *c)
+static bool hold_lasts(const struct cluster *c)
 {
     const struct succession *n = c->succession;
     uint64_t hold = (uint64_t)HOLD_FIRST_S * ENV_S << n->moves;
-    return (n->hold_from && env_now(c->loop) - n->hold_from < hold && !MUTATED(HOLD)) ||
-           unfinished_bytes(c) >= LARGE_TRANSACTION || handover_unfinished(c->state) ||
-           !moves_for_speed(c);
+    return n->hold_from && env_now(c->loop) - n->hold_from < hold && !MUTATED(HOLD);
+}
+
+static bool move_would_disturb(const struct cluster *c)
+{
+    return unfinished_bytes(c) >= LARGE_TRANSACTION || handover_unfinished(c->state);
+}
+
+static void succession_note_move(struct cluster *c)
+{
+    struct succession *n = c->succession;
+    n->moves += n->hold_from && n->moves < HOLD_DOUBLINGS; /* an elected leader is not flapping */
+    n->moved_at = n->hold_from =
+        env_now(c->loop); /* if the transfer fails, the next one waits too */
 }
 
 static void leave_if_slower(struct cluster *c, const struct successor *to,
@@ -284,8 +311,8 @@ static void leave_if_slower(struct cluster *c, const struct successor *to,
     struct succession *n = c->succession;
     uint64_t now = env_now(c->loop), lasts_ms = (now - n->faster_since) / ENV_MS;
     uint64_t advantage_ms = (own->commit_us - to->speed->commit_us) / 1000;
-    if (!to->fit || lasts_ms < PROOF_MIN_MS || lasts_ms * advantage_ms < PROOF ||
-        succession_holds(c)) {
+    if (!to->fit || lasts_ms < PROOF_MIN_MS || lasts_ms * advantage_ms < PROOF || hold_lasts(c) ||
+        move_would_disturb(c) || !moves_for_speed(c)) {
         return;
     }
     /* If all disks get slow at once, this node knows it of its own first. So only a report counts
@@ -299,9 +326,110 @@ static void leave_if_slower(struct cluster *c, const struct successor *to,
             ": commits are faster there commit_us=%" PRIu64 " own_commit_us=%" PRIu64
             " own_disk_us=%" PRIu64 " own_source_us=%" PRIu64,
             to->id, to->speed->commit_us, own->commit_us, own->disk_us, own->source_us);
-    n->moves += n->hold_from && n->moves < HOLD_DOUBLINGS; /* an elected leader is not flapping */
-    n->moved_at = n->hold_from = now; /* if the transfer fails, the next one waits too */
+    succession_note_move(c);
     (void)cluster_begin_transfer(c, to->id);
+}
+
+/* ---- this node is drained ---- */
+
+/* A voter that does not reach the source would stop commits, unless they have stopped already. */
+static bool can_relieve(const struct cluster *c, const struct successor *s,
+                        const struct cluster_speed *own)
+{
+    (void)c;
+    return s->fit && !s->drained && (s->speed->commit_us || own->silent_ms >= SOURCE_ASK_MS);
+}
+
+/* A node that was drained already when it was handed the lead keeps it for the hold.
+ *
+ * Example: n1 is drained, and n2's disk hangs again and again. n2 hands the lead to n1. If n1 gave
+ * it back at once, commits would wait for n2's disk each time. */
+static bool leave_if_drained(struct cluster *c, const struct cluster_speed *own)
+{
+    struct succession *n = c->succession;
+    if (!cluster_drain_of(c, c->id) || !c->leading || move_would_disturb(c) ||
+        (n->drain_holds && hold_lasts(c))) {
+        return false;
+    }
+    uint64_t to = successor_best(c, can_relieve, own).id;
+    if (!to) {
+        return false;
+    }
+    env_log(c->loop, ENV_INFO,
+            "raft: transferring leadership to node %" PRIu64 ": this node is drained", to);
+    n->drain_holds = true;
+    succession_note_move(c);
+    return !cluster_begin_transfer(c, to);
+}
+
+/* ---- the leaders of many clusters are spread over the machines ---- */
+
+static bool all_voters_are_well(const struct cluster *c)
+{
+    struct successor s;
+    size_t well = !cluster_drain_of(c, c->id);
+    for (unsigned at = 0; successor_next(c, &at, &s);) {
+        well += !s.drained && cluster_speed_of(c, s.id) && !s.speed->stalled_ms &&
+                cluster_behind_for(c, s.id) < ENV_S;
+    }
+    return well == cluster_voters(c);
+}
+
+/* The voter may be slower than the fastest one by half of what would make the lead leave it again.
+ * So noise in the measurements does not move the lead back and forth. */
+static bool is_as_fast_as_any(const struct cluster *c, const struct successor *to)
+{
+    struct cluster_speed own;
+    struct successor s;
+    cluster_own_speed(c, &own);
+    uint64_t cost = to->speed->commit_us, least = own.commit_us;
+    if (!cost || !least) {
+        return !c->state->has_source; /* without a source, no voter has a cost */
+    }
+    for (unsigned at = 0; successor_next(c, &at, &s);) {
+        least = s.speed->commit_us && s.speed->commit_us < least ? s.speed->commit_us : least;
+    }
+    return cost <= UINT32_MAX && !cluster_is_clearly_faster(least, 2 * cost - least);
+}
+
+bool cluster_may_balance(const struct cluster *c, uint64_t to)
+{
+    const struct succession *n = c->succession;
+    struct successor s;
+    if (!c->leading || n->term != core_term(c->core) || n->is_chosen || !moves_for_speed(c) ||
+        move_would_disturb(c) || !all_voters_are_well(c) ||
+        env_now(c->loop) - n->calm_since < (uint64_t)CALM_S * ENV_S << n->moves) {
+        return false;
+    }
+    for (unsigned at = 0; successor_next(c, &at, &s);) {
+        if (s.id == to) {
+            return s.fit && is_as_fast_as_any(c, &s);
+        }
+    }
+    return false;
+}
+
+int cluster_balance(struct cluster *c, uint64_t to)
+{
+    if (!cluster_may_balance(c, to)) {
+        return E_AGAIN;
+    }
+    env_log(c->loop, ENV_INFO,
+            "raft: transferring leadership to node %" PRIu64 ": its machine has fewer leaders", to);
+    succession_note_move(c);
+    c->succession->calm_since = env_now(c->loop);
+    return cluster_transfer(c, to);
+}
+
+static void succession_note_calm(struct cluster *c)
+{
+    struct succession *n = c->succession;
+    struct successor s;
+    for (unsigned at = 0; successor_next(c, &at, &s);) {
+        const struct cluster_member_info *report = cluster_report_of(c, s.id);
+        n->is_chosen = n->is_chosen || (report && report->chosen_term == n->term);
+    }
+    n->calm_since = all_voters_are_well(c) ? n->calm_since : env_now(c->loop);
 }
 
 /* ---- the timer ---- */
@@ -346,6 +474,9 @@ static void succession_note_term(struct cluster *c)
         n->term = term;
         n->hold_from = rio_handed_term(c->rio) == term ? now : 0;
         n->last_mark = n->caught_up_index = core_commit(c->core);
+        n->drain_holds = cluster_drain_of(c, c->id);
+        n->is_chosen = false;
+        n->calm_since = now;
         n->overtaken_since = 0;
         n->source_was_lost = false;
         memset(n->behind, 0, sizeof n->behind);
@@ -384,13 +515,14 @@ static void succession_look(struct env_timer *timer)
     if (core_leads(c->core)) {
         succession_note_term(c);
         succession_note_behind(c);
+        succession_note_calm(c);
     }
     /* A follower compares too, so that it need not wait if it is elected by bad luck. */
     struct successor faster = successor_best(c, is_faster, &own);
     succession_note_advantage(c, faster.id ? own.commit_us - faster.speed->commit_us : 0);
     n->moves = now - n->moved_at < HOLD_FORGET_S * ENV_S ? n->moves : 0;
     if (core_leads(c->core) && !core_is_transferring(c->core) && !leave_if_disk_hangs(c) &&
-        !leave_if_source_is_lost(c, &own) && faster.id) {
+        !leave_if_source_is_lost(c, &own) && !leave_if_drained(c, &own) && faster.id) {
         leave_if_slower(c, &faster, &own);
     }
 }

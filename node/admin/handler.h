@@ -162,6 +162,9 @@ void sql_time_text(uint64_t wall, char text[SQL_TIME_SIZE]);
  * Such a client is no longer listed as refused (sql_replicas.c). */
 void replicas_forget_refused(struct control *control);
 
+/* On the leader: does it follow its source without trouble, or has it none? (sql_drain.c) */
+bool sql_source_is_calm(const struct control *control);
+
 /* Makes the rows of SHOW STATUS. */
 struct table *sql_status_table(struct sql_call *call);
 
@@ -186,7 +189,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(show_archive) X(show_archive_files) X(show_archive_members) X(report_archive) X(report_trial) \
     X(alter_archive) X(alter_trial) X(show_backups) X(keep_backup) X(forget_backup) \
     X(show_nodes) X(show_topology) X(report_replica) X(show_purged) X(show_start) \
-    X(show_holds) X(release_hold)
+    X(show_holds) X(release_hold) X(drain_node) X(show_readiness)
 /* clang-format on */
 
 #define SQL_HANDLER(name) void sql_##name(struct sql_call *call);

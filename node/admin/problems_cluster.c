@@ -114,6 +114,11 @@ static void find_member_problems(const struct control *control, struct problem_l
                 "holdfast member list");
         }
         find_sick_disk(control, m, margin, list);
+        if (m->up && m->drain == DRAIN_MACHINE) {
+            problem_advise(problem_add(list, PROBLEM_member_drained, node.text,
+                                       "the machine of %s is drained for maintenance", node.text),
+                           "When the maintenance is over, run on that machine", "holdfast undrain");
+        }
         if (quorum_is_shut_out(infos, n, i)) {
             verdict_advise_protect(
                 problem_add(list, PROBLEM_member_cannot_reach_source, node.text,

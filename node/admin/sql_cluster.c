@@ -45,6 +45,8 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
         table_printf(table, "fetching missing files: %llu of %llu MiB",
                      (unsigned long long)(m->fetched >> 20),
                      (unsigned long long)(m->to_fetch >> 20));
+    } else if (!m->wait[0] && m->up && m->drain) {
+        table_text(table, DRAIN_STATE_NAMES[m->drain]);
     } else {
         table_text(table, m->wait[0] ? m->wait : m->up ? "" : m->trouble);
     }
@@ -94,19 +96,40 @@ void sql_leader_transfer_watch(struct control *control, struct sql_request *requ
     request->move.until = env_now(control->loop) + MOVE_S * ENV_S;
 }
 
-static void begin_leader_transfer(struct sql_call *call, uint64_t to)
+static bool member_is_drained(const struct cluster *cluster, uint64_t id)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX), i = 0;
+    while (i < n && infos[i].id != id) {
+        i++;
+    }
+    return i < n && infos[i].up && infos[i].drain;
+}
+
+static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_balance)
 {
     struct cluster *cluster = call->control->cluster;
     if (to == cluster_id(cluster)) {
         sql_fail(call, "node %llu is already the leader", (unsigned long long)to);
         return;
     }
-    int status = cluster_voters(cluster) < 2 ? E_NOTFOUND : cluster_transfer(cluster, to);
+    if (member_is_drained(cluster, to)) {
+        sql_fail(
+            call,
+            "node %llu is drained, and would hand the lead on; run holdfast undrain on its machine first",
+            (unsigned long long)to);
+        return;
+    }
+    int status = cluster_voters(cluster) < 2         ? E_NOTFOUND
+                 : !for_balance                      ? cluster_transfer_by_hand(cluster, to)
+                 : sql_source_is_calm(call->control) ? cluster_balance(cluster, to)
+                                                     : E_AGAIN;
     if ((status == E_NOTFOUND || status == E_IO) && !to) {
         sql_fail(call, "no other voter is reachable and can write; see holdfast member list");
     } else if (status) {
         sql_fail(call, "node %llu cannot lead now: %s", (unsigned long long)to,
                  status == E_NOTFOUND ? "it is not a reachable voter"
+                 : status == E_AGAIN  ? "the lead does not move for balance at the moment"
                  : status == E_IO     ? "its disk hangs"
                  : status == E_BUSY   ? "the leader is being changed already"
                                       : err_text(status));
@@ -177,13 +200,14 @@ void sql_transfer_leader(struct sql_call *call)
     if (sql_peek(call)->kind == TOKEN_NUMBER && sql_read_number(call, &to) && !to) {
         sql_syntax(call);
     }
+    bool for_balance = to && sql_match(call, "FOR BALANCE");
     if (!sql_expect_end(call)) {
         return;
     }
     if (call->request->move.until) {
         watch_leader_transfer(call, to);
     } else {
-        begin_leader_transfer(call, to);
+        begin_leader_transfer(call, to, for_balance);
     }
 }
 

@@ -20,6 +20,8 @@ const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES] = {[SOURCE_OFF] = "off",
 const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES] = {"off",   "unknown", "not possible",
                                                            "ready", "waiting", "promoting"};
 
+const char *const DRAIN_STATE_NAMES[DRAIN_STATES] = {"no", "restarting", "drained"};
+
 const char *const DRILL_STATE_NAMES[DRILL_STATES] = {"none", "running", "passed", "failed"};
 
 const char *const SERVER_ROLE_NAMES[SERVER_ROLES] = {"unmanaged", "source", "replica", "replaced",

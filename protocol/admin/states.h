@@ -135,6 +135,15 @@ enum file_status {
     FILE_STATUSES
 };
 
+/* Is a member about to go down? The column Drain of SHOW CLUSTER READINESS. */
+enum drain_state {
+    DRAIN_NONE,
+    DRAIN_RESTART, /* for a short time, by holdfast restart */
+    DRAIN_MACHINE, /* until holdfast undrain */
+    DRAIN_STATES
+};
+
+extern const char *const DRAIN_STATE_NAMES[DRAIN_STATES];
 extern const char *const HANDOVER_KIND_NAMES[HANDOVER_KINDS];
 extern const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS];
 extern const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES];

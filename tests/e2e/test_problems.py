@@ -156,6 +156,16 @@ def test_a_cluster_that_is_being_set_up(outputs):
     outputs.expect_end("single_voter")
 
 
+@pytest.mark.full
+@raises("member_drained")
+def test_a_drained_member(outputs):
+    node = outputs.new_cluster()[2]
+    node.sql("ALTER NODE DRAIN")
+    outputs.expect("member_drained", "node 2", "holdfast undrain")
+    node.sql("ALTER NODE UNDRAIN")
+    outputs.expect_end("member_drained")
+
+
 @flavours(full=MARIADB)
 @raises("member_unreachable", "no_leader")
 def test_nodes_that_are_down(world, outputs):

@@ -1,0 +1,102 @@
+/* sql_drain.c: the statements with which `holdfast drain`, `restart` and `balance` work: ALTER NODE
+ * DRAIN, and SHOW CLUSTER READINESS.
+ *
+ * Two machines may be drained at the same moment. So each command first drains its node, and then
+ * asks for FRESH reports. The question carries this node's own report. So of two nodes, at least
+ * one learns that the other is drained.
+ *
+ * Example: n1 is drained and asks n2. n2 answers "not drained", and knows from then on that n1 is.
+ * If n2 is drained a moment later, it counts n1 as down. */
+#include "node/admin/handler.h"
+
+#include "node/source/source.h"
+#include "protocol/base/mem.h"
+
+enum { DRAIN_MAX_S = 86400 };
+
+void sql_drain_node(struct sql_call *call)
+{
+    struct control *control = call->control;
+    bool drains = !sql_row_has(call, "UNDRAIN"), limited = drains && sql_take_word(call, "FOR");
+    uint64_t seconds = 0;
+    if (limited && sql_read_number(call, &seconds) && seconds > DRAIN_MAX_S) {
+        sql_fail(call, "invalid number of seconds (0-%d)", DRAIN_MAX_S);
+    }
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    if (limited) {
+        cluster_drain_for(control->cluster, seconds * ENV_S);
+    } else {
+        env_log(control->loop, ENV_INFO, "node: %s", drains ? "drained" : "no longer drained");
+        cluster_drain(control->cluster, drains);
+    }
+}
+
+bool sql_source_is_calm(const struct control *control)
+{
+    struct source_status link;
+    source_get_status(control->source, &link);
+    return !cluster_state(control->cluster)->has_source ||
+           (link.phase == SOURCE_STREAMING && !link.catching_up);
+}
+
+/* Why commits could not rely on the member. NULL: they could, if it has caught up. */
+static const char *member_trouble(const struct cluster_member_info *m, uint64_t round)
+{
+    return !m->up || !m->reported               ? "is unreachable"
+           : !m->self && m->answered < round    ? "does not answer"
+           : m->speed.stalled_ms                ? "has a disk that hangs"
+           : m->to_fetch                        ? "is fetching missing files"
+           : m->goal && m->goal != MEMBER_VOTER ? "is being removed or demoted"
+                                                : NULL;
+}
+
+/* `round`: the poll that each member must have answered; 0: none. */
+static struct table *list_readiness(const struct control *control, uint64_t round)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    bool calm = sql_source_is_calm(control);
+    struct table *table =
+        table_of("#Id Address Voter Self Leader Up Drain Trouble #Stored #Applied May_balance");
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        TABLE_ROW(table, m->id, m->address, m->role == CLUSTER_VOTER ? "yes" : "no",
+                  m->self ? "yes" : "no", m->leader ? "yes" : "no", m->up ? "yes" : "no",
+                  DRAIN_STATE_NAMES[m->drain], member_trouble(m, round), m->stored, m->applied);
+        table_text(table, calm && cluster_may_balance(control->cluster, m->id) ? "yes" : "no");
+    }
+    return table;
+}
+
+struct readiness_question {
+    struct sql_request *request;
+    uint64_t round;
+};
+
+static void readiness_was_polled(void *arg)
+{
+    struct readiness_question *q = arg;
+    if (q->request->control->closing) {
+        control_reply_closing(q->request, false);
+    } else {
+        reply_rows(&q->request->reply, list_readiness(q->request->control, q->round));
+        control_reply(q->request);
+    }
+    mem_free(q);
+}
+
+void sql_show_readiness(struct sql_call *call)
+{
+    bool fresh = sql_take_word(call, "FRESH");
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    if (fresh) {
+        struct readiness_question *q = MEM_NEW(struct readiness_question, .request = call->request);
+        call->later = true;
+        q->round = cluster_poll(call->control->cluster, readiness_was_polled, q);
+    } else {
+        reply_rows(call->reply, list_readiness(call->control, 0));
+    }
+}

@@ -1,0 +1,267 @@
+/* test_drain: three simulated nodes, and a source that commits all the time. Who leads while nodes
+ * are drained, and when may the lead move to spread the leaders of many clusters? */
+#include "tests/unit/unit.h"
+
+#include "raft/cluster_impl.h"
+#include "tests/sim/cluster_world.h"
+
+#include <stdio.h>
+
+enum { NODES = 3, CALM_S = 11 /* seconds after which a healthy cluster may be balanced */ };
+
+static struct world w;
+static unsigned failures;
+static size_t first, second, third; /* the leader at the beginning, and the other nodes */
+
+static void note_failure(void *arg, const char *text)
+{
+    (void)arg;
+    printf("# %s\n", text);
+    failures++;
+}
+
+static bool operator_is_done(struct world *world)
+{
+    return admin_sim_done(world->admin);
+}
+
+static size_t leader(void)
+{
+    UNIT_REQUIRE(world_leader(&w) != NULL);
+    return world_leader(&w)->number;
+}
+
+static void begin(void)
+{
+    struct world_options options = {
+        .nodes = NODES, .flavour = FLAVOUR_MYSQL, .calm = true, .sick = true};
+    failures = 0;
+    world_make(&w, unit_seed(), &options);
+    sim_on_failure(w.sim, note_failure, NULL);
+    source_sim_start(w.source);
+    for (size_t i = 0; i < NODES; i++) {
+        world_node_start(&w, i);
+    }
+    admin_sim_start(w.admin);
+    UNIT_REQUIRE(world_until(&w, operator_is_done, 60 * ENV_S));
+    source_sim_load(w.source, SIZE_MAX);
+    world_run(&w, CALM_S * ENV_S);
+    first = leader();
+    /* Of two equal voters, the one with the lower id is preferred. */
+    second = first == 0 ? 1 : 0;
+    third = NODES - first - second;
+}
+
+static void end(void)
+{
+    UNIT_UINT(failures, 0);
+    world_free(&w);
+}
+
+/* ---- calls on the loop of a node ---- */
+
+enum call { DRAIN, UNDRAIN, DRAIN_FOR, MAY_BALANCE, BALANCE, BY_HAND };
+
+static struct {
+    struct env_msg msg;
+    struct cluster *cluster;
+    enum call call;
+    uint64_t value; /* seconds, or the id of a node */
+    bool result;
+} order;
+
+static void order_run(struct env_msg *msg)
+{
+    struct cluster *c = order.cluster;
+    (void)msg;
+    switch (order.call) {
+    case DRAIN: cluster_drain(c, true); break;
+    case UNDRAIN: cluster_drain(c, false); break;
+    case DRAIN_FOR: cluster_drain_for(c, order.value * ENV_S); break;
+    case MAY_BALANCE: order.result = cluster_may_balance(c, order.value); break;
+    case BALANCE: order.result = !cluster_balance(c, order.value); break;
+    case BY_HAND: order.result = !cluster_transfer_by_hand(c, order.value); break;
+    }
+}
+
+static bool call(size_t node, enum call what, uint64_t value)
+{
+    order.msg = (struct env_msg){.run = order_run};
+    order.cluster = w.nodes[node].cluster;
+    order.call = what;
+    order.value = value;
+    env_post(order.cluster->loop, &order.msg);
+    world_run(&w, 20 * ENV_MS);
+    return order.result;
+}
+
+static bool may_balance(size_t to)
+{
+    return call(leader(), MAY_BALANCE, to + 1);
+}
+
+static uint64_t term(void)
+{
+    return cluster_term(w.nodes[leader()].cluster);
+}
+
+/* ---- drained nodes ---- */
+
+static void a_drained_leader_hands_the_lead_to_a_voter_that_is_not_drained(void)
+{
+    begin();
+    uint64_t before = term();
+    call(second, DRAIN, 0);
+    call(first, DRAIN, 0);
+    world_run(&w, ENV_S);
+    UNIT_UINT(leader(), third);
+    UNIT_UINT(term(), before + 1);
+
+    call(third, DRAIN, 0);
+    world_run(&w, 10 * ENV_S);
+    UNIT_UINT(term(), before + 1); /* nobody else can lead */
+    call(second, UNDRAIN, 0);
+    world_run(&w, ENV_S);
+    UNIT_UINT(leader(), second);
+    end();
+}
+
+static void a_drained_voter_is_neither_elected_first_nor_a_successor(void)
+{
+    for (int killed = 0; killed < 2; killed++) {
+        begin();
+        uint64_t before = term();
+        call(second, DRAIN, 0);
+        if (killed) {
+            sim_crash(w.node_hosts[first], SIM_KILL);
+        } else {
+            UNIT_TRUE(call(first, BY_HAND, 0));
+        }
+        world_run(&w, 2 * ENV_S);
+        UNIT_UINT(leader(), third);
+        UNIT_UINT(term(), before + 1);
+        end();
+    }
+}
+
+static void a_drained_voter_does_not_get_the_lead_for_its_speed(void)
+{
+    begin();
+    uint64_t before = term();
+    call(second, DRAIN, 0);
+    sim_host_distance(w.node_hosts[first], 30 * ENV_MS);
+    sim_host_distance(w.node_hosts[third], 30 * ENV_MS);
+    world_run(&w, 15 * ENV_S);
+    UNIT_UINT(term(), before);
+    call(second, UNDRAIN, 0);
+    world_run(&w, 15 * ENV_S);
+    UNIT_UINT(leader(), second);
+    end();
+}
+
+static void a_drained_node_leads_if_only_it_reaches_the_source(void)
+{
+    begin();
+    call(second, DRAIN, 0);
+    for (size_t i = 0; i < NODES; i++) {
+        if (i != second) {
+            sim_cut(w.sim, w.node_hosts[i], w.db);
+            sim_cut(w.sim, w.db, w.node_hosts[i]);
+        }
+    }
+    world_run(&w, 5 * ENV_S);
+    UNIT_UINT(leader(), second);
+    uint64_t before = term();
+    world_run(&w, 15 * ENV_S);
+    UNIT_UINT(term(), before);
+    UNIT_TRUE(sim_now(w.sim) - w.acked_at < ENV_S);
+    end();
+}
+
+/* Each time a node that is not drained leads, its disk hangs. */
+static void the_lead_does_not_flap_between_a_drained_node_and_sick_ones(void)
+{
+    enum { SECONDS = 60, MOVES_MOST = 10 };
+    begin();
+    uint64_t before = term();
+    call(first, DRAIN, 0);
+    sim_host_distance(w.node_hosts[third], 40 * ENV_MS);
+    call(third, DRAIN, 0);
+    for (unsigned i = 0; i < SECONDS; i++) {
+        if (world_leader(&w) && leader() == second) {
+            sim_hang_disk(w.node_hosts[second], 950 * ENV_MS);
+        }
+        world_run(&w, ENV_S);
+    }
+    UNIT_TRUE(w.nodes[first].term > before + 1 && w.nodes[first].term <= before + MOVES_MOST);
+    end();
+}
+
+static void a_drain_for_a_restart_ends_by_itself(void)
+{
+    begin();
+    call(second, DRAIN_FOR, 2);
+    UNIT_UINT(cluster_report_of(w.nodes[first].cluster, second + 1)->drain, DRAIN_RESTART);
+    world_run(&w, 4 * ENV_S);
+    UNIT_UINT(cluster_report_of(w.nodes[first].cluster, second + 1)->drain, DRAIN_NONE);
+    end();
+}
+
+/* ---- balance ---- */
+
+static void the_lead_moves_for_balance_only_after_a_calm_time(void)
+{
+    begin();
+    UNIT_TRUE(call(first, BALANCE, second + 1));
+    world_run(&w, ENV_S);
+    UNIT_UINT(leader(), second);
+    UNIT_TRUE(!may_balance(third) && !call(second, BALANCE, third + 1));
+    world_run(&w, CALM_S * ENV_S);
+    UNIT_TRUE(may_balance(third));
+
+    call(first, DRAIN, 0);
+    UNIT_TRUE(!may_balance(first) && !may_balance(third));
+    world_run(&w, ENV_S);
+    call(first, UNDRAIN, 0);
+    UNIT_TRUE(!may_balance(first));
+    world_run(&w, CALM_S * ENV_S);
+    UNIT_TRUE(may_balance(first));
+
+    sim_crash(w.node_hosts[first], SIM_KILL);
+    world_run(&w, CALM_S * ENV_S);
+    UNIT_TRUE(!may_balance(third));
+    end();
+}
+
+static void the_lead_does_not_move_to_a_slower_voter_for_balance(void)
+{
+    begin();
+    sim_host_distance(w.node_hosts[third], 10 * ENV_MS);
+    world_run(&w, 2 * CALM_S * ENV_S);
+    UNIT_TRUE(may_balance(second) && !may_balance(third));
+    end();
+}
+
+static void a_leader_that_an_operator_has_chosen_stays(void)
+{
+    begin();
+    UNIT_TRUE(call(first, BY_HAND, second + 1));
+    world_run(&w, 2 * CALM_S * ENV_S);
+    UNIT_UINT(leader(), second);
+    UNIT_TRUE(!may_balance(first) && !may_balance(third));
+
+    call(second, DRAIN_FOR, 1); /* the choice ends with that leader's term */
+    world_run(&w, 2 * CALM_S * ENV_S);
+    UNIT_TRUE(may_balance(second));
+    end();
+}
+
+UNIT_MAIN("drain", UNIT_TEST(a_drained_leader_hands_the_lead_to_a_voter_that_is_not_drained),
+          UNIT_TEST(a_drained_voter_is_neither_elected_first_nor_a_successor),
+          UNIT_TEST(a_drained_voter_does_not_get_the_lead_for_its_speed),
+          UNIT_TEST(a_drained_node_leads_if_only_it_reaches_the_source),
+          UNIT_TEST(the_lead_does_not_flap_between_a_drained_node_and_sick_ones),
+          UNIT_TEST(a_drain_for_a_restart_ends_by_itself),
+          UNIT_TEST(the_lead_moves_for_balance_only_after_a_calm_time),
+          UNIT_TEST(the_lead_does_not_move_to_a_slower_voter_for_balance),
+          UNIT_TEST(a_leader_that_an_operator_has_chosen_stays))
