@@ -13,7 +13,8 @@ TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (
 ONLY_TEXT = {"help", "completion", "recover", "debug", "tap", "server guard", "replica watch", "archive push", "archive pull"}
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
-ELSEWHERE = GATE | {"replica add", "init", "join"}  # test_replica_add.py and test_setup.py compare these
+# test_replica_add.py, test_setup.py and test_many_clusters.py compare these
+ELSEWHERE = GATE | {"replica add", "init", "join", "drain", "undrain", "restart", "balance"}
 
 
 def read_page():
@@ -289,5 +290,5 @@ def test_every_command_prints_what_the_page_promises(world, topology):
     check_members(contract, world, topology.cluster)
 
     parts = {kind for rows in PAGE.values() for _, kind, _ in rows}
-    assert set(PAGE) - parts - contract.seen == {"failure"} | ELSEWHERE
+    assert set(PAGE) - parts - contract.seen == {"failure", "status --all"} | ELSEWHERE
     assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT | ELSEWHERE

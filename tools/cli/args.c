@@ -420,6 +420,7 @@ static void args_override_file(struct cli *cli, const struct way_to_node *file)
     bool by_network = cli->hosts != file->hosts || (cli->has_port && !file->has_port);
     bool by_socket = cli->socket != file->socket;
     bool by_name = cli->cluster != file->cluster || cli->dir != file->dir;
+    cli->names_node = by_network || by_socket || cli->cluster != file->cluster;
     if (!by_network && (by_socket || by_name)) {
         cli->hosts = NULL;
         cli->has_port = false;

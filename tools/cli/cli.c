@@ -115,7 +115,7 @@ int cli_read_machine(struct cli *cli, const char *command, struct local_clusters
 {
     struct errmsg em;
     const char *dir = local_clusters_dir(cli->dir);
-    if (cli->hosts || cli->socket || cli->cluster) {
+    if (cli->names_node) {
         return report_usage(
             "%s is for all clusters of this machine, so it excludes -C, --host and --socket",
             command);

@@ -33,6 +33,7 @@ enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
  * not given. */
 struct command_options {
     bool all; /* all clusters of this machine */
+    bool force_restart;
     struct {
         bool check;
     } status;
@@ -115,6 +116,7 @@ struct cli {
     struct node node;
     const char *hosts, *socket;
     const char *cluster, *dir; /* see tools/client/local_clusters.h */
+    bool names_node; /* the command line, and not only a defaults file, chooses one node */
     uint16_t port;
     bool has_port, has_timeout, ask_password, has_password;
     const char *defaults_file; /* args_parse reads this file before all other options */
@@ -209,6 +211,7 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
     X(archive_list) X(archive_verify) X(archive_fetch) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
     X(user_list) X(user_add) X(user_set) X(user_passwd) X(user_drop) \
+    X(drain) X(undrain) X(restart) X(balance) \
     X(user_holds) X(user_release) X(sql) X(tap) X(help) X(completion)
 /* clang-format on */
 

@@ -311,6 +311,28 @@ const struct command COMMANDS_TABLE[] = {
      "The command may be interrupted and repeated; that costs no further use of the token. "
      "Without systemd give --dir DIR.\n",
      "holdfast join 10.0.0.1:4307 8c0f5d1e6b7a49c2a3e4f60718293a4b\nholdfast join 10.0.0.1:4307 --site fra-2 <token.txt\n", "", 1, 2, cmd_join},
+    {"drain", TASK_MACHINE, "maintain this machine; spread the leaders", "[--wait SECONDS] [--dry-run]",
+     "move all leaders away from this machine, and tell whether it may go down",
+     "Exit status 0 means that each cluster can do without this machine: a majority of its other voters is up, has caught up and is not drained, "
+     "one of them leads, and no source change is running. Otherwise the status is 1, and the clusters that need the machine are named.\n"
+     "\n"
+     "In both cases the machine stays drained until holdfast undrain, also after a reboot. Its nodes still store and serve the binlog. "
+     "They lead only if no other voter can.\n",
+     "holdfast drain && reboot\nholdfast drain --dry-run\n", "", 0, 0, cmd_drain},
+    {"undrain", TASK_MACHINE, NULL, "[--dry-run]", "let the nodes of this machine lead again",
+     "Other machines can be drained again afterwards.\n", "holdfast undrain\n", "", 0, 0, cmd_undrain},
+    {"restart", TASK_MACHINE, NULL, "[--all] [--wait SECONDS] [--dry-run]",
+     "restart a node, or all of this machine, without stopping commits",
+     "For an upgrade, or a changed configuration. First the installed holdfastd checks the configuration. "
+     "A node is restarted when it has handed the lead on and its cluster can do without it. The command waits until it has caught up again.\n"
+     "\n"
+     "--all restarts one node after the other, and then holdfast-watch. It stops at the first failure, and does not start a node that is stopped. "
+     "It may run on all machines at once. A cluster with fewer than three voters is skipped, and needs --force.\n",
+     "holdfast restart --all\nholdfast -C shop restart\n", "--all", 0, 0, cmd_restart},
+    {"balance", TASK_MACHINE, NULL, "[--dry-run]", "give away the leads that this machine has too many of",
+     "holdfast-watch does this by itself. A lead moves only to a voter that is as fast as any other, and only if all voters have been well for ten seconds. "
+     "It stays after holdfast member lead, and with the setting fastest_leader=off.\n",
+     "holdfast balance --dry-run\n", "", 0, 0, cmd_balance},
     {"token create", TASK_MACHINE, "tokens that let nodes and gates in", "[--for node|gate] [--uses N] [--expires TIME]",
      "make a token, with which a new node or a gate gets into the cluster",
      "Prints the command to run on the other machine. The token is shown only now; the cluster does not have it. "

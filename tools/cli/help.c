@@ -86,7 +86,8 @@ static void help_put_task(struct buf *b, enum task task)
         }
         buf_str(&names, c->name);
         for (size_t k = i + 1; k < COMMANDS_COUNT && !COMMANDS_TABLE[k].brief; k++) {
-            buf_printf(&names, "|%s", strchr(COMMANDS_TABLE[k].name, ' ') + 1);
+            const char *blank = strchr(COMMANDS_TABLE[k].name, ' ');
+            buf_printf(&names, "|%s", blank ? blank + 1 : COMMANDS_TABLE[k].name);
         }
         help_put_line(b, buf_cstr(&names), c->brief);
     }

@@ -12,7 +12,7 @@
 /* Runs the program of the same installation as this one. Returns only if there is none. */
 static void exec_installed(char *const *args)
 {
-    static const char *const places[] = {"", "../sbin/"};
+    static const char *const places[] = {"", "../sbin/", "../bin/"};
     char own[PATH_MAX], path[PATH_MAX + 32];
     ssize_t n = readlink("/proc/self/exe", own, sizeof own - 1);
     char *slash = n > 0 ? memrchr(own, '/', (size_t)n) : NULL;

@@ -1,4 +1,4 @@
-/* holdfastd.h: runs the holdfastd or holdfast-watch that belongs to this program. */
+/* holdfastd.h: runs another program of Holdfast, from the same installation as this one. */
 #ifndef HOLDFAST_TOOLS_CLIENT_HOLDFASTD_H
 #define HOLDFAST_TOOLS_CLIENT_HOLDFASTD_H
 

@@ -9,17 +9,24 @@
 #include "tools/watch/watch.h"
 
 #include "protocol/base/mem.h"
+#include "tools/client/holdfastd.h"
 #include "tools/client/overview.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <ini.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+
+enum { BALANCE_S = 20 /* seconds between two runs of `holdfast balance` */ };
 
 static struct {
     const char *dir;
     pthread_mutex_t lock; /* for `first`, which only the main thread changes */
     struct watch *first;
+    pid_t balancer;     /* the running `holdfast balance` */
+    double balanced_at; /* when it was last started (clock_seconds) */
 } machine = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* ---- watch.ini ---- */
@@ -130,6 +137,32 @@ void machine_look(const struct watch_options *options)
     forget_removed(&list);
     for (size_t i = 0; i < list.n; i++) {
         add_if_new(&list.all[i], options);
+    }
+}
+
+/* ---- the leaders ---- */
+
+/* Runs in the child. The nodes log each move, so only failures are printed. */
+static void exec_balance(void)
+{
+    const char *args[] = {"holdfast", "--dir", machine.dir, "balance", NULL};
+    dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO);
+    _exit(holdfastd_exec("balance", (char *const *)(uintptr_t)args));
+}
+
+void machine_spread_leaders(void)
+{
+    if (machine.balancer > 0 && waitpid(machine.balancer, NULL, WNOHANG) == 0) {
+        return;
+    }
+    machine.balancer = 0;
+    if (machine.first && machine.first->next &&
+        clock_seconds() - machine.balanced_at >= BALANCE_S) {
+        machine.balanced_at = clock_seconds();
+        machine.balancer = fork();
+        if (!machine.balancer) {
+            exec_balance();
+        }
     }
 }
 

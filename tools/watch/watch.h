@@ -163,6 +163,8 @@ int login_check(struct watch *watch, const char *header);
 int machine_read_options(struct watch_options *options);
 /* Notices new and removed clusters. The main thread calls it every few seconds. */
 void machine_look(const struct watch_options *options);
+/* Runs `holdfast balance` if that is due. The main thread calls it as often. */
+void machine_spread_leaders(void);
 struct watch *machine_find(const char *name); /* NULL: unknown. Call watch_release afterwards */
 /* The answers about all clusters. They return the HTTP status. */
 int machine_overview(struct buf *text);

@@ -1,0 +1,36 @@
+/* maintenance.h: the commands that move leaders between machines, and take nodes down safely:
+ * `holdfast drain`, `undrain`, `restart` and `balance`.
+ *
+ * They reach the nodes of this machine through their sockets, and no other machine. They print each
+ * step at once, and return an enum outcome. */
+#ifndef HOLDFAST_TOOLS_MACHINE_MAINTENANCE_H
+#define HOLDFAST_TOOLS_MACHINE_MAINTENANCE_H
+
+#include "tools/client/local_nodes.h"
+#include "tools/client/out.h"
+
+enum { MAINTENANCE_WAIT_S = 60 /* unless --wait is given */ };
+
+struct maintenance {
+    const char *dir; /* the value of --dir, or NULL */
+    bool dry_run, force;
+    unsigned wait; /* seconds; 0: not given */
+    /* An open list, which gets an object for each cluster. NULL: lines for people are printed. */
+    struct json *json;
+};
+
+int machine_drain(const struct maintenance *m, const struct local_clusters *list);
+int machine_undrain(const struct maintenance *m, const struct local_clusters *list);
+int machine_restart_all(const struct maintenance *m, const struct local_clusters *list);
+int machine_restart_one(const struct maintenance *m, const struct local_cluster *cluster);
+int machine_balance(const struct maintenance *m, const struct local_clusters *list);
+
+/* ---- maintenance.c ---- */
+
+/* Prints a line for people, unless there is JSON. */
+void maintenance_say(const struct maintenance *m, const char *fmt, ...) PRINTF_LIKE(2);
+/* Tells what has become of one cluster: as the line "NAME: text", or as an object. */
+void maintenance_tell(const struct maintenance *m, const char *name, const char *state,
+                      const char *fmt, ...) PRINTF_LIKE(4);
+
+#endif

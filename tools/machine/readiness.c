@@ -1,0 +1,146 @@
+/* readiness.c: see readiness.h.
+ *
+ * A voter counts if it has answered just now, is not drained, has a working disk and has caught up.
+ * The node may go down if the voters that count are a majority of all voters without it. */
+#include "tools/machine/readiness.h"
+
+#include "protocol/admin/states.h"
+#include "tools/client/status.h"
+
+#include <stdio.h>
+#include <string.h>
+
+const char *const READINESS_NAMES[READINESS_STATES] = {"unknown", "no_majority", "waits",
+                                                       "leads",   "ready",       "stopped"};
+
+/* The members, by the answer to SHOW CLUSTER READINESS. */
+struct tally {
+    size_t voters;
+    size_t fit, soon_fit; /* other voters that count now, and those that probably will soon */
+    bool votes, leads, has_leader;
+    struct buf *unfit; /* what is wrong with the other voters */
+};
+
+static PRINTF_LIKE(3) void readiness_set(struct readiness *r, enum readiness_state state,
+                                         const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(r->text, sizeof r->text, fmt, ap);
+    va_end(ap);
+    r->state = state;
+}
+
+static void tally_member(struct tally *t, struct row_reader *in, struct readiness *r)
+{
+    const char *trouble = row_text(in, "Trouble");
+    int drain = row_state(in, "Drain", DRAIN_STATE_NAMES, DRAIN_STATES);
+    bool votes = row_is_yes(in, "Voter"), leads = row_is_yes(in, "Leader"),
+         lags = row_number(in, "Stored") < r->committed;
+    t->voters += votes;
+    t->has_leader = t->has_leader || (leads && !trouble[0]);
+    if (row_is_yes(in, "Self")) {
+        t->votes = votes;
+        t->leads = leads;
+        r->is_drained = drain != DRAIN_NONE;
+        r->is_caught_up = !trouble[0] && !lags;
+    } else if (votes && !trouble[0] && !drain && !lags) {
+        t->fit++;
+    } else if (votes) {
+        t->soon_fit += !trouble[0] && drain != DRAIN_MACHINE;
+        buf_printf(t->unfit, "%snode %s (%s) %s%s", t->unfit->len ? ", " : "", row_text(in, "Id"),
+                   row_text(in, "Address"), drain && !trouble[0] ? "is " : "",
+                   trouble[0] ? trouble
+                   : drain    ? DRAIN_STATE_NAMES[drain]
+                              : "has not caught up");
+    }
+}
+
+static uint64_t newest_applied(const struct result *members)
+{
+    uint64_t newest = 0;
+    for (struct row_reader in = {.rows = members}; in.row < members->nrows; in.row++) {
+        uint64_t applied = row_number(&in, "Applied");
+        newest = applied > newest ? applied : newest;
+    }
+    return newest;
+}
+
+static bool source_is_changing(const struct result *status)
+{
+    const char *step = status_value(status, STATUS_change_step);
+    return !step || (step[0] && strcmp(step, HANDOVER_STEP_NAMES[HANDOVER_DONE]) != 0 &&
+                     strcmp(step, HANDOVER_STEP_NAMES[HANDOVER_UNDONE]) != 0);
+}
+
+static void readiness_judge(struct readiness *r, const struct tally *t, bool changing)
+{
+    size_t majority = t->voters / 2 + 1;
+    const char *unfit = buf_cstr(t->unfit);
+    if (t->votes && t->voters < 3) {
+        readiness_set(r, READINESS_NO_MAJORITY, "would lose its majority: it has only %s",
+                      t->voters == 1 ? "one voter" : "two voters");
+    } else if (t->votes && t->fit + t->soon_fit < majority) {
+        readiness_set(r, READINESS_NO_MAJORITY, "would lose its majority: %s", unfit);
+    } else if (t->votes && t->fit < majority) {
+        readiness_set(r, READINESS_WAITS, "needs this node still: %s", unfit);
+    } else if (t->votes && !t->has_leader) {
+        readiness_set(r, READINESS_WAITS, "has no leader");
+    } else if (changing) {
+        readiness_set(r, READINESS_WAITS, "is changing its source; see holdfast source changes");
+    } else if (t->leads) {
+        readiness_set(
+            r, READINESS_LEADS,
+            "is led by this node; the lead stays during a large transaction, and while no other voter reaches the source");
+    } else {
+        readiness_set(r, READINESS_READY, "can do without this node");
+    }
+}
+
+static void readiness_list_replicas(struct readiness *r, const struct result *replicas)
+{
+    r->replicas[0] = 0;
+    for (size_t row = 0; row < replicas->nrows; row++) {
+        size_t n = strlen(r->replicas);
+        if (replica_status_is_connected(rows_cell(replicas, row, "State"))) {
+            snprintf(r->replicas + n, sizeof r->replicas - n, "%s%s (server_id %s)", n ? ", " : "",
+                     rows_cell(replicas, row, "Address"), rows_cell(replicas, row, "Server_id"));
+        }
+    }
+}
+
+void readiness_note_failure(const struct node *node, struct readiness *r)
+{
+    *r = (struct readiness){.state = node_is_stopped(node) ? READINESS_STOPPED : READINESS_UNKNOWN};
+    local_node_explain(node, r->text, sizeof r->text);
+}
+
+void readiness_look(struct node *node, struct readiness *r)
+{
+    LOCAL_RESULT(members);
+    LOCAL_RESULT(status);
+    LOCAL_RESULT(replicas);
+    LOCAL_BUF(unfit, 64 << 10);
+    struct tally t = {.unfit = &unfit};
+    struct row_reader in = {.rows = &members};
+    r->is_caught_up = r->is_drained = false;
+    if (node_try(node, "SHOW CLUSTER READINESS FRESH", &members) ||
+        node_try(node, "SHOW STATUS LIKE 'Holdfast_change_step'", &status) ||
+        node_try(node, "SHOW CLUSTER REPLICAS LOCAL", &replicas)) {
+        readiness_note_failure(node, r);
+        return;
+    }
+    r->committed = r->committed ? r->committed : newest_applied(&members);
+    for (; in.row < members.nrows; in.row++) {
+        tally_member(&t, &in, r);
+    }
+    r->committed = newest_applied(&members);
+    r->voters = t.voters;
+    r->is_caught_up = r->is_caught_up && t.has_leader;
+    readiness_list_replicas(r, &replicas);
+    readiness_judge(r, &t, source_is_changing(&status));
+    if (in.bad) {
+        readiness_set(r, READINESS_UNKNOWN,
+                      "cannot understand the node's %s; is it a newer version?", in.bad);
+    }
+}
