@@ -87,6 +87,27 @@ tests:
       - {series: 'up{job="holdfast",cluster="west"}', values: '0x20'}
     promql_expr_test:
       - {expr: 'count by (cluster) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{cluster="west"}', value: 1}]}
+  - name: machines answer, but of two of their clusters no node tells the verdict
+    interval: 15s
+    input_series:
+      - {series: 'up{job="holdfast",instance="a"}', values: '1x20'}
+      - {series: 'holdfast_node_up{instance="a",cluster="east"}', values: '1x20'}
+      - {series: 'holdfast_node_up{instance="b",cluster="east"}', values: '0x20'}
+      - {series: 'holdfast_protected{instance="a",cluster="east"}', values: '1x20'}
+      - {series: 'holdfast_node_up{instance="a",cluster="west"}', values: '0x20'}
+      - {series: 'holdfast_node_up{instance="a",cluster="north"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: HoldfastNotProtected
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: north}
+            exp_annotations:
+              summary: "north: Commits are not protected. If the source is lost now, so are its newest transactions."
+              action: "Run: holdfast -C north status"
+          - exp_labels: {severity: critical, cluster: west}
+            exp_annotations:
+              summary: "west: Commits are not protected. If the source is lost now, so are its newest transactions."
+              action: "Run: holdfast -C west status"
   - name: no node leads
     interval: 15s
     input_series:

@@ -1,5 +1,6 @@
-# Alerts for Prometheus: list this file under rule_files. It expects the job name "holdfast", with all nodes of a cluster
-# as its targets; for several clusters, give the targets of each a label "cluster". "critical" should wake somebody; "warning" can wait until the morning.
+# Alerts for Prometheus: list this file under rule_files. It expects the job name "holdfast", with all machines as its
+# targets. Their metrics have the label "cluster". If the targets are nodes with an [http] section of their own, give
+# them that label, with the name that holdfast -C takes. "critical" should wake somebody; "warning" can wait until the morning.
 # docs/problems.md says what to do for each.
 groups:
   - name: holdfast
@@ -12,45 +13,50 @@ groups:
         expr: max by (cluster, kind, severity, subject) (holdfast_problem) > 0
         for: 1m
         annotations:
-          summary: "Holdfast reports the problem {{ $labels.kind }} of {{ $labels.subject }}."
-          action: "Run: holdfast status"
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Holdfast reports the problem {{ $labels.kind }} of {{ $labels.subject }}."
+          action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status"
       # Commits may be unprotected for a minute although each single problem is short, as with a source that keeps restarting.
+      # A cluster of which no node tells the verdict counts as not protected.
       - alert: HoldfastNotProtected
-        expr: max by (cluster) (holdfast_protected) == 0 or max by (cluster) (up{job="holdfast"}) == 0 or absent(holdfast_protected)
+        expr: >-
+          max by (cluster) (holdfast_protected) == 0
+          or (max by (cluster) (holdfast_node_up) unless on (cluster) holdfast_protected)
+          or max by (cluster) (up{job="holdfast"}) == 0
+          or absent(holdfast_protected)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Commits are not protected. If the source is lost now, so are its newest transactions.
-          action: "Run: holdfast status"
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Commits are not protected. If the source is lost now, so are its newest transactions."
+          action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status"
       - alert: HoldfastCommitsWait
         expr: max by (cluster) (holdfast_source_waiting_seconds) >= 5 or max by (cluster) (holdfast_leader) == 0
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: Commits on the source are waiting for the nodes.
-          action: "Run: holdfast status"
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Commits on the source are waiting for the nodes."
+          action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status"
       - alert: HoldfastDiskFullSoon
         expr: instance:holdfast_disk_full:seconds < 4 * 3600 or holdfast_disk_free_bytes < 0.05 * holdfast_disk_size_bytes
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: The disk of {{ $labels.instance }} will be full within four hours, or has less than 5 % left.
-          action: Set a limit with holdfast setting set max_binlog_total_size=SIZE, or enlarge the disk.
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The disk of {{ $labels.instance }} will be full within four hours, or has less than 5 % left."
+          action: "Set a limit with holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}setting set max_binlog_total_size=SIZE, or enlarge the disk."
       # The lag of what is applied, without a delay that is wanted. It is known only for the servers in holdfast server list.
       - alert: HoldfastReplicaLag
         expr: max by (cluster, replica) (holdfast_replica_lag_seconds - holdfast_replica_delay_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The replica with server_id {{ $labels.replica }} lags by {{ $value }} s.
-          action: "It applies too slowly, or not at all. Run: holdfast topology"
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The replica with server_id {{ $labels.replica }} lags by {{ $value }} s."
+          action: "It applies too slowly, or not at all. Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}topology"
       # Of any other client a node knows only what it has sent. Watch the SQL thread on such a replica itself.
       - alert: HoldfastReplicaReadsSlowly
         expr: holdfast_replica_unsent_seconds > 300
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The replica with server_id {{ $labels.replica }} has not read the binlog of the last {{ $value }} s.
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The replica with server_id {{ $labels.replica }} has not read the binlog of the last {{ $value }} s."
           action: Look at its I/O thread, its disk and its network.
       # An archive that gets nothing is a critical problem by itself. One that is merely too slow is only a warning there.
       - alert: HoldfastArchiveLag
@@ -58,5 +64,5 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: The archive lacks the binlog of the last {{ $value }} s.
-          action: "Run: holdfast archive show"
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The archive lacks the binlog of the last {{ $value }} s."
+          action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}archive show"

@@ -90,7 +90,10 @@ def test_every_query_of_the_dashboard_gets_data(world):
     Uploads(world, cluster).set()
     prometheus = Prometheus(world, cluster)
     panels = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
-    queries = [target["expr"] for panel in panels for target in panel["targets"]]
+    queries = [target["expr"].replace("$cluster", ".*") for panel in panels for target in panel["targets"]]
+    for target in (target for panel in panels for target in panel["targets"]):  # no panel mixes clusters
+        assert target["expr"].count("holdfast_") == target["expr"].count('cluster=~"$cluster"') > 0
+        assert not re.search(r"by \((?!cluster)", target["expr"]) and "{{cluster}}" in target["legendFormat"]
     assert queries
     with world.load(source, clients=1):
         wait_for(lambda: [query for query in queries if not prometheus.query(query)], [], 30)
