@@ -15,15 +15,15 @@ class Browser:
         need_program("chromium", "--version")
         self.world = world
 
-    def run(self, node, *options):
+    def run(self, node, *options, path=""):
         root = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to use its sandbox as root
         return self.world.run("chromium", *OPTIONS, *root, f"--user-data-dir={self.world.dir}/chromium", *options,
-                              f"http://{node.http_address}/", quiet=True).out
+                              f"http://{node.http_address}/{path}", quiet=True).out
 
-    def text(self, node):
+    def text(self, node, path=""):
         """What the page shows: a line for each section, with "|" where a part ends."""
-        page = re.search("<main>.*</main>", self.run(node, "--dump-dom"), re.S)[0]
-        page = re.sub(r"<(section|button)[^>]* hidden.*", "", page)
+        page = re.search("<main>.*</main>", self.run(node, "--dump-dom", path=path), re.S)[0]
+        page = re.sub(r"<(nav|section|button)[^>]* hidden.*", "", page)
         page = re.sub(r"</(p|h1|h2|li|div|strong|dd|dt|tr)>", "|", re.sub("</t[dh]>", " ", page))
         text = html.unescape(re.sub("<[^>]*>", "", page))
         assert not re.search(r"undefined|NaN|\bnull\b", text), text

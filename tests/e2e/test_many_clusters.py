@@ -1,0 +1,444 @@
+"""Three "machines" with several clusters: one view of them, maintenance of a machine, and the spreading of leaders."""
+import base64
+import collections
+import http.client
+import json
+import os
+import re
+import signal
+import ssl
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from harness import (MARIADB, MYSQL, PASSWORD, SOURCES, Browser, Haproxy, SickDisk, Topology, check_times, flavours,
+                     holds_for, limit, need, now, wait_for, wait_until)
+from harness.node import Answer
+from harness.programs import built
+from test_alerts import Prometheus
+from test_json import differences, promised
+
+
+def get(address, path, login=None, tls=None):
+    connection = (http.client.HTTPSConnection(address, timeout=20, context=tls) if tls else
+                  http.client.HTTPConnection(address, timeout=20))
+    try:
+        connection.request("GET", path, headers={
+            "Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {})
+        answer = connection.getresponse()
+        return Answer(answer.status, answer.read().decode(), answer.headers)
+    finally:
+        connection.close()
+
+
+def restart_watch(world, host, settings):
+    """Replaces the holdfast-watch that init has started by one with these lines in watch.ini."""
+    if pid := host.pid("watch"):
+        os.kill(pid, signal.SIGTERM)
+        wait_until(lambda: not host.pid("watch"))
+    (host.dir / "watch.ini").write_text(settings)
+    return world.start(built("holdfast-watch"), "--all", "--dir", host.dir, log=f"{host}-watch.log")
+
+
+def make_clusters(world, *names, balance=False):
+    """Returns three hosts. Host n has node n of each cluster, and host 1 leads them all."""
+    hosts = [world.host(number) for number in (1, 2, 3)]
+    for host in hosts:
+        host.http_address = f"127.0.0.1:{world.port()}"
+        (host.dir / "watch.ini").write_text(
+            f"[http]\nlisten = {host.http_address}\n[leaders]\nbalance = {'on' if balance else 'off'}\n")
+    for name in names:
+        add_cluster(hosts, name)
+    return hosts
+
+
+def add_cluster(hosts, name):
+    invitation = hosts[0].init(name)
+    for host in hosts[1:]:
+        host.join(invitation)
+
+
+def protect(world, host, name):
+    source = world.server(name)
+    source.add_admin("ops")
+    world.ledger.prepare(source)
+    host.holdfast("-C", name, "source", "protect", source.address, "--target-user", "ops", "--yes")
+    return source
+
+
+def checked(title, host, *words, status=0):
+    """Runs a command, and compares its JSON with docs/json.md. Returns its clusters by their names."""
+    __tracebackhide__ = True
+    result = host.holdfast("--format", "json", *words, check=False)
+    assert result.status == status, result.text
+    value = json.loads(result.out)
+    assert not list(differences(value, list(promised(title))))
+    return {cluster["name"]: cluster for cluster in value["clusters"]}
+
+
+def states(host, *words, status=0):
+    __tracebackhide__ = True
+    return {name: cluster["state"] for name, cluster in checked("drain", host, *words, status=status).items()}
+
+
+def overview(host, *options):
+    return {cluster["name"]: cluster for cluster in host.json(*options, "status", "--all")["clusters"]}
+
+
+def leaders(host):
+    return {name: cluster["leader_id"] for name, cluster in overview(host, "--timeout", 10).items()}
+
+
+def spread(host):
+    return sorted(collections.Counter(leaders(host).values()).values())
+
+
+def terms(host):
+    return sum(host.json("-C", name, "status")["term"] for name in host.names())
+
+
+def start(host, *names):
+    for name in names or host.names():
+        host.holdfast("-C", name, "restart", "--force")
+
+
+def timed(function, *arguments, **options):
+    began = now()
+    function(*arguments, **options)
+    return now() - began
+
+
+# ---- one view
+
+@flavours(full=MARIADB)
+def test_one_view_shows_all_clusters_and_the_worst_first(world):
+    browser = Browser(world)
+    hosts = first, second, third = make_clusters(world, "blog", "shop")
+    source = protect(world, first, "shop")
+    wait_for(lambda: [(name, c["protected"]) for name, c in overview(second).items()], [("blog", False), ("shop", True)])
+    shop = checked("status --all", second, "--timeout", 10, "status", "--all")["shop"]
+    assert (shop["source"], shop["leader_id"], shop["node_id"], shop["replicas"]) == (source.address, 1, 2, 0)
+    assert re.search(rf"\nblog +critical +no .* no_source.*\nshop +\w+ +yes +{source.address} +1 \(here\)",
+                     first.holdfast("--timeout", 10, "status", "--all").out)
+    assert second.holdfast("--timeout", 10, "status", "--all", "--check", check=False).status == 2
+    second.refused("excludes -C", "-C", "shop", "status", "--all")
+
+    add_cluster(hosts, "wiki")
+    wait_for(lambda: get(second.http_address, "/cluster/wiki/readyz").status, 200)
+    assert get(second.http_address, f"/cluster/shop/source/{source.address}").status == 200
+    assert get(second.http_address, f"/cluster/blog/source/{source.address}").status == 404
+    assert get(second.http_address, f"/cluster/nothing/source/{source.address}").status == 503
+    assert get(second.http_address, f"/source/{source.address}").status == 503
+    assert get(second.http_address, "/cluster/shop").headers["Location"] == "shop/"
+    wait_until(lambda: "2 of 3 clusters are not protected" in browser.text(second))
+    assert 'href="cluster/shop/"' in browser.run(second, "--dump-dom")
+    wait_until(lambda: re.search("All clusters / shop.*Protected", browser.text(second, "cluster/shop/"), re.S))
+    browser.save_pictures(second, "overview")
+
+    # A frozen node is unknown, and delays nothing else.
+    second.pause("blog")
+    second.kill("wiki")
+    waiting = [world.background(get, second.http_address, "/cluster/blog/source/db1") for _ in range(20)]
+    check_times("a check of another cluster", [timed(get, second.http_address, "/cluster/shop/source/db1")
+                                               for _ in range(20)], 0.05, 0.5)
+    assert timed(overview, second) < limit(1)
+    wait_for(lambda: [(name, c["state"]) for name, c in overview(second).items()][:2],
+             [("blog", "unknown"), ("wiki", "unknown")])
+    wait_for(lambda: second.holdfast("status", "--all", "--check", check=False).status, 3)
+    metrics = get(second.http_address, "/metrics").text
+    assert 'holdfast_node_up{cluster="blog"} 0' in metrics and 'holdfast_node_up{cluster="shop"} 1' in metrics
+    assert {answer.result(30).status for answer in waiting} == {503}
+    assert "2 of 3 clusters do not answer" in browser.text(second)
+    second.resume("blog")
+
+    # The frozen leader of a cluster is not taken for a healthy one.
+    first.pause("shop")
+    assert overview(second)["shop"]["state"] != "ok"
+    first.resume("shop")
+
+    (second.dir / "wiki.conf").unlink()
+    wait_until(lambda: "no node of that cluster" in get(second.http_address, "/cluster/wiki/livez").text)
+    assert "wiki" not in get(second.http_address, "/metrics").text
+
+    # The first check after a restart of the node succeeds.
+    assert get(third.http_address, "/cluster/blog/livez").status == 200
+    third.holdfast("-C", "blog", "restart")
+    assert get(third.http_address, "/cluster/blog/readyz").status == 200
+
+
+@flavours(full=MYSQL)
+def test_prometheus_tells_the_clusters_of_a_machine_apart(world):
+    hosts = first, _, _ = make_clusters(world, "blog", "shop")
+    protect(world, first, "shop")
+    first.holdfast("-C", "blog", "member", "lead", 2)  # so each machine has metrics that its other node lacks
+    for host in hosts:
+        world.run(need("prometheus") / "bin/promtool", "check", "metrics",
+                  input=get(host.http_address, "/metrics").text.rstrip("\n"))
+    prometheus = Prometheus(world, hosts)
+
+    def alerts():
+        return {(alert["metric"].get("cluster"), alert["metric"]["alertname"])
+                for alert in prometheus.query('ALERTS{alertstate="firing",severity="critical"}')}
+
+    wait_for(alerts, {("blog", "HoldfastProblem"), ("blog", "HoldfastNotProtected")})
+    for host in hosts:
+        host.kill("shop")
+    wait_until(lambda: ("shop", "HoldfastNotProtected") in alerts())
+
+
+@pytest.mark.full
+def test_the_machine_has_one_login_and_one_hook_for_all_clusters(world):
+    host = world.host(1)
+    for name in ("blog", "shop"):
+        host.init(name)
+    host.holdfast("-C", "shop", "user", "add", "eye", "--role", "monitor", input=PASSWORD)
+    pids, hook, port = host.pids(), world.hook("page-me"), world.port()
+    certificate, key = world.certificate("machine")
+    public = f"[alarm]\ncommand = {hook.path}\n[http]\nlisten = 0.0.0.0:{port}\n"
+    with_tls = f"{public}ssl_cert = {certificate}\nssl_key = {key}\n"
+    for settings in (public, with_tls, f"{with_tls}logins_file = {world.file('weak', 'ops:short')}\n", "[http]\nx = 1"):
+        assert restart_watch(world, host, settings).wait() == 2
+    login = "ops:0123456789abcdef"
+    restart_watch(world, host, f"{with_tls}logins_file = {world.file('logins', login)}\n")
+    tls = ssl.create_default_context(cafile=certificate)
+    tls.check_hostname = False
+
+    def status_of(path, login=None):
+        if login and login.startswith("eye"):
+            time.sleep(1.1)  # a node is asked about one login a second
+        return get(f"127.0.0.1:{port}", path, login, tls).status
+
+    wait_for(lambda: status_of("/cluster/shop/readyz"), 200)
+    for path in ("/", "/clusters.json", "/metrics", "/cluster/blog/status.json"):
+        assert [status_of(path, each) for each in (None, login, f"eye:{PASSWORD}")] == [401, 200, 401], path
+    assert status_of("/metrics", login[:-1]) == status_of("/metrics", ":") == 401
+    assert status_of("/cluster/shop/status.json", f"eye:{PASSWORD}") == 200
+
+    wait_for(lambda: sorted(call[-1] for call in hook.calls() if call[:2] == ["begins", "no_source"]), ["blog", "shop"])
+    assert host.pids() == pids
+
+
+class HaproxyOfMachines(Haproxy):
+    """The recipe with the two lines that docs/many-clusters.md changes."""
+
+    def adapt(self, text):
+        lines = re.findall("^    (?:option httpchk|http-request) .*\n", (SOURCES / "docs/many-clusters.md").read_text(), re.M)
+        assert len(lines) == 2
+        return super().adapt(text.replace("    option httpchk GET /livez\n", "".join(lines)))
+
+
+@flavours(full=MARIADB)
+def test_haproxy_asks_the_machines_about_one_cluster(world):
+    topology = Topology(world, http="tls").prepare()
+    for node in topology.cluster:
+        machine, port = world.dir / f"machine{node.id}", world.port()
+        machine.mkdir()
+        (machine / "shop.conf").write_text(f"[node]\nid = {node.id}\n[mysql]\nsocket = {node.socket}\n")
+        (machine / "watch.ini").write_text(
+            f"[http]\nlisten = 127.0.0.1:{port}\nssl_cert = {node.dir}/data/server-cert.pem\n"
+            f"ssl_key = {node.dir}/data/server-key.pem\nlogins_file = /dev/null\n")
+        world.start(built("holdfast-watch"), "--all", "--dir", machine, log=f"machine{node.id}.log")
+        node.http_address = f"127.0.0.1:{port}"
+    haproxy = HaproxyOfMachines(world, topology)
+    topology.cluster.followers()[0].kill()
+    wait_for(lambda: len(haproxy.up("holdfast")), 2)
+    topology.ops("switch", topology.servers[1])
+    wait_for(haproxy.writers.reaches, topology.servers[1].port)
+
+
+@pytest.mark.soak
+@pytest.mark.alone
+@pytest.mark.timeout(900)
+def test_fifty_clusters_are_shown_within_a_second_and_their_leaders_spread(world):
+    first, second, third = make_clusters(world, *(f"db{number:02}" for number in range(50)), balance=True)
+    wait_for(lambda: spread(second), [16, 17, 17], 120)
+    assert terms(second) <= 50 * terms_of_a_new_cluster(world) + 33 + 10  # few more moves than are needed
+    Browser(world).save_pictures(second, "fifty")
+
+    def measure(when):
+        for what, ask in (("status --all", lambda: overview(second)),
+                          ("the page", lambda: get(second.http_address, "/clusters.json")),
+                          ("/metrics", lambda: get(second.http_address, "/metrics"))):
+            check_times(f"{what}, {when}", [time.sleep(1.1) or timed(ask) for _ in range(3)], 1, 1)
+
+    def watch_seconds():
+        with open(f"/proc/{second.pid('watch')}/stat") as stat:
+            return sum(map(int, stat.read().split()[13:17])) / os.sysconf("SC_CLK_TCK")
+
+    before = watch_seconds()
+    time.sleep(40)
+    print(f"holdfast-watch and its children use {(watch_seconds() - before) / 40:.2%} of a core while idle")
+    assert watch_seconds() - before < limit(1)
+    measure("all nodes well")
+    assert all(cluster["state"] != "unknown" for cluster in overview(second).values())
+    second.pause("db00", "db01")
+    second.kill("db02")
+    first.pause("db03", "db04")
+    third.pause("db04")
+    measure("some nodes frozen or stopped")
+
+
+def terms_of_a_new_cluster(world):
+    world.host(4).init("new")
+    return terms(world.host(4))
+
+
+# ---- maintenance
+
+@flavours(full=MARIADB)
+def test_a_drained_machine_leads_nothing_and_counts_as_down(world):
+    first, second, third = make_clusters(world, "blog", "shop", "wiki")
+    source = protect(world, first, "shop")
+    first.holdfast("-C", "shop", "user", "add", "repl", "--role", "replica", input=PASSWORD)
+    replica = world.server("replica")
+    node = first.json("-C", "shop", "topology")["nodes"][0]["address"].split(":")
+    replica.replicate_from(SimpleNamespace(host=node[0], port=node[1]))
+    wait_until(replica.replicates)
+
+    with world.load(source):
+        assert set(states(first, "drain", "--dry-run").values()) == {"ready"}
+        assert set(leaders(first).values()) == {1} and not first.json("status", "--all")["drained"]
+        first.kill("wiki")
+        drained = checked("drain", first, "drain")
+        assert {name: c["state"] for name, c in drained.items()} == {"blog": "ready", "shop": "ready", "wiki": "stopped"}
+        assert f"server_id {replica.port}" in drained["shop"]["text"]
+        assert 1 not in leaders(second).values() and first.json("status", "--all")["drained"]
+        assert "member_drained" in second.holdfast("-C", "shop", "status").out
+        second.refused("is drained", "-C", "shop", "member", "lead", 1)
+        assert set(states(second, "drain", "--dry-run", status=1).values()) == {"no_majority"}
+        assert states(second, "-C", "shop", "restart", "--wait", 2, status=1) == {"shop": "no_majority"}
+
+        first.kill()  # the reboot
+        start(first)
+        assert set(states(third, "drain", "--dry-run", status=1).values()) == {"no_majority"}
+        assert [m["note"] for m in second.json("-C", "wiki", "member", "list")] == ["drained", "", ""]
+        states(first, "undrain")
+        assert set(states(second, "drain").values()) == {"ready"}
+        world.ledger.wait_commits()
+    assert world.ledger.longest_pause() < limit(2)
+
+    # Unknown is never yes.
+    second.pause("blog")
+    assert states(second, "drain", status=1)["blog"] == "unknown"
+    assert states(second, "undrain", status=1) == {"blog": "unknown"}
+    second.resume("blog")
+    states(second, "undrain")
+    third.pause("blog")
+    assert states(second, "drain", status=1) == {"blog": "no_majority", "shop": "ready", "wiki": "ready"}
+
+
+@pytest.mark.full
+def test_of_two_machines_that_are_drained_at_once_at_most_one_may_go_down(world):
+    hosts = make_clusters(world, "shop")
+    for pair in (hosts[:2], hosts[1:], hosts[::2]) * 2:
+        runs = [world.background(host.holdfast, "drain", check=False) for host in pair]
+        assert sorted(run.result().status for run in runs) in ([0, 1], [1, 1])
+        for host in pair:
+            host.holdfast("undrain")
+
+
+@flavours(full=MARIADB)
+def test_a_voter_that_lags_is_no_substitute_and_a_source_change_is_waited_for(world):
+    cluster = world.cluster(start=False)
+    disk = SickDisk(world, cluster[3])
+    cluster.start()
+    source = world.protected_source(cluster)
+    machine = world.host(1)
+    (machine.dir / "shop.conf").write_text(f"[node]\nid = 1\n[mysql]\nsocket = {cluster[1].socket}\n")
+    disk.slow(0.8)
+    with world.load(source):
+        wait_until(lambda: cluster[1].json("member", "list")[2]["lag"] > 10)
+        refused = checked("drain", machine, "drain", "--wait", 5, status=1)["shop"]
+        assert "node 3" in refused["text"]
+        disk.heal()
+        assert states(machine, "drain") == {"shop": "ready"}
+    machine.holdfast("undrain")
+
+    leader = cluster.leader()
+    (machine.dir / "shop.conf").write_text(f"[node]\nid = {leader.id}\n[mysql]\nsocket = {leader.socket}\n")
+    leader.sql("ALTER SOURCE CHANGE 1 RUNNER 7 BEGIN SWITCH '127.0.0.1:1' 2")
+    assert states(machine, "drain", "--wait", 3, status=1) == {"shop": "waits"}
+    assert cluster.leader() is leader
+
+
+@flavours(full=MYSQL)
+def test_all_machines_restart_their_nodes_at_once_and_commits_go_on(world):
+    hosts = first, second, third = make_clusters(world, "blog", "shop")
+    source = protect(world, first, "shop")
+
+    def pids():
+        return {pid for host in hosts for pid in host.pids("blog", "shop", "watch")}
+
+    def is_majority_up():
+        return all(sum(bool(host.pid(name)) for host in hosts) >= 2 for name in ("blog", "shop"))
+
+    before = pids()
+    assert set(states(first, "restart", "--all", "--dry-run").values()) == {"ready"}
+    config = (first.dir / "shop.conf").read_text()
+    (first.dir / "shop.conf").write_text(config + "\n[node]\nmisspelt = 1\n")
+    first.refused("misspelt", "restart", "--all")
+    (first.dir / "shop.conf").write_text(config)
+    assert pids() == before
+
+    with world.load(source):
+        for _ in range(3):
+            runs = [world.background(states, host, "restart", "--all") for host in hosts]
+            while not all(run.done() for run in runs):
+                assert is_majority_up() or is_majority_up()  # the three are not read at the same instant
+                time.sleep(0.002)
+            assert [run.result() for run in runs] == [{"blog": "restarted", "shop": "restarted"}] * 3
+        world.ledger.wait_commits()
+    assert world.ledger.longest_pause() < limit(2)
+    assert len(pids()) == 9 and not pids() & before
+
+    third.kill("blog")
+    before = first.pids()
+    assert states(first, "restart", "--all", "--wait", 2, status=1) == {"blog": "no_majority"}
+    assert first.pids() == before
+    assert states(third, "restart", "--all") == {"blog": "stopped", "shop": "restarted"}
+
+    third.init("alone")
+    assert states(third, "restart", "--all", status=1) == {"alone": "no_majority", "blog": "stopped", "shop": "restarted"}
+    assert states(third, "-C", "alone", "restart", "--force") == {"alone": "restarted"}
+
+
+# ---- the leaders
+
+@pytest.mark.full
+def test_leaders_spread_with_the_fewest_moves_and_stay_where_an_operator_wants_them(world):
+    hosts = first, second, third = make_clusters(world, "a", "b", "c", "d", "e", "f")
+    first.holdfast("-C", "a", "setting", "set", "fastest_leader=off")
+    wait_for(lambda: len(states(first, "balance", "--dry-run")), 4)
+    before = terms(first)
+    assert spread(first) == [6]
+
+    def balance_everywhere():
+        for run in [world.background(host.holdfast, "balance", check=False, quiet=True) for host in hosts]:
+            run.result()
+        return spread(first)
+
+    wait_for(balance_everywhere, [2, 2, 2])
+    assert leaders(first)["a"] == 1 and terms(first) == before + 4
+
+    chosen = [name for name, leader in leaders(first).items() if leader != 3 and name != "a"]
+    for name in chosen:
+        first.holdfast("-C", name, "member", "lead", 3)
+    wait_for(balance_everywhere, [1, 2, 3])  # only the two leads that nobody has chosen can move
+    before = terms(first)
+    holds_for(lambda: balance_everywhere() and terms(first) == before, 12)
+    assert all(leaders(first)[name] == 3 for name in chosen)
+
+
+@flavours(full=MARIADB)
+def test_leaders_spread_by_themselves_also_after_a_machine_has_come_back(world):
+    first, second, third = make_clusters(world, "blog", "shop", "wiki", balance=True)
+    source = protect(world, first, "shop")
+    with world.load(source, clients=1):
+        wait_for(lambda: spread(first), [1, 1, 1], 90)
+        third.kill()
+        wait_until(lambda: set(leaders(first).values()) == {1, 2})
+        start(third)
+        wait_for(lambda: spread(first), [1, 1, 1], 90)
+        world.ledger.wait_commits()
+    assert world.ledger.longest_pause() < limit(2)
