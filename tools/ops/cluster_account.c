@@ -131,6 +131,30 @@ static void account_put_options(struct run *r, struct server *s, const char *use
     buf_str(sql, text ? text : "");
 }
 
+/* MariaDB writes the password of CREATE USER to the binlog as it is, and with a plugin that
+ * validates passwords it refuses a hash. SET PASSWORD is validated, and only its hash is written.
+ * So the account begins with another password, while it has no privileges. */
+void cluster_account_create_user(struct run *r, struct server *s, const char *verb,
+                                 const char *name, const char *password, const char *options)
+{
+    bool mariadb = s->flavour == FLAVOUR_MARIADB;
+    char first[64] = "";
+    LOCAL_SECRET(sql, RUN_TEXT_MAX);
+    if (mariadb && password_make(first)) {
+        run_fail(r, "cannot make a password: no random numbers are available");
+    }
+    LOCAL_STR(shown) = mem_printf("%s %s IDENTIFIED BY '...'%s", verb, name, options);
+    buf_printf(&sql, "%s %s IDENTIFIED BY '%s'%s", verb, name, mariadb ? first : password, options);
+    server_change_secret(r, s, buf_cstr(&sql), shown);
+    revert_add(r, s, "DROP USER IF EXISTS %s", name);
+    if (mariadb) {
+        LOCAL_SECRET(set, RUN_TEXT_MAX);
+        LOCAL_STR(set_shown) = mem_printf("SET PASSWORD FOR %s = PASSWORD('...')", name);
+        buf_printf(&set, "SET PASSWORD FOR %s = PASSWORD('%s')", name, password);
+        server_change_secret(r, s, buf_cstr(&set), set_shown);
+    }
+}
+
 /* from: a host for which the account exists; its password is copied. NULL: the account is new. */
 static void account_create_for(struct run *r, struct server *s, const struct cluster_account *a,
                                const char *host, const char *from)
@@ -151,13 +175,11 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
         buf_printf(&shown, "%s IDENTIFIED ... (the password of '%s'@'%s')", buf_cstr(&sql), a->user,
                    from);
         account_put_options(r, s, a->user, from, &sql);
+        server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown));
+        revert_add(r, s, "DROP USER IF EXISTS %s", name);
     } else {
-        buf_printf(&sql, "CREATE USER IF NOT EXISTS %s IDENTIFIED BY ", name);
-        buf_printf(&shown, "%s'...'", buf_cstr(&sql));
-        sql_literal(&sql, "", a->password);
+        cluster_account_create_user(r, s, "CREATE USER IF NOT EXISTS", name, a->password, "");
     }
-    server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown));
-    revert_add(r, s, "DROP USER IF EXISTS %s", name);
     server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s%s", more, name,
                   own_limit);
     if (s->persists && run_ok(r) &&

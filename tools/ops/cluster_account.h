@@ -41,6 +41,10 @@ struct account_hosts {
 void cluster_account_add_host(struct account_hosts *hosts, const char *host);
 /* Adds the networks from which the members connect to the server; "%" for an unknown name. */
 void cluster_account_find_hosts(struct run *r, struct server *s, struct account_hosts *hosts);
+/* Creates 'user'@'host' so that the password is not in the binlog. `verb` is CREATE USER, with or
+ * without IF NOT EXISTS. The password must be from password_make. */
+void cluster_account_create_user(struct run *r, struct server *s, const char *verb,
+                                 const char *name, const char *password, const char *options);
 /* Fails if CREATE USER would wait for an ACK that nobody sends. Needs server_find_plugin. */
 bool cluster_account_check_commits_return(struct run *r, struct server *s);
 

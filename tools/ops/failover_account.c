@@ -226,32 +226,6 @@ static void account_grant(struct run *r, struct server *s, const char *name,
     }
 }
 
-/* MariaDB writes the password of CREATE USER to the binlog as it is, and with a plugin that
- * validates passwords it refuses a hash. SET PASSWORD is validated, and only its hash is written.
- * So the account begins with another password, while it has no privileges. */
-static void account_create(struct run *r, struct server *s, const char *name, const char *password,
-                           const char *options)
-{
-    bool mariadb = s->flavour == FLAVOUR_MARIADB;
-    char first[64] = "";
-    LOCAL_SECRET(sql, RUN_TEXT_MAX);
-    if (mariadb && password_make(first)) {
-        run_fail(r, "cannot make a password: no random numbers are available");
-    }
-    LOCAL_STR(shown) = mem_printf("CREATE USER %s IDENTIFIED BY '...'%s", name, options);
-    buf_printf(&sql, "CREATE USER %s IDENTIFIED BY '%s'%s", name, mariadb ? first : password,
-               options);
-    server_change_secret(r, s, buf_cstr(&sql), shown);
-    revert_add(r, s, "DROP USER IF EXISTS %s", name);
-    if (mariadb) {
-        LOCAL_SECRET(set, RUN_TEXT_MAX);
-        LOCAL_STR(set_shown) = mem_printf("SET PASSWORD FOR %s = PASSWORD('...')", name);
-        buf_printf(&set, "SET PASSWORD FOR %s = PASSWORD('%s')", name, password);
-        server_change_secret(r, s, buf_cstr(&set), set_shown);
-    }
-    account_grant(r, s, name, NULL);
-}
-
 /* The account demands TLS if the old one or the cluster's own does. Its password must not expire:
  * nobody would notice before the leader is locked out. */
 static char *account_options(struct run *r, struct server *s, const char *old)
@@ -363,7 +337,8 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
     run_say(r, "Create an account for failovers:");
     for (size_t i = 0; i < hosts.n; i++) {
         LOCAL_STR(name) = account_name(user, hosts.patterns[i]);
-        account_create(r, source, name, password, options);
+        cluster_account_create_user(r, source, "CREATE USER", name, password, options);
+        account_grant(r, source, name, NULL);
     }
     for (size_t i = 0; i < all->n && !r->options.dry_run; i++) {
         account_await(r, &all->replicas[i], source, user, &hosts);
