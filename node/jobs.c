@@ -88,10 +88,7 @@ static bool start_runner(struct child *runner, enum failover_job job, const char
     command_line_begin(&line, jobs.config->socket);
     command_line_add(&line, "--result-fd", CHILD_RESULT_FD);
     if (!add_login(&line, &login, &password)) {
-        snprintf(
-            runner->result, sizeof runner->result,
-            "the password of %s was encrypted with another [raft] secret_file; run holdfast source account --renew",
-            login.user);
+        snprintf(runner->result, sizeof runner->result, SERVERS_PASSWORD_IS_LOST, login.user);
         return false;
     }
     memcpy(line.words + line.n, words[job], sizeof words[job]);

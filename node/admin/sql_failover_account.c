@@ -63,6 +63,10 @@ void sql_check_failover_account(struct sql_call *call)
         sql_fail(call, "the cluster has no account for failovers");
         return;
     }
+    if (account->seal.key && account->seal.key != cluster_seal_key(call->control->cluster)->id) {
+        sql_fail(call, SERVERS_PASSWORD_IS_LOST, account->user);
+        return;
+    }
     struct source_settings login = servers_login(state, account);
     sql_try_login(call, &login, NULL, NULL, "", 1);
 }

@@ -28,6 +28,10 @@ const struct record_failover_account *servers_account(const struct state *s);
 struct source_settings servers_login(const struct state *s,
                                      const struct record_failover_account *account);
 
+/* The argument is the name of the account. */
+#define SERVERS_PASSWORD_IS_LOST \
+    "the password of %s was encrypted with another [raft] secret_file; run holdfast source account --renew"
+
 /* A condition that a server did not meet when it was last asked. */
 struct unmet_condition {
     struct record_server server;
