@@ -5,15 +5,22 @@ The other tests of failovers and of the gate run with that account, too (harness
 import re
 from pathlib import Path
 
+import pytest
+
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES,
-                     Topology, flavours, need, wait_for, wait_until)
+                     SqlError, Topology, flavours, need, wait_for, wait_until)
 from harness.network import Place
 from harness.node import Node
+from harness.sql import Session
 
 
 def accounts(server):
     return sorted(f"{user}@{host}" for user, host in server.sql(
         "SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_failover%'"))
+
+
+def log_in(server, user, password):
+    return Session(host=server.host, port=server.port, user=user, password=password)
 
 
 def children(node):
@@ -76,6 +83,14 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     assert [path for path in files if password.encode() in path.read_bytes()] == []
     assert any(b"holdfast_failover" in path.read_bytes() for path in files if path.name.startswith("wal-"))
 
+    # MariaDB writes passwords to the binlog. None of them may work, for the cluster's own account either.
+    logged = b"".join(path.read_bytes() for path in source.binlogs()).decode(errors="replace")
+    leaks = re.findall(r"'(holdfast\w*)'@'[^']*' IDENTIFIED BY '([^']*)'", logged)
+    assert len(leaks) == (2 if source.is_mariadb else 0)
+    for user, leaked in leaks:
+        with pytest.raises(SqlError, match="denied"):
+            log_in(source, user, leaked)
+
     page = (SOURCES / "docs/automatic-failover.md").read_text()
     documented = {name for cell in re.findall(r"^\| (`[A-Z].*?) \|", page, re.M) for name in re.findall("`(.*?)`", cell)}
     granted = {name.strip() for (line,) in source.sql("SHOW GRANTS FOR holdfast_failover@'127.0.0.1'")
@@ -83,8 +98,9 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     assert granted <= documented and not granted & {"INSERT", "DELETE", "CREATE USER", "FILE"}
 
     if source.is_mariadb:  # a source change sends these only after some rewinds
-        source.sql("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = 1000; "
-                   "DROP TABLE IF EXISTS mysql.holdfast_commits_something", user="holdfast_failover", password=password)
+        with log_in(source, "holdfast_failover", password) as session:
+            session.sql("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = 1000; "
+                        "DROP TABLE IF EXISTS mysql.holdfast_commits_something")
 
     assert "source account --remove" in cluster.holdfast("source", "release", *ops).out
     cluster.holdfast("source", "account", "--remove")
@@ -179,6 +195,33 @@ def test_an_administrator_cannot_switch_off_the_check_of_the_servers_certificate
     cluster.any().sql(f"ALTER SERVER {stranger.port} SET address = '{stranger.address}', candidate = 1")
     assert "certificate" in wait_until(lambda: [row["Text"] for row in cluster.any().rows("SHOW SERVER CONDITIONS")
                                                 if int(row["Server_id"]) == stranger.port])[0]
+
+
+@flavours(full=MARIADB)
+def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
+    cluster = world.cluster(size=1, start=False)
+    node, source = cluster[1], world.server("db1")
+    secret = node.config["raft"].pop("secret_file")
+    cluster.start()
+    source.add_admin()
+    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    assert "There is no token" in cluster.holdfast("source", "prepare", source.address, "--target-user", "ops").out
+
+    def restart_with(secret_file):
+        node.stop()
+        node.configure({"raft": {"secret_file": secret_file}})
+        cluster.start()
+
+    def is_encrypted():
+        log = "".join(node.holdfast("debug", path, quiet=True).out for path in (node.dir / "data/raft").glob("wal-*"))
+        return re.search(r"record=failover_account .* seal.key=[1-9]", log)
+
+    assert not is_encrypted()
+    restart_with(secret)
+    wait_until(is_encrypted)
+    node.sql("CHECK FAILOVER ACCOUNT")
+    restart_with(world.file("another-secret", "x" * 40))
+    cluster.refused("source account --renew", "sql", "CHECK FAILOVER ACCOUNT")
 
 
 @flavours(full=MYSQL_5_7)

@@ -134,7 +134,8 @@ def test_a_gate_follows_the_cluster_when_all_its_members_are_replaced(world):
     site = Site(world, size=1)
     cluster, old = site.cluster, site.cluster[1]
     site.ops("account")
-    site.install(site.token())
+    other_ca, _ = world.certificate("other-ca")
+    site.install(site.token(), "--ssl-ca", other_ca)
     site.start_through_gate()
 
     ca, ca_key = world.certificate("ca")  # the gate does not know it
@@ -156,6 +157,7 @@ def test_a_gate_follows_the_cluster_when_all_its_members_are_replaced(world):
     new.holdfast("member", "remove", "1")
     cluster.nodes = [new]
     wait_for(known, [new.address])
+    assert other_ca.read_text() in site.credentials().with_name("nodes.pem").read_text()
     site.source.kill()  # after a crash it starts only if a majority answers
     site.source.start()
     wait_until(lambda: not site.source.read_only)

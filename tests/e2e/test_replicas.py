@@ -134,11 +134,12 @@ def test_mysql_changes_its_node_by_itself_and_never_gives_up(topology):
 @flavours(full=MARIADB)
 def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_named(topology):
     cluster, replica = topology.cluster, topology.heir
+    topology.set("start_read_only=off")
     cluster.holdfast("source", "account", "--remove")
     victim = node_of(cluster, replica)
     others = [node for node in cluster if node is not victim]
     wait_for(lambda: [seen(node, replica).get("state") for node in others], ["connected"] * 2)
-    assert (seen(others[0], replica)["lag_seconds"], ask(others[0], replica).status) == (None, 503)
+    wait_for(lambda: (seen(others[0], replica)["lag_seconds"], ask(others[0], replica).status), (None, 503))
     if cluster.leader() is not victim:
         cluster.holdfast("member", "lead", victim.id)
     victim.kill()
