@@ -40,15 +40,20 @@ static bool join_find_earlier(const struct setup_options *options, const struct 
     return false;
 }
 
-static int join_check_same_cluster(const struct new_node *n, const struct joining *j)
+/* Finds a node of this machine that is a member already, under whatever name. */
+static const struct local_cluster *join_find_member(const struct new_node *n,
+                                                    const struct token_answer *answer)
 {
-    char own[300];
-    env_addr_format(&n->cluster->raft, own, sizeof own);
-    LOCAL_STR(members) = mem_printf(" %s", j->answer.members);
-    LOCAL_STR(word) = mem_printf(" %s ", own);
-    LOCAL_STR(why) = mem_printf(
-        "the name '%s' is taken by a node that is not a member of this cluster", n->cluster->name);
-    return strstr(members, word) ? OUTCOME_OK : new_node_refuse(n, why);
+    LOCAL_STR(members) = mem_printf(" %s", answer->members);
+    for (size_t i = 0; i < n->clusters.n; i++) {
+        char own[300];
+        env_addr_format(&n->clusters.all[i].raft, own, sizeof own);
+        LOCAL_STR(word) = mem_printf(" %s ", own);
+        if (strstr(members, word)) {
+            return &n->clusters.all[i];
+        }
+    }
+    return NULL;
 }
 
 static int join_use_token(struct new_node *n, struct joining *j)
@@ -72,9 +77,19 @@ static int join_write_files(struct new_node *n, struct joining *j)
     struct env_addr own;
     int rv = token_redeem(&j->member, &j->token, &(struct token_request){.kind = TOKEN_FOR_NODE},
                           j->timeout, &j->answer, &own);
+    const struct local_cluster *member = rv ? NULL : join_find_member(n, &j->answer);
+    if (member) {
+        return new_node_name(n, member->name);
+    }
     rv = rv ? rv : new_node_name(n, n->options->name ? n->options->name : j->answer.name);
-    if (rv || n->result->existed) {
-        return rv ? rv : join_check_same_cluster(n, j);
+    if (rv) {
+        return rv;
+    }
+    if (n->result->existed) {
+        LOCAL_STR(why) =
+            mem_printf("the name '%s' is taken by a node that is not a member of this cluster",
+                       n->cluster->name);
+        return new_node_refuse(n, why);
     }
     n->address = n->options->address ? n->address : own;
     if (env_host_is_loopback(n->address.host) && !env_host_is_loopback(own.host)) {
