@@ -54,6 +54,15 @@ def files(host):
     return {path: path.read_bytes() for path in host.dir.rglob("*") if path.is_file()}
 
 
+def has_processes(host):
+    """Also finds a process that was just forked, and has not locked its pid file yet."""
+    for path in Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):
+            if str(host.dir) in path.read_text(errors="replace"):
+                return True
+    return False
+
+
 def key_of(invitation):
     return hmac.digest(bytes.fromhex(invitation["token"]), b"holdfast token key\0", "sha256")
 
@@ -109,7 +118,7 @@ def extensions_of(server_hello):
 
 
 def request(kind=0, uses=False, address=b""):
-    body = struct.pack("<B?16sB", kind, uses, os.urandom(16), len(address)) + address
+    body = struct.pack("<B?16sB", kind, uses, os.urandom(16), len(address)) + address + struct.pack("<I", 0)
     return struct.pack("<H", len(body)) + body
 
 
@@ -264,6 +273,7 @@ def test_nothing_of_somebody_else_is_touched(world):
     two.refused("invalid site", *join_words(two, invitation), "--name", "other", "--site", "East")
     assert files(two) == before and uses_left(one, invitation) == 2
     assert two.join(invitation, "--name", "other")["member_address"] == f"{two.address}:4308"
+    assert two.join(invitation, "--name", "twin")["name"] == "other"  # a machine has one node of a cluster
 
 
 # ---- interruptions
@@ -306,7 +316,7 @@ def test_joins_that_are_killed_do_not_stop_a_source_that_is_in_use(world):
                 while joining.running and not (host.dir / path).exists():
                     time.sleep(0.0005)
                 joining.kill()
-                host.kill()
+                wait_until(lambda: host.kill("shop", "watch") or not has_processes(host))
                 assert list(roles(one).values()).count("voter") == host.number - 1
                 world.ledger.wait_commits()
             assert host.join(invitation)["node_id"] == host.number

@@ -54,7 +54,7 @@ PATH = "PATH=/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Machine:
-    def __init__(self, world):
+    def __init__(self, world, name="machine"):
         if os.getuid() != 0:
             pytest.skip("a machine in namespaces needs root")
         if not Path("/lib/systemd/systemd").exists():
@@ -62,7 +62,7 @@ class Machine:
         for program in ("apt-get", "dpkg-deb", "ip"):
             need_program(program)
         need_program("unshare", "--mount", "--pid", "--net", "--cgroup", "--fork", "true")
-        self.world, self.dir, self.init, self.first = world, world.dir / "machine", None, None
+        self.world, self.name, self.dir, self.init, self.first = world, name, world.dir / name, None, None
         self.dir.mkdir()
         self.cgroup = self.make_cgroup()
         holder = world.start("unshare", "--mount", "--net", "sh", "-c", "ip link set lo up; echo; exec sleep infinity",
@@ -80,7 +80,7 @@ class Machine:
         mounts = [line.split()[1] for line in Path("/proc/mounts").read_text().splitlines() if " cgroup2 " in line]
         own = [line[3:] for line in Path("/proc/self/cgroup").read_text().splitlines() if line.startswith("0::")]
         try:
-            cgroup = Path(mounts[0] + own[0]) / self.world.dir.name
+            cgroup = Path(mounts[0] + own[0]) / f"{self.world.dir.name}-{self.name}"
             cgroup.mkdir()
         except (IndexError, OSError) as error:
             pytest.skip(f"no control group (version 2) can be made here: {error}")
@@ -118,35 +118,41 @@ class Machine:
         assert done.status == 0, done.text
         (self.root / "usr/sbin/policy-rc.d").unlink()
 
-    def install_holdfast(self):
-        """Installs a package with the programs that were built, and with the units and scripts of debian/."""
+    def make_package(self):
+        """Makes /root/holdfast_0_all.deb: the programs that were built, and the files and scripts of debian/."""
+        debian = SOURCES / "debian"
         files = {"usr/bin/holdfast": built("holdfast"), "usr/sbin/holdfastd": built("holdfastd"),
                  "usr/sbin/holdfast-watch": built("holdfast-watch"),
-                 "lib/systemd/system/holdfast@.service": SOURCES / "debian/holdfast@.service",
-                 "usr/lib/sysusers.d/holdfast.conf": SOURCES / "debian/holdfast.sysusers",
-                 "DEBIAN/prerm": SOURCES / "debian/holdfast.prerm"}
+                 "etc/holdfast/holdfast.conf": debian / "holdfast.conf",
+                 "usr/lib/sysusers.d/holdfast.conf": debian / "holdfast.sysusers",
+                 **{f"lib/systemd/system/{unit.name}": unit for unit in debian.glob("*.service")}}
         self.write("/package/DEBIAN/control", "Package: holdfast\nVersion: 0\nArchitecture: all\n"
                                               "Maintainer: nobody\nDescription: for a test\n")
+        for script, added in (("postinst", "systemd-sysusers"), ("prerm", "")):
+            self.write(f"/package/DEBIAN/{script}",
+                       (debian / f"holdfast.{script}").read_text().replace("#DEBHELPER#", added), 0o755)
         for name, source in files.items():
             (self.root / "package" / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source, self.root / "package" / name)
-        (self.root / "package/DEBIAN/prerm").chmod(0o755)
-        if b"__asan_init" in built("holdfastd").read_bytes():  # the sanitizers need more than the unit allows
-            self.write("/etc/systemd/system/holdfast@.service.d/sanitizers.conf",
-                       "[Service]\nSystemCallFilter=\nMemoryDenyWriteExecute=no\n")
-        self.world.run(*self.in_new_namespaces(
-            "sh", "-ec", "dpkg-deb -Znone --build /package /holdfast.deb; dpkg -i /holdfast.deb; systemd-sysusers"),
-            quiet=True)
+        if b"__asan_init" in built("holdfastd").read_bytes():  # the sanitizers need more than the units allow
+            for unit in debian.glob("*.service"):
+                self.write(f"/etc/systemd/system/{unit.name}.d/sanitizers.conf",
+                           "[Service]\nSystemCallFilter=\nMemoryDenyWriteExecute=no\n")
+        self.world.run(*self.in_new_namespaces("dpkg-deb", "-Znone", "--build", "/package", "/root"), quiet=True)
+
+    def install_holdfast(self):
+        self.make_package()
+        self.world.run(*self.in_new_namespaces("dpkg", "-i", "/root/holdfast_0_all.deb"), quiet=True)
 
     # ---- power
 
     def boot(self):
         """Returns when systemd answers; its units may still be starting."""
-        self.world.note("the machine boots")
+        self.world.note(f"{self.name} boots")
         cgroup = self.cgroup / f"boot-{len(self.world.processes)}"
         cgroup.mkdir()
         self.init = self.world.start(*self.place.enter, "sh", "-ec", f'echo $$ >{cgroup}/cgroup.procs; exec "$@"', "-",
-                                     *self.in_new_namespaces("/lib/systemd/systemd"), log="machine.log")
+                                     *self.in_new_namespaces("/lib/systemd/systemd"), log=f"{self.name}.log")
         self.first = wait_until(self.find_systemd, 30)
         wait_until(lambda: self.run("systemctl", "show", "-P", "Version", quiet=True), 30)
 
@@ -155,7 +161,7 @@ class Machine:
         return next((pid for pid in children if Path(f"/proc/{pid}/comm").read_text() == "systemd\n"), None)
 
     def cut_power(self):
-        self.world.note("the machine loses its power")
+        self.world.note(f"{self.name} loses its power")
         self.init.kill()
         wait_until(lambda: "populated 0" in (self.cgroup / "cgroup.events").read_text())
 
