@@ -64,7 +64,7 @@ def has_processes(host):
 
 
 def key_of(invitation):
-    return hmac.digest(bytes.fromhex(invitation["token"]), b"holdfast token key\0", "sha256")
+    return hmac.digest(bytes.fromhex(invitation["token"][:32]), b"holdfast token key\0", "sha256")
 
 
 def split(address):
