@@ -114,7 +114,8 @@ static void tell_readiness(const struct maintenance *m, const char *name, const 
 
 int machine_drain(const struct maintenance *m, const struct local_clusters *list)
 {
-    int rv = m->dry_run ? OUTCOME_OK : write_drain_file(m, true);
+    int rv = maintenance_lock(m);
+    rv = rv || m->dry_run ? rv : write_drain_file(m, true);
     if (rv) {
         return rv;
     }
@@ -167,7 +168,8 @@ int machine_undrain(const struct maintenance *m, const struct local_clusters *li
                         list->is_drained ? "" : "not ");
         return OUTCOME_OK;
     }
-    int rv = write_drain_file(m, false);
+    int rv = maintenance_lock(m);
+    rv = rv ? rv : write_drain_file(m, false);
     if (rv) {
         return rv;
     }

@@ -1,11 +1,29 @@
-/* maintenance.c: the output that the commands of maintenance.h share. */
+/* maintenance.c: what the commands of maintenance.h share: a lock, and their output. */
 #include "tools/machine/maintenance.h"
 
 #include "tools/client/progress.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 enum { LINE_MAX_BYTES = 64 << 10 };
+
+int maintenance_lock(const struct maintenance *m)
+{
+    const char *path = local_clusters_dir(m->dir);
+    int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir < 0 || (!m->dry_run && flock(dir, LOCK_EX | LOCK_NB))) {
+        return report_error(
+            "cannot lock %s: %s", path,
+            errno == EWOULDBLOCK
+                ? "another holdfast command is changing this machine; wait for its end"
+                : strerror(errno));
+    }
+    return OUTCOME_OK;
+}
 
 void maintenance_say(const struct maintenance *m, const char *fmt, ...)
 {

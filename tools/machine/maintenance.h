@@ -27,6 +27,9 @@ int machine_balance(const struct maintenance *m, const struct local_clusters *li
 
 /* ---- maintenance.c ---- */
 
+/* Keeps other such commands on this machine out, until this process ends. They would end each
+ * other's drain. A dry run takes no lock. */
+int maintenance_lock(const struct maintenance *m);
 /* Prints a line for people, unless there is JSON. */
 void maintenance_say(const struct maintenance *m, const char *fmt, ...) PRINTF_LIKE(2);
 /* Tells what has become of one cluster: as the line "NAME: text", or as an object. */

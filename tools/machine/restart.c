@@ -24,7 +24,6 @@
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 
@@ -99,6 +98,7 @@ static bool restart_wait_until_safe(struct restart *r)
 {
     struct readiness *now = &r->readiness;
     bool drained = false;
+    srandom((unsigned)getpid() ^ (unsigned)(uint64_t)(clock_seconds() * 1e6));
     for (double began = clock_seconds(); clock_seconds() - began < restart_limit_s(r);) {
         readiness_look(&r->node, now);
         bool could_go = now->state == READINESS_READY || now->state == READINESS_LEADS;
@@ -123,6 +123,7 @@ static bool restart_wait_until_safe(struct restart *r)
 
 static bool restart_wait_until_back(struct restart *r)
 {
+    r->readiness.committed = 0; /* the node had that entry before its restart */
     for (double began = clock_seconds(); clock_seconds() - began < restart_limit_s(r);
          usleep(LOOK_US)) {
         readiness_look(&r->node, &r->readiness);
@@ -170,21 +171,6 @@ static int restart_node(struct restart *r)
 
 /* ---- the commands ---- */
 
-/* Two commands on one machine would end each other's drain. The lock ends with this process. */
-static int restart_lock(const struct maintenance *m)
-{
-    const char *path = local_clusters_dir(m->dir);
-    int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    srandom((unsigned)getpid() ^ (unsigned)(uint64_t)(clock_seconds() * 1e6));
-    if (dir < 0 || (!m->dry_run && flock(dir, LOCK_EX | LOCK_NB))) {
-        return report_error("cannot lock %s: %s", path,
-                            errno == EWOULDBLOCK
-                                ? "another holdfast command is changing this machine"
-                                : strerror(errno));
-    }
-    return OUTCOME_OK;
-}
-
 static int restart_cluster(struct restart *r, const struct local_cluster *cluster)
 {
     r->cluster = cluster;
@@ -199,7 +185,7 @@ static int restart_cluster(struct restart *r, const struct local_cluster *cluste
 int machine_restart_one(const struct maintenance *m, const struct local_cluster *cluster)
 {
     struct restart r = {.m = m, .total = 1};
-    int rv = restart_lock(m);
+    int rv = maintenance_lock(m);
     rv = rv ? rv : check_configuration(cluster);
     return rv ? rv : restart_cluster(&r, cluster);
 }
@@ -227,7 +213,7 @@ static int restart_watch(const struct maintenance *m)
 int machine_restart_all(const struct maintenance *m, const struct local_clusters *list)
 {
     struct restart r = {.m = m, .total = list->n};
-    int rv = restart_lock(m), skipped = OUTCOME_OK;
+    int rv = maintenance_lock(m), skipped = OUTCOME_OK;
     for (size_t i = 0; !rv && i < list->n; i++) {
         rv = node_is_off(m, &list->all[i]) ? OUTCOME_OK : check_configuration(&list->all[i]);
     }
