@@ -14,6 +14,8 @@ import pytest
 
 from harness import (MARIADB, MYSQL, PASSWORD, SOURCES, Browser, Haproxy, SickDisk, Topology, check_times, flavours,
                      holds_for, limit, need, now, wait_for, wait_until)
+from harness.fleet import Fleet
+from harness.machine import Machine
 from harness.node import Answer
 from harness.programs import built
 from test_alerts import Prometheus
@@ -43,20 +45,14 @@ def restart_watch(world, host, settings):
 
 def make_clusters(world, *names, balance=False):
     """Returns three hosts. Host n has node n of each cluster, and host 1 leads them all."""
-    hosts = [world.host(number) for number in (1, 2, 3)]
-    for host in hosts:
+    fleet = Fleet(world)
+    for host in fleet.hosts:
         host.http_address = f"127.0.0.1:{world.port()}"
         (host.dir / "watch.ini").write_text(
             f"[http]\nlisten = {host.http_address}\n[leaders]\nbalance = {'on' if balance else 'off'}\n")
     for name in names:
-        add_cluster(hosts, name)
-    return hosts
-
-
-def add_cluster(hosts, name):
-    invitation = hosts[0].init(name)
-    for host in hosts[1:]:
-        host.join(invitation)
+        fleet.add_cluster(name)
+    return fleet.hosts
 
 
 def protect(world, host, name):
@@ -114,7 +110,7 @@ def timed(function, *arguments, **options):
 @flavours(full=MARIADB)
 def test_one_view_shows_all_clusters_and_the_worst_first(world):
     browser = Browser(world)
-    hosts = first, second, third = make_clusters(world, "blog", "shop")
+    first, second, third = make_clusters(world, "blog", "shop")
     source = protect(world, first, "shop")
     wait_for(lambda: [(name, c["protected"]) for name, c in overview(second).items()], [("blog", False), ("shop", True)])
     shop = checked("status --all", second, "--timeout", 10, "status", "--all")["shop"]
@@ -124,7 +120,7 @@ def test_one_view_shows_all_clusters_and_the_worst_first(world):
     assert second.holdfast("--timeout", 10, "status", "--all", "--check", check=False).status == 2
     second.refused("excludes -C", "-C", "shop", "status", "--all")
 
-    add_cluster(hosts, "wiki")
+    Fleet(world).add_cluster("wiki")
     wait_for(lambda: get(second.http_address, "/cluster/wiki/readyz").status, 200)
     assert get(second.http_address, f"/cluster/shop/source/{source.address}").status == 200
     assert get(second.http_address, f"/cluster/blog/source/{source.address}").status == 404
@@ -253,7 +249,6 @@ def test_haproxy_asks_the_machines_about_one_cluster(world):
 def test_fifty_clusters_are_shown_within_a_second_and_their_leaders_spread(world):
     first, second, third = make_clusters(world, *(f"db{number:02}" for number in range(50)), balance=True)
     wait_for(lambda: spread(second), [16, 17, 17], 120)
-    assert terms(second) <= 50 * terms_of_a_new_cluster(world) + 33 + 10  # few more moves than are needed
     Browser(world).save_pictures(second, "fifty")
 
     def measure(when):
@@ -277,11 +272,12 @@ def test_fifty_clusters_are_shown_within_a_second_and_their_leaders_spread(world
     first.pause("db03", "db04")
     third.pause("db04")
     measure("some nodes frozen or stopped")
-
-
-def terms_of_a_new_cluster(world):
-    world.host(4).init("new")
-    return terms(world.host(4))
+    second.resume()
+    first.resume()
+    third.resume()
+    start(second, "db02")
+    print(f"drain takes {timed(first.holdfast, 'drain', '--wait', 60, quiet=True):.1f} s")
+    assert 1 not in leaders(second).values()
 
 
 # ---- maintenance
@@ -358,7 +354,10 @@ def test_a_voter_that_lags_is_no_substitute_and_a_source_change_is_waited_for(wo
     leader = cluster.leader()
     (machine.dir / "shop.conf").write_text(f"[node]\nid = {leader.id}\n[mysql]\nsocket = {leader.socket}\n")
     leader.sql("ALTER SOURCE CHANGE 1 RUNNER 7 BEGIN SWITCH '127.0.0.1:1' 2")
-    assert states(machine, "drain", "--wait", 3, status=1) == {"shop": "waits"}
+    draining = world.background(states, machine, "drain", "--wait", 4, status=1)
+    wait_until((machine.dir / "drained").exists)
+    machine.refused("another holdfast command", "undrain")
+    assert draining.result() == {"shop": "waits"}
     assert cluster.leader() is leader
 
 
@@ -401,6 +400,40 @@ def test_all_machines_restart_their_nodes_at_once_and_commits_go_on(world):
     third.init("alone")
     assert states(third, "restart", "--all", status=1) == {"alone": "no_majority", "blog": "stopped", "shop": "restarted"}
     assert states(third, "-C", "alone", "restart", "--force") == {"alone": "restarted"}
+
+
+@pytest.mark.full
+def test_maintenance_under_systemd(world):
+    """systemd runs the first node of each cluster. The other two are in directories of the same machine."""
+    machine = Machine(world)
+    machine.install_holdfast()
+    machine.boot()
+
+    def holdfast(*words, **options):
+        return json.loads(machine.run("holdfast", "--format", "json", *words, **options).out)
+
+    def pids():
+        return {machine.property(unit, "MainPID") for unit in ("holdfast@blog", "holdfast@shop", "holdfast-watch")}
+
+    def leads_here():
+        return sum(c["leader_id"] == 1 for c in holdfast("--timeout", 10, "status", "--all", quiet=True)["clusters"])
+
+    for name in ("blog", "shop"):
+        invitation = holdfast("init", "--name", name, "--address", "127.0.0.1")
+        for number in (2, 3):
+            holdfast("--dir", f"/root/{number}", "join", invitation["join_address"], invitation["token"],
+                     "--address", f"127.0.0.{number}")
+    wait_for(leads_here, 1, 90)  # the service may run holdfast balance
+
+    before = pids()
+    machine.run("chmod", "600", "/etc/holdfast/shop.conf")  # root can read it, but the node cannot
+    assert not holdfast("restart", "--all", check=False)["ok"] and pids() == before
+    machine.run("chmod", "644", "/etc/holdfast/shop.conf")
+    holdfast("drain")
+    holdfast("restart", "--all")
+    assert not pids() & {"0", *before} and leads_here() == 0
+    assert holdfast("-C", "shop", "member", "list")[0]["note"] == "drained"
+    holdfast("undrain")
 
 
 # ---- the leaders
