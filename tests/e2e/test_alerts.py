@@ -7,7 +7,8 @@ import re
 import urllib.parse
 import urllib.request
 
-from harness import MARIADB, MYSQL, SOURCES, SmallDisk, Uploads, flavours, holds_for, need, wait_for, wait_until
+from harness import (MARIADB, MYSQL, SOURCES, SmallDisk, Topology, Uploads, flavours, holds_for, need, wait_for,
+                     wait_until)
 
 MONITORING = SOURCES / "packaging/monitoring"
 
@@ -84,9 +85,8 @@ def test_a_disk_that_is_almost_full_raises_alerts(world):
 
 @flavours(full=MARIADB)
 def test_every_query_of_the_dashboard_gets_data(world):
-    cluster = world.cluster(http=True)
-    source = world.protected_source(cluster)
-    world.replica(cluster[1])
+    topology = Topology(world).prepare()  # only known replicas have a lag
+    cluster, source = topology.cluster, topology.source
     Uploads(world, cluster).set()
     prometheus = Prometheus(world, cluster)
     panels = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
