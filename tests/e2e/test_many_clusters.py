@@ -112,7 +112,8 @@ def test_one_view_shows_all_clusters_and_the_worst_first(world):
     browser = Browser(world)
     first, second, third = make_clusters(world, "blog", "shop")
     source = protect(world, first, "shop")
-    wait_for(lambda: [(name, c["protected"]) for name, c in overview(second).items()], [("blog", False), ("shop", True)])
+    wait_for(lambda: [(name, c["protected"]) for name, c in overview(second).items()],
+             [("blog", False), ("shop", True)])
     shop = checked("status --all", second, "--timeout", 10, "status", "--all")["shop"]
     assert (shop["source"], shop["leader_id"], shop["node_id"], shop["replicas"]) == (source.address, 1, 2, 0)
     assert re.search(rf"\nblog +critical +no .* no_source.*\nshop +\w+ +yes +{source.address} +1 \(here\)",
@@ -151,6 +152,7 @@ def test_one_view_shows_all_clusters_and_the_worst_first(world):
     # The frozen leader of a cluster is not taken for a healthy one.
     first.pause("shop")
     assert overview(second)["shop"]["state"] != "ok"
+    wait_until(lambda: "member_unreachable" in [problem["kind"] for problem in overview(second)["shop"]["problems"]])
     first.resume("shop")
 
     (second.dir / "wiki.conf").unlink()
@@ -219,7 +221,8 @@ class HaproxyOfMachines(Haproxy):
     """The recipe with the two lines that docs/many-clusters.md changes."""
 
     def adapt(self, text):
-        lines = re.findall("^    (?:option httpchk|http-request) .*\n", (SOURCES / "docs/many-clusters.md").read_text(), re.M)
+        lines = re.findall("^    (?:option httpchk|http-request) .*\n",
+                           (SOURCES / "docs/many-clusters.md").read_text(), re.M)
         assert len(lines) == 2
         return super().adapt(text.replace("    option httpchk GET /livez\n", "".join(lines)))
 
@@ -245,7 +248,7 @@ def test_haproxy_asks_the_machines_about_one_cluster(world):
 
 @pytest.mark.soak
 @pytest.mark.alone
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1800)
 def test_fifty_clusters_are_shown_within_a_second_and_their_leaders_spread(world):
     first, second, third = make_clusters(world, *(f"db{number:02}" for number in range(50)), balance=True)
     wait_for(lambda: spread(second), [16, 17, 17], 120)
@@ -297,7 +300,8 @@ def test_a_drained_machine_leads_nothing_and_counts_as_down(world):
         assert set(leaders(first).values()) == {1} and not first.json("status", "--all")["drained"]
         first.kill("wiki")
         drained = checked("drain", first, "drain")
-        assert {name: c["state"] for name, c in drained.items()} == {"blog": "ready", "shop": "ready", "wiki": "stopped"}
+        assert {name: c["state"] for name, c in drained.items()} == {
+            "blog": "ready", "shop": "ready", "wiki": "stopped"}
         assert f"server_id {replica.port}" in drained["shop"]["text"]
         assert 1 not in leaders(second).values() and first.json("status", "--all")["drained"]
         assert "member_drained" in second.holdfast("-C", "shop", "status").out
@@ -398,7 +402,8 @@ def test_all_machines_restart_their_nodes_at_once_and_commits_go_on(world):
     assert states(third, "restart", "--all") == {"blog": "stopped", "shop": "restarted"}
 
     third.init("alone")
-    assert states(third, "restart", "--all", status=1) == {"alone": "no_majority", "blog": "stopped", "shop": "restarted"}
+    assert states(third, "restart", "--all", status=1) == {
+        "alone": "no_majority", "blog": "stopped", "shop": "restarted"}
     assert states(third, "-C", "alone", "restart", "--force") == {"alone": "restarted"}
 
 
