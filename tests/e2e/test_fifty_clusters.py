@@ -95,7 +95,7 @@ def test_fifty_clusters_on_three_machines(world):
     for source in fleet.sources.values():
         source.sql("FLUSH STATUS")
     for name in list(fleet.sources)[:2]:  # with an account for failovers, a node also watches the replicas
-        fleet.holdfast(name, "source", "account", "--target-user", "ops", "--yes", quiet=True)
+        fleet.holdfast(name, "source", "account", "--target-user", "ops", quiet=True)
     memory, disk = measure_idle_nodes(fleet)
     overview = measure_overview(fleet)
 
