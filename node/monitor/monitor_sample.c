@@ -2,12 +2,16 @@
  *
  * Happy path: first come the semi-sync counters, and the source's GTIDs if commits may have been
  * unprotected; monitor_alarms.c judges both. Then come the variables (source_variables.h). If one
- * of them has changed, the source's settings are checked at once. */
+ * of them has changed, the source's settings are checked at once.
+ *
+ * If the source counts more than one semi-sync replica, the dump of an earlier leader is ended. */
 #include "node/monitor/monitor_impl.h"
 
 #include "node/monitor/source_variables.h"
 #include "protocol/base/crc.h"
+#include "protocol/base/mem.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -44,10 +48,45 @@ static void variables_answered(void *owner, int status, const struct result *r)
     monitor_next_step(m);
 }
 
+/* ---- the dump of an earlier leader ---- */
+
+static void old_dump_ended(void *owner, int status, const struct result *r)
+{
+    (void)status; /* after a failure the next sample tries again */
+    (void)r;
+    monitor_next_step(owner);
+}
+
+/* An account needs no privilege to end its own connections. */
+static void old_dump_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    const char *text = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
+    unsigned long long id = text ? strtoull(text, NULL, 10) : 0;
+    if (!m->client || !client_idle(m->client)) {
+        return;
+    }
+    if (!id) {
+        monitor_query(m, SOURCE_VARIABLES_QUERY, variables_answered);
+        return;
+    }
+    LOCAL_STR(sql) = mem_printf("KILL %llu", id);
+    env_log(m->loop, ENV_INFO,
+            "source: ending the dump of an earlier leader source=%s connection=%llu", m->address,
+            id);
+    monitor_query(m, sql, old_dump_ended);
+}
+
 /* Called after the semi-sync counters of this second were read, so that it never delays them. */
 static void query_variables(struct monitor *m)
 {
-    if (m->client && client_idle(m->client) && monitor_link_streams(m) && !m->proposals) {
+    LOCAL_BUF(old_dump, 8192);
+    if (!m->client || !client_idle(m->client) || !monitor_link_streams(m) || m->proposals) {
+        return;
+    }
+    if (m->counters.clients > 1 && source_put_old_dump_query(m->source, &old_dump)) {
+        monitor_query(m, buf_cstr(&old_dump), old_dump_answered);
+    } else {
         monitor_query(m, SOURCE_VARIABLES_QUERY, variables_answered);
     }
 }

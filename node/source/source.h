@@ -75,6 +75,9 @@ void source_leading(struct source *source, bool leading);
 bool source_is_new(const struct source *source);
 /* While `waits` is set, the binlog is not read, so commits wait: the disks have no room for it. */
 void source_wait_for_room(struct source *source, bool waits);
+/* Writes a SELECT that returns the connection id of a dump that an earlier leader has left on the
+ * source, or NULL. False: this source ends such dumps by itself, or is not being read. */
+bool source_put_old_dump_query(const struct source *source, struct buf *sql);
 void source_trim(struct source *source); /* frees buffers that large transactions have left */
 void source_settings_changed(struct source *source);
 /* Call this when the source has semi-sync. The link reconnects if its dump began without semi-sync:

@@ -105,6 +105,7 @@ def test_fifty_clusters_on_three_machines(world):
     spread()
     frozen = measure_pauses(fleet, "frozen", fleet.hosts[1].pause)
     overview = max(overview, measure_overview(fleet))
+    assert [name for name in fleet.sources if not fleet.status(name)["protected"]] == []
     fleet.hosts[1].resume()
     spread()
     killed = measure_pauses(fleet, "killed", fleet.hosts[2].kill)

@@ -24,8 +24,9 @@ def kill_and_start(busy, node):
 
 
 def hang(busy, node, then=lambda: None):
-    """The dump of a node that hangs stays at a MariaDB source, so it may count as another replica."""
+    """MariaDB keeps the dump of a leader that hangs, until the next leader ends it."""
     pause = busy.pause_after(lambda: (node.pause(), then()))
+    wait_until(lambda: busy.source.semi_sync()["clients"] == 1, 10)
     node.resume()
     return pause
 
