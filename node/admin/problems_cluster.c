@@ -4,6 +4,7 @@
 
 #include "node/admin/handler.h"
 #include "node/admin/holds.h"
+#include "node/serve/session.h"
 #include "node/monitor/failover.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/quorum.h"
@@ -155,14 +156,18 @@ static void find_stalled_commits(const struct control *control, const struct sou
     monitor_get_report(control->monitor, &report);
     uint64_t stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
     uint64_t seconds = stalled_s > report.waiting_s ? stalled_s : report.waiting_s;
-    if (link->waits_for_room) {
+    if (link->waits_for_room && link->phase == SOURCE_STREAMING) {
+        const struct state_file *file = state_file(cluster_state(control->cluster));
+        char newest[FILE_NAME_SIZE];
+        snprintf(newest, sizeof newest, "%s", file ? file->name : "FILE");
+        session_clean_name(newest); /* the name comes from the source, and goes into a command */
         problem_advise(
             problem_add(
                 list, PROBLEM_out_of_room, link->address,
                 "the cluster has stopped reading from %s: the disks that it shares with other clusters are nearly full, and it exceeds its disk_budget",
                 link->address),
             "Commits wait until there is room. Enlarge the disks, or see what keeps old files from being purged",
-            "holdfast log purge --before 1h --dry-run");
+            "holdfast log purge --to %s --dry-run", newest);
     } else if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
         problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
                                    "commits on %s have been waiting for an ACK for %" PRIu64 " s",

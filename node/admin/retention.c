@@ -7,6 +7,7 @@
  * Failure modes: a member cannot be asked, or does not answer. It may have replicas that no other
  * node knows. So all files stay until the member has been silent for replica_grace, which is also
  * the time for which files are kept for a replica that has left. After that the member is ignored.
+ * A cluster that has to make room on a disk goes by the member's last report instead.
  *
  * A node forgets its departed replicas when it ends. A replica that does not come back within a
  * minute after the next start (or within replica_grace, if that is shorter) is ignored. */
@@ -115,8 +116,8 @@ void purge_own_need(const struct control *control, struct cluster_need *need)
     struct need_search s;
     search_own_need(control, &s);
     *need = (struct cluster_need){.era = 0};
-    /* the newest file is never removed, so it needs no report */
-    if (s.at + 1 < filelist_count(s.files)) {
+    /* the newest file too: this may be the node's last report for a long time */
+    if (s.at < filelist_count(s.files)) {
         struct filelist_file file;
         filelist_get(s.files, s.at, &file);
         *need = s.need;
@@ -206,7 +207,9 @@ static void check_member(const struct control *control, const struct cluster_mem
     if (m->self) {
         return;
     }
-    if (!m->polled) {
+    /* If a disk is almost full, a wait of an hour for the member may stop the commits. Then its
+     * last report counts. */
+    if (!m->polled && !(m->reported && disk_cluster_need(control).keep)) {
         check_silent_member(control, m, plan);
     } else if (m->need.era && filelist_find(cluster_state(control->cluster)->files, m->need.era,
                                             m->need.name, &at)) {

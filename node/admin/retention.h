@@ -63,8 +63,8 @@ struct filelist_file;
 bool replica_needs(const struct control *control, const struct serve_replica *r, uint64_t wall,
                    struct filelist_file *file);
 
-/* Writes to *need the oldest file that replicas of this node need. need->era is 0 if they need no
- * file that could be purged. This node's report passes *need on to the other members. */
+/* Writes to *need the oldest file that replicas of this node need. need->era is 0 if they need
+ * none. This node's report passes *need on to the other members. */
 void purge_own_need(const struct control *control, struct cluster_need *need);
 
 /* ---- removing files automatically ---- */

@@ -47,6 +47,7 @@ static const char *member_trouble(const struct cluster_member_info *m, uint64_t 
     return !m->up || !m->reported               ? "is unreachable"
            : !m->self && m->answered < round    ? "does not answer"
            : m->speed.stalled_ms                ? "has a disk that hangs"
+           : m->need.disk.is_out_of_room        ? "has no room on its disk"
            : m->to_fetch                        ? "is fetching missing files"
            : m->goal && m->goal != MEMBER_VOTER ? "is being removed or demoted"
                                                 : NULL;

@@ -139,6 +139,7 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
         monitor_next_step(m);
         return;
     }
+    source_may_be_gone(m->source);
     m->retry_at = env_now(m->loop) + RETRY_S * ENV_S;
     m->checking = false;
     monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, m->error);

@@ -341,6 +341,13 @@ void source_reconnect(struct source *s)
     }
 }
 
+void source_may_be_gone(struct source *s)
+{
+    if (s->status.phase == SOURCE_STREAMING && s->status.waits_for_room) {
+        source_failed(s, 2013, "lost the connection to the source while waiting for disk space");
+    }
+}
+
 void source_trim(struct source *s)
 {
     buf_trim(&s->batch.bytes);

@@ -78,6 +78,9 @@ void source_wait_for_room(struct source *source, bool waits);
 /* Writes a SELECT that returns the connection id of a dump that an earlier leader has left on the
  * source, or NULL. False: this source ends such dumps by itself, or is not being read. */
 bool source_put_old_dump_query(const struct source *source, struct buf *sql);
+/* Call this when another connection to the source has failed. A link that waits for room does not
+ * read its socket, so it would not notice that the source has died or restarted. It reconnects. */
+void source_may_be_gone(struct source *source);
 void source_trim(struct source *source); /* frees buffers that large transactions have left */
 void source_settings_changed(struct source *source);
 /* Call this when the source has semi-sync. The link reconnects if its dump began without semi-sync:

@@ -63,14 +63,15 @@ def write_for_long(source, megabytes):
 @flavours(full=MARIADB)
 def test_a_busy_cluster_makes_room_and_its_neighbour_loses_no_file(world):
     fleet = two_clusters_on_small_disks(world)
-    fleet.holdfast("busy", "setting", "set", "replica_grace=1")
     with fleet.load("quiet", pause=0.2):
-        write_for_long(fleet.sources["busy"], 450)
+        write_for_long(fleet.sources["busy"], 350)  # takes over a minute, so no node counts as just started
+        fleet.hosts[2].kill("busy")  # the purges must not wait for it
+        write_for_long(fleet.sources["busy"], 100)
         fleet.wait_commits("quiet")
     assert files_of(fleet, "quiet")[0] == "mysql-bin.000001"
     assert len(files_of(fleet, "busy")) > 30, "a cluster may exceed its budget while there is room"
     assert fleet.ledgers["quiet"].longest_pause() < limit(2)
-    assert all(len(host.pids()) == 2 for host in fleet.hosts)
+    assert [len(host.pids()) for host in fleet.hosts] == [2, 2, 1]
 
 
 @pytest.mark.timeout(600)
@@ -94,6 +95,8 @@ def test_a_cluster_that_may_not_purge_waits_and_its_neighbour_goes_on(world):
         holds_for(lambda: "out_of_room" in kinds() and not writer.done(), 5)
         fleet.wait_commits("quiet")
         assert files_of(fleet, "busy")[0] == "mysql-bin.000001", "the replica needs it"
+        advice = next(p["command"] for p in fleet.status("busy")["problems"] if p["kind"] == "out_of_room")
+        assert "needs it" in fleet.holdfast("busy", *advice.split()[1:], check=False).text
         assert all(os.statvfs(host.files).f_bavail for host in fleet.hosts)
 
         replica.sql("START REPLICA")  # now its files may go

@@ -525,8 +525,14 @@ def test_a_cluster_beyond_its_budget_on_shared_disks_that_are_nearly_full(world,
     with world.load(source, pause=0.1):
         disks[0].fill(0.02)
         holds_for(lambda: not outputs.listed("out_of_room"), 5)  # the other two are a majority
+        readiness = cluster[3].rows("SHOW CLUSTER READINESS")
+        assert [row["Id"] for row in readiness if row["Trouble"]] == [1], "a drain must not count on it"
         disks[1].fill(0.02)
         outputs.expect("out_of_room", source.address, "holdfast log purge")
+        source.kill()  # a link that does not read has to notice this, too
+        wait_until(lambda: outputs.listed("source_unreachable"), 15)
+        source.start()
+        wait_until(lambda: outputs.listed("out_of_room"))
         disks[1].empty()
         outputs.expect_end("out_of_room")
         world.ledger.wait_commits()
