@@ -1,4 +1,4 @@
-"""The benchmark behind docs/operations.md, "How many sources fit". Run it with -s on a quiet machine."""
+"""How many sources fit on three machines? Run this benchmark with -s on a quiet machine."""
 import collections
 import os
 import statistics
