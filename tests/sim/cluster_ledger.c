@@ -72,6 +72,7 @@ static void ledger_read_entry(const struct ledger *l, const uint8_t *data, size_
         held->file = ledger_find_file(l, events.name);
         held->begin = events.offset;
         held->end = events.offset + events.n;
+        entry_events_free(&events);
     } else if (head.kind == ENTRY_FILE && !entry_read_file(&body, &file)) {
         held->bytes = true;
         held->file = ledger_find_file(l, file.name);
