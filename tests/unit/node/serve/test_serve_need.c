@@ -179,7 +179,7 @@ static void one_that_came_back_needs_what_it_needed(void)
     UNIT_TRUE(named("(disconnected)"));
     put_files(2, 1);
     WAIT_FOR(dump_of(&again).era);
-    UNIT_STR(need(), ""); /* the newest file stays anyway */
+    UNIT_STR(need(), NAMES[2]);
     client_close(&again);
     need_end();
 }
@@ -197,7 +197,7 @@ static void one_that_was_replaced_needs_what_it_needed(void)
     UNIT_TRUE(named("server_id 7 here (disconnected)"));
     put_files(2, 1);
     WAIT_FOR(dump_of(&instead).era);
-    UNIT_STR(need(), "");
+    UNIT_STR(need(), NAMES[2]);
     client_close(&c);
     client_close(&instead);
     need_end();
@@ -217,7 +217,7 @@ static void one_that_left_is_not_forgotten_for_another(void)
     UNIT_STR(need(), NAMES[1]);
     UNIT_TRUE(named("server_id 7 here (disconnected)"));
     set(SETTING_ID_replica_grace, "0"); /* do not wait for replicas that have left */
-    UNIT_STR(need(), "");
+    UNIT_STR(need(), NAMES[2]);
     client_close(&other);
     need_end();
 }
@@ -246,7 +246,7 @@ static void what_may_be_lost_on_its_way_stays(void)
     const struct {
         size_t margin;
         const char *need;
-    } margins[] = {{0, ""},          {newest, ""},         {newest + 1, NAMES[1]},
+    } margins[] = {{0, NAMES[2]},    {newest, NAMES[2]},   {newest + 1, NAMES[1]},
                    {both, NAMES[1]}, {both + 1, NAMES[0]}, {1 << 30, NAMES[0]}};
     for (size_t i = 0; i < sizeof margins / sizeof *margins; i++) {
         char text[32];
