@@ -3,7 +3,7 @@
  * While the disk has room, a cluster takes what it needs. When the disk is almost full, each
  * cluster keeps its budget, and gives up its oldest files beyond that. So the cluster that has
  * filled the disk makes room, and no other one loses files. If it may not purge enough, because a
- * replica needs the files, it stops reading its source before the disk is full for all.
+ * replica needs the files, it stops reading its source, so that the others keep some room.
  *
  * Each node judges its own disk, and reports the result. The leader acts on it (retention.c).
  * Everything runs on the loop. */
@@ -23,8 +23,8 @@ struct disk_use disk_use(const struct control *control);
 /* The rules, for a node whose binlog files have `own` bytes. */
 struct disk_need disk_judge(struct disk_use disk, uint64_t own);
 struct disk_need disk_own_need(const struct control *control);
-/* The most that the disk of any member lacks. `is_out_of_room` is set only if the other voters are
- * no majority: the cluster must not stop for a member that it can do without. */
+/* The largest need for space among the members. `is_out_of_room` is set only if the other voters
+ * are no majority: the cluster must not stop for a member that it can do without. */
 struct disk_need disk_cluster_need(const struct control *control);
 
 uint64_t disk_binlog_bytes(const struct state *state); /* of the files that are on the nodes */

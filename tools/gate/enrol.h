@@ -11,7 +11,7 @@ struct enrolment {
     char credentials[PATH_MAX]; /* the option file with the gate's account */
     char dir[PATH_MAX];         /* for the list of nodes; it will belong to the server's user */
 
-    struct env_addr member;      /* whom the token names */
+    struct env_addr member;      /* the address in the token */
     struct token_answer cluster; /* set by enrol_ask */
     char user[32], list[PATH_MAX];
 };
