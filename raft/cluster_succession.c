@@ -64,6 +64,7 @@ struct succession {
     uint64_t faster_since, advantage_us;
     unsigned moves; /* how often this node has given the lead away lately, without an emergency */
     uint64_t moved_at;
+    uint64_t stopped_at; /* when the cluster last followed no source */
     /* ---- the rest is valid while this node leads in `term` ---- */
     uint64_t term;
     uint64_t hold_from; /* 0: this node was elected, and may give the lead away at once */
@@ -230,9 +231,15 @@ static bool hears_source_alone(const struct cluster *c, const struct successor *
     return own->silent_ms - s->speed->silent_ms >= report_age_ms + SOURCE_LOST_MS;
 }
 
+/* After `holdfast source stop` this node has no contact with the source, while the last reports of
+ * the others still say that they have. */
 static bool leave_if_source_is_lost(struct cluster *c, const struct cluster_speed *own)
 {
     struct succession *n = c->succession;
+    if (env_now(c->loop) - n->stopped_at < SOURCE_LOST_MS * ENV_MS) {
+        n->source_was_lost = false;
+        return false;
+    }
     if (own->silent_ms >= SOURCE_SUSPECT_MS && own->silent_ms < SOURCE_ASK_MS) {
         succession_ask_for_reports(c);
     }
@@ -508,6 +515,9 @@ static void succession_look(struct env_timer *timer)
     env_timer_start(timer, LOOK_MS * ENV_MS);
     if (!c->started || c->closing) {
         return;
+    }
+    if (!c->state->has_source || !c->state->source.running) {
+        n->stopped_at = now;
     }
     cluster_cost_look(c);
     cluster_own_speed(c, &own);

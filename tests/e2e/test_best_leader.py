@@ -237,6 +237,21 @@ def test_the_layouts_of_the_documents(world, voters, distance, keeps_commits, go
 
 # ---- no flapping
 
+@flavours(full=MARIADB)
+def test_the_lead_stays_when_the_source_is_stopped(world):
+    cluster = world.cluster()
+    source = world.server("source")
+    source.add_user("follower")
+    cluster.follow(source)
+    first_term = term(cluster)
+    for _ in range(3):
+        time.sleep(2.3)  # the followers report that they have heard the source for a second
+        cluster.holdfast("source", "stop")
+        time.sleep(0.5)
+        cluster.holdfast("source", "start")
+    assert term(cluster) == first_term
+
+
 @pytest.mark.alone
 @pytest.mark.timeout(900)
 @flavours(soak=MYSQL)
