@@ -189,7 +189,8 @@ struct token_change {
     char id[TOKEN_ID_SIZE];
     uint8_t use[TOKEN_CLAIM_BYTES];
     char address[MEMBER_ADDRESS_SIZE]; /* of a new node; "": none */
-    char gate[32];                     /* the account of a new gate; "": none */
+    bool finishes;
+    char gate[32]; /* the account of a new gate; "": none */
 };
 
 static bool build_revoked_token(struct control *control, const void *what, struct reply *reply,
@@ -212,6 +213,23 @@ void sql_drop_token(struct sql_call *call)
     }
 }
 
+/* The place of the use that this request repeats, or t->used. A use cannot be repeated after the
+ * operator has removed its member or its account. */
+static uint32_t find_earlier_use(const struct control *control, const struct record_token *t,
+                                 const struct token_change *change)
+{
+    _Static_assert(TOKEN_USES_MAX <= 64, "a bit for each use");
+    bool exists = tokens_account_exists(control, change->gate) ||
+                  state_members_expected_at(&cluster_state(control->cluster)->members,
+                                            change->address);
+    for (uint32_t at = t->used < TOKEN_USES_MAX ? t->used : TOKEN_USES_MAX; at-- > 0;) {
+        if (!CRYPTO_memcmp(t->used_by[at], change->use, sizeof change->use)) {
+            return exists || !(t->finished >> at & 1) ? at : t->used;
+        }
+    }
+    return t->used;
+}
+
 /* A repeated use is stored again. That proves that a majority still has the token: this node may
  * have lost the lead without knowing it, and the new leader may have revoked the token. */
 static bool build_used_token(struct control *control, const void *what, struct reply *reply,
@@ -221,15 +239,11 @@ static bool build_used_token(struct control *control, const void *what, struct r
     const struct record_token *t = tokens_find(control, change->id);
     struct entry_member plan;
     struct errmsg em;
-    uint32_t at = 0;
     if (!t || tokens_is_expired(control, t)) {
         return reply_fail(reply, "the token has expired or was revoked");
     }
-    while (at < t->used && at < TOKEN_USES_MAX &&
-           CRYPTO_memcmp(t->used_by[at], change->use, sizeof change->use)) {
-        at++;
-    }
-    if (at >= t->uses || at == TOKEN_USES_MAX) {
+    uint32_t at = find_earlier_use(control, t, change);
+    if (at >= t->uses || at >= TOKEN_USES_MAX) {
         return reply_fail(reply, "the token is used up; on a member run: holdfast token create");
     }
     /* The holder names any server_id, and must not get the account of another server's gate. */
@@ -244,6 +258,7 @@ static bool build_used_token(struct control *control, const void *what, struct r
     struct record r = {.kind = RECORD_TOKEN, .token = *t};
     memcpy(r.token.used_by[at], change->use, sizeof change->use);
     r.token.used += at == t->used;
+    r.token.finished |= (uint64_t)change->finishes << at;
     entry_put_record(entry, &r);
     return true;
 }
@@ -257,6 +272,7 @@ void sql_use_token(struct sql_call *call)
     } else if (!call->failed && sql_match(call, "FOR GATE")) {
         sql_read_text(call, "the account", change.gate, sizeof change.gate);
     }
+    change.finishes = sql_take_word(call, "FINISH");
     if (sql_expect_end(call)) {
         sql_propose(call, build_used_token, &change, sizeof change);
     }

@@ -70,7 +70,7 @@ static const struct field record_place_fields[] = {
 #define F(type, name) FIELD(type, struct record_token, name)
 static const struct field record_token_fields[] = {
     F(u32, slot), F(text, id), F(u8, kind), F(u64, expires), F(bytes, key), F(u32, seal.key), F(bytes, seal.nonce),
-    F(bytes, seal.tag), F(u32, uses), F(u32, used), F(bytes, used_by)};
+    F(bytes, seal.tag), F(u32, uses), F(u32, used), F(bytes, used_by), F(u64, finished)};
 #undef F
 /* clang-format on */
 

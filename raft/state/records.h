@@ -185,6 +185,7 @@ struct record_token {
     uint32_t uses, used;
     uint8_t used_by[TOKEN_USES_MAX]
                    [TOKEN_CLAIM_BYTES]; /* a hash of each request that has used it */
+    uint64_t finished; /* bit i: the member or the account of used_by[i] was created */
 };
 
 /* The account with which the nodes check and change the database servers: see node/jobs.c. */
