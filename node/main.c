@@ -16,6 +16,7 @@
 #include "node/uv/env_uv.h"
 #include "node/watcher.h"
 #include "protocol/admin/drain.h"
+#include "protocol/admin/first_start.h"
 #include "protocol/base/mem.h"
 
 #include <errno.h>
@@ -165,6 +166,21 @@ static void take_drain_file(struct program *p)
     }
 }
 
+static int start_daemon(struct program *p, struct errmsg *em)
+{
+    struct config *c = &p->config;
+    LOCAL_STR(path) = mem_printf("%s/" NEW_CLUSTER_FILE, c->data_dir);
+    bool is_first = c->n_join && !access(path, F_OK);
+    if (is_first) {
+        c->initial[0].id = c->id;
+        env_addr_format(&c->raft_listen, c->initial[0].address, sizeof c->initial[0].address);
+        c->n_initial = 1;
+        c->n_join = 0;
+    }
+    int rv = daemon_start(p->env, c, &p->daemon, em);
+    return !rv && is_first && unlink(path) ? err_errno(em, errno, "cannot delete %s", path) : rv;
+}
+
 static int run_node(struct program *p)
 {
     struct errmsg em;
@@ -174,8 +190,7 @@ static int run_node(struct program *p)
     }
     raise_descriptor_limit();
     return_large_blocks();
-    if ((p->is_seeded && seed_data_dir(p->env, &p->config, &em)) ||
-        daemon_start(p->env, &p->config, &p->daemon, &em)) {
+    if ((p->is_seeded && seed_data_dir(p->env, &p->config, &em)) || start_daemon(p, &em)) {
         return report_refusal(em.text);
     }
     take_drain_file(p);

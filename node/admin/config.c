@@ -167,6 +167,7 @@ static const struct config_key keys[] = {
     {"raft", "secret_file", TEXT(raft_secret_file)},
     {"raft", "initial_cluster", LIST(set_member)},
     {"raft", "join", LIST(set_join_address)},
+    {"raft", "join_token_id", TEXT(join_token_id)},
     {"http", "listen", ADDRESS(http_listen, PORT_HTTP)},
     {"alarm", "command", PATH(alarm_command)},
     {"failover", "command", PATH(failover_command)},

@@ -27,6 +27,7 @@ struct config {
     /* host:port of members to ask for admission; given instead of initial_cluster */
     char join[CLUSTER_MEMBERS_MAX][300];
     size_t n_join;
+    char join_token_id[64]; /* only `holdfast join` uses it */
     struct env_addr http_listen;
     bool has_http_listen;
     char alarm_command[1024];    /* path of the program that is run for each alarm; "": none */

@@ -4,7 +4,8 @@
  * it, one after the other. They go to the leader like those of any client. The first one counts the
  * use. For a new node, the second one lets the cluster expect it. Only when all are committed does
  * the answer get the node's id and the members' secret. For a gate, the other statements create its
- * account, with the password that the holder has chosen; the answer has nothing secret.
+ * account, with the password that the holder has chosen; the answer has nothing secret. The last
+ * statement notes that the use is finished.
  *
  * Failure modes: the first statement that fails ends the work, and its error is the answer. If the
  * holder gets no answer, it sends the same request again, so each statement must be repeatable. */
@@ -55,6 +56,7 @@ static void redeem_describe(const struct control *control, struct token_answer *
     _Static_assert(sizeof answer->members > CLUSTER_MEMBERS_MAX * sizeof infos->address, "room");
     *answer = (struct token_answer){.verdict = TOKEN_ACCEPTED,
                                     .client_port = control->address.port};
+    snprintf(answer->cluster_id, sizeof answer->cluster_id, "%s", cluster_name(control->cluster));
     snprintf(answer->name, sizeof answer->name, "%s", control->config->name);
     for (size_t i = 0; i < n; i++) {
         length += (size_t)snprintf(answer->members + length, sizeof answer->members - length, "%s ",
@@ -139,6 +141,9 @@ static void redeem_put_statement(const struct redemption *r, struct buf *sql)
         explicit_bzero(password, sizeof password);
     } else if (r->step == 2 && r->request.kind == TOKEN_FOR_GATE) {
         buf_printf(sql, "GRANT SERVER_GATE ON *.* TO '" GATE_USER_FORMAT "'", r->request.server_id);
+    } else if (r->step == (r->request.kind == TOKEN_FOR_GATE ? 3 : 2)) {
+        redeem_put_use(r, sql);
+        buf_str(sql, " FINISH");
     }
 }
 

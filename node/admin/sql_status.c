@@ -108,6 +108,7 @@ static void put_cluster(const struct status_facts *f, struct table *t)
         up += infos[i].role == CLUSTER_VOTER && infos[i].up;
     }
     TABLE_ROW(t, NAME(version), HOLDFAST_VERSION);
+    TABLE_ROW(t, NAME(cluster_id), cluster_name(cluster));
     TABLE_ROW(t, NAME(node_id), cluster_id(cluster));
     TABLE_ROW(t, NAME(leader_id), cluster_leader(cluster));
     const struct cluster_member_info *faster = cluster_faster_leader(cluster, infos, n);

@@ -17,6 +17,7 @@
     V(protected_reason, "", true, "the problems because of which commits are not protected") \
     V(protected_since, "", true, "since when that has been so") \
     V(version, "", false, "version of this node's program") \
+    V(cluster_id, "", false, "UUID that the cluster got when it was formed") \
     V(node_id, "", false, "number of this node") \
     V(leader_id, "", false, "number of the node that leads; 0: none is known") \
     V(faster_leader_id, "", false, "number of the voter to which the lead will move, because commits are faster there; 0: none") \

@@ -67,6 +67,7 @@ struct token_answer {
     char why[512];   /* unless it is accepted */
 
     /* the description of the cluster */
+    char cluster_id[40];
     char name[64];                     /* on the machine of the member that answers */
     uint16_t client_port, member_port; /* of that member; 0: unknown */
     char members[5000];                /* the members' addresses, each followed by a blank */

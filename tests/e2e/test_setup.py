@@ -46,6 +46,10 @@ def retention(host):
                     if row["name"].endswith("binlog_expire_logs_seconds")))
 
 
+def cluster_id_of(host):
+    return host.json("sql", "SHOW GLOBAL STATUS LIKE 'Holdfast_cluster_id'")["rows"][0][1]
+
+
 def secret(host):
     return (host.dir / "shop/secret").read_text().strip()
 
@@ -200,7 +204,7 @@ def test_nodes_leave_and_come_back(world):
     assert "this machine" in said and f"{three.dir}/shop.conf" in said
     wait_until(lambda: not three.pid("shop"))
     invitation = one.json("token", "create", "--uses", "3")
-    three.refused("has ended", *join_words(three, invitation))
+    three.refused("not a member of this cluster", *join_words(three, invitation))
     (three.dir / "shop.conf").unlink()
     three.refused("shop/data exists already", *join_words(three, invitation))
     shutil.rmtree(three.dir / "shop")
@@ -219,10 +223,37 @@ def test_nodes_leave_and_come_back(world):
 
     four = world.host(4)
     said = two.holdfast("member", "remove", "4").out
-    assert str(two.dir) not in said  # these files are still needed
+    assert "shop" not in said and f"{three.address}:4307" in said  # there, "shop" may be another cluster
     two.holdfast("member", "add", "9", f"{four.address}:4307", "--standby", "--no-wait")
     four.join(invitation)
     assert roles(two) == {1: "voter", 2: "voter", 9: "standby"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("interrupted", [False, True])
+def test_the_first_node_forms_no_second_cluster_after_it_has_lost_its_data(world, interrupted):
+    one, two, _ = three_nodes(world)
+    cluster_id = cluster_id_of(two)
+    one.kill()
+    shutil.rmtree(one.dir / "shop/data")
+    if interrupted:
+        (one.dir / "shop.pending").touch()
+    one.refused("has lost its data", "init", "--name", "shop", "--address", one.address)
+    two.holdfast("member", "replace", "1", "--no-wait")
+    assert one.join(two.json("token", "create"))["node_id"] == 1
+    assert cluster_id_of(one) == cluster_id and roles(one) == {1: "voter", 2: "voter", 3: "voter"}
+
+
+@pytest.mark.full
+def test_join_does_not_mistake_a_node_of_an_earlier_cluster_at_the_same_address(world):
+    one, two, _ = three_nodes(world)
+    one.kill("shop", "watch")
+    shutil.rmtree(one.dir)
+    invitation = one.init("shop")
+    two.refused("'shop' is taken", *join_words(two, invitation))
+    two.refused(UNKNOWN, *join_words(two, {**invitation, "token": "0" * 32}))
+    one.holdfast("member", "add", "2", f"{two.address}:4307", "--no-wait")
+    two.refused("member of another cluster", *join_words(two, invitation))
 
 
 # ---- names, ports and files
@@ -349,6 +380,22 @@ def test_a_wrong_expired_revoked_or_used_up_token_gets_nobody_in(world):
     # The id is public, and the right key opens the same door.
     assert b"shop" not in speak_tls(world, used["join_address"], f"guest-{used['token_id']}", bytes(32), request())
     assert b"shop" in speak_tls(world, used["join_address"], f"guest-{used['token_id']}", key_of(used), request())
+
+
+@pytest.mark.full
+def test_a_removed_member_cannot_repeat_its_use_of_a_token(world):
+    one, two = world.host(1), world.host(2)
+    invitation = one.init("shop")
+    pending, claim = two.dir / "shop.pending", f"claim = {'ab' * 16}\n"
+    for left in (1, 0):
+        pending.write_text(claim)
+        one.holdfast("member", "remove", str(two.join(invitation)["node_id"]))
+        assert uses_left(one, invitation) == left
+        two.kill()
+        shutil.rmtree(two.dir / "shop")
+        (two.dir / "shop.conf").unlink()
+    pending.write_text(claim)
+    two.refused(USED_UP, *join_words(two, invitation))
 
 
 @pytest.mark.full

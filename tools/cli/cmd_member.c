@@ -176,24 +176,25 @@ static bool member_is_own(struct cli *cli, const char *id)
     return value_is_yes(rows_cell(&r, member_find_row(&r, id), "Self"));
 }
 
-/* The cluster does not know its members' files, so those of this machine's node are the example. */
-static void member_tell_remains(struct cli *cli)
+/* Only the files of this machine's node are named. On another machine the same names may belong to
+ * another cluster. */
+static void member_tell_remains(struct cli *cli, const char *address)
 {
     LOCAL_CLUSTERS(list);
     struct errmsg em;
     (void)local_clusters_read(&list, local_clusters_dir(cli->dir), &em);
     for (const struct local_cluster *c = list.all; c && c < list.all + list.n; c++) {
-        if (!strcmp(c->socket.host, cli->node.conn_addr.host)) {
-            bool own = c->id == strtoull(cli->words[0], NULL, 10);
-            buf_printf(&cli->out, "Nothing was deleted. This is left on %s:\n",
-                       own ? "this machine" : "its machine, if that was set up like this one");
-            setup_list_remains(cli->dir, c, own, &cli->out);
+        if (!strcmp(c->socket.host, cli->node.conn_addr.host) &&
+            c->id == strtoull(cli->words[0], NULL, 10)) {
+            buf_str(&cli->out, "Nothing was deleted. This is left on this machine:\n");
+            setup_list_remains(cli->dir, c, &cli->out);
             return;
         }
     }
-    buf_str(
+    buf_printf(
         &cli->out,
-        "Nothing was deleted. Its service, its configuration, its copy of the secret and its data directory are left on its machine.\n");
+        "Nothing was deleted. This is left on its machine: its service, its configuration file (the one with id = %s and the address %s), and the secret and the data directory that this file names.\n",
+        cli->words[0], address);
 }
 
 static int member_change(struct cli *cli, struct member_change change)
@@ -255,10 +256,13 @@ int cmd_member_replace(struct cli *cli)
 
 int cmd_member_remove(struct cli *cli)
 {
+    LOCAL_RESULT(members);
+    (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &members);
     int rv = member_change(
         cli, (struct member_change){"REMOVE", NULL, "removed; its id is never used again", false});
     if (!rv && !cli->json && !cli->options.member.dry_run) {
-        member_tell_remains(cli);
+        member_tell_remains(
+            cli, rows_cell(&members, member_find_row(&members, cli->words[0]), "Address"));
     }
     return rv;
 }

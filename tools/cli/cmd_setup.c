@@ -111,7 +111,7 @@ int cmd_join(struct cli *cli)
     } else {
         setup_print(cli, &result);
     }
-    if (result.is_voter && !result.existed) {
+    if (result.is_voter) {
         LOCAL_STR(id) = mem_printf("%" PRIu64, result.cluster.id);
         cli_check_new_voter(cli, id);
     }

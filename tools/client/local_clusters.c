@@ -60,6 +60,8 @@ static int take_config_key(void *arg, const char *section, const char *key, cons
         (void)env_addr_parse(value, PORT_MEMBERS, &c->raft, NULL);
     } else if (!strcmp(name, "raft.join") && !strchr(value, ',')) {
         (void)env_addr_parse(value, PORT_MEMBERS, &c->join, NULL);
+    } else if (!strcmp(name, "raft.join_token_id")) {
+        snprintf(c->join_token_id, sizeof c->join_token_id, "%s", value);
     } else if (!strcmp(name, "http.listen")) {
         (void)env_addr_parse(value, PORT_HTTP, &c->http, NULL);
     }

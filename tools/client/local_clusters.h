@@ -6,6 +6,7 @@
 #ifndef HOLDFAST_TOOLS_CLIENT_LOCAL_CLUSTERS_H
 #define HOLDFAST_TOOLS_CLIENT_LOCAL_CLUSTERS_H
 
+#include "protocol/admin/token.h"
 #include "protocol/base/env.h"
 
 enum { LOCAL_NAME_SIZE = 64, LOCAL_PATH_SIZE = 1024 };
@@ -18,7 +19,8 @@ struct local_cluster {
     char data_dir[LOCAL_PATH_SIZE];
     struct env_addr socket;
     struct env_addr mysql, raft, http; /* where the node listens; port 0: not configured */
-    struct env_addr join; /* the member through which it has joined; port 0: none, or several */
+    struct env_addr join; /* the member that an empty node asks; port 0: none, or several */
+    char join_token_id[TOKEN_ID_SIZE]; /* "": `holdfast join` has not written the file */
 };
 
 struct local_clusters {

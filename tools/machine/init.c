@@ -16,18 +16,17 @@
 
 enum { SECRET_BYTES = 32, RETENTION_DAYS = 30 /* MySQL's default */ };
 
-/* A node that has lost its data must not start as the first one again. It would form a second
- * cluster, with the secret and the address of the first. */
 static int init_check_repeated(const struct new_node *n)
 {
     const struct local_cluster *c = n->cluster;
-    if (c->join.port || strcmp(c->raft.host, n->address.host) != 0 ||
+    bool asks_itself = c->join.port == c->raft.port && !strcmp(c->join.host, c->raft.host);
+    if (!asks_itself || strcmp(c->raft.host, n->address.host) != 0 ||
         (n->address.port && n->address.port != c->raft.port) || access(n->secret, F_OK)) {
         return report_error(
             "the name '%s' is taken by the node in %s, which this command has not made; choose another name with --name",
             c->name, c->config);
     }
-    if (!n->was_pending && !n->options->dry_run && !new_node_has_data(n)) {
+    if (!new_node_has_data(n, NULL)) {
         return new_node_refuse(
             n,
             "the node of this name has lost its data; if its cluster has other members, it has to come back with holdfast join");
@@ -44,7 +43,8 @@ static int init_write_files(struct new_node *n)
     rv = rv ? rv
             : new_node_write_secret(n, (struct span){(const uint8_t *)secret, 2 * SECRET_BYTES});
     explicit_bzero(secret, sizeof secret);
-    return rv ? rv : new_node_write_config(n, NULL);
+    rv = rv ? rv : new_node_order_new_cluster(n);
+    return rv ? rv : new_node_write_config(n, &n->cluster->raft, NULL);
 }
 
 /* After an interrupted command, somebody may have chosen a retention already. */
@@ -71,6 +71,7 @@ int setup_init(const struct setup_options *options, struct node *node, struct se
         return report_usage(
             "--address is missing: the address at which other machines reach this one");
     }
+    n.is_init = true;
     int rv = new_node_open(&n, options, result);
     rv = rv ? rv : new_node_name(&n, options->name ? options->name : SERVICE_PLAIN);
     rv = rv ? rv : result->existed ? init_check_repeated(&n) : init_write_files(&n);

@@ -11,6 +11,7 @@
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
 #include "tools/client/redeem.h"
+#include "tools/client/status.h"
 
 #include <string.h>
 
@@ -21,26 +22,20 @@ struct joining {
     unsigned timeout; /* seconds */
 };
 
-/* Finds the node that this command has made earlier. It needs no token, which may have expired
- * since. */
-static bool join_find_earlier(const struct setup_options *options, const struct env_addr *member,
-                              char name[LOCAL_NAME_SIZE])
+/* Finds the node that this command has made earlier. The cluster is not asked, because the token
+ * may have expired since. */
+static const struct local_cluster *join_find_earlier(const struct new_node *n,
+                                                     const struct token *token)
 {
-    LOCAL_CLUSTERS(list);
-    struct errmsg em;
-    (void)local_clusters_read(&list, local_clusters_dir(options->dir), &em);
-    for (size_t i = 0; i < list.n; i++) {
-        const struct local_cluster *c = &list.all[i];
-        if (c->join.port == member->port && !strcmp(c->join.host, member->host) &&
-            (!options->name || !strcmp(options->name, c->name))) {
-            memcpy(name, c->name, LOCAL_NAME_SIZE);
-            return true;
+    for (size_t i = 0; i < n->clusters.n; i++) {
+        if (!strcmp(n->clusters.all[i].join_token_id, token->id)) {
+            return &n->clusters.all[i];
         }
     }
-    return false;
+    return NULL;
 }
 
-/* Finds a node of this machine that is a member already, under whatever name. */
+/* Finds a node of this machine that has the address of a member, under whatever name. */
 static const struct local_cluster *join_find_member(const struct new_node *n,
                                                     const struct token_answer *answer)
 {
@@ -74,6 +69,10 @@ static int join_use_token(struct new_node *n, struct joining *j)
 
 static int join_write_files(struct new_node *n, struct joining *j)
 {
+    const struct local_cluster *earlier = join_find_earlier(n, &j->token);
+    if (earlier) {
+        return new_node_name(n, earlier->name);
+    }
     struct env_addr own;
     int rv = token_redeem(&j->member, &j->token, &(struct token_request){.kind = TOKEN_FOR_NODE},
                           j->timeout, &j->answer, &own);
@@ -99,7 +98,20 @@ static int join_write_files(struct new_node *n, struct joining *j)
     rv = rv ? rv : join_use_token(n, j);
     rv = rv ? rv
             : new_node_write_secret(n, (struct span){j->answer.secret, j->answer.secret_length});
-    return rv ? rv : new_node_write_config(n, &j->member);
+    return rv ? rv : new_node_write_config(n, &j->member, j->token.id);
+}
+
+/* A node that was here before may have a member's address and yet belong to another cluster. */
+static int join_check_cluster(const struct new_node *n, struct node *node, const char *cluster_id)
+{
+    LOCAL_RESULT(r);
+    int rv = node_query(node, "SHOW STATUS LIKE 'Holdfast_cluster_id'", &r);
+    if (!rv && strcmp(status_shown(&r, STATUS_cluster_id), cluster_id) != 0) {
+        return report_error(
+            "the node in %s has the address that the cluster expects, but is a member of another cluster; remove it there, or add the new member with another address",
+            n->cluster->config);
+    }
+    return rv;
 }
 
 int setup_join(const struct setup_options *options, const char *member, const char *token,
@@ -111,12 +123,14 @@ int setup_join(const struct setup_options *options, const char *member, const ch
     if (env_addr_parse(member, PORT_MEMBERS, &j.member, &em)) {
         return report_usage("invalid address of a member: %s", em.text);
     }
-    char name[LOCAL_NAME_SIZE];
-    bool repeats = join_find_earlier(options, &j.member, name);
-    int rv = repeats ? OUTCOME_OK : token_read(token, &j.token);
+    int rv = token_read(token, &j.token);
     rv = rv ? rv : new_node_open(&n, options, result);
-    rv = rv ? rv : repeats ? new_node_name(&n, name) : join_write_files(&n, &j);
+    rv = rv ? rv : join_write_files(&n, &j);
+    LOCAL_STR(cluster_id) = mem_str(j.answer.cluster_id);
     explicit_bzero(&j, sizeof j);
     rv = rv ? rv : new_node_start(&n, node);
+    if (!rv && cluster_id[0] && !options->dry_run) {
+        rv = join_check_cluster(&n, node, cluster_id);
+    }
     return rv ? rv : new_node_finish(&n);
 }

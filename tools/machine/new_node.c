@@ -2,6 +2,7 @@
 #include "tools/machine/new_node.h"
 
 #include "build.h"
+#include "protocol/admin/first_start.h"
 #include "protocol/admin/ports.h"
 #include "protocol/admin/site.h"
 #include "protocol/base/mem.h"
@@ -209,11 +210,10 @@ int new_node_name(struct new_node *n, const char *name)
     return OUTCOME_OK;
 }
 
-void setup_list_remains(const char *dir_option, const struct local_cluster *c, bool is_here,
-                        struct buf *out)
+void setup_list_remains(const char *dir_option, const struct local_cluster *c, struct buf *out)
 {
     struct service s = service_of_node(dir_option, c);
-    const char *dir = !s.dir[0] ? local_clusters_dir(NULL) : is_here ? s.dir : "DIR";
+    const char *dir = s.dir[0] ? s.dir : local_clusters_dir(NULL);
     LOCAL_STR(secret) = mem_printf("%s/%s.secret", dir, c->name);
     buf_printf(out, "  the configuration  %s/%s.conf\n", dir, c->name);
     if (s.dir[0]) {
@@ -230,7 +230,7 @@ void setup_list_remains(const char *dir_option, const struct local_cluster *c, b
 int new_node_refuse(const struct new_node *n, const char *why)
 {
     LOCAL_BUF(remains, FILE_MAX);
-    setup_list_remains(n->options->dir, n->cluster, true, &remains);
+    setup_list_remains(n->options->dir, n->cluster, &remains);
     remains.len--; /* the last line break */
     return report_error(
         "%s. Choose another name with --name. Or, if the earlier node is stopped for good, delete what is left of it:\n%s",
@@ -239,12 +239,13 @@ int new_node_refuse(const struct new_node *n, const char *why)
 
 /* ---- the files ---- */
 
-bool new_node_has_data(const struct new_node *n)
+bool new_node_has_data(const struct new_node *n, const char *except)
 {
     DIR *dir = opendir(n->cluster->data_dir);
     bool found = !dir && errno != ENOENT;
     for (struct dirent *file; dir && !found && (file = readdir(dir));) {
-        found = file->d_name[0] != '.' && strcmp(file->d_name, "lost+found") != 0;
+        found = file->d_name[0] != '.' && strcmp(file->d_name, "lost+found") != 0 &&
+                (!except || strcmp(file->d_name, except) != 0);
     }
     if (dir) {
         closedir(dir);
@@ -271,8 +272,10 @@ static int new_node_check_remains(const struct new_node *n)
 {
     const struct local_cluster *c = n->cluster;
     bool has_settings = ini_parse(c->config, refuse_any_key, NULL) > 0;
+    /* An interrupted init may have left its order. A node that joins must not find that. */
+    bool has_data = new_node_has_data(n, n->was_pending && n->is_init ? NEW_CLUSTER_FILE : NULL);
     const char *path = has_settings                                  ? c->config
-                       : new_node_has_data(n)                        ? c->data_dir
+                       : has_data                                    ? c->data_dir
                        : !n->was_pending && !access(n->secret, F_OK) ? n->secret
                                                                      : NULL;
     LOCAL_STR(why) = path ? mem_printf("%s exists already", path) : NULL;
@@ -343,7 +346,25 @@ int new_node_write_secret(struct new_node *n, struct span secret)
     return new_node_write(n, n->secret, &text, n->uid, n->gid, 0400);
 }
 
-int new_node_write_config(struct new_node *n, const struct env_addr *member)
+int new_node_order_new_cluster(struct new_node *n)
+{
+    const char *dir = n->cluster->data_dir;
+    LOCAL_STR(path) = mem_printf("%s/" NEW_CLUSTER_FILE, dir);
+    LOCAL_BUF(text, FILE_MAX);
+    if (n->options->dry_run) {
+        return OUTCOME_OK;
+    }
+    if (new_node_make_directory(dir, 0700)) {
+        return OUTCOME_FAILED;
+    }
+    if (!geteuid() && lchown(dir, n->uid, n->gid)) {
+        return report_error("cannot change the owner of %s: %s", dir, strerror(errno));
+    }
+    buf_str(&text, "The node forms a new cluster at its next start, and deletes this file.\n");
+    return new_node_write(n, path, &text, n->uid, n->gid, 0600);
+}
+
+int new_node_write_config(struct new_node *n, const struct env_addr *member, const char *token_id)
 {
     const struct local_cluster *c = n->cluster;
     char mysql[300], raft[300], other[300];
@@ -354,18 +375,22 @@ int new_node_write_config(struct new_node *n, const struct env_addr *member)
     env_addr_format(&c->mysql, mysql, sizeof mysql);
     env_addr_format(&c->raft, raft, sizeof raft);
     buf_printf(&text, "%s# Written by holdfast %s. You may edit it; see holdfast.conf(5).\n",
-               text.len ? "\n" : "", member ? "join" : "init");
+               text.len ? "\n" : "", token_id ? "join" : "init");
     buf_printf(&text, "[node]\nid = %" PRIu64 "\ndata_dir = %s\n", c->id, c->data_dir);
     if (n->options->site) {
         buf_printf(&text, "site = %s\n", n->options->site);
     }
     buf_printf(&text, "\n[mysql]\nlisten = %s\nsocket = %s\n", mysql, c->socket.host);
     buf_printf(&text, "\n[raft]\nlisten = %s\nsecret_file = %s\n", raft, n->secret);
-    if (member) {
-        env_addr_format(member, other, sizeof other);
-        buf_printf(&text, "join = %s\n", other);
+    env_addr_format(member, other, sizeof other);
+    if (token_id) {
+        buf_printf(&text, "join = %s\njoin_token_id = %s\n", other, token_id);
     } else {
-        buf_printf(&text, "initial_cluster = %" PRIu64 "@%s\n", c->id, raft);
+        buf_printf(
+            &text,
+            "# The node's own address: if it loses its data, it waits until a member calls.\n"
+            "join = %s\n",
+            other);
     }
     new_node_say(n, "  write %s", c->config);
     return new_node_write(n, c->config, &text, geteuid(), getegid(), 0644);

@@ -4,7 +4,7 @@
  * The files are written in this order, each one durably:
  * 1. NAME.pending has the chosen ports, and the claim for the token. It says that an interrupted
  *    command has left whatever follows.
- * 2. NAME.secret.
+ * 2. NAME.secret; for init also NEW_CLUSTER_FILE in the data directory.
  * 3. NAME.conf. From now on the machine has this cluster.
  * NAME.pending is removed when the node is a member. */
 #ifndef HOLDFAST_TOOLS_MACHINE_NEW_NODE_H
@@ -22,8 +22,9 @@ struct new_node {
     struct setup_result *result;
     struct local_cluster *cluster; /* in `result` */
     char dir[LOCAL_PATH_SIZE];     /* of the configuration files */
-    bool detached;                 /* there is no systemd */
-    uid_t uid;                     /* the user of holdfastd */
+    bool is_init;
+    bool detached; /* there is no systemd */
+    uid_t uid;     /* the user of holdfastd */
     gid_t gid;
     int lock;                       /* on `dir`; -1: not held */
     struct local_clusters clusters; /* that were there when the lock was taken */
@@ -50,13 +51,15 @@ int new_node_name(struct new_node *n, const char *name);
  * ones on, and writes NAME.pending. */
 int new_node_reserve(struct new_node *n, uint16_t client_port, uint16_t member_port);
 int new_node_write_secret(struct new_node *n, struct span secret);
-/* `member` is where the node joins; NULL: it forms a new cluster. */
-int new_node_write_config(struct new_node *n, const struct env_addr *member);
+int new_node_order_new_cluster(struct new_node *n); /* see protocol/admin/first_start.h */
+/* The node asks `member` whenever its data directory is empty. `token_id` is NULL for init. */
+int new_node_write_config(struct new_node *n, const struct env_addr *member, const char *token_id);
 /* Starts the node and holdfast-watch, connects `node`, and waits until the node has its role. */
 int new_node_start(struct new_node *n, struct node *node);
 int new_node_finish(struct new_node *n); /* removes NAME.pending */
 
-bool new_node_has_data(const struct new_node *n);
+/* Does the data directory have a file, other than `except` (may be NULL)? */
+bool new_node_has_data(const struct new_node *n, const char *except);
 /* Reports `why`, and what is to be deleted before the name can be used for a new node. */
 int new_node_refuse(const struct new_node *n, const char *why);
 void new_node_say(const struct new_node *n, const char *fmt, ...) PRINTF_LIKE(2);

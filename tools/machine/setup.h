@@ -33,9 +33,8 @@ int setup_init(const struct setup_options *options, struct node *node, struct se
 int setup_join(const struct setup_options *options, const char *member, const char *token,
                struct node *node, struct setup_result *result);
 
-/* Appends, for people, what a node leaves behind: its service and its files. Without `is_here`,
- * that is the node of `cluster` on another machine, which was set up like this one. */
-void setup_list_remains(const char *dir_option, const struct local_cluster *cluster, bool is_here,
+/* Appends, for people, what a node of this machine leaves behind: its service and its files. */
+void setup_list_remains(const char *dir_option, const struct local_cluster *cluster,
                         struct buf *out);
 
 #endif
