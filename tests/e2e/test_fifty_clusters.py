@@ -1,5 +1,6 @@
 """How many sources fit on three machines? Run this benchmark with -s on a quiet machine."""
 import collections
+import contextlib
 import os
 import statistics
 import time
@@ -8,9 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from harness import MARIADB, MYSQL, Fleet, flavours, footprint, limit, now, wait_until
+from harness import MARIADB, MYSQL, PASSWORD, Fleet, flavours, footprint, limit, now, wait_until
+from harness.sql import Session
 
 CLUSTERS = int(os.environ.get("HOLDFAST_CLUSTERS", 50))  # each has a source
+# So that one small machine can play three, only this many sources commit all the time, five times a second.
+ACTIVE = int(os.environ.get("HOLDFAST_ACTIVE", 10))
 SECONDS = int(os.environ.get("HOLDFAST_SECONDS", 10))  # of each measurement
 MB = 10**6
 
@@ -75,18 +79,31 @@ def measure_overview(fleet):
     return max(times.values())
 
 
-def measure_pauses(fleet, what, fault):
-    led = leaders(fleet)
-    with fleet.load(pause=0.2):
-        began = now()
+def measure_pauses(world, fleet, what, fault):
+    """Some sources commit all the time. Each of the others gets a commit right after the fault."""
+    led, names = leaders(fleet), list(fleet.sources)
+    with contextlib.ExitStack() as stack:
+        sessions = [stack.enter_context(Session(user="app", password=PASSWORD, unix_socket=str(source.socket)))
+                    for source in list(fleet.sources.values())[ACTIVE:]]
+        stack.enter_context(fleet.load(*names[:ACTIVE], pause=0.2))
+        idle_before, began = idle_seconds(), now()
+        time.sleep(3)
+        idle, began = (idle_seconds() - idle_before) / (now() - began), now()
+
+        def commit(session):
+            session.sql(f"INSERT INTO hf_load.commits VALUES ({int(began)}, 0, '')")
+            return now() - began
+
         fault()
-        fleet.wait_commits()
+        pauses = [done.result() for done in [world.background(commit, session) for session in sessions]]
+        fleet.wait_commits(*names[:ACTIVE])
         time.sleep(5)
-    pauses = sorted(ledger.longest_pause(began) for ledger in fleet.ledgers.values())
-    print(f"a machine is {what}; leaders before: {dict(led)}; longest pause of a source: {pauses[-1]:.2f} s")
+    pauses += [fleet.ledgers[name].longest_pause(began) for name in names[:ACTIVE]]
+    print(f"a machine is {what}; before: leaders {dict(led)}, {idle:.1f} cores idle; "
+          f"pause of a source: {statistics.median(pauses):.2f} s (longest: {max(pauses):.2f})")
     for name, source in fleet.sources.items():
         assert source.semi_sync()["no_tx"] == 0 and source.semi_sync()["status"] == "ON", name
-    return pauses[-1]
+    return max(pauses)
 
 
 @flavours(soak=MARIADB)
@@ -103,12 +120,12 @@ def test_fifty_clusters_on_three_machines(world):
         wait_until(lambda: len(led := leaders(fleet)) == 3 and max(led.values()) - min(led.values()) <= 1, 600)
 
     spread()
-    frozen = measure_pauses(fleet, "frozen", fleet.hosts[1].pause)
+    frozen = measure_pauses(world, fleet, "frozen", fleet.hosts[1].pause)
     overview = max(overview, measure_overview(fleet))
     assert [name for name in fleet.sources if not fleet.status(name)["protected"]] == []
     fleet.hosts[1].resume()
     spread()
-    killed = measure_pauses(fleet, "killed", fleet.hosts[2].kill)
+    killed = measure_pauses(world, fleet, "killed", fleet.hosts[2].kill)
     assert memory <= 10 * MB and disk <= 20 * MB
     assert overview < limit(1) and killed < limit(2) and frozen < limit(4)
 
@@ -124,9 +141,13 @@ def idle_seconds():
     return sum(map(int, Path("/proc/stat").read_text().split()[4:6])) / os.sysconf("SC_CLK_TCK")
 
 
+def rows_written(source):
+    return source.value("SELECT COALESCE(MAX(id), 0) FROM hf_load.rate")
+
+
 def commit_on(world, fleet, sources, clients):
     def counters():
-        return [sum(source.semi_sync()["yes_tx"] for source in sources), processor_seconds(node_pids(fleet)),
+        return [sum(map(rows_written, sources)), processor_seconds(node_pids(fleet)),
                 sum(footprint.processor_seconds(source.process.pid) for source in sources), idle_seconds(),
                 *disk_counters(world.dir)]
 
@@ -138,7 +159,6 @@ def commit_on(world, fleet, sources, clients):
     print(f"{len(sources):2} sources, {clients:2} clients each: {commits:6.0f} commits/s; cores: nodes {nodes:.2f}, "
           f"sources {servers:.2f}, idle {idle:.2f}; each node {nodes / 3 / commits * 1e6:.0f} us a commit; "
           f"disk {busy:.0%} busy, {flushes:.0f} flushes/s")
-    return commits
 
 
 @flavours(soak=[MARIADB, MYSQL])
@@ -154,6 +174,9 @@ def test_ten_busy_sources(world, nodes_on):
                          DECLARE stop DATETIME(6) DEFAULT SYSDATE(6) + INTERVAL {SECONDS} SECOND;
                          WHILE SYSDATE(6) < stop DO INSERT INTO hf_load.rate (v) VALUES (SHA2(RAND(), 512)); END WHILE;
                        END""")
-    rates = {(count, clients): commit_on(world, fleet, sources[:count], clients)
-             for clients in (1, 16) for count in (1, 10)}
-    assert rates[10, 1] > rates[1, 1], "ten clusters together must not commit less than one"
+    for clients in (1, 16):
+        commit_on(world, fleet, sources[:1], clients)
+        before = list(map(rows_written, sources))
+        commit_on(world, fleet, sources, clients)
+        shares = [rows_written(source) - rows for source, rows in zip(sources, before)]
+        assert min(shares) > statistics.mean(shares) / 3, "no source may starve"
