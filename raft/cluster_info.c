@@ -35,6 +35,9 @@ bool cluster_member_at(const struct cluster *c, size_t i, struct formation_membe
         snprintf(m->address, sizeof m->address, "%s", s->address);
         m->incarnation = 0;
     }
+    if (s->id == c->id && core_is_predecessor_in(c->core, configuration)) {
+        m->role = RAFT_SPARE; /* or this node would count itself for a majority */
+    }
     cluster_address_update(c, m);
     return true;
 }

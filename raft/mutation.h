@@ -44,7 +44,8 @@
     X(HOLD, "a node that was handed the lead may give it away again at once") \
     X(COMMIT_BACK, "a short message takes the commit index back") \
     X(LOOK_BEFORE, "another source begins where the heads of its files say") \
-    X(ERA_CLOSED, "an era takes more transactions after it was closed")
+    X(ERA_CLOSED, "an era takes more transactions after it was closed") \
+    X(PREDECESSOR, "a replaced member takes the role that its old data directory has in the log")
 
 enum mutation {
 #define MUTATION_ENUM(name, text) MUTATION_##name,

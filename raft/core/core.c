@@ -3,11 +3,15 @@
 #include "raft/core/core_impl.h"
 
 #include "raft/core/configuration.h"
+#include "raft/core/message.h"
+#include "raft/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
 #include <limits.h>
+#include <stdlib.h>
+#include <string.h>
 
 /* libraft's getters want a non-const pointer, but change nothing. */
 static struct raft *raft_of(const struct core *core)
@@ -63,7 +67,15 @@ int core_bootstrap(struct core *core, const struct raft_configuration *configura
 
 int core_start(struct core *core)
 {
-    return raft_start(&core->raft);
+    raft_id id = core->raft.id;
+    int rv = raft_start(&core->raft);
+    core->raft.id = id;
+    return rv;
+}
+
+void core_start_as_follower(struct core *core)
+{
+    core->raft.id = UINT64_MAX; /* no member has this id */
 }
 
 static void core_on_raft_closed(struct raft *raft)
@@ -168,6 +180,20 @@ void core_snapshot_after(struct core *core, unsigned entries)
 void core_set_trailing(struct core *core, unsigned entries)
 {
     raft_set_snapshot_trailing(&core->raft, entries);
+}
+
+/* An address ends with a slash and the incarnation. 0: it has none. */
+static uint64_t directory_of(const char *address)
+{
+    const char *slash = address ? strrchr(address, '/') : NULL;
+    return slash ? INCARNATION_RANDOM(strtoull(slash + 1, NULL, 16)) : 0;
+}
+
+bool core_is_predecessor_in(const struct core *core, const struct raft_configuration *members)
+{
+    const struct raft_server *self = configuration_find(members, core->raft.id);
+    uint64_t own = directory_of(core->raft.address);
+    return self && own && directory_of(self->address) != own && !MUTATED(PREDECESSOR);
 }
 
 int core_act_as(struct core *core, int role)

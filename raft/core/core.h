@@ -42,6 +42,9 @@ int core_init(struct core *core, struct raft_io *io, struct raft_fsm *fsm, uint6
               const char *address);
 int core_bootstrap(struct core *core, const struct raft_configuration *configuration);
 int core_start(struct core *core);
+/* Only for raft_io's load, which core_start calls: this node is not to become the leader at once,
+ * although the log names it as the only voter. */
+void core_start_as_follower(struct core *core);
 void core_close(struct core *core, void (*closed)(void *arg), void *arg);
 const char *core_error(const struct core *core); /* libraft's last error message */
 
@@ -95,6 +98,11 @@ int core_remove(struct core *core, uint64_t id);
  * entries that a snapshot covers stay in the log. */
 void core_snapshot_after(struct core *core, unsigned entries);
 void core_set_trailing(struct core *core, unsigned entries);
+
+/* True if the configuration has this node's id with another data directory. That happens while a
+ * replaced member reads the log from before its replacement (guard 24 in docs/internals/raft.md).
+ */
+bool core_is_predecessor_in(const struct core *core, const struct raft_configuration *members);
 
 /* Changes this node's role in libraft's configuration in memory. Returns the role that it had; -1:
  * it is not a member. */

@@ -390,12 +390,18 @@ void rio_leader_gone(struct rio *rio)
     rio->leader_gone = true;
 }
 
+static bool rio_may_not_lead(const struct rio *rio)
+{
+    const struct core *core = core_of(&rio->io);
+    return rio->leaving || core_is_predecessor_in(core, core_members(core));
+}
+
 bool rio_start_election(struct rio *rio)
 {
     const struct core *core = core_of(&rio->io);
     bool waits = rio_is_installing(rio) || rio_writing(rio) || rio_awaits_votes(rio);
     if (rio->closing || !rio->tick || waits || core_leads(core) ||
-        core_state(core) == RAFT_UNAVAILABLE || rio->leaving) {
+        core_state(core) == RAFT_UNAVAILABLE || rio_may_not_lead(rio)) {
         return false;
     }
     if (MUTATED(WAKE)) {
@@ -448,7 +454,10 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
         found->records[i].data = NULL;
     }
     wal_found_free(found);
-    if (rio_leads_alone(rio) && !MUTATED(ALONE)) {
+    bool is_predecessor, is_alone = rio_leads_alone(rio, &is_predecessor);
+    if (is_predecessor) {
+        core_start_as_follower(core_of(io));
+    } else if (is_alone && !MUTATED(ALONE)) {
         /* Begins a new term if this node is the only voter. libraft would make it leader at once,
          * in the stored term.
          *
@@ -469,7 +478,7 @@ static void rio_on_tick(struct env_timer *timer)
     env_timer_start(timer, calm ? CALM_TICK_MS * ENV_MS : rio->tick_ns);
     bool follows = core_state(core_of(&rio->io)) == RAFT_FOLLOWER;
     if (!rio_is_installing(rio) && !rio_awaits_votes(rio) &&
-        !(follows && (rio_writing(rio) || rio->leaving))) {
+        !(follows && (rio_writing(rio) || rio_may_not_lead(rio)))) {
         rio->tick(&rio->io);
     }
     rio_turned(rio);

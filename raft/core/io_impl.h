@@ -203,8 +203,9 @@ void rio_log_append(struct rio *rio, uint64_t index, uint64_t term, unsigned sho
 void rio_log_truncate(struct rio *rio, uint64_t index);
 void rio_log_covered(struct rio *rio, uint64_t index); /* a snapshot covers the log up to `index` */
 void rio_log_free(struct rio *rio);
-/* True if this node is the only voter in the newest configuration of the log. */
-bool rio_leads_alone(const struct rio *rio);
+/* True if this node's id is the only voter in the newest configuration of the log.
+ * *is_predecessor: see core_is_predecessor_in. */
+bool rio_leads_alone(const struct rio *rio, bool *is_predecessor);
 /* Call this before libraft gets an append. If the append contradicts an entry that is committed
  * here, ends the process. If it contradicts an uncommitted one, makes sure that libraft does not
  * apply that. */

@@ -106,7 +106,7 @@ static uint64_t rio_find_contradiction(const struct rio *rio, const struct raft_
     return 0;
 }
 
-bool rio_leads_alone(const struct rio *rio)
+bool rio_leads_alone(const struct rio *rio, bool *is_predecessor)
 {
     struct raft_configuration changed = {0};
     /* the newest configuration, committed or not */
@@ -119,6 +119,7 @@ bool rio_leads_alone(const struct rio *rio)
     }
     const struct raft_server *self = configuration_find(newest, core_id(core_of(&rio->io)));
     bool alone = self && self->role == RAFT_VOTER && configuration_voters(newest) == 1;
+    *is_predecessor = core_is_predecessor_in(core_of(&rio->io), newest);
     raft_configuration_close(&changed);
     return alone;
 }
