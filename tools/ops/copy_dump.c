@@ -364,7 +364,7 @@ static void dump_unlock_donor(struct copy *c)
 {
     if (c->donor->locked && !c->r->options.dry_run) {
         read_only_unlock(c->r, c->donor);
-        server_ask(c->r, c->donor, "SET SESSION wait_timeout = DEFAULT");
+        server_ask(c->r, c->donor, "SET SESSION wait_timeout = %d", SERVER_IDLE_S);
         server_release(c->r, c->donor);
     }
 }

@@ -221,13 +221,7 @@ bool dump_open_reader(struct copy *c, struct server *reader)
     server_ask(r, reader, "SET SESSION sql_log_bin = OFF");
     server_ask(r, reader, "SET SESSION character_set_results = binary"); /* as they are stored */
     /* The reader waits for the load, and a limit that is meant for clients must not end it. */
-    return server_ask(
-        r, reader,
-        "SET SESSION wait_timeout = 86400, net_write_timeout = %d, sql_select_limit = 18446744073709551615, sql_big_selects = ON, %s",
-        TABLE_WAIT_S,
-        reader->flavour == FLAVOUR_MYSQL
-            ? "max_execution_time = 0"
-            : "max_statement_time = 0, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0");
+    return server_ask(r, reader, "SET SESSION net_write_timeout = %d", TABLE_WAIT_S);
 }
 
 bool dump_list_tables(struct run *r, struct server *reader, struct result *tables)

@@ -359,6 +359,28 @@ static unsigned server_read_version(const char *text)
     return major * 10000 + minor * 100 + patch;
 }
 
+/* A session inherits the global values, which the DBA has chosen for applications. They could make
+ * our statements fail, cut a result short, or change the text of SHOW GRANTS. */
+static bool server_set_up_session(struct run *r, struct server *s)
+{
+    bool mariadb = s->flavour == FLAVOUR_MARIADB;
+    bool has_new_name = s->version >= (mariadb ? 110101 : 50720);
+    return server_ask(
+        r, s,
+        "SET SESSION autocommit = 1, NAMES utf8mb4 COLLATE utf8mb4_general_ci, completion_type = 0, %s_read_only = 0, "
+        "sql_mode = '', time_zone = '+00:00', sql_safe_updates = 0, sql_big_selects = 1, "
+        "sql_select_limit = 18446744073709551615, sql_auto_is_null = 0, sql_quote_show_create = 1, wait_timeout = %d, %s",
+        has_new_name ? "transaction" : "tx", SERVER_IDLE_S,
+        mariadb ? "old_passwords = 0, max_statement_time = 0, idle_transaction_timeout = 0, "
+                  "idle_write_transaction_timeout = 0, idle_readonly_transaction_timeout = 0"
+                : "max_execution_time = 0");
+}
+
+static bool server_is_node(const struct server *s)
+{
+    return strstr(conn_version(s->conn), "-holdfast");
+}
+
 static bool server_log_in(struct run *r, struct server *s)
 {
     struct errmsg em;
@@ -384,7 +406,16 @@ static bool server_log_in(struct run *r, struct server *s)
                 : "cannot connect to %s: %s",
             s->name, em.text);
     }
-    return run_ok(r);
+    if (!run_ok(r)) {
+        return false;
+    }
+    bool mysql = !strcasestr(conn_version(s->conn), "mariadb");
+    s->flavour = mysql ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
+    s->version = server_read_version(conn_version(s->conn));
+    /* MySQL knows both SHOW REPLICA STATUS and CHANGE REPLICATION SOURCE TO since 8.0.23 */
+    s->replica_words = mysql && s->version >= 80023;
+    s->persists = mysql && s->version >= 80000;
+    return server_is_node(s) || server_set_up_session(r, s);
 }
 
 bool server_connect(struct run *r, struct server *s, const char *address)
@@ -399,16 +430,7 @@ bool server_connect(struct run *r, struct server *s, const char *address)
     }
     s->addr = addr;
     env_addr_format(&addr, s->name, sizeof s->name);
-    if (!server_log_in(r, s)) {
-        return false;
-    }
-    bool mysql = !strcasestr(conn_version(s->conn), "mariadb");
-    s->flavour = mysql ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
-    s->version = server_read_version(conn_version(s->conn));
-    /* MySQL knows both SHOW REPLICA STATUS and CHANGE REPLICATION SOURCE TO since 8.0.23 */
-    s->replica_words = mysql && s->version >= 80023;
-    s->persists = mysql && s->version >= 80000;
-    return true;
+    return server_log_in(r, s);
 }
 
 bool server_limit_lock_waits(struct run *r, struct server *s, unsigned seconds)
@@ -426,12 +448,11 @@ bool server_reconnect(struct run *r, struct server *s)
 
 bool server_open(struct run *r, struct server *s, const char *address)
 {
-    if (server_connect(r, s, address) && strstr(conn_version(s->conn), "-holdfast")) {
+    if (server_connect(r, s, address) && server_is_node(s)) {
         return run_fail(r, "%s is a Holdfast node, not a database server", s->name);
     }
     server_check_flavour(r, s);
     server_limit_lock_waits(r, s, 1);
-    server_ask(r, s, "SET SESSION autocommit = 1, sql_mode = '', time_zone = '+00:00'");
     server_identify(r, s);
     if (s->flavour == FLAVOUR_MYSQL && !s->persists) {
         s->lacks_tls = !strstr(server_value(r, s, "SELECT @@GLOBAL.tls_version"), "TLSv1.2");

@@ -8,6 +8,7 @@
 #include "tools/ops/run.h"
 
 enum { SERVERS_MAX = 16, SERVER_PORT = 3306, SERVER_NAME_SIZE = 300 };
+enum { SERVER_IDLE_S = 86400 }; /* wait_timeout of a new session */
 
 /* Servers that the operator has named, each as HOST or HOST:PORT. */
 struct server_list {
@@ -80,12 +81,13 @@ bool server_prepare_login_without_node(struct run *r, struct server_list named);
 
 /* ---- server.c: the connection ---- */
 
-/* Connects, and finds out the flavour (MySQL or MariaDB) and the version. */
+/* Connects, and finds out the flavour (MySQL or MariaDB) and the version. The session gets fixed
+ * settings, such as an empty sql_mode and UTC, whatever the global ones are. */
 bool server_connect(struct run *r, struct server *s, const char *address);
 /* Connects to a server whose role may change: it must be of the cluster's flavour, so r->held must
- * be known. Sets up the session, and does server_find_plugin and server_look. */
+ * be known. Limits waits for locks, and does server_find_plugin and server_look. */
 bool server_open(struct run *r, struct server *s, const char *address);
-/* Replaces a lost connection. Of the session, only lock_wait_timeout is set again. */
+/* Replaces a lost connection. Of the caller's own settings, only lock_wait_timeout is set again. */
 bool server_reconnect(struct run *r, struct server *s);
 void server_close(struct server *s); /* also accepts a server that was never connected */
 /* While a statement of ours waits for a lock, clients queue up behind it, even if this program has

@@ -32,21 +32,15 @@ bool undo_refuse(struct undo *u, const char *reason, const char *fmt, ...)
 
 /* ---- the source ---- */
 
-/* Nothing may depend on the server's defaults, such as a sql_select_limit. */
+/* Nothing may depend on the server's defaults. server_connect has replaced most of them. */
 static bool set_up_session(struct undo *u)
 {
     struct run *r = u->r;
     struct server *s = &u->source;
     bool mariadb = s->flavour == FLAVOUR_MARIADB;
     server_ask(r, s, "SET NAMES utf8mb4");
-    server_ask(
-        r, s,
-        "SET autocommit = 1, completion_type = 0, character_set_results = NULL, sql_big_selects = 1, "
-        "sql_select_limit = 18446744073709551615, sql_auto_is_null = 0, sql_quote_show_create = 1, wait_timeout = 86400, %s, " SESSION_TO_COMPARE,
-        !mariadb
-            ? "max_execution_time = 0"
-            : "max_statement_time = 0, in_predicate_conversion_threshold = 0, idle_transaction_timeout = 0, "
-              "idle_write_transaction_timeout = 0, idle_readonly_transaction_timeout = 0");
+    server_ask(r, s, "SET character_set_results = NULL, %s" SESSION_TO_COMPARE,
+               mariadb ? "in_predicate_conversion_threshold = 0, " : "");
     server_ask(r, s, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ"); /* locks gaps */
     server_limit_lock_waits(r, s, DEFINITION_LOCK_S);
     server_ask(
