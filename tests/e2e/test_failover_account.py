@@ -107,6 +107,22 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     wait_for(lambda: [children(node) for node in cluster], [[], [], []])
 
 
+@flavours(full=[MARIADB, MARIADB_11, MYSQL_8_4])
+def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
+    logs = [world.dir / "general.log", world.dir / "slow.log"]
+    cluster = world.cluster(size=1)
+    source = world.server("db1")
+    source.add_admin()
+    source.sql(f"SET GLOBAL general_log_file = '{logs[0]}', GLOBAL slow_query_log_file = '{logs[1]}'; "
+               "SET GLOBAL general_log = ON, GLOBAL slow_query_log = ON, GLOBAL long_query_time = 0")
+    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    user = cluster.json("source", "account", "--target-user", "ops")["account"]
+    ending = password_of(cluster[1], user)[-4:]  # all passwords that Holdfast makes end alike
+    for text in (log.read_text(errors="replace") for log in logs):
+        assert f"{ending}'" not in text
+        assert re.search(f"GRANT .*{user}", text)  # the statements after them are logged again
+
+
 @flavours(full=BOTH, soak=ALL)
 def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     topology = Topology(world, cables=True).prepare()

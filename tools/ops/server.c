@@ -94,11 +94,43 @@ const char *server_value(struct run *r, struct server *s, const char *fmt, ...)
     return value ? value : "";
 }
 
+/* Switches the slow log and the general log of this session off, or back to the global setting.
+ * Also works after a failure of the run, and keeps that failure. */
+static void server_switch_logs(struct run *r, struct server *s, bool on)
+{
+    LOCAL_RESULT(answer);
+    struct failure before = r->failure;
+    run_recover(r, NULL);
+    /* Two statements, because only the second needs a privilege. */
+    if (server_send(
+            r, s, on ? "SET SESSION slow_query_log = DEFAULT" : "SET SESSION slow_query_log = OFF",
+            &answer)) {
+        server_send(r, s, on ? "SET SESSION sql_log_off = DEFAULT" : "SET SESSION sql_log_off = ON",
+                    &answer);
+    }
+    if (s->conn && run_recover(r, NULL) && !on &&
+        value_is_yes(server_value(r, s, "SELECT @@GLOBAL.general_log"))) {
+        report_warn(
+            "%s writes the next password to its general log; an account with SUPER could prevent that",
+            s->name);
+    }
+    r->failure = before.outcome ? before : r->failure;
+}
+
 bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown)
 {
     bool sends = !r->options.dry_run && server_is_usable(r, s);
+    /* MySQL takes passwords out of the statements that it logs. MariaDB does not. */
+    bool hides = sends && s->flavour == FLAVOUR_MARIADB && strcmp(sql, shown) != 0;
     run_show(r, s->name, "%s", shown);
+    if (hides) {
+        server_switch_logs(r, s, false);
+        sends = run_ok(r);
+    }
     r->may_have_run = sends && (server_send(r, s, sql, &r->rows) || !s->conn);
+    if (hides && s->conn) {
+        server_switch_logs(r, s, true);
+    }
     return run_ok(r);
 }
 

@@ -103,7 +103,7 @@ const char *server_value(struct run *r, struct server *s, const char *fmt, ...) 
 /* For a statement of any length. It is not printed, and its answer goes to `answer`. */
 bool server_query(struct run *r, struct server *s, const char *sql, struct result *answer);
 /* Prints a statement, and runs it unless this is a dry run. `shown` is the statement without its
- * secret. */
+ * secret. A statement with a secret stays out of MariaDB's general log and slow log. */
 bool server_change(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
 bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown);
 /* Runs a statement that makes the server's clients wait until it gets its lock. It is cancelled
