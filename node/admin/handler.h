@@ -152,6 +152,10 @@ void sql_try_login(struct sql_call *call, const struct source_settings *settings
                    const struct env_addr *addr, control_build *build, const void *what, size_t n);
 /* Logs in to a server with the cluster's account, and replies whether that has worked. */
 void sql_try_login_at(struct sql_call *call, const struct env_addr *addr);
+/* Logs in to a server, and replies whether a session there holds this lock of GET_LOCK. `addr`
+ * NULL: the source. */
+void sql_find_lock(struct sql_call *call, const struct source_settings *settings,
+                   const struct env_addr *addr, const char *lock);
 enum { SQL_TIME_SIZE = 32 };
 /* Reads "2026-11-21 03:12:07" as UTC. *time: seconds since 1970. */
 bool sql_read_time(const char *text, uint32_t *time);
@@ -184,7 +188,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(show_tokens) X(create_token) X(use_token) X(drop_token) X(expect_member) \
     X(change_member) X(show_handovers) X(show_source) X(alter_handover) X(check_login) X(start_drill) \
     X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events) \
-    X(alter_failover_account) X(drop_failover_account) X(check_failover_account) \
+    X(alter_failover_account) X(drop_failover_account) X(check_failover_account) X(check_server) \
     X(show_certificates) X(show_restore) \
     X(show_archive) X(show_archive_files) X(show_archive_members) X(report_archive) X(report_trial) \
     X(alter_archive) X(alter_trial) X(show_backups) X(keep_backup) X(forget_backup) \

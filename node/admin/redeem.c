@@ -7,6 +7,9 @@
  * account, with the password that the holder has chosen; the answer has nothing secret. The last
  * statement notes that the use is finished.
  *
+ * A gate first sends a request that counts no use. Its one statement looks for a lock on the
+ * server.
+ *
  * Failure modes: the first statement that fails ends the work, and its error is the answer. If the
  * holder gets no answer, it sends the same request again, so each statement must be repeatable. */
 #include "node/admin/handler.h"
@@ -89,6 +92,7 @@ static void redeem_grant(struct control *control, const struct redemption *r)
     struct token_answer answer;
     redeem_describe(control, &answer);
     if (r->request.kind == TOKEN_FOR_NODE) {
+        CHECK(r->request.uses);
         const struct member_plan *plan = state_members_expected_at(
             &cluster_state(control->cluster)->members, r->request.address);
         if (!plan) {
@@ -102,9 +106,11 @@ static void redeem_grant(struct control *control, const struct redemption *r)
     } else {
         redeem_describe_for_gate(control, r->id, r->request.server_id, &answer);
     }
-    env_log(control->loop, ENV_INFO,
-            "tokens: a token was used id=%s kind=%s address=%s server_id=%" PRIu32, r->id,
-            TOKEN_KIND_NAMES[r->request.kind], r->request.address, r->request.server_id);
+    if (r->request.uses) {
+        env_log(control->loop, ENV_INFO,
+                "tokens: a token was used id=%s kind=%s address=%s server_id=%" PRIu32, r->id,
+                TOKEN_KIND_NAMES[r->request.kind], r->request.address, r->request.server_id);
+    }
     redeem_send(control, r->ticket, &answer);
 }
 
@@ -128,7 +134,12 @@ static void redeem_put_use(const struct redemption *r, struct buf *sql)
 /* Appends nothing if no statement is left. */
 static void redeem_put_statement(const struct redemption *r, struct buf *sql)
 {
-    if (r->step == 0) {
+    if (!r->request.uses) {
+        if (r->step == 0) {
+            buf_printf(sql, "CHECK SERVER %" PRIu32 " HAS LOCK '%s'", r->request.server_id,
+                       r->request.lock);
+        }
+    } else if (r->step == 0) {
         redeem_put_use(r, sql);
     } else if (r->step == 1 && r->request.kind == TOKEN_FOR_NODE) {
         buf_printf(sql, "ALTER CLUSTER EXPECT MEMBER '%s'", r->request.address);
@@ -240,6 +251,10 @@ static int redeem_check(const struct control *control, const char *id,
     if (!redeem_address_is_valid(request)) {
         return err_set(em, E_INVALID, "invalid address");
     }
+    /* A request with a lock counts no use, so it must never lead to the answer for a new node. */
+    if (request->lock[0] && (t->kind != TOKEN_FOR_GATE || !server_lock_is_valid(request->lock))) {
+        return err_set(em, E_INVALID, "invalid lock");
+    }
     if (t->kind == TOKEN_FOR_GATE && !servers_account(cluster_state(control->cluster))) {
         return err_set(
             em, E_INVALID,
@@ -255,7 +270,7 @@ void redeem_begin(struct control *control, struct view *view, uint64_t ticket, c
     struct errmsg em;
     if (redeem_check(control, id, request, &em)) {
         redeem_refuse(control, ticket, TOKEN_REFUSED, em.text);
-    } else if (!request->uses) {
+    } else if (!request->uses && !request->lock[0]) {
         redeem_describe(control, &answer);
         if (request->kind == TOKEN_FOR_GATE) {
             redeem_describe_for_gate(control, id, request->server_id, &answer);

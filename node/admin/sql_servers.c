@@ -107,6 +107,39 @@ void sql_show_conditions(struct sql_call *call)
     reply_rows(call->reply, table);
 }
 
+/* A server_id does not identify a server: many have 1, and a copy of a machine has everything that
+ * the original has. But a lock exists only in the process in which it was taken. */
+void sql_check_server(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    const struct record_failover_account *account = servers_account(state);
+    char lock[SERVER_LOCK_SIZE] = "";
+    struct env_addr addr;
+    uint32_t server_id = 0;
+    if (!read_u32(call, &server_id) || !sql_need_word(call, "HAS") ||
+        !sql_need_word(call, "LOCK") || !sql_read_text(call, "LOCK", lock, sizeof lock) ||
+        !sql_expect_end(call) || !may_speak_for(call, server_id, SQL_ADMIN)) {
+        return;
+    }
+    struct record_server server = servers_get(state, server_id);
+    bool is_source = server_id && server_id == servers_source_id(state);
+    if (!server_lock_is_valid(lock)) {
+        sql_fail(call, "invalid name of a lock; only hexadecimal digits are allowed");
+    } else if (!account) {
+        sql_fail(call, "the cluster has no account for failovers");
+    } else if (!is_source &&
+               (!server.address[0] || env_addr_parse(server.address, 0, &addr, NULL))) {
+        sql_fail(
+            call,
+            "the cluster knows no server with the server_id %" PRIu32
+            "; a replica becomes known through holdfast source prepare or holdfast replica move",
+            server_id);
+    } else {
+        struct source_settings login = servers_login(state, account);
+        sql_find_lock(call, &login, is_source ? NULL : &addr, lock);
+    }
+}
+
 /* ---- ALTER SERVER ---- */
 
 /* The verbs from VERB_SET on are not for a gate. */

@@ -285,6 +285,10 @@ static const struct sql_row rows[] = {
     {"SHOW SERVER CONDITIONS", "", SQL_MONITOR, ON_LOOP, sql_show_conditions,
      "list the conditions that database servers did not meet when they were last checked",
      "SHOW SERVER CONDITIONS"},
+    {"CHECK SERVER", "server_id HAS LOCK 'name'", SQL_ADMIN | ROLE_GATE, ON_LEADER,
+     sql_check_server,
+     "look for a lock of GET_LOCK on the server with this server_id; a gate proves with it that its server is that one",
+     "CHECK SERVER 7 HAS LOCK '5c1e07a2'"},
     {"ALTER SERVER",
      "server_id {STARTS|STARTED [AFTER CRASH] [WITH NEW DATA] [MAX_USER_CONNECTIONS n] | LEAVES | GATE ON|OFF | REFUSED [TO START] 'why' | CUT 'gtids' TABLES 'tables' | "
      "SET name = value, ... | CHECKED started AFTER starts | REJOINED | READS FILTERED | CONDITION 'name' 'text'}",

@@ -1,5 +1,6 @@
 /* trial_login.c: tries a login on a database server: new login settings for a source that is being
- * followed, or the present ones on a candidate (CHECK LOGIN AT).
+ * followed, or the present ones on a candidate (CHECK LOGIN AT). CHECK SERVER also looks for a
+ * lock there.
  *
  * Happy path: a separate connection logs in with the new settings. If this works, they are stored,
  * and used from the next connection to the source on. The connection that is open now stays.
@@ -10,12 +11,14 @@
 #include "node/source/client.h"
 #include "node/source/source.h"
 
+#include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
 
 #include <string.h>
 
 /* MySQL's error number if a server cannot be reached */
 enum { CANNOT_CONNECT = 2003 };
+enum { ANSWER_S = 3 }; /* time limit of the query for a lock */
 
 /* one trial login */
 struct trial_login {
@@ -26,6 +29,7 @@ struct trial_login {
     control_build *build; /* makes the change after a successful login; NULL: only test the login */
     void *what;
     size_t n;
+    char address[320]; /* for messages */
 };
 
 static void trial_free(struct trial_login *r)
@@ -64,10 +68,31 @@ static void trial_failed(void *owner, uint16_t code, const char *why)
     trial_free(r);
 }
 
-static const struct client_handler handler = {.ready = trial_store, .failed = trial_failed};
+static void trial_lock_answered(void *owner, int status, const struct result *result)
+{
+    struct trial_login *r = owner;
+    if (status || !result->nrows) {
+        reply_fail(&r->request->reply, "%s does not tell who holds a lock", r->address);
+    } else if (result_value(result, 0, 0, NULL)) {
+        reply_ok(&r->request->reply);
+    } else {
+        reply_fail_as(&r->request->reply, ADMIN_OTHER_SERVER,
+                      "the cluster knows another server by this server_id: %s", r->address);
+    }
+    control_reply(r->request);
+    trial_free(r);
+}
 
-void sql_try_login(struct sql_call *call, const struct source_settings *settings,
-                   const struct env_addr *addr, control_build *build, const void *what, size_t n)
+static void trial_ask_for_lock(void *owner)
+{
+    struct trial_login *r = owner;
+    LOCAL_STR(sql) = mem_printf("SELECT IS_USED_LOCK('%s') LIMIT 1", (const char *)r->what);
+    client_query(r->client, sql, ANSWER_S * ENV_S, trial_lock_answered);
+}
+
+static void trial_begin(struct sql_call *call, const struct client_handler *handler,
+                        const struct source_settings *settings, const struct env_addr *addr,
+                        control_build *build, const void *what, size_t n)
 {
     struct source_status link;
     struct trial_login *r = MEM_NEW(struct trial_login, .next = call->control->trial_logins,
@@ -81,8 +106,24 @@ void sql_try_login(struct sql_call *call, const struct source_settings *settings
          * first host of the list. */
         (void)source_candidate(settings, 0, &link.addr);
     }
+    env_addr_format(addr ? addr : &link.addr, r->address, sizeof r->address);
     r->client = client_open(call->control->loop, settings, cluster_seal_key(call->control->cluster),
-                            addr ? addr : &link.addr, &handler, r);
+                            addr ? addr : &link.addr, handler, r);
+}
+
+void sql_try_login(struct sql_call *call, const struct source_settings *settings,
+                   const struct env_addr *addr, control_build *build, const void *what, size_t n)
+{
+    static const struct client_handler handler = {.ready = trial_store, .failed = trial_failed};
+    trial_begin(call, &handler, settings, addr, build, what, n);
+}
+
+void sql_find_lock(struct sql_call *call, const struct source_settings *settings,
+                   const struct env_addr *addr, const char *lock)
+{
+    static const struct client_handler handler = {.ready = trial_ask_for_lock,
+                                                  .failed = trial_failed};
+    trial_begin(call, &handler, settings, addr, NULL, lock, strlen(lock) + 1);
 }
 
 void sql_try_login_at(struct sql_call *call, const struct env_addr *addr)

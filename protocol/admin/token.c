@@ -38,7 +38,7 @@ bool token_parse(const char *text, struct token *token)
 /* clang-format off */
 #define F(type, name) FIELD(type, struct token_request, name)
 static const struct field request_fields[] = {F(u8, kind), F(flag, uses), F(bytes, claim), F(text, address),
-    F(u32, server_id)};
+    F(u32, server_id), F(text, lock)};
 #undef F
 #define F(type, name) FIELD(type, struct token_answer, name)
 static const struct field answer_fields[] = {
@@ -48,6 +48,11 @@ static const struct field answer_fields[] = {
     F(u64, node_id), F(u16, secret_length), F(bytes, secret)};
 #undef F
 /* clang-format on */
+
+bool server_lock_is_valid(const char *name)
+{
+    return name[0] && !name[strspn(name, "0123456789abcdef")];
+}
 
 static void token_message_put(struct buf *b, const void *message, const struct field *fields,
                               size_t n)

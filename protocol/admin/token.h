@@ -23,6 +23,7 @@ enum {
     TOKEN_ADDRESS_SIZE = 300,
     TOKEN_ID_SIZE = 13,     /* 12 hexadecimal digits and the NUL */
     TOKEN_CLAIM_BYTES = 16, /* see struct token_request */
+    SERVER_LOCK_SIZE = 33,  /* 32 hexadecimal digits and the NUL */
     TOKEN_USES_MAX = 64,    /* uses of one token */
     TOKEN_LIFETIME_MAX_S = 365 * 86400,
     TOKEN_SECRET_MAX = 1024,  /* bytes of the longest members' secret that an answer can carry */
@@ -46,6 +47,9 @@ void token_derive_id(struct token *token);               /* from token->key */
 #define GATE_ACCOUNT_EXISTS \
     "the nodes have an account %s already, and a token cannot take it over.\nIs the server_id unique? If the old gate is gone, run on a node: holdfast user drop %s"
 
+/* The name of a lock becomes a part of statements, so it may have only hexadecimal digits. */
+bool server_lock_is_valid(const char *name);
+
 struct token_request {
     uint8_t kind; /* enum token_kind; a token of another kind is refused */
     bool uses;    /* false: only asks for the description of the cluster, which costs no use */
@@ -54,6 +58,9 @@ struct token_request {
     uint8_t claim[TOKEN_CLAIM_BYTES];
     char address[300];  /* of a new node: where the members will reach it */
     uint32_t server_id; /* of a gate's server; the claim, in hexadecimal, becomes its password */
+    /* The name of a lock that the holder has taken on the gate's server. The request is refused
+     * unless the cluster finds it there (CHECK SERVER). Only without `uses`; "": no check. */
+    char lock[SERVER_LOCK_SIZE];
 };
 
 enum token_verdict {

@@ -2,7 +2,7 @@
 import json
 import re
 
-from harness import MARIADB, MYSQL, flavours, wait_for, wait_until
+from harness import MARIADB, MYSQL, MYSQL_8_4, Topology, flavours, wait_for, wait_until
 from harness.node import Node
 from harness.programs import built
 from test_json import differences, promised
@@ -22,16 +22,24 @@ class Site:
     def ops(self, *words):
         return self.cluster.holdfast("source", *words, "--target-user", "ops")
 
+    def add_replica(self, server_id):
+        replica = self.world.server("db2", options=[f"--server-id={server_id}"], config="read_only = ON")
+        replica.replicate_from(self.source, user="ops", tls=False)
+        replica.catch_up(self.source)
+        self.ops("rejoin", replica.address)
+        return replica
+
     def token(self, *words):
         return self.cluster.json("token", "create", "--for", "gate", *words)["token"]
 
     def uses_left(self):
         return sum(int(row["Uses_left"]) for row in self.cluster.any().rows("SHOW TOKENS"))
 
-    def install(self, *words, server_id=None, directory=None, **options):
-        """With `server_id`, the machine claims to have another server."""
-        config = self.world.file("claimed.cnf", self.source.config.read_text()
-                                 + f"server-id = {server_id or self.source.port}\n")
+    def install(self, *words, server=None, server_id=None, directory=None, **options):
+        """On the machine of `server`, by default the source's. With `server_id`, it claims to have that one."""
+        server = server or self.source
+        config = self.world.file("claimed.cnf", server.config.read_text()
+                                 + f"socket = {server.socket}\nserver-id = {server_id or server.port}\n")
         return self.world.run(built("holdfast"), "server", "install", *words, "--server-config", config,
                               "--dir", directory or self.dir, **options)
 
@@ -90,7 +98,8 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     token = site.token("--uses", "3")
     digits, member = token.split("@")
     site.install(token)
-    site.install(token, server_id=7)
+    replica = site.add_replica(7)
+    site.install(token, server=replica, server_id=7)
 
     for_nodes = cluster.json("token", "create")["token"]
     site.refused("not for a gate", for_nodes, server_id=8)
@@ -113,7 +122,7 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
 
     for statement in (f"ALTER SERVER {source.port} LEAVES", f"ALTER USER gate_{source.port} IDENTIFIED BY 'x'",
                       "ALTER SERVER 7 SET address = 'thief:3306', candidate = 1", "SHOW BINLOG EVENTS", "SHOW USERS",
-                      "SHOW TOKENS", "CHECK FAILOVER ACCOUNT"):
+                      "SHOW TOKENS", "CHECK FAILOVER ACCOUNT", f"CHECK SERVER {source.port} HAS LOCK 'a'"):
         assert "Access denied" in site.as_gate("sql", statement, server_id=7).err, statement
     assert "denied" in site.as_gate("log", "show", "--since", "1h", server_id=7).err
 
@@ -125,7 +134,7 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
 
     old = site.credentials(7).read_text()
     cluster.holdfast("user", "drop", "gate_7")
-    site.install(token, server_id=7)
+    site.install(token, server=replica, server_id=7)
     assert site.credentials(7).read_text() != old and site.as_gate("sql", "SHOW SERVERS 7", server_id=7).status == 0
 
 
@@ -161,3 +170,42 @@ def test_a_gate_follows_the_cluster_when_all_its_members_are_replaced(world):
     site.source.kill()  # after a crash it starts only if a majority answers
     site.source.start()
     wait_until(lambda: not site.source.read_only)
+
+
+@flavours(full=[MARIADB, MYSQL_8_4])
+def test_a_gate_is_installed_only_on_a_server_that_the_cluster_knows_and_could_open(world):
+    site = Site(world, size=1)
+    source = site.source
+    site.ops("account")
+    replica = site.add_replica(7)
+    token = site.token("--uses", "1")
+    stranger = world.server("stranger")
+    for server_id, reason in ((source.port, f"another server .*{source.address}"),
+                              (7, f"another server .*{replica.address}"), (8, "knows no server")):
+        stranger.sql(f"SET GLOBAL server_id = {server_id}")
+        site.refused(reason, token, server=stranger, server_id=server_id)
+    stranger.stop()
+    site.refused("no server is running", token, server=stranger, server_id=source.port)
+    site.cluster.refused("invalid name", "sql", "CHECK SERVER 7 HAS LOCK 'a'')'")
+
+    source.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0" if source.is_mariadb else
+               "REVOKE CONNECTION_ADMIN ON *.* FROM holdfast@'127.0.0.1'")
+    site.refused("could not log in to a closed server", token)
+    assert (site.uses_left(), list(site.dir.iterdir())) == (1, [])
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_the_stop_of_a_copy_of_the_sources_machine_causes_no_switchover(world):
+    topology = Topology(world, gates=True)
+    topology.enable_failover()
+    source, before = topology.source, topology.change()
+    copy = world.server("copy", options=[f"--server-id={source.port}"])
+    copy.gate_file = source.gate_file
+    copy.restart()
+    topology.wait_failover_ready()
+    copy.stop()
+    assert (topology.change(), source.read_only) == (before, False)
+    assert "knows another server" in copy.log.read_text()
+
+    source.stop()
+    assert topology.change() != before

@@ -2,6 +2,7 @@
 #include "tools/gate/ask.h"
 
 #include "protocol/admin/errors.h"
+#include "protocol/base/mem.h"
 #include "tools/gate/node_list.h"
 #include "tools/gate/start.h"
 
@@ -89,6 +90,15 @@ bool ask_alter(struct asker *a, const char *fmt, ...)
     buf_printf(&sql, "ALTER SERVER %" PRIu32 " ", a->server_id);
     BUF_FORMAT(&sql, fmt);
     return ask_send(a, buf_cstr(&sql), &answer);
+}
+
+bool ask_is_other_server(struct asker *a, const char *lock)
+{
+    LOCAL_RESULT(answer);
+    LOCAL_STR(sql) = mem_printf("CHECK SERVER %" PRIu32 " HAS LOCK '%s'", a->server_id, lock);
+    bool is_other = !ask_send(a, sql, &answer) && a->r->node->error_number == ADMIN_OTHER_SERVER;
+    a->denied = false; /* an error of this check says nothing about other statements */
+    return is_other;
 }
 
 bool ask_state(struct asker *a, struct standing *state)

@@ -48,5 +48,8 @@ bool ask_tell_start(struct asker *a, const char *verb, const struct local_server
 /* Renews the list of nodes (node_list.h), if the gate has one. Call it only after a majority has
  * answered: a node that is cut off may not know the present members. */
 void ask_renew_nodes(struct asker *a, const struct local_server *s);
+/* True only if the leader has reached the server with this server_id, and the lock is not there
+ * (local_server_take_lock). a->error then names that server. */
+bool ask_is_other_server(struct asker *a, const char *lock);
 
 #endif

@@ -77,6 +77,20 @@ bool enrol_ask(struct run *r, const struct local_server *s, struct enrolment *e)
     return run_ok(r);
 }
 
+bool enrol_prove(struct run *r, const struct local_server *s, struct server *session,
+                 struct enrolment *e)
+{
+    struct token_request request = {.kind = TOKEN_FOR_GATE, .server_id = s->server_id};
+    LOCAL_STR(name) = mem_str(e->cluster.name);
+    if (local_server_take_lock(r, session, request.lock) && !enrol_send(r, e, &request)) {
+        run_explain(
+            r,
+            "The server on this machine could not be identified as a server of the cluster %s. Is the token from the right cluster?",
+            name);
+    }
+    return run_ok(r);
+}
+
 static bool enrol_write_credentials(struct run *r, const struct local_server *s,
                                     const struct enrolment *e, const char *ending)
 {

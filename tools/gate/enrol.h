@@ -20,6 +20,9 @@ struct enrolment {
 
 /* Asks the cluster, and fails if it would refuse this server. That costs no use of the token. */
 bool enrol_ask(struct run *r, const struct local_server *s, struct enrolment *e);
+/* Fails unless the cluster knows the server of this session, and no other, by its server_id. */
+bool enrol_prove(struct run *r, const struct local_server *s, struct server *session,
+                 struct enrolment *e);
 /* Writes both files. The token is used unless they have a working account already. Afterwards
  * r->node is logged in as the gate. `e` has to live as long as that. */
 bool enrol_finish(struct run *r, const struct local_server *s, struct enrolment *e);

@@ -1,9 +1,9 @@
 /* install.c: `holdfast server install` puts the gate into the server's systemd unit, and `holdfast
  * server uninstall` takes it out.
  *
- * Happy path of install: check that the cluster could open a closed server. Create the gate's two
- * accounts: one on the nodes, with a token (enrol.h), and one on the server. Write the files
- * (systemd.h), and start the guard. The server is not restarted.
+ * Happy path of install: check that the cluster knows this very server, and could open it if it
+ * were closed. Create the gate's two accounts: one on the nodes, with a token (enrol.h), and one on
+ * the server. Write the files (systemd.h), and start the guard. The server is not restarted.
  *
  * Failure modes: a check fails: nothing was changed. A later step fails: the server can still
  * start, because the init file is written before the option that names it, and removed after it.
@@ -24,6 +24,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define NOT_RUNNING "no server is running on %s. Start it first"
 
 /* ---- checks ---- */
 
@@ -68,6 +70,15 @@ static bool install_check_cluster_account(struct run *r, struct server *session,
                  buf_cstr(&remedy));
     }
     return run_ok(r);
+}
+
+/* A gate on a stranger would speak for the cluster's server with the same server_id. Its stop would
+ * cause a switchover, and nobody would open it after a start. */
+static bool install_check_server(struct run *r, const struct local_server *s, struct enrolment *e,
+                                 struct server *session)
+{
+    return enrol_ask(r, s, e) && install_log_in(r, s, session) && enrol_prove(r, s, session, e) &&
+           install_check_cluster_account(r, session, e->cluster.source_user);
 }
 
 /* The guard runs as the server's user, and so may the gate. `mode`: as for access(2). */
@@ -144,7 +155,12 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
                         const char *dir)
 {
     static struct enrolment e; /* r->node points into it */
+    LOCAL_SERVER(session);
     char absolute[PATH_MAX];
+    if (!local_server_locker(s)) {
+        run_fail(r, NOT_RUNNING, s->dir);
+        return;
+    }
     if (!realpath(dir, absolute)) {
         run_fail(r, "cannot find %s: %s", dir, strerror(errno));
         return;
@@ -153,7 +169,7 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
     snprintf(e.dir, sizeof e.dir, "%.4000s/gate-%" PRIu32, absolute, s->server_id);
     snprintf(e.credentials, sizeof e.credentials, "%.4050s/gate.cnf", e.dir);
     memcpy(s->credentials, e.credentials, sizeof s->credentials);
-    if (enrol_ask(r, s, &e) && install_check_access(r, s, absolute, X_OK)) {
+    if (install_check_server(r, s, &e, &session) && install_check_access(r, s, absolute, X_OK)) {
         enrol_finish(r, s, &e);
     }
     install_finish(r, s, NULL);
@@ -168,7 +184,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     struct installation in = {0};
     char program[PATH_MAX];
     if (p.fd < 0) {
-        run_fail(r, "no server is running on %s. Start it first", s->dir);
+        run_fail(r, NOT_RUNNING, s->dir);
     }
     if (!run_ok(r) || !install_check_root(r) || !systemd_plan(r, s, p.pid, unit, &in)) {
         return;
@@ -178,8 +194,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     snprintf(e.dir, sizeof e.dir, "%s", dir);
     memcpy(e.credentials, in.credentials, sizeof e.credentials);
     memcpy(s->credentials, in.credentials, sizeof s->credentials);
-    if (!enrol_ask(r, s, &e) || !install_log_in(r, s, &session) ||
-        !install_check_cluster_account(r, &session, e.cluster.source_user)) {
+    if (!install_check_server(r, s, &e, &session)) {
         return;
     }
     if (realpath("/proc/self/exe", program)) {

@@ -20,12 +20,27 @@ enum {
     KILLED_MS = 5000 /* wait this long for the end of a killed server */
 };
 
+/* A copy of the source's machine has the gate's password, and its stop would cause a switchover. In
+ * doubt the server counts as the original, whose stop needs that switchover. */
+static bool leave_is_copy(struct asker *a, const struct local_server *s)
+{
+    LOCAL_SERVER(session);
+    char lock[SERVER_LOCK_SIZE];
+    local_server_log_in(a->r, s, &session);
+    local_server_take_lock(a->r, &session, lock);
+    return !run_recover(a->r, NULL) && ask_is_other_server(a, lock);
+}
+
 /* Returns false if the server's role is unknown. */
 static bool leave_tell_cluster(struct run *r, const struct local_server *s, struct standing *state)
 {
     LOCAL_ASKER(a, r, s->server_id);
     double began = clock_seconds(), heard_at = began;
     bool told = false, known = false;
+    if (leave_is_copy(&a, s)) {
+        report_warn("%s. If this machine is a copy, run holdfast server uninstall", a.error);
+        return false;
+    }
     /* Ask a second node even if the first one has used up the time. */
     for (unsigned failures = 0; clock_seconds() < began + SWITCHOVER_S && !a.denied &&
                                 (failures < 2 || clock_seconds() < heard_at + SILENCE_S);) {

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
@@ -328,4 +329,15 @@ bool local_server_log_in(struct run *r, const struct local_server *s, struct ser
     r->options.user = GATE_LOCAL_USER;
     snprintf(r->password, sizeof r->password, "%s", s->password);
     return local_server_connect(r, s, session);
+}
+
+bool local_server_take_lock(struct run *r, struct server *session, char name[SERVER_LOCK_SIZE])
+{
+    uint8_t random[SERVER_LOCK_SIZE / 2];
+    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
+        return run_fail(r, "cannot name a lock: no random numbers are available");
+    }
+    hex_write(name, random, sizeof random);
+    return value_is_yes(server_value(r, session, "SELECT GET_LOCK('%s', 0)", name)) ||
+           run_fail(r, "%s refuses GET_LOCK", session->name);
 }

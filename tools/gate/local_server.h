@@ -12,6 +12,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
 #define HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
 
+#include "protocol/admin/token.h"
 #include "tools/ops/server.h"
 #include "tools/ops/server_config.h"
 
@@ -76,6 +77,9 @@ void local_process_close(struct local_process *p);
 bool local_server_connect(struct run *r, const struct local_server *s, struct server *session);
 /* The same with the local account. */
 bool local_server_log_in(struct run *r, const struct local_server *s, struct server *session);
+/* Takes a lock with a random name, which lasts as long as the session. If the cluster finds it
+ * (CHECK SERVER), this is the server that the cluster knows. */
+bool local_server_take_lock(struct run *r, struct server *session, char name[SERVER_LOCK_SIZE]);
 
 /* ---- files ---- */
 
