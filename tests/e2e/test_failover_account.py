@@ -19,6 +19,10 @@ def accounts(server):
         "SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_failover%'"))
 
 
+def first_name(cluster):
+    return "holdfast_failover_" + cluster.variable("cluster_id")[:8]
+
+
 def log_in(server, user, password):
     return Session(host=server.host, port=server.port, user=user, password=password)
 
@@ -68,13 +72,14 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     cluster.holdfast("source", "protect", source.address, *ops)
     prepare = ["source", "prepare", replica.address, *ops]
 
-    assert "CREATE USER 'holdfast_failover'" in cluster.holdfast(*prepare, "--dry-run").out
+    name = first_name(cluster)
+    assert f"CREATE USER '{name}'" in cluster.holdfast(*prepare, "--dry-run").out
     assert (accounts(source), cluster.variable("failover_account")) == ([], "no")
     said = cluster.holdfast(*prepare).text
-    assert accounts(replica) == ["holdfast_failover@127.0.0.1"]
-    password = password_of(cluster[1], "holdfast_failover")
+    assert accounts(replica) == [f"{name}@127.0.0.1"]
+    password = password_of(cluster[1], name)
     assert "CREATE USER" not in cluster.holdfast(*prepare).out
-    assert {password_of(node, "holdfast_failover") for node in cluster} == {password}
+    assert {password_of(node, name) for node in cluster} == {password}
     assert not cluster.json("server", "check", *ops)["blocked"]  # so it is no errant transaction, either
 
     cluster[1].wait_files_equal(source)
@@ -93,12 +98,12 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
 
     page = (SOURCES / "docs/automatic-failover.md").read_text()
     documented = {name for cell in re.findall(r"^\| (`[A-Z].*?) \|", page, re.M) for name in re.findall("`(.*?)`", cell)}
-    granted = {name.strip() for (line,) in source.sql("SHOW GRANTS FOR holdfast_failover@'127.0.0.1'")
+    granted = {name.strip() for (line,) in source.sql(f"SHOW GRANTS FOR {name}@'127.0.0.1'")
                for name in re.match("GRANT (.*) ON ", line)[1].split(",")}
     assert granted <= documented and not granted & {"INSERT", "DELETE", "CREATE USER", "FILE"}
 
     if source.is_mariadb:  # a source change sends these only after some rewinds
-        with log_in(source, "holdfast_failover", password) as session:
+        with log_in(source, name, password) as session:
             session.sql("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = 1000; "
                         "DROP TABLE IF EXISTS mysql.holdfast_commits_something")
 
@@ -127,11 +132,12 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
 def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     topology = Topology(world, cables=True).prepare()
     topology.enable_failover()
-    cluster, old_password = topology.cluster, password_of(topology.cluster[1], "holdfast_failover")
+    cluster, name = topology.cluster, topology.failover_user
+    old_password = password_of(cluster[1], name)
 
     topology.third.sql("STOP REPLICA SQL_THREAD")
     topology.refused("has not replicated the new account", "account", "--renew", "--wait", "7")
-    assert accounts(topology.source) == ["holdfast_failover@127.0.0.1"]
+    assert accounts(topology.source) == [f"{name}@127.0.0.1"]
     topology.third.sql("START REPLICA SQL_THREAD")
     topology.cables[topology.third].cut()
     topology.refused("Every candidate has to get the new account", "account", "--renew", "--timeout", "2")
@@ -141,23 +147,23 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     held = topology.cables[topology.source].hold(matching="DROP USER", user="ops")
     renewal = world.background(topology.ops, "account", "--renew", "--timeout", "100")
     wait_until(lambda: held.statement)
-    assert password_of(cluster[2], "holdfast_failover2") != old_password
+    assert password_of(cluster[2], f"{name}_2") != old_password
     assert not cluster.json("server", "check", "--target-user", "ops")["blocked"]
     topology.wait_failover_ready()
     held.release()
     renewal.result(60)
-    wait_for(lambda: accounts(topology.heir), ["holdfast_failover2@127.0.0.1"])
+    wait_for(lambda: accounts(topology.heir), [f"{name}_2@127.0.0.1"])
     drill(topology)
 
 
 @flavours(full=MARIADB, soak=MYSQL)
 def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(world, topology):
-    cluster, heir = topology.cluster, topology.heir
+    cluster, heir, name = topology.cluster, topology.heir, topology.failover_user
     topology.enable_failover()
-    heir.locally("REVOKE TRIGGER ON *.* FROM holdfast_failover@'127.0.0.1'")
+    heir.locally(f"REVOKE TRIGGER ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account"])
     assert "lacks TRIGGER" in cluster.holdfast("server", "check", "--target-user", "ops").out
-    heir.locally("REVOKE RELOAD ON *.* FROM holdfast_failover@'127.0.0.1'")
+    heir.locally(f"REVOKE RELOAD ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account", "privileges"])
     topology.ops("prepare", heir)
     wait_for(lambda: topology.conditions(heir), [])
@@ -170,7 +176,7 @@ def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(wo
     cluster.nodes.append(node)
     wait_for(lambda: topology.conditions(heir), ["failover_account"])
     topology.ops("account")
-    assert accounts(heir) == ["holdfast_failover@127.0.0.1", "holdfast_failover@127.0.0.4"]
+    assert accounts(heir) == [f"{name}@127.0.0.1", f"{name}@127.0.0.4"]
     wait_until(lambda: cluster.holdfast("member", "lead", "4"))
     drill(topology)
 
@@ -191,6 +197,48 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
     assert password_of(cluster[1], "ops") == PASSWORD
     cluster.refused("no node could open it", "source", "account", "--remove")
     drill(topology)
+
+
+@flavours(full=MARIADB)
+def test_the_account_of_a_dba_is_kept_although_its_name_begins_like_ours(world):
+    cluster, source = world.cluster(size=1), world.server("db1")
+    source.add_admin()
+    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    names = ["holdfast_failover", "holdfast_failover_dba", first_name(cluster) + "_2b"]
+    for name in names:
+        source.add_admin(name)
+        cluster.holdfast("source", "account", "--existing", "--target-user", name)
+        cluster.holdfast("source", "prepare", source.address, "--target-user", "ops")
+        assert cluster.variable("failover_user") == name
+    cluster.holdfast("source", "account", "--renew", "--target-user", "ops")
+    assert {account.split("@")[0] for account in accounts(source)} == {*names, first_name(cluster)}
+
+
+@flavours(full=[MARIADB, MYSQL_8_4])
+def test_a_replica_of_two_protected_sources_keeps_the_accounts_of_both_clusters(world):
+    replica, sites = world.server("report"), []
+    for n in (1, 2):
+        source = world.server(f"db{n}", options=[f"--gtid-domain-id={n}"] * replica.is_mariadb)
+        source.locally(f"CREATE USER ops IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON *.* TO ops WITH GRANT OPTION")
+        login = f"SOURCE_HOST = '{source.host}', SOURCE_PORT = {source.port}, SOURCE_USER = 'ops', SOURCE_PASSWORD = '{PASSWORD}'"
+        replica.sql(f"CHANGE MASTER 'c{n}' TO {login}, MASTER_USE_GTID = slave_pos; START SLAVE 'c{n}'" if replica.is_mariadb else
+                    f"CHANGE REPLICATION SOURCE TO {login}, SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1 FOR CHANNEL 'c{n}'; "
+                    f"START REPLICA FOR CHANNEL 'c{n}'")
+        host = world.host(n)
+        host.init(f"c{n}")
+        host.holdfast("source", "protect", source.address, "--target-user", "ops")
+        sites.append(host)
+
+    def give_account(host, *words):
+        return host.json("source", "account", *words, "--target-user", "ops")["account"]
+
+    def users():
+        return {account.split("@")[0] for account in accounts(replica)}
+
+    first, second = map(give_account, sites)
+    assert first != second
+    wait_for(users, {first, second})
+    wait_for(users, {give_account(sites[0], "--renew"), second})
 
 
 @flavours(full=MYSQL_8_4)

@@ -11,7 +11,6 @@ import pytest
 from harness import BOTH, MARIADB, Unattended, flavours, limit, wait_until
 
 # The periodic checks of the nodes use the same account, but only read.
-USERS = ("ops", "holdfast_failover")  # a person's commands, and the leader's
 CHANGES = r"^(?!SELECT|SHOW|DO |SET SESSION|SET STATEMENT|SET @|XA RECOVER|CHECK TABLE)"
 TROUBLES = ["fails", "answer_lost", "procedure_killed", "server_killed"]
 
@@ -21,6 +20,7 @@ class Sweep:
 
     def __init__(self, topology):
         self.topology, self.world, self.cluster = topology, topology.world, topology.cluster
+        self.users = ("ops", topology.failover_user)  # a person's commands, and the leader's
         self.command = None
 
     def before(self):
@@ -48,7 +48,7 @@ class Sweep:
                 cable.statements = statements
 
         self.run(arm=lambda: note_in(seen), strike=lambda: None, disarm=lambda: note_in([]))
-        return [s.text for s in seen if s.user in USERS and re.search(CHANGES, s.text)]
+        return [s.text for s in seen if s.user in self.users and re.search(CHANGES, s.text)]
 
     def case(self, n, trouble):
         """Returns False if this run of the procedure had fewer than n statements."""
@@ -59,7 +59,7 @@ class Sweep:
         def arm():
             nonlocal fault
             make = {"fails": first.fail, "answer_lost": first.lose_answer}.get(trouble, first.hold)
-            fault = make(n, matching=CHANGES, user=USERS)
+            fault = make(n, matching=CHANGES, user=self.users)
             for cable in others:
                 cable.add(fault)
 

@@ -171,7 +171,8 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
     /* The link must get into a source that the gate has closed to ordinary accounts. */
     const char *own_limit = s->flavour == FLAVOUR_MARIADB ? " WITH MAX_USER_CONNECTIONS 1000" : "";
     if (from) {
-        buf_printf(&sql, "CREATE USER %s", name);
+        /* A replica with several sources may have this account from another cluster. */
+        buf_printf(&sql, "CREATE USER IF NOT EXISTS %s", name);
         buf_printf(&shown, "%s IDENTIFIED ... (the password of '%s'@'%s')", buf_cstr(&sql), a->user,
                    from);
         account_put_options(r, s, a->user, from, &sql);

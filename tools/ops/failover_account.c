@@ -21,6 +21,7 @@
 #include "tools/ops/revert.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -35,9 +36,19 @@ struct account_servers {
     struct buf unreachable; /* the errors of those that could not be opened */
 };
 
-static bool is_made_by_holdfast(const char *user)
+char *failover_account_name(struct run *r, unsigned long n)
 {
-    return !strncmp(user, FAILOVER_USER, strlen(FAILOVER_USER));
+    LOCAL_STR(first) = mem_printf("holdfast_failover_%.8s", run_status(r, STATUS_cluster_id));
+    return n < 2 ? mem_str(first) : mem_printf("%s_%lu", first, n);
+}
+
+/* Only such an account may be replaced and dropped. */
+static bool is_made_by_holdfast(struct run *r, const char *user)
+{
+    const char *last = strrchr(user, '_');
+    LOCAL_STR(first) = failover_account_name(r, 1);
+    LOCAL_STR(later) = failover_account_name(r, last ? strtoul(last + 1, NULL, 10) : 1);
+    return !strcmp(user, first) || !strcmp(user, later);
 }
 
 static const char *operator_user(const struct run *r)
@@ -116,7 +127,7 @@ bool failover_account_put_faults(struct run *r, struct server *s, struct buf *fa
 {
     LOCAL_STR(user) = mem_str(run_status(r, STATUS_failover_user));
     struct account_hosts hosts = {.n = 0};
-    if (is_made_by_holdfast(user)) {
+    if (is_made_by_holdfast(r, user)) {
         account_find_hosts(r, s, &hosts);
         put_faults_of(r, s, s, user, &hosts, faults);
     } else if (!strcmp(user, operator_user(r)) && server_ask(r, s, "SHOW GRANTS")) {
@@ -196,7 +207,7 @@ static void servers_put_faults(struct run *r, struct account_servers *all, struc
 static char *account_choose_user(struct run *r, struct server *source, const char *old)
 {
     for (unsigned n = 1;; n++) {
-        char *user = n == 1 ? mem_str(FAILOVER_USER) : mem_printf(FAILOVER_USER "%u", n);
+        char *user = failover_account_name(r, n);
         bool is_old = !strcmp(user, old);
         if (!is_old &&
             !server_value(r, source, "SELECT 1 FROM mysql.user WHERE User = '%s'", user)[0]) {
@@ -295,7 +306,7 @@ static void account_drop_old(struct run *r, struct server *source, const char *o
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     LOCAL_BUF(user, RUN_TEXT_MAX);
-    if (!run_ok(r) || !is_made_by_holdfast(old)) {
+    if (!run_ok(r) || !is_made_by_holdfast(r, old)) {
         return;
     }
     sql_literal(&user, "", old);
@@ -379,7 +390,7 @@ bool failover_account_provide(struct run *r, struct server_list named, bool rene
     account_check_calm(r);
     servers_open(r, named, &all);
     account_list_operator(r, &all.source);
-    if (is_made_by_holdfast(old) && !renew) {
+    if (is_made_by_holdfast(r, old) && !renew) {
         servers_put_faults(r, &all, &faults);
     }
     if (faults.len) {
@@ -414,7 +425,7 @@ static void account_take_existing(struct run *r)
             run_fail(r, "%s: %s", s->name, buf_cstr(&faults));
         }
     }
-    if (account_store(r, operator_user(r), r->password) && is_made_by_holdfast(old) &&
+    if (account_store(r, operator_user(r), r->password) && is_made_by_holdfast(r, old) &&
         strcmp(old, operator_user(r)) != 0) {
         run_say(r, "The cluster no longer uses the account %s. Drop it on the source.", old);
     }

@@ -5,9 +5,10 @@
 
 #include "tools/ops/server.h"
 
-/* The name of an account that Holdfast has made begins with this. A number may follow. */
-#define FAILOVER_USER "holdfast_failover"
-
+/* Returns the n-th name for this cluster's account: holdfast_failover_1f0c9a2e, then the same with
+ * _2, _3 and so on. The digits are from the cluster's id. A replica with several sources gets the
+ * accounts of several clusters, and would stop at a name that it has already. */
+char *failover_account_name(struct run *r, unsigned long n);
 /* Gives the cluster an account that works on the source, on the candidates and on the `named`
  * servers. An account that does so already is kept, unless `renew` is true. */
 bool failover_account_provide(struct run *r, struct server_list named, bool renew);

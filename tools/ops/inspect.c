@@ -553,10 +553,11 @@ static void ask_administrators(struct question *q)
     buf_str(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (");
     put_administrators(q->s, &sql);
     /* While the account for failovers is being replaced, there are two. */
+    LOCAL_STR(ours) = failover_account_name(r, 1);
+    sql_literal(&sql, ") a WHERE INSTR(User, ", ours);
     sql_literal(
         &sql,
-        ") a WHERE INSTR(User, '" FAILOVER_USER
-        "') <> 1 AND BINARY Host NOT IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname)) AND NOT FIND_IN_SET(BINARY User, REPLACE(",
+        ") <> 1 AND BINARY Host NOT IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname)) AND NOT FIND_IN_SET(BINARY User, REPLACE(",
         allowed);
     const char *accounts = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
     if (accounts[0]) {

@@ -182,8 +182,8 @@ class Server(SqlEndpoint):
 
     def lock_failover_account(self, word="LOCK"):
         """The nodes cannot log in to this server any more, except to read its binlog. "UNLOCK" ends that."""
-        hosts = self.sql("SELECT Host FROM mysql.user WHERE User = 'holdfast_failover'")
-        self.locally("; ".join(f"ALTER USER holdfast_failover@'{host}' ACCOUNT {word}" for (host,) in hosts))
+        accounts = self.sql("SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_failover%'")
+        self.locally("; ".join(f"ALTER USER {user}@'{host}' ACCOUNT {word}" for user, host in accounts))
 
     @property
     def read_only(self):
