@@ -83,6 +83,18 @@ bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, 
     return *up > *voters / 2;
 }
 
+bool cluster_majority_stays_without(const struct cluster *c, uint64_t id, size_t *up,
+                                    size_t *voters)
+{
+    struct formation_member m;
+    cluster_majority_without(c, id, up, voters);
+    for (size_t i = 0; cluster_member_at(c, i, &m); i++) {
+        *up -= m.role == RAFT_VOTER && m.id != id && cluster_is_up(c, m.id) &&
+               cluster_drain_of(c, m.id);
+    }
+    return *up > *voters / 2;
+}
+
 size_t cluster_voters(const struct cluster *c)
 {
     struct formation_member m;

@@ -15,7 +15,7 @@
  *
  * A leader that has to be removed or demoted transfers the leadership first, and the next leader
  * carries out the plan. A change waits while it would leave less than a majority of the voters
- * reachable.
+ * reachable and not drained.
  *
  * Rules for libraft: a change begins only after this term's NOOP has been applied, and while no
  * entry is in flight. The change is over when libraft has no uncommitted one any more. */
@@ -137,7 +137,7 @@ static void members_transfer_leader(struct cluster *c)
 static bool members_may_leave(const struct cluster *c, const struct raft_server *s)
 {
     size_t up, voters;
-    return s->role != RAFT_VOTER || cluster_majority_without(c, s->id, &up, &voters);
+    return s->role != RAFT_VOTER || cluster_majority_stays_without(c, s->id, &up, &voters);
 }
 
 static bool members_remove(struct cluster *c, const struct raft_server *s)

@@ -33,8 +33,15 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
             " is the last voter and cannot be %s; first add another one: holdfast token create",
             id, what);
     }
-    if (cluster_majority_without(c, id, &up, &voters)) {
+    if (cluster_majority_stays_without(c, id, &up, &voters)) {
         return 0;
+    }
+    if (cluster_majority_without(c, id, &up, &voters)) {
+        return err_set(
+            em, E_INVALID,
+            "with node %" PRIu64
+            " %s, the majority would depend on a drained node, which may go down at any time; first run holdfast undrain on its machine, or wait for the end of its restart (see: holdfast member list)",
+            id, what);
     }
     return err_set(
         em, E_INVALID,
@@ -252,10 +259,11 @@ void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text
     }
     bool leaves = s && (p->goal == MEMBER_GONE || cluster_awaits_directory(p, s) ||
                         (s->role == RAFT_VOTER && p->goal == MEMBER_STANDBY));
-    if (leaves && s->role == RAFT_VOTER && !cluster_majority_without(c, id, &up, &voters)) {
-        snprintf(text, size,
-                 "waits until a majority of the other voters is reachable (%zu of %zu now)", up,
-                 voters);
+    if (leaves && s->role == RAFT_VOTER && !cluster_majority_stays_without(c, id, &up, &voters)) {
+        snprintf(
+            text, size,
+            "waits until a majority of the other voters is reachable and not drained (%zu of %zu now)",
+            up, voters);
     } else if (leaves) {
         snprintf(text, size, "being removed or demoted");
     } else if (cluster_awaits_directory(p, s)) {

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 enum { NODES = 3, CALM_S = 11 /* seconds after which a healthy cluster may be balanced */ };
+enum { LARGE = 34 << 20 /* bytes of a transaction */ };
 
 static struct world w;
 static unsigned failures;
@@ -60,7 +61,7 @@ static void end(void)
 
 /* ---- calls on the loop of a node ---- */
 
-enum call { DRAIN, UNDRAIN, DRAIN_FOR, MAY_BALANCE, BALANCE, BY_HAND };
+enum call { DRAIN, UNDRAIN, DRAIN_FOR, MAY_BALANCE, BALANCE, BY_HAND, MAY_DEMOTE, DEMOTE };
 
 static struct {
     struct env_msg msg;
@@ -69,6 +70,22 @@ static struct {
     uint64_t value; /* seconds, or the id of a node */
     bool result;
 } order;
+
+static bool may_demote(struct cluster *c, uint64_t id)
+{
+    struct entry_member plan, wish = {.verb = MEMBER_PLAN, .id = id, .goal = MEMBER_STANDBY};
+    struct errmsg em;
+    return !cluster_plan_member(c, &wish, &plan, &em);
+}
+
+/* Leaves out the check, like a command that was accepted a moment before a drain. */
+static void demote(struct cluster *c, uint64_t id)
+{
+    LOCAL_BUF(entry, ENTRY_MAX);
+    entry_put_member(&entry,
+                     &(struct entry_member){.verb = MEMBER_PLAN, .id = id, .goal = MEMBER_STANDBY});
+    cluster_propose(c, &entry, NULL, NULL);
+}
 
 static void order_run(struct env_msg *msg)
 {
@@ -81,6 +98,8 @@ static void order_run(struct env_msg *msg)
     case MAY_BALANCE: order.result = cluster_may_balance(c, order.value); break;
     case BALANCE: order.result = !cluster_balance(c, order.value); break;
     case BY_HAND: order.result = !cluster_transfer_by_hand(c, order.value); break;
+    case MAY_DEMOTE: order.result = may_demote(c, order.value); break;
+    case DEMOTE: demote(c, order.value); break;
     }
 }
 
@@ -207,6 +226,21 @@ static void a_drain_for_a_restart_ends_by_itself(void)
     end();
 }
 
+static void no_voter_leaves_if_the_majority_would_then_need_a_drained_one(void)
+{
+    begin();
+    call(second, DRAIN, 0);
+    UNIT_TRUE(!call(first, MAY_DEMOTE, third + 1));
+    UNIT_TRUE(call(first, MAY_DEMOTE, second + 1));
+    call(first, DEMOTE, third + 1);
+    world_run(&w, 2 * ENV_S);
+    UNIT_UINT(cluster_voters(w.nodes[first].cluster), 3);
+    call(second, UNDRAIN, 0);
+    world_run(&w, 2 * ENV_S);
+    UNIT_UINT(cluster_voters(w.nodes[first].cluster), 2);
+    end();
+}
+
 /* ---- balance ---- */
 
 static void the_lead_moves_for_balance_only_after_a_calm_time(void)
@@ -256,12 +290,40 @@ static void a_leader_that_an_operator_has_chosen_stays(void)
     end();
 }
 
+static bool leader_has_half_of_it(struct world *world)
+{
+    const struct state *state = cluster_state(world->nodes[first].cluster);
+    return state->file.size - state->boundary > LARGE / 2;
+}
+
+/* The next leader would have to read the whole transaction again. */
+static void the_lead_stays_during_a_large_transaction(void)
+{
+    begin();
+    size_t before = source_sim_acked(w.source);
+    UNIT_TRUE(may_balance(second));
+    UNIT_REQUIRE(source_sim_commit(w.source, HISTORY_ROWS, LARGE));
+    UNIT_REQUIRE(world_until(&w, leader_has_half_of_it, 60 * ENV_S));
+    sim_cut(w.sim, w.db, w.node_hosts[first]);
+    UNIT_TRUE(!may_balance(second));
+    call(first, DRAIN, 0);
+    world_run(&w, 300 * ENV_MS);
+    UNIT_UINT(leader(), first);
+    UNIT_TRUE(leader_has_half_of_it(&w));
+    sim_heal(w.sim, w.db, w.node_hosts[first]);
+    world_run(&w, 5 * ENV_S);
+    UNIT_TRUE(leader() != first && source_sim_acked(w.source) > before);
+    end();
+}
+
 UNIT_MAIN("drain", UNIT_TEST(a_drained_leader_hands_the_lead_to_a_voter_that_is_not_drained),
           UNIT_TEST(a_drained_voter_is_neither_elected_first_nor_a_successor),
           UNIT_TEST(a_drained_voter_does_not_get_the_lead_for_its_speed),
           UNIT_TEST(a_drained_node_leads_if_only_it_reaches_the_source),
           UNIT_TEST(the_lead_does_not_flap_between_a_drained_node_and_sick_ones),
           UNIT_TEST(a_drain_for_a_restart_ends_by_itself),
+          UNIT_TEST(no_voter_leaves_if_the_majority_would_then_need_a_drained_one),
           UNIT_TEST(the_lead_moves_for_balance_only_after_a_calm_time),
           UNIT_TEST(the_lead_does_not_move_to_a_slower_voter_for_balance),
-          UNIT_TEST(a_leader_that_an_operator_has_chosen_stays))
+          UNIT_TEST(a_leader_that_an_operator_has_chosen_stays),
+          UNIT_TEST(the_lead_stays_during_a_large_transaction))
