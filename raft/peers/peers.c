@@ -10,8 +10,9 @@
  * Failure modes: a connection ends with a reason. The reason is kept for `status`, and logged when
  * it is new. An outgoing connection is given up if a step of its setup takes CONNECT_S. An incoming
  * connection must bring a hello within HELLO_S, or NEIGHBOUR_S if it comes from a member's address.
- * Only STRANGERS_MAX connections may be without a hello; one more closes the oldest. Connections
- * from members' addresses are counted apart, so that strangers cannot keep a member out. */
+ * Only STRANGERS_MAX connections may be without a hello; one more closes the oldest one of the
+ * address that has the most. Connections from members' addresses are counted apart, so that
+ * strangers cannot keep a member out. */
 #include "raft/peers/peers.h"
 
 #include "protocol/base/check.h"
@@ -50,7 +51,7 @@ struct conn {
     bool outgoing, dead;
     bool up;        /* hello and welcome were exchanged */
     bool neighbour; /* the connection comes from a member's address */
-    char from[300];
+    struct env_peer from;
     uint64_t ticket; /* number of the request of a token's holder; 0: there is none */
     /* Outgoing: the reports that were sent and answered. One at a time is timed: number `timed`. */
     uint64_t reports, answers, timed, timed_at;
@@ -226,7 +227,7 @@ static void conn_end(struct conn *c, int code, const char *why)
     if (!quiet && (!peer || code != E_CLOSED)) {
         c->peers->stranger_at = peer ? c->peers->stranger_at : now;
         env_log(c->peers->loop, peer ? ENV_INFO : ENV_WARN, "peers: connection from %s closed: %s",
-                c->from, why);
+                c->from.text, why);
     }
     conn_drop(c);
     if (lone && !peer->out && !c->peers->closing) {
@@ -588,15 +589,30 @@ static bool peers_is_neighbour(const struct peers *p, const char *host)
     return false;
 }
 
-/* Closes the oldest connection without a hello, if there are too many. A member says hello within
- * milliseconds, so it is never the oldest for long. */
+/* Counts the connections without a hello from the address of `last`, up to `last` in the list. */
+static size_t peers_count_from_same_host(const struct peers *p, const struct conn *last)
+{
+    size_t n = 1;
+    for (const struct conn *c = p->incoming; c != last; c = c->next) {
+        n += !c->peer && !strcmp(c->from.host, last->from.host);
+    }
+    return n;
+}
+
+/* If there are too many connections without a hello, closes the oldest one of the address that has
+ * the most. So a flood only pushes out its own connections. Otherwise it would push out a node that
+ * joins, or a member that connects from another address than the one at which it listens. */
 static void peers_make_room(struct peers *p, bool neighbour)
 {
     struct conn *oldest = NULL;
-    size_t n = 0;
+    size_t n = 0, most = 0;
     for (struct conn *c = p->incoming; c; c = c->next) { /* the list has the newest one first */
         if (!c->peer && c->neighbour == neighbour) {
-            oldest = c;
+            size_t same = peers_count_from_same_host(p, c);
+            if (same >= most) {
+                most = same;
+                oldest = c;
+            }
             n++;
         }
     }
@@ -617,11 +633,11 @@ static void peers_on_accepted(void *owner, struct env_socket *socket)
     }
     peers_make_room(p, neighbour);
     c->neighbour = neighbour;
-    snprintf(c->from, sizeof c->from, "%s", env_socket_peer(socket)->text);
+    c->from = *env_socket_peer(socket);
     c->tls = p->tls.server ? tls_server_new(p->tls.server, &em) : NULL;
     if (p->tls.server && !c->tls) {
         env_log(p->loop, ENV_ERROR, "peers: cannot start TLS for the connection from %s: %s",
-                c->from, em.text);
+                c->from.text, em.text);
         env_socket_close(socket);
         conn_free(c);
         return;

@@ -469,6 +469,28 @@ static void strangers_are_few_and_do_not_stay(void)
     end();
 }
 
+static void a_flood_pushes_out_only_its_own_connections(void)
+{
+    struct puppet_conn *flood[100];
+    LOCAL_BUF(nothing, 1);
+    begin(PUPPET_WELCOMES, true);
+    struct puppet *newcomer = puppet_new(sim_host_new(sim, "c"), 3),
+                  *attacker = puppet_new(sim_host_new(sim, "d"), 4);
+    puppet_start(newcomer);
+    puppet_start(attacker);
+    sim_run(sim, 20 * ENV_MS);
+    struct puppet_conn *slow = puppet_call(newcomer, "a:1", &nothing);
+    for (size_t i = 0; i < sizeof flood / sizeof *flood; i++) {
+        sim_run(sim, 2 * ENV_MS);
+        flood[i] = puppet_call(attacker, "a:1", &nothing);
+    }
+    sim_run(sim, 100 * ENV_MS);
+    UNIT_TRUE(flood[0]->closed && !slow->closed);
+    end();
+    puppet_free(newcomer);
+    puppet_free(attacker);
+}
+
 /* The peer knows best which of its connections still works. */
 static void a_newer_visit_replaces_the_older(void)
 {
@@ -529,5 +551,6 @@ UNIT_MAIN("peers", UNIT_TEST(it_connects_and_speaks), UNIT_TEST(an_answer_can_be
           UNIT_TEST(a_process_that_ended_is_told_of), UNIT_TEST(silence_breaks_a_connection_off),
           UNIT_TEST(what_is_no_message_ends_the_connection),
           UNIT_TEST(what_is_no_message_ends_a_visit), UNIT_TEST(strangers_are_few_and_do_not_stay),
+          UNIT_TEST(a_flood_pushes_out_only_its_own_connections),
           UNIT_TEST(a_newer_visit_replaces_the_older),
           UNIT_TEST(what_was_written_and_not_taken_is_known), UNIT_TEST(another_address_is_called))
