@@ -11,6 +11,7 @@
 #include "node/daemon.h"
 
 #include "build.h"
+#include "node/admin/disk_budget.h"
 #include "node/admin/control.h"
 #include "node/admin/errant.h"
 #include "node/admin/forward.h"
@@ -313,6 +314,15 @@ void daemon_on_refusal(struct daemon *d, void (*refused)(void *arg), void *arg)
     d->refused_arg = arg;
 }
 
+static bool cluster_may_fetch(void *owner, uint64_t done, uint64_t missing, uint64_t next)
+{
+    const struct daemon *d = owner;
+    return !d->stopping && d->serve &&
+           disk_allows_fetch(disk_use(&d->control),
+                             disk_binlog_bytes(cluster_state(d->control.cluster)) + done, missing,
+                             next);
+}
+
 static void cluster_need(void *owner, struct cluster_need *need)
 {
     const struct daemon *d = owner;
@@ -347,6 +357,7 @@ static const struct cluster_handler cluster_handler = {.leading = cluster_is_lea
                                                        .token_key = cluster_token_key,
                                                        .redeem = cluster_redeem,
                                                        .need = cluster_need,
+                                                       .may_fetch = cluster_may_fetch,
                                                        .reach = cluster_reaches,
                                                        .contact = cluster_has_contact};
 

@@ -109,6 +109,7 @@ struct cluster_member_info {
     /* bytes of missing binlog files that the member has fetched, and has to fetch in all; 0: it
      * fetches nothing */
     uint64_t fetched, to_fetch;
+    bool fetch_waits_for_room;
     struct cluster_need need;
     /* Each poll and each read begins a round of reports, which has a number
      * (raft/cluster_report.c). `round` is the newest number that the member has sent us. `answered`
@@ -187,6 +188,8 @@ struct cluster_handler {
     void (*asked)(void *owner, uint64_t from, uint64_t ticket, struct cur *body);
     /* Fills in the oldest binlog file that the replicas of this node need. May be NULL. */
     void (*need)(void *owner, struct cluster_need *need);
+    /* As `has_room` in raft/fetch/fetch.h. May be NULL. */
+    bool (*may_fetch)(void *owner, uint64_t done, uint64_t missing, uint64_t next);
     /* Can this node reach the source? May be NULL. */
     enum cluster_reach (*reach)(void *owner);
     /* Fills in this node's contact with the source. May be NULL. */

@@ -51,6 +51,12 @@ static void cluster_fetch_set_leader(void *owner, uint64_t leader, uint64_t term
     rio_fetching(((struct cluster *)owner)->rio, leader, term);
 }
 
+static bool cluster_fetch_has_room(void *owner, uint64_t done, uint64_t missing, uint64_t next)
+{
+    struct cluster *c = owner;
+    return !c->handler->may_fetch || c->handler->may_fetch(c->owner, done, missing, next);
+}
+
 /* ---- handing the snapshot to libraft ---- */
 
 /* A member's address in libraft's configuration, for messages from it. libraft copies the address
@@ -100,7 +106,8 @@ static const struct fetch_handler fetch_handler = {.send = cluster_fetch_send,
                                                    .state = cluster_fetch_state,
                                                    .snapshot = cluster_fetch_own_snapshot,
                                                    .fetching = cluster_fetch_set_leader,
-                                                   .whole = cluster_fetch_on_whole};
+                                                   .whole = cluster_fetch_on_whole,
+                                                   .has_room = cluster_fetch_has_room};
 
 /* The state machine was restored from a leader's snapshot, which may also have changed the
  * members. */
@@ -216,5 +223,6 @@ void cluster_fetch_report(const struct cluster *c, struct cluster_member_info *r
     if (p.active) {
         report->fetched = p.done;
         report->to_fetch = p.of;
+        report->fetch_waits_for_room = p.waits_for_room;
     }
 }

@@ -73,7 +73,7 @@ static const struct field speed_fields[] = {
     F(u64, speed.disk_us), F(u64, speed.stalled_ms), F(u64, speed.source_us), F(u64, speed.commit_us),
     F(u64, speed.silent_ms), F(u64, speed.heard_ms)};
 static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need.disk.urgent),
-    F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room)};
+    F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room), F(flag, fetch_waits_for_room)};
 static const struct field lead_fields[] = {F(u8, drain), F(u64, chosen_term)};
 #undef F
 /* clang-format on */

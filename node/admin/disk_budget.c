@@ -2,7 +2,8 @@
  *
  *   less than 10 GB free   almost full: files beyond the budget are purged, and archived ones
  *   less than 5 GB free    urgent: holds end, and files go although the archive lacks them
- *   less than 2.5 GB free  out of room: a cluster beyond its budget stops reading its source
+ *   less than 2.5 GB free  out of room: a cluster beyond its budget stops reading its source,
+ *                          and no node fetches missing files
  *
  * A node that has its disk to itself never stops: that would help nobody. */
 #include "node/admin/disk_budget.h"
@@ -39,6 +40,11 @@ static uint64_t room_wanted(struct disk_use disk)
     return disk.size / 10 < LITTLE_ROOM ? disk.size / 10 : LITTLE_ROOM;
 }
 
+static uint64_t last_room(struct disk_use disk)
+{
+    return room_wanted(disk) / 4;
+}
+
 struct disk_need disk_judge(struct disk_use disk, uint64_t own)
 {
     uint64_t least = room_wanted(disk), beyond = less_by(own, disk.budget);
@@ -49,9 +55,17 @@ struct disk_need disk_judge(struct disk_use disk, uint64_t own)
     }
     if (disk.is_shared) {
         need.urgent = need.urgent < beyond ? need.urgent : beyond;
-        need.is_out_of_room = beyond && disk.left < least / 4;
+        need.is_out_of_room = beyond && disk.left < last_room(disk);
     }
     return need;
+}
+
+/* Within its budget a node fetches step by step, because its neighbours make room meanwhile. Beyond
+ * its budget it goes on only if the whole rest fits: a part would be of no use to anybody. */
+bool disk_allows_fetch(struct disk_use disk, uint64_t own, uint64_t missing, uint64_t next)
+{
+    return !disk.is_shared || !disk.size ||
+           less_by(disk.left, last_room(disk)) >= (own < disk.budget ? next : missing);
 }
 
 uint64_t disk_binlog_bytes(const struct state *state)
@@ -91,7 +105,7 @@ struct disk_need disk_cluster_need(const struct control *control)
         if (m->role == CLUSTER_VOTER) {
             most.is_out_of_room = most.is_out_of_room || need.is_out_of_room;
             voters++;
-            with_room += (m->self || m->up) && !need.is_out_of_room;
+            with_room += (m->self || m->up) && !need.is_out_of_room && !m->fetch_waits_for_room;
         }
     }
     most.is_out_of_room = most.is_out_of_room && with_room <= voters / 2;

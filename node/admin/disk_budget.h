@@ -22,6 +22,8 @@ struct disk_use {
 struct disk_use disk_use(const struct control *control);
 /* The rules, for a node whose binlog files have `own` bytes. */
 struct disk_need disk_judge(struct disk_use disk, uint64_t own);
+/* May a node with `own` bytes fetch the `next` of the `missing` bytes from the other members? */
+bool disk_allows_fetch(struct disk_use disk, uint64_t own, uint64_t missing, uint64_t next);
 struct disk_need disk_own_need(const struct control *control);
 /* The largest need for space among the members. `is_out_of_room` is set only if the other voters
  * are no majority: the cluster must not stop for a member that it can do without. */

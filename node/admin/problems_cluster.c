@@ -100,6 +100,14 @@ static void find_member_problems(const struct control *control, struct problem_l
         struct node_subject node = problem_node(m->id);
         if (quorum_is_missing(m)) {
             add_unreachable_member(control, m, margin, list);
+        } else if (m->up && m->reported && m->fetch_waits_for_room) {
+            problem_advise(
+                problem_add(list, PROBLEM_member_fetching, node.text,
+                            "%s cannot catch up: its disk has no room for %" PRIu64
+                            " MiB of missing files",
+                            node.text, (m->to_fetch - m->fetched) >> 20),
+                "Free space on that disk. Or start the node with an empty data directory, which frees its outdated files",
+                "holdfast member replace %" PRIu64, m->id);
         } else if (m->up && m->reported && m->to_fetch) {
             problem_advise(problem_add(list, PROBLEM_member_fetching, node.text,
                                        "%s is fetching missing files: %" PRIu64 " of %" PRIu64

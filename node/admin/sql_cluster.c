@@ -42,9 +42,10 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
     put_milliseconds(table, m->up ? m->speed.commit_us : 0);
     /* what the member waits for, or why it is unreachable */
     if (!m->wait[0] && m->up && m->to_fetch) {
-        table_printf(table, "fetching missing files: %llu of %llu MiB",
+        table_printf(table, "fetching missing files: %llu of %llu MiB%s",
                      (unsigned long long)(m->fetched >> 20),
-                     (unsigned long long)(m->to_fetch >> 20));
+                     (unsigned long long)(m->to_fetch >> 20),
+                     m->fetch_waits_for_room ? "; waits for disk space" : "");
     } else if (!m->wait[0] && m->up && m->drain) {
         table_text(table, DRAIN_STATE_NAMES[m->drain]);
     } else {

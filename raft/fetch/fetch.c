@@ -13,6 +13,8 @@
  *   its end was cut: the fetch waits for a newer offer.
  * - A file has a wrong checksum: it is fetched again, all of it from one member. If it is wrong
  *   again, another member is asked.
+ * - The disk has no room: no more pieces are requested until it has. Newer offers are still taken,
+ *   because less may be missing after a purge.
  * - This node's log has reached the snapshot without the fetch: the fetch is dropped. If the log
  *   has advanced less far, but has changed further files, these are fetched too. */
 #include "raft/fetch/fetch.h"
@@ -139,6 +141,7 @@ struct fetch {
     uint64_t arrived_at; /* when a piece last came, or a file was begun */
     /* bytes fetched so far; bytes in total; bytes in the files before this one */
     uint64_t done, of, before;
+    bool waits_for_room;
     bool gone; /* a member has answered that it does not have a piece that we requested */
     /* disk tasks of a canceled fetch that have not finished; their results will be ignored */
     unsigned stale_answers;
@@ -372,6 +375,27 @@ static bool fetch_is_overdue(const struct fetch *f, const struct piece_request *
            now - (asked > f->progress_at ? asked : f->progress_at) > STALL_S * ENV_S;
 }
 
+static bool fetch_has_room(const struct fetch *f, uint64_t next)
+{
+    uint64_t missing = f->of > f->done ? f->of - f->done : 0;
+    return !f->handler->has_room ||
+           f->handler->has_room(f->owner, f->done, missing, next < missing ? next : missing);
+}
+
+static bool fetch_must_wait_for_room(struct fetch *f)
+{
+    if (f->phase != PHASE_FILE || f->next >= f->end) {
+        return false;
+    }
+    bool waits = !fetch_has_room(f, (uint64_t)2 * WINDOW * MESSAGE_PIECE_MAX);
+    if (waits && !f->waits_for_room) {
+        env_log(f->loop, ENV_WARN,
+                "raft: waiting for disk space before fetching more files; see holdfast status");
+    }
+    f->waits_for_room = waits;
+    return waits;
+}
+
 /* Sends overdue requests again, then new ones until WINDOW requests are open. */
 static void fetch_request_more(struct fetch *f)
 {
@@ -387,6 +411,9 @@ static void fetch_request_more(struct fetch *f)
         if (!s->piece && !s->ticket && !fetch_send_request(f, s)) {
             return;
         }
+    }
+    if (fetch_must_wait_for_room(f)) {
+        return;
     }
     while (f->n_requests < WINDOW && f->next < f->end && f->pieces_in_use < WINDOW) {
         /* pieces end at multiples of their size, so that disk writes are aligned */
@@ -420,6 +447,7 @@ static void fetch_end(struct fetch *f)
     offer_free(&f->offer);
     offer_free(&f->newest);
     f->phase = PHASE_IDLE;
+    f->waits_for_room = false;
     f->whole_file.era = 0;
     f->handler->fetching(f->owner, 0, 0);
     fetch_index_drop(f->index);
@@ -533,8 +561,9 @@ static void fetch_next_file(struct fetch *f, const struct state *before)
                                   .newest = fetch_is_newest(f, file)};
     memcpy(f->file.name, file->name, sizeof f->file.name);
     f->wrong_sums = 0;
+    /* Our own part of the file is copied in one go. Without room for that, it is fetched too. */
     if (state_file(here) && here->file.era == f->file.era &&
-        !strcmp(here->file.name, f->file.name)) {
+        !strcmp(here->file.name, f->file.name) && fetch_has_room(f, here->boundary)) {
         f->file.keep = here->boundary;
         f->file.keep_sum = here->proof.boundary_crc;
     }
@@ -927,7 +956,8 @@ struct fetch_progress fetch_progress(const struct fetch *f)
     return (struct fetch_progress){.active = f->phase != PHASE_IDLE,
                                    .index = offer_index(&f->offer),
                                    .done = f->done,
-                                   .of = f->of};
+                                   .of = f->of,
+                                   .waits_for_room = f->waits_for_room};
 }
 
 static void fetch_on_disk_answer(void *owner, struct fetch_task *t)

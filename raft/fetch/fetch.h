@@ -38,12 +38,16 @@ struct fetch_handler {
     /* All files are here: call fetch_take as soon as libraft can get the offer, now or later. This
      * callback is repeated until then. */
     void (*whole)(void *owner);
+    /* Has the disk room for the fetch to go on? `done` bytes have been fetched, and `missing` ones
+     * have not. Up to `next` bytes are written before the next call. May be NULL. */
+    bool (*has_room)(void *owner, uint64_t done, uint64_t missing, uint64_t next);
 };
 
 struct fetch_progress {
     bool active;
     uint64_t index;    /* log index of the snapshot that is being fetched */
     uint64_t done, of; /* bytes: fetched so far, and in total */
+    bool waits_for_room;
 };
 
 struct fetch *fetch_open(struct env *loop, const char *data_dir,

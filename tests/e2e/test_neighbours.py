@@ -105,3 +105,58 @@ def test_a_cluster_that_may_not_purge_waits_and_its_neighbour_goes_on(world):
     assert busy.semi_sync()["no_tx"] == 0
     assert fleet.ledgers["quiet"].longest_pause() < limit(2)
     assert all(len(host.pids()) == 2 for host in fleet.hosts)
+
+
+def leave_free(host, megabytes):
+    disk = os.statvfs(host.files)
+    with open(host.files / "ballast", "wb") as file:
+        os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - megabytes * MB)
+
+
+@flavours(full=MARIADB)
+def test_a_node_that_comes_back_does_not_fill_the_disk_of_its_neighbour(world):
+    fleet = Fleet(world, disk_megabytes=400)
+    for name in ("busy", "quiet"):
+        fleet.add_cluster(name)
+    busy, away = fleet.add_source("busy", config="max_binlog_size = 4M"), fleet.hosts[2]
+    fleet.holdfast("busy", "setting", "set", "disk_budget=1")
+    away.kill("busy")
+    footprint.write_binlog(busy, 40)
+    wait_until(lambda: all(footprint.disk_beside_binlog(host.files / "busy/data") < 20 * MB
+                           for host in fleet.hosts[:2]), 60)  # the log is gone, so the files have to be fetched
+    leave_free(away, 30)
+
+    def problems():
+        return {problem["kind"]: problem for problem in fleet.status("busy")["problems"]}
+
+    away.refused("has not caught up", "-C", "busy", "restart", "--wait", 3)
+    wait_until(lambda: problems()["member_fetching"]["command"] == "holdfast member replace 3", 30)
+    assert len(away.pids()) == 2
+
+    leave_free(fleet.hosts[1], 8)  # the node that waits does not count as one with room
+    wait_until(lambda: "out_of_room" in problems())
+    for host in fleet.hosts[1:]:
+        (host.files / "ballast").unlink()
+    wait_until(lambda: not {"out_of_room", "member_fetching"} & set(problems()))
+    wait_until(lambda: fleet.hosts[0].json("-C", "busy", "member", "list")[2]["lag"] == 0)
+
+
+@flavours(full=MARIADB)
+def test_a_source_that_restarts_while_its_cluster_waits_for_room_is_protected_again(world):
+    fleet = Fleet(world, disk_megabytes=400)
+    for name in ("busy", "quiet"):
+        fleet.add_cluster(name)
+    busy = fleet.add_source("busy")  # semi-sync is off after its restart
+    fleet.holdfast("busy", "setting", "set", "disk_budget=1")
+    for host in fleet.hosts:
+        leave_free(host, 9)
+    wait_until(lambda: "out_of_room" in [problem["kind"] for problem in fleet.status("busy")["problems"]], 30)
+    busy.kill()
+    busy.start()
+    wait_until(lambda: busy.semi_sync()["status"] == "ON", 30)
+    commit = world.background(busy.sql, "CREATE DATABASE waits")
+    holds_for(lambda: not commit.done(), 3)
+    for host in fleet.hosts:
+        (host.files / "ballast").unlink()
+    commit.result(30)
+    assert busy.semi_sync()["no_tx"] == 0

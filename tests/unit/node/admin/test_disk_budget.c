@@ -41,7 +41,17 @@ static void a_cluster_stops_only_for_neighbours(void)
     UNIT_UINT(judge(false, 2, 1).urgent, 3 * GB);
 }
 
-UNIT_MAIN("disk_budget", UNIT_TEST(a_cluster_may_exceed_its_budget_while_there_is_room),
+static void a_fetch_leaves_the_last_room_to_the_neighbours(void)
+{
+    struct disk_use disk = {.size = 1000, .left = 100, .budget = 200, .is_shared = true};
+    UNIT_TRUE(disk_allows_fetch(disk, 500, 75, 1) && !disk_allows_fetch(disk, 500, 76, 1));
+    UNIT_TRUE(disk_allows_fetch(disk, 50, 140, 75) && !disk_allows_fetch(disk, 50, 140, 76));
+    disk.is_shared = false;
+    UNIT_TRUE(disk_allows_fetch(disk, 500, 90, 1));
+}
+
+UNIT_MAIN("disk_budget", UNIT_TEST(a_fetch_leaves_the_last_room_to_the_neighbours),
+          UNIT_TEST(a_cluster_may_exceed_its_budget_while_there_is_room),
           UNIT_TEST(only_as_much_goes_as_the_disk_lacks),
           UNIT_TEST(a_cluster_within_its_budget_gives_nothing_up),
           UNIT_TEST(a_cluster_stops_only_for_neighbours))

@@ -45,7 +45,7 @@ struct rig {
     struct question waiting[WAITING_MAX];
     size_t n_waiting, most, sent;
     bool deaf; /* no connection accepts anything */
-    bool whole;
+    bool whole, is_full;
     uint64_t fetching, stalled;
 };
 
@@ -102,12 +102,20 @@ static void whole(void *owner)
     ((struct rig *)owner)->whole = true;
 }
 
+static bool has_room(void *owner, uint64_t done, uint64_t missing, uint64_t next)
+{
+    (void)done;
+    UNIT_TRUE(next <= missing);
+    return !((struct rig *)owner)->is_full;
+}
+
 static const struct fetch_handler handler = {.send = send_frame,
                                              .peers = peers,
                                              .state = applied,
                                              .snapshot = own_snapshot,
                                              .fetching = fetching,
-                                             .whole = whole};
+                                             .whole = whole,
+                                             .has_room = has_room};
 
 /* ---- a leader with two files ---- */
 
@@ -793,7 +801,22 @@ static void a_stalled_member_holds_up_nobody_else(void)
     rig_close(&r);
 }
 
-UNIT_MAIN("fetch", UNIT_TEST(pieces_become_files), UNIT_TEST(what_was_not_asked_for_is_not_taken),
+static void no_piece_is_fetched_while_the_disk_has_no_room(void)
+{
+    struct rig r;
+    rig_open(&r, "room");
+    r.is_full = true;
+    offer(&r);
+    run(&r, answer_rightly);
+    UNIT_TRUE(fetch_progress(r.fetch).waits_for_room && !fetch_progress(r.fetch).done);
+    r.is_full = false;
+    run(&r, answer_rightly);
+    UNIT_TRUE(!fetch_progress(r.fetch).waits_for_room && all_is_here(&r));
+    rig_close(&r);
+}
+
+UNIT_MAIN("fetch", UNIT_TEST(no_piece_is_fetched_while_the_disk_has_no_room),
+          UNIT_TEST(pieces_become_files), UNIT_TEST(what_was_not_asked_for_is_not_taken),
           UNIT_TEST(what_cannot_be_written_is_not_kept),
           UNIT_TEST(one_member_with_a_damaged_file_is_passed_by),
           UNIT_TEST(a_manifest_that_is_not_the_one_offered_is_dropped),
