@@ -83,7 +83,13 @@ static const char *url_after(const char *url, const char *prefix)
 static bool admit(struct MHD_Connection *c, struct watch *watch, struct response *r)
 {
     const char *header = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Authorization");
-    int code = server.needs_login ? login_check(watch, header) : HTTP_OK;
+    const struct sockaddr *from =
+        MHD_get_connection_info(c, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    char client[CLIENT_SIZE] = "";
+    (void)getnameinfo(
+        from, from->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6),
+        client, sizeof client, NULL, 0, NI_NUMERICHOST);
+    int code = server.needs_login ? login_check(watch, client, header) : HTTP_OK;
     if (code == HTTP_UNAUTHORIZED) {
         respond(r, code,
                 watch ? "log in with an account of the cluster that has the role monitor\n"

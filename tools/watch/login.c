@@ -6,6 +6,7 @@
  * Failure mode: the node does not answer. A new login with an account then gets 503. */
 #include "tools/watch/watch.h"
 
+#include <math.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -50,6 +51,11 @@ static bool read_basic(const char *header, char *user, size_t size, const char *
 
 /* ---- the machine's file ---- */
 
+static bool is_comment(const char *line)
+{
+    return line[strspn(line, " \t")] == '#';
+}
+
 int login_read_file(const char *path)
 {
     buf_init(&file_logins, FILE_MAX);
@@ -58,7 +64,7 @@ int login_read_file(const char *path)
     size_t number = 1;
     for (const char *line = buf_cstr(&file_logins); !rv && *line; number++) {
         size_t n = strcspn(line, "\n");
-        if (n && n < strcspn(line, ":") + 1 + PASSWORD_MIN) {
+        if (n && !is_comment(line) && n < strcspn(line, ":") + 1 + PASSWORD_MIN) {
             rv = report_usage(
                 "%s:%zu: invalid login; write USER:PASSWORD, with a password of %d characters or more",
                 path, number, PASSWORD_MIN);
@@ -76,7 +82,7 @@ static bool file_admits(const char *user, const char *password)
     for (size_t at = 0, n; at < file_logins.len; at += n + 1) {
         const char *line = (const char *)file_logins.data + at;
         n = strcspn(line, "\n");
-        found |= n == given.len && CRYPTO_memcmp(line, given.data, n) == 0;
+        found |= !is_comment(line) && n == given.len && CRYPTO_memcmp(line, given.data, n) == 0;
     }
     return found;
 }
@@ -89,7 +95,7 @@ static bool file_admits(const char *user, const char *password)
  * accepted. */
 static enum admission node_admits(const struct watch *watch, const char *user, const char *password)
 {
-    enum { LIMIT_MS = 500 }; /* short, because other logins wait meanwhile */
+    enum { LIMIT_MS = 4000 }; /* after wrong passwords, the node delays each answer by up to 3 s */
     struct conn_opts opts = {.addr = watch->cluster.socket,
                              .user = user,
                              .password = password,
@@ -120,23 +126,51 @@ static struct login *find_login(struct logins *logins, const char *header)
     return NULL;
 }
 
-/* The node is asked about a new login once a second at most. So somebody who tries passwords does
- * not keep out those who have logged in before. A login that is remembered is checked again after
- * REMEMBER_S. Only a refusal ends it; if the node does not answer, the login stays valid. */
-static int check_account(struct watch *watch, const char *header, const char *user,
-                         const char *password)
+/* Returns a place in which to note the try. NULL: the client has to wait. */
+static struct login_try *begin_try(struct logins *logins, const char *client, double now)
+{
+    struct login_try *unused = NULL;
+    for (struct login_try *t = logins->tries; t < logins->tries + LOGIN_TRIES; t++) {
+        if (now >= t->until) {
+            unused = t;
+        } else if (!strcmp(t->client, client)) {
+            return NULL;
+        }
+    }
+    if (unused) {
+        snprintf(unused->client, sizeof unused->client, "%s", client);
+        unused->until = INFINITY;
+    }
+    return unused;
+}
+
+/* Each client address may try one new login at a time, and one a second. So somebody who tries
+ * passwords does not keep out others. A login that is remembered is checked again after REMEMBER_S.
+ * Only a refusal ends it; if the node does not answer, the login stays valid.
+ *
+ * The caller holds the lock. It is released while the node is asked. */
+static int check_account(struct watch *watch, const char *client, const char *header,
+                         const char *user, const char *password)
 {
     struct logins *logins = &watch->logins;
     double now = clock_seconds();
     struct login *l = find_login(logins, header);
+    struct login_try *try = NULL;
     if (l && now < l->until) {
         return HTTP_OK;
     }
-    if (!l && now - logins->tried_at < 1) {
+    if (l) {
+        l->until = now + REMEMBER_S;
+    } else if (!(try = begin_try(logins, client, now))) {
         return HTTP_UNAVAILABLE;
     }
-    logins->tried_at = l ? logins->tried_at : now;
+    pthread_mutex_unlock(&logins->lock);
     enum admission admission = node_admits(watch, user, password);
+    pthread_mutex_lock(&logins->lock);
+    if (try) {
+        try->until = now + 1;
+    }
+    l = find_login(logins, header);
     if (admission == ADMISSION_NO) {
         if (l) {
             l->header[0] = 0;
@@ -152,7 +186,7 @@ static int check_account(struct watch *watch, const char *header, const char *us
     return HTTP_OK;
 }
 
-int login_check(struct watch *watch, const char *header)
+int login_check(struct watch *watch, const char *client, const char *header)
 {
     char user[LOGIN_SIZE];
     const char *password;
@@ -162,7 +196,7 @@ int login_check(struct watch *watch, const char *header)
     int code = file_admits(user, password) ? HTTP_OK : HTTP_UNAUTHORIZED;
     if (code != HTTP_OK && watch) {
         pthread_mutex_lock(&watch->logins.lock);
-        code = check_account(watch, header, user, password);
+        code = check_account(watch, client, header, user, password);
         pthread_mutex_unlock(&watch->logins.lock);
     }
     OPENSSL_cleanse(user, sizeof user);

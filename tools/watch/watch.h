@@ -93,6 +93,8 @@ struct answer {
 };
 
 enum { LOGINS = 16 /* that are remembered */, LOGIN_SIZE = 600 /* bytes of a header, at most */ };
+enum { LOGIN_TRIES = 64 /* client addresses that may try a new login at the same time */ };
+enum { CLIENT_SIZE = 64 /* bytes of such an address */ };
 
 /* The accounts of a cluster that have logged in lately. */
 struct logins {
@@ -102,7 +104,10 @@ struct logins {
         double until;
     } known[LOGINS];
     size_t next;
-    double tried_at; /* when the node was last asked about a new login */
+    struct login_try {
+        char client[CLIENT_SIZE];
+        double until; /* the client may not try another new login before this time */
+    } tries[LOGIN_TRIES];
 };
 
 /* One node that is watched. */
@@ -154,8 +159,8 @@ int http_listen(const char *address, const char *cert, const char *key, struct w
 int login_read_file(const char *path);
 /* Judges an Authorization header; NULL: there was none. Besides the logins of the file, the
  * accounts of `watch` are accepted, unless that is NULL. Returns 200, 401, or 503 if it is unknown
- * whether the account is right. */
-int login_check(struct watch *watch, const char *header);
+ * whether the account is right. `client` is the address from which the request came. */
+int login_check(struct watch *watch, const char *client, const char *header);
 
 /* ---- machine.c ---- */
 
