@@ -7,7 +7,9 @@ import os
 import re
 import signal
 import ssl
+import subprocess
 import time
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -22,8 +24,8 @@ from test_alerts import Prometheus
 from test_json import differences, promised
 
 
-def get(address, path, login=None, tls=None):
-    connection = (http.client.HTTPSConnection(address, timeout=20, context=tls) if tls else
+def get(address, path, login=None, tls=None, client="127.0.0.1"):
+    connection = (http.client.HTTPSConnection(address, timeout=20, context=tls, source_address=(client, 0)) if tls else
                   http.client.HTTPConnection(address, timeout=20))
     try:
         connection.request("GET", path, headers={
@@ -198,7 +200,8 @@ def test_the_machine_has_one_login_and_one_hook_for_all_clusters(world):
     for settings in (public, with_tls, f"{with_tls}logins_file = {world.file('weak', 'ops:short')}\n", "[http]\nx = 1"):
         assert restart_watch(world, host, settings).wait() == 2
     login = "ops:0123456789abcdef"
-    restart_watch(world, host, f"{with_tls}logins_file = {world.file('logins', login)}\n")
+    logins = world.file("logins", f"# who may look\n#former:0123456789abcdef\n{login}")
+    restart_watch(world, host, f"{with_tls}logins_file = {logins}\n")
     tls = ssl.create_default_context(cafile=certificate)
     tls.check_hostname = False
 
@@ -211,7 +214,23 @@ def test_the_machine_has_one_login_and_one_hook_for_all_clusters(world):
     for path in ("/", "/clusters.json", "/metrics", "/cluster/blog/status.json"):
         assert [status_of(path, each) for each in (None, login, f"eye:{PASSWORD}")] == [401, 200, 401], path
     assert status_of("/metrics", login[:-1]) == status_of("/metrics", ":") == 401
-    assert status_of("/cluster/shop/status.json", f"eye:{PASSWORD}") == 200
+    assert status_of("/metrics", "#former:0123456789abcdef") == 401
+
+    refusals, done = [], []
+
+    def guess():
+        while not done:
+            if get(f"127.0.0.1:{port}", "/cluster/shop/", "eye:wrong", tls, client="127.0.0.2").status == 401:
+                refusals.append(now())
+
+    guessers = [world.background(guess) for _ in range(2)]
+    try:
+        wait_until(lambda: len(refusals) > 1 and refusals[-1] - refusals[-2] > 2, 120)  # the node delays its answers
+        assert status_of("/cluster/shop/status.json", f"eye:{PASSWORD}") == 200
+    finally:
+        done.append(True)
+    for guesser in guessers:
+        guesser.result()
 
     wait_for(lambda: sorted(call[-1] for call in hook.calls() if call[:2] == ["begins", "no_source"]), ["blog", "shop"])
     assert host.pids() == pids
@@ -405,6 +424,43 @@ def test_all_machines_restart_their_nodes_at_once_and_commits_go_on(world):
     assert states(third, "restart", "--all", status=1) == {
         "alone": "no_majority", "blog": "stopped", "shop": "restarted"}
     assert states(third, "-C", "alone", "restart", "--force") == {"alone": "restarted"}
+
+
+@pytest.mark.full
+def test_a_restart_that_is_interrupted_leaves_no_node_down(world):
+    host = world.host(1)
+    host.init("shop")
+    old = host.pid("shop")
+    host.pause("shop")
+    command = subprocess.Popen(host.command("restart", "--force"), start_new_session=True)
+    wait_until(lambda: re.search(r"ShdPnd:\s*0*4000\n", Path(f"/proc/{old}/status").read_text()))  # SIGTERM
+    os.killpg(command.pid, signal.SIGKILL)
+    command.wait()
+    host.resume("shop")
+    wait_until(lambda: host.pid("shop") not in (None, old))
+
+
+@pytest.mark.full
+def test_a_restart_says_that_the_node_has_ended_again(world):
+    first, second, third = make_clusters(world, "shop")
+    for host in (first, second, third):
+        host.kill("shop")
+    restart = world.background(first.refused, "has ended again", "restart")
+    holds_for(lambda: not restart.done(), 1)
+    wait_until(lambda: first.holdfast("member", "list", check=False).status == 0)
+    first.kill("shop")
+    restart.result(20)
+
+
+@pytest.mark.full
+def test_a_node_whose_file_has_an_invalid_name_is_not_overlooked(world):
+    host = world.host(1)
+    host.init("shop")
+    (host.dir / "shop.conf").rename(host.dir / "shop.prod.conf")
+    assert list(overview(host)) == ["shop.prod"]
+    assert states(host, "drain", status=1) == {"shop.prod": "unknown"}
+    for words in (["drain"], ["restart", "--all"], ["status"]):
+        host.refused("invalid cluster name", *words)
 
 
 @pytest.mark.full

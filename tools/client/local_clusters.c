@@ -1,7 +1,8 @@
 /* local_clusters.c: see local_clusters.h.
  *
- * Failure modes: a file that cannot be read is listed with its error, because an overview must not
- * hide a cluster. An invalid value is skipped: holdfastd refuses it, and says why. */
+ * Failure modes: a file that cannot be read, or has an invalid name, is listed with its error,
+ * because an overview or a drain must not miss a cluster. An invalid value is skipped: holdfastd
+ * refuses it, and says why. */
 #include "tools/client/local_clusters.h"
 
 #include "build.h"
@@ -72,19 +73,33 @@ static int take_config_key(void *arg, const char *section, const char *key, cons
 static bool read_config_file(struct local_cluster *c, const char *dir, const char *file)
 {
     size_t n = strlen(file), name_length = n - strlen(SUFFIX);
-    if (n <= strlen(SUFFIX) || name_length >= sizeof c->name ||
-        strcmp(file + name_length, SUFFIX) != 0) {
+    if (n <= strlen(SUFFIX) || file[0] == '.' || strcmp(file + name_length, SUFFIX) != 0) {
         return false;
     }
     *c = (struct local_cluster){.data_dir = HOLDFAST_DATA_DIR,
                                 .socket = {.host = HOLDFAST_SOCKET, .is_path = true}};
-    memcpy(c->name, file, name_length);
-    snprintf(c->config, sizeof c->config, "%s/%s%s", dir, c->name, SUFFIX);
-    if (!local_cluster_name_is_valid(c->name)) {
-        return false;
-    }
+    snprintf(c->name, sizeof c->name, "%.*s", (int)name_length, file);
+    snprintf(c->config, sizeof c->config, "%s/%s", dir, file);
     c->error = ini_parse(c->config, take_config_key, c) == -1 ? errno : 0;
-    return c->id || (c->error && c->error != ENOENT);
+    bool is_node = c->id || (c->error && c->error != ENOENT);
+    if (name_length >= sizeof c->name || !local_cluster_name_is_valid(c->name)) {
+        c->error = EINVAL;
+        for (char *at = c->name; *at; at++) { /* the name goes into pages and labels unquoted */
+            *at = isalnum((unsigned char)*at) ? *at : '.';
+        }
+    }
+    return is_node;
+}
+
+int local_cluster_check(const struct local_cluster *c, struct errmsg *em)
+{
+    if (c->error == EINVAL) {
+        return err_set(
+            em, E_INVALID,
+            "%s: invalid cluster name (up to %d letters, digits, - and _); rename the file, or move it away if no node uses it",
+            c->config, LOCAL_NAME_SIZE - 1);
+    }
+    return c->error ? err_set(em, E_IO, "cannot read %s: %s", c->config, strerror(c->error)) : 0;
 }
 
 static int compare_cluster_names(const void *a, const void *b)
@@ -142,10 +157,8 @@ const struct local_cluster *local_clusters_pick(const struct local_clusters *lis
     } else if (!c) {
         err_set(em, E_INVALID, "this machine has %zu clusters; choose one with -C NAME: %s",
                 list->n, buf_cstr(&names));
-    } else if (c->error) {
-        err_set(em, E_IO, "cannot read %s: %s", c->config, strerror(c->error));
     }
-    return c && !c->error ? c : NULL;
+    return c && !local_cluster_check(c, em) ? c : NULL;
 }
 
 void local_clusters_free(struct local_clusters *list)

@@ -13,9 +13,9 @@ enum { LOCAL_NAME_SIZE = 64, LOCAL_PATH_SIZE = 1024 };
 
 struct local_cluster {
     char name[LOCAL_NAME_SIZE];
-    char config[LOCAL_PATH_SIZE + LOCAL_NAME_SIZE + 8]; /* path of the configuration file */
-    int error;                                          /* errno if it cannot be read, else 0 */
-    uint64_t id;                                        /* of the node */
+    char config[LOCAL_PATH_SIZE + 256]; /* path of the configuration file */
+    int error;   /* errno if it cannot be read; EINVAL: its name is invalid */
+    uint64_t id; /* of the node */
     char data_dir[LOCAL_PATH_SIZE];
     struct env_addr socket;
     struct env_addr mysql, raft, http; /* where the node listens; port 0: not configured */
@@ -46,6 +46,7 @@ const struct local_cluster *local_clusters_find(const struct local_clusters *lis
 const struct local_cluster *local_clusters_pick(const struct local_clusters *list, const char *dir,
                                                 const char *name, struct errmsg *em);
 void local_clusters_free(struct local_clusters *list);
+int local_cluster_check(const struct local_cluster *c, struct errmsg *em); /* explains c->error */
 
 /* Letters, digits, - and _, beginning with a letter or a digit. Such a name needs no quoting in a
  * path, a URL, a unit's name or a label. */

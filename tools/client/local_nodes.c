@@ -24,10 +24,8 @@ struct inquiry {
 void local_node_init(struct node *node, const struct local_cluster *cluster)
 {
     *node = (struct node){.addrs = {cluster->socket}, .naddrs = 1, .timeout = ANSWER_S};
-    if (cluster->error) { /* the default socket would be that of another cluster */
-        node->addrs[0].host[0] = 0;
-        err_set(&node->not_chosen, E_IO, "cannot read %s: %s", cluster->config,
-                strerror(cluster->error));
+    if (local_cluster_check(cluster, &node->not_chosen)) {
+        node->addrs[0].host[0] = 0; /* the default socket would be that of another cluster */
     }
 }
 

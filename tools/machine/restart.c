@@ -59,6 +59,10 @@ static int check_configuration(const struct local_cluster *cluster)
 {
     const char *args[] = {"holdfastd", "--config", cluster->config, "--check-config", NULL};
     int status = 1;
+    struct errmsg em;
+    if (local_cluster_check(cluster, &em)) {
+        return report_error("%s; no node was restarted", em.text);
+    }
     pid_t pid = fork();
     if (!pid) {
         dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO);
@@ -121,18 +125,25 @@ static bool restart_wait_until_safe(struct restart *r)
     return false;
 }
 
-static bool restart_wait_until_back(struct restart *r)
+static int restart_wait_until_back(struct restart *r, const struct service *service)
 {
+    LOCAL_STR(log) = service_log_command(service);
     r->readiness.committed = 0; /* the node had that entry before its restart */
     for (double began = clock_seconds(); clock_seconds() - began < restart_limit_s(r);
          usleep(LOOK_US)) {
         readiness_look(&r->node, &r->readiness);
         if (r->readiness.is_caught_up) {
-            return true;
+            return OUTCOME_OK;
+        }
+        if (r->readiness.state == READINESS_STOPPED && !service_runs(service)) {
+            return report_error("%s was restarted, but its process has ended again; see: %s",
+                                r->cluster->name, log);
         }
         progress_show(r->done, r->total, "%s is catching up", r->cluster->name);
     }
-    return false;
+    return report_error(
+        "%s was restarted, but has not caught up with a leader within %u s; see: %s",
+        r->cluster->name, restart_limit_s(r), log);
 }
 
 static int restart_node(struct restart *r)
@@ -140,7 +151,6 @@ static int restart_node(struct restart *r)
     const struct maintenance *m = r->m;
     const char *name = r->cluster->name;
     struct service service = service_of_node(m->dir, r->cluster);
-    LOCAL_STR(log) = service_log_command(&service);
     if (!service_runs(&service)) {
         if (!node_open(&r->node) || !node_is_stopped(&r->node)) {
             return report_error(
@@ -160,11 +170,7 @@ static int restart_node(struct restart *r)
     }
     node_close(&r->node);
     int rv = service_restart(&service);
-    if (!rv && !restart_wait_until_back(r)) {
-        rv = report_error(
-            "%s was restarted, but has not caught up with a leader within %u s; see: %s", name,
-            restart_limit_s(r), log);
-    }
+    rv = rv ? rv : restart_wait_until_back(r, &service);
     maintenance_tell(m, name, rv ? "failed" : "restarted", rv ? "is not back" : "restarted");
     return rv;
 }

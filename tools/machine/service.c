@@ -216,6 +216,23 @@ static int detached_stop(const struct service *s)
     return OUTCOME_OK;
 }
 
+/* A child in a session of its own does the work, so that it is finished even if this command is
+ * interrupted. Otherwise the program would stay down, and look as if somebody had stopped it on
+ * purpose. */
+static int detached_restart(const struct service *s)
+{
+    int status = 1;
+    pid_t child = fork();
+    if (!child) {
+        setsid();
+        int rv = detached_stop(s);
+        _exit(rv ? rv : detached_start(s));
+    }
+    return child > 0 && waitpid(child, &status, 0) == child && !status
+               ? OUTCOME_OK
+               : report_error("cannot restart %s; see %s/%s/log", s->name, s->dir, s->name);
+}
+
 /* ---- both ways ---- */
 
 bool service_runs(const struct service *s)
@@ -240,9 +257,5 @@ int service_stop(const struct service *s)
 
 int service_restart(const struct service *s)
 {
-    if (!s->dir[0]) {
-        return systemctl(s, "restart");
-    }
-    int rv = detached_stop(s);
-    return rv ? rv : detached_start(s);
+    return s->dir[0] ? detached_restart(s) : systemctl(s, "restart");
 }
