@@ -4,15 +4,14 @@
 """
 import contextlib
 import fcntl
-import json
 import os
-import re
 import signal
 import struct
 from pathlib import Path
 
 import pytest
 
+from .cli import Cli
 from .node import FAULT
 from .process import Child, Process
 from .programs import built
@@ -21,7 +20,7 @@ from .timing import wait_until
 FLOCK = "hhqqi4x"  # struct flock
 
 
-class Host:
+class Host(Cli):
     def __init__(self, world, number, address):
         self.world, self.number, self.address = world, number, address
         self.dir = world.dir / f"host{number}"
@@ -40,24 +39,10 @@ class Host:
         self.enter = ["nsenter", f"--mount=/proc/{self.mounts.pid}/ns/mnt"]
         self.files = Path(f"/proc/{self.mounts.pid}/root{self.dir}")
 
-    # ---- the command line tool, as in Node
+    # ---- the command line tool
 
     def command(self, *words):
         return [*self.enter, built("holdfast"), "--dir", self.dir, *words]
-
-    def holdfast(self, *words, **options):
-        __tracebackhide__ = True
-        return self.world.run(*self.command(*words), **options)
-
-    def refused(self, reason, *words, **options):
-        __tracebackhide__ = True
-        result = self.holdfast(*words, check=False, **options)
-        assert result.status > 0, f"not refused: {result.text}"
-        assert re.search(reason, result.text), f"refused, but not with '{reason}': {result.text}"
-        return result
-
-    def json(self, *words, **options):
-        return json.loads(self.holdfast("--format", "json", *words, **{"quiet": True, **options}).out)
 
     def init(self, name, *words):
         """Returns the JSON of the command, for join()."""

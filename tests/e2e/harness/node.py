@@ -1,11 +1,11 @@
 """One holdfastd, and the ways to ask it: the command line tool, SQL and HTTP."""
 import http.client
-import json
 import os
 import re
 import ssl
 from collections import namedtuple
 
+from .cli import Cli
 from .network import LOOPBACK
 from .programs import E2E, built
 from .sql import SqlEndpoint
@@ -16,7 +16,7 @@ Answer = namedtuple("Answer", "status text headers")
 FAULT = re.compile(r".*(?:Sanitizer|runtime error|internal check failed).*")
 
 
-class Node(SqlEndpoint):
+class Node(Cli, SqlEndpoint):
     def __init__(self, world, number, place=LOOPBACK, http=False):
         self.world, self.id, self.place = world, number, place
         self.dir = world.dir / f"node{number}"
@@ -110,22 +110,6 @@ class Node(SqlEndpoint):
     def command(self, *words):
         """The command line, for World.start or a wrapper such as strace."""
         return [*self.place.enter, built("holdfast"), "-S", self.socket, *words]
-
-    def holdfast(self, *words, **options):
-        """Runs a command that has to succeed. The options are those of World.run."""
-        __tracebackhide__ = True
-        return self.world.run(*self.command(*words), **options)
-
-    def refused(self, reason, *words, **options):
-        """Runs a command that has to fail. Its output has to match the regular expression `reason`."""
-        __tracebackhide__ = True
-        result = self.holdfast(*words, check=False, **options)
-        assert result.status > 0, f"not refused: {result.text}"
-        assert re.search(reason, result.text), f"refused, but not with '{reason}': {result.text}"
-        return result
-
-    def json(self, *words, **options):
-        return json.loads(self.holdfast("--format", "json", *words, **{"quiet": True, **options}).out)
 
     def status(self):
         return self.json("status")
