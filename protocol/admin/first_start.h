@@ -3,7 +3,7 @@
 #define HOLDFAST_PROTOCOL_ADMIN_FIRST_START_H
 
 /* A node that finds this file in its data directory forms a cluster alone, and deletes the file.
- * The order is not in the configuration, because that outlives the data. A node that has lost its
+ * This is not a key of the configuration, because that outlives the data. A node that has lost its
  * data would then form a second cluster, with the secret and the address of the first. */
 #define NEW_CLUSTER_FILE "new-cluster"
 

@@ -43,7 +43,7 @@ static int init_write_files(struct new_node *n)
     rv = rv ? rv
             : new_node_write_secret(n, (struct span){(const uint8_t *)secret, 2 * SECRET_BYTES});
     explicit_bzero(secret, sizeof secret);
-    rv = rv ? rv : new_node_order_new_cluster(n);
+    rv = rv ? rv : new_node_write_first_start(n);
     return rv ? rv : new_node_write_config(n, &n->cluster->raft, NULL);
 }
 

@@ -272,7 +272,7 @@ static int new_node_check_remains(const struct new_node *n)
 {
     const struct local_cluster *c = n->cluster;
     bool has_settings = ini_parse(c->config, refuse_any_key, NULL) > 0;
-    /* An interrupted init may have left its order. A node that joins must not find that. */
+    /* An interrupted init may have left that file. A node that joins must not find it. */
     bool has_data = new_node_has_data(n, n->was_pending && n->is_init ? NEW_CLUSTER_FILE : NULL);
     const char *path = has_settings                                  ? c->config
                        : has_data                                    ? c->data_dir
@@ -346,7 +346,7 @@ int new_node_write_secret(struct new_node *n, struct span secret)
     return new_node_write(n, n->secret, &text, n->uid, n->gid, 0400);
 }
 
-int new_node_order_new_cluster(struct new_node *n)
+int new_node_write_first_start(struct new_node *n)
 {
     const char *dir = n->cluster->data_dir;
     LOCAL_STR(path) = mem_printf("%s/" NEW_CLUSTER_FILE, dir);

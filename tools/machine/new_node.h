@@ -51,7 +51,7 @@ int new_node_name(struct new_node *n, const char *name);
  * ones on, and writes NAME.pending. */
 int new_node_reserve(struct new_node *n, uint16_t client_port, uint16_t member_port);
 int new_node_write_secret(struct new_node *n, struct span secret);
-int new_node_order_new_cluster(struct new_node *n); /* see protocol/admin/first_start.h */
+int new_node_write_first_start(struct new_node *n); /* see protocol/admin/first_start.h */
 /* The node asks `member` whenever its data directory is empty. `token_id` is NULL for init. */
 int new_node_write_config(struct new_node *n, const struct env_addr *member, const char *token_id);
 /* Starts the node and holdfast-watch, connects `node`, and waits until the node has its role. */
