@@ -10,7 +10,7 @@ import pytest
 
 from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, flavours, holds_for, rounds, wait_for,
                      wait_until)
-from harness.programs import E2E
+from harness.binlog import check_copy
 
 
 class Site:
@@ -91,7 +91,7 @@ def newest_era_equals(site, node):
     ours = node.binlogs()
     theirs = [file for file in site.source.binlogs() if ours and file.name >= ours[0].name]
     assert ours and [file.name for file in ours] == [file.name for file in theirs]
-    return all(site.world.run(E2E / "binlog-same", *pair, quiet=True) for pair in zip(theirs, ours))
+    return all(check_copy(*pair) for pair in zip(theirs, ours))
 
 
 def lose_the_source(site, heir, rotate):

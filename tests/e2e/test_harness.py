@@ -6,6 +6,7 @@ import ssl
 import pytest
 
 from harness import MARIADB, MYSQL, PASSWORD, SqlError, flavours, holds_for, now, wait_for, wait_until
+from harness.binlog import check_copy
 from harness.sql import Session
 
 
@@ -95,6 +96,26 @@ def test_ledger(world):
         ledger.wait_commits()
     assert ledger.committed_at_once(began) == [(one, other)]
     assert len({t.id for t in ledger.tries}) == len(ledger.tries)
+
+
+@pytest.mark.quick
+def test_a_copy_of_a_binlog_may_differ_in_nothing_but_the_in_use_bit(tmp_path):
+    closed = b"\xfebin0123\x0f456789012345" + bytes(3 << 20)
+    in_use = closed[:21] + b"\x01" + closed[22:]
+
+    def check(original, copy, **options):
+        (tmp_path / "original").write_bytes(original)
+        (tmp_path / "copy").write_bytes(copy)
+        return check_copy(tmp_path / "original", tmp_path / "copy", **options)
+
+    assert check(in_use, closed) and check(closed, closed) and check(in_use, closed[:3000], prefix=True)
+    for wrong in (in_use, closed + b"x", closed[:-1] + b"x", closed[:2999] + b"x"):
+        for prefix in (False, True):
+            with pytest.raises(AssertionError):
+                check(in_use, wrong, prefix=prefix)
+    for original, copy in ((in_use, closed[:-1]), (b"", b""), (bytes(100), bytes(100))):
+        with pytest.raises(AssertionError):
+            check(original, copy)
 
 
 @pytest.mark.quick

@@ -1,8 +1,6 @@
 """A large transaction takes little longer than with a native semi-sync replica, and needs little memory."""
-import re
 import statistics
 import time
-from pathlib import Path
 
 import pytest
 
@@ -20,8 +18,7 @@ def natively_protected_source(world):
     source.add_user("repl")
     source.enable_semi_sync()
     replica = world.server("native-replica", options=["--sync-relay-log=0"])
-    replica.sql("INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so'; "
-                "SET GLOBAL rpl_semi_sync_replica_enabled = ON")
+    replica.enable_semi_sync_replica()
     replica.replicate_from(source)
     replica.sql("STOP REPLICA SQL_THREAD")
     wait_until(lambda: source.semi_sync()["clients"] == 1)
@@ -76,10 +73,6 @@ def test_a_short_stall_of_the_leaders_disk_does_not_make_a_large_transaction_sta
     assert cluster.leader() is leader
 
 
-def peak_memory(node):
-    return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) << 10
-
-
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("megabytes", [300, pytest.param(2000, marks=pytest.mark.soak)])
 @flavours(full=MYSQL)
@@ -93,5 +86,5 @@ def test_a_transaction_need_not_fit_into_a_nodes_memory(world, megabytes):
     assert source.semi_sync()["no_tx"] == 0
     for node in cluster:
         node.wait_files_equal(source)
-        print(f"{node} needed at most {peak_memory(node) >> 20} MiB")
-        assert peak_memory(node) < 256e6
+        print(f"{node} needed at most {node.peak_memory() >> 20} MiB")
+        assert node.peak_memory() < 256e6

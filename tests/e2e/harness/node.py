@@ -4,10 +4,12 @@ import os
 import re
 import ssl
 from collections import namedtuple
+from pathlib import Path
 
+from .binlog import as_sent, check_copy
 from .cli import Cli
 from .network import LOOPBACK
-from .programs import E2E, built
+from .programs import built
 from .sql import SqlEndpoint
 from .timing import wait_until
 
@@ -96,6 +98,10 @@ class Node(Cli, SqlEndpoint):
     def awake(self):
         return self.should_run and self.process.running and not self.process.paused
 
+    def peak_memory(self):
+        """In bytes."""
+        return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[1]) << 10
+
     def log_text(self):
         return self.log.read_text(errors="replace") if self.process else ""
 
@@ -121,6 +127,11 @@ class Node(Cli, SqlEndpoint):
         return {name.removeprefix("Holdfast_"): value
                 for name, value in self.sql("SHOW CLUSTER STATUS", timeout=10)}
 
+    def gtids(self, source):
+        """The GTIDs that the node has, in the form of source.gtids()."""
+        variable = "gtid_binlog_pos" if source.is_mariadb else "gtid_executed"
+        return self.value(f"SELECT @@GLOBAL.{variable}").replace("\n", "")
+
     def get(self, path, headers=None, method="GET"):
         if self.https:
             trusting = ssl.create_default_context(cafile=self.dir / "data/server-cert.pem")
@@ -141,10 +152,11 @@ class Node(Cli, SqlEndpoint):
         eras = sorted(self.dir.glob("data/binlog/[0-9]*"), key=lambda era: (len(era.name), era.name))
         return sorted(eras[-1].glob("mysql-bin.[0-9]*")) if eras else []
 
-    def wait_files_equal(self, source):
+    def wait_files_equal(self, source, seconds=60, first=""):
+        """Waits until the node has exactly the source's files, from the one with the name `first` on."""
         def files_equal():
-            assert [file.name for file in self.binlogs()] == [file.name for file in source.binlogs()]
-            return all(self.world.run(E2E / "binlog-same", theirs, ours, quiet=True)
-                       for theirs, ours in zip(source.binlogs(), self.binlogs()))
+            theirs, ours = [file for file in source.binlogs() if file.name >= first], self.binlogs()
+            assert [file.name for file in ours] == [file.name for file in theirs]
+            return ours and all(check_copy(as_sent(source, file), copy) for file, copy in zip(theirs[::-1], ours[::-1]))
 
-        wait_until(files_equal, what=f"the files of {self} equal those of {source}")
+        wait_until(files_equal, seconds, f"the files of {self} equal those of {source}")

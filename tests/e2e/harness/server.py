@@ -23,6 +23,7 @@ OLD_WORDS = {
     "CHANGE REPLICATION SOURCE TO": "CHANGE MASTER TO", "SHOW REPLICAS": "SHOW SLAVE HOSTS",
     r"\bREPLICA\b": "SLAVE", r"\bSOURCE_": "MASTER_", "semi_sync_source": "semi_sync_master",
     "semisync_source": "semisync_master", "wait_no_replica": "wait_no_slave",
+    "semi_sync_replica": "semi_sync_slave", "semisync_replica": "semisync_slave",
 }
 
 
@@ -224,20 +225,30 @@ class Server(SqlEndpoint):
             self.sql(f"SET GLOBAL rpl_semi_sync_source_{setting}")
             self.options.append(self.translate(f"--loose-rpl_semi_sync_source_{setting}"))
 
+    def enable_semi_sync_replica(self):
+        """Makes this server send ACKs from its next START REPLICA on, also after a restart."""
+        if not self.is_mariadb:
+            self.sql("INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so'")
+        self.sql("SET GLOBAL rpl_semi_sync_replica_enabled = ON")
+        self.options.append(self.translate("--loose-rpl_semi_sync_replica_enabled=ON"))
+
     def semi_sync(self):
         """The counters: status ("ON"), clients, yes_tx, no_tx, wait_sessions, ... Empty without the plugin."""
         return {name.split("_", 4)[4]: int(value) if value.isdigit() else value
                 for name, value in self.sql("SHOW GLOBAL STATUS LIKE 'rpl_semi_sync_source%'")}
 
-    def replicate_from(self, upstream, user="repl", password=PASSWORD, tls=True):
-        """Follows a server or a node, by GTID."""
+    def replicate_from(self, upstream, user="repl", password=PASSWORD, tls=True, at=None):
+        """Follows a server or a node: by GTID, or from the file and position `at`."""
         if self.is_mariadb:
-            how = "MASTER_USE_GTID=slave_pos" + ("" if tls else ", MASTER_SSL=0, MASTER_SSL_VERIFY_SERVER_CERT=0")
+            how = f"MASTER_USE_GTID={'no' if at else 'slave_pos'}"
+            how += "" if tls else ", MASTER_SSL=0, MASTER_SSL_VERIFY_SERVER_CERT=0"
         elif self.has_old_words:
-            how = "MASTER_AUTO_POSITION=1"
+            how = f"MASTER_AUTO_POSITION={int(not at)}"
         else:
-            how = (f"SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1, SOURCE_SSL={int(tls)}, "
+            how = (f"SOURCE_AUTO_POSITION={int(not at)}, GET_SOURCE_PUBLIC_KEY=1, SOURCE_SSL={int(tls)}, "
                    "SOURCE_RETRY_COUNT=100000, SOURCE_CONNECTION_AUTO_FAILOVER=0")  # or it may go back to a node
+        if at:
+            how += f", SOURCE_LOG_FILE='{at[0]}', SOURCE_LOG_POS={at[1]}"
         # A connection that is made while its listener is killed may have no other end. The replica would
         # wait 60 s for the greeting.
         self.sql(f"SET GLOBAL {'slave' if self.has_old_words else 'replica'}_net_timeout = 20")
@@ -254,6 +265,10 @@ class Server(SqlEndpoint):
         status = self.replica_status()
         names = ("Replica_IO_Running", "Replica_SQL_Running", "Last_IO_Errno", "Last_SQL_Errno")
         return [status.get(name) for name in names] == ["Yes", "Yes", 0, 0]
+
+    def position(self):
+        """The file and the position at which the binlog ends."""
+        return self.sql("SHOW BINARY LOG STATUS")[0][:2]
 
     def gtids(self):
         variable = "gtid_binlog_pos" if self.is_mariadb else "gtid_executed"
