@@ -91,6 +91,15 @@ class Cluster:
 
     # ---- common steps
 
+    def new_node(self, number, through):
+        """Starts an empty node, which waits for `member add`."""
+        node = Node(self.world, number)
+        node.join_through(through)
+        self.nodes.append(node)
+        self.world.nodes.append(node)
+        node.start()
+        return node
+
     def add_user(self, name="repl", role="replica", password=PASSWORD):
         self.holdfast("user", "add", name, "--role", role, input=password)
 

@@ -47,6 +47,11 @@ class Node(Cli, SqlEndpoint):
         for section, keys in sections.items():
             self.config.setdefault(section, {}).update(keys)
 
+    def join_through(self, member):
+        """From its next start on, this node does not form a cluster. If it is empty, it joins that of `member`."""
+        self.config["raft"].pop("initial_cluster", None)
+        self.configure({"raft": {"join": member.raft_address, "secret_file": member.config["raft"]["secret_file"]}})
+
     # ---- the process
 
     def start(self, wait=True):

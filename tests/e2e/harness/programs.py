@@ -54,13 +54,18 @@ def need_program(name, *trial):
             pytest.skip(f"{name} cannot run here: {done.stderr.strip()[:200]}")
 
 
+def clients_cache():
+    """The directory beside the servers in which connectors are kept."""
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "holdfast/servers"
+    return Path(os.environ.get("HOLDFAST_SERVERS") or cache) / "clients"
+
+
 def need_npm(package):
     """Installs NAME@VERSION beside the servers, or skips the test. Returns the environment in which node finds it."""
     need_program("node", "--version")
     need_program("npm")
     name = package.rpartition("@")[0]
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "holdfast/servers"
-    home = Path(os.environ.get("HOLDFAST_SERVERS") or cache) / "clients/npm" / name
+    home = clients_cache() / "npm" / name
     if not (home / "node_modules" / name).is_dir():
         home.mkdir(parents=True, exist_ok=True)
         if subprocess.run(["npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", home, package],

@@ -22,6 +22,7 @@ from .ledger import Ledger, Load
 from .network import Network
 from .node import FAULT
 from .process import CommandFailed, Process, Result
+from .programs import need
 from .s3 import S3
 from .server import PASSWORD, Server
 from .timing import wait_until
@@ -84,6 +85,14 @@ class World:
         cluster.add_user("repl")
         cluster.follow(source, "start=oldest")
         cluster.wait_protected()
+        return source
+
+    def followed_source(self, cluster, name="source", **options):
+        """Starts a server that the cluster follows without semi-sync. So one node is enough."""
+        source = self.server(name, **options)
+        source.add_user("follower")
+        cluster.follow(source, "start=oldest")
+        cluster.any().wait_files_equal(source)
         return source
 
     def replica(self, upstream, name="replica", **options):
@@ -168,6 +177,14 @@ class World:
         if check and result.status:
             raise CommandFailed(f"{line} ended with status {result.status}:\n{result.text}")
         return result
+
+    def mysql(self, at, *words, user=None, password=PASSWORD, flavour=None, **options):
+        """Runs a flavour's own client against a node or a server: as `user` over TCP, or as root on the socket."""
+        __tracebackhide__ = True
+        login = ["--protocol=tcp", "-h", at.host, "-P", at.port, "-u", user, f"-p{password}"] if user else [
+            "-S", at.socket, "-u", "root"]
+        return self.run(need(flavour or self.flavour) / "bin/mysql", "--no-defaults", "--default-character-set=utf8mb4",
+                        *login, *words, **options)
 
     def background(self, function, *arguments, **options):
         """Calls a function in a thread, such as a statement that will hang. Returns a Future."""
