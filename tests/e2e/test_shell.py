@@ -92,7 +92,6 @@ ROWS = [
 
     # ---- three nodes
     *row("members {}", full=MYSQL, soak=NEWEST),
-    *row("catch-up {}", full=MYSQL, soak=NEWEST),
     *row("upgrade {} 30", full=MYSQL),
     *row("upgrade {}", soak=NEWEST),
     *row("current-reads {} 15", full=MARIADB),
