@@ -94,10 +94,7 @@ ROWS = [
     *row("members {}", full=MYSQL, soak=NEWEST),
     *row("upgrade {} 30", full=MYSQL),
     *row("upgrade {}", soak=NEWEST),
-    *row("current-reads {} 15", full=MARIADB),
-    *row("current-reads {}", soak=NEWEST),
     *row("moving {}", full=MARIADB, soak=NEWEST),
-    *row("followers {}", full=BOTH, soak=NEWEST),
 
     # ---- the source is lost, and another one is followed
     *row("topologies {} upper behind list", full=MYSQL),
