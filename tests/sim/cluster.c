@@ -100,8 +100,9 @@ static void cluster_check_whole(struct world *w, const char *when)
         struct errmsg em;
         bool whole = false;
         for (unsigned n = 0; n < 10 * STALL_SECONDS && !whole; n++) {
-            /* the node may be removed meanwhile; then its files do not matter */
-            whole = (w->members && !world_is_member(w, i, false)) ||
+            /* The node may be removed meanwhile; then its files do not matter. Only a leader can
+             * tell that. */
+            whole = (w->members && world_leader(w) && !world_is_member(w, i, false)) ||
                     cluster_files_are_whole(w, i, &em);
             if (!whole) {
                 world_run(w, 100 * ENV_MS);
