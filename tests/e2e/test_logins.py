@@ -57,7 +57,8 @@ def check_passwords_need_the_secret(world, node, source):
         return [problem["command"] for problem in node.status()["problems"] if problem["kind"] == "password_unreadable"]
 
     node.stop()
-    assert not [file for file in node.dir.glob("data/**/*") if file.is_file() and FOLLOWER.encode() in file.read_bytes()]
+    for file in node.dir.glob("data/**/*"):
+        assert not file.is_file() or FOLLOWER.encode() not in file.read_bytes(), file
     world.file("members-secret", secrets.token_urlsafe(32))
     node.start()
     assert sorted(command.split("@")[0] for command in advice()) == [

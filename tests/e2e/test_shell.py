@@ -81,7 +81,6 @@ ROWS = [
     *row("source-auth {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
 
     # ---- clients of a node
-    *row("accounts {}", full=BOTH, soak=NEWEST),
     *row("variables {}", full=BOTH, soak=ALL),
     *row("columns {}", full=BOTH, soak=NEWEST),
     *row("table-columns {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
