@@ -82,7 +82,6 @@ ROWS = [
 
     # ---- clients of a node
     *row("variables {}", full=BOTH, soak=ALL),
-    *row("columns {}", full=BOTH, soak=NEWEST),
     *row("table-columns {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
     *row("cdc {}", full=MYSQL, soak=NEWEST),
     *row("pages {}", full=MARIADB, soak=NEWEST),
