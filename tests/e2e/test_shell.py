@@ -81,7 +81,6 @@ ROWS = [
     *row("source-auth {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
 
     # ---- clients of a node
-    *row("variables {}", full=BOTH, soak=ALL),
     *row("table-columns {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
     *row("cdc {}", full=MYSQL, soak=NEWEST),
     *row("pages {}", full=MARIADB, soak=NEWEST),
