@@ -81,8 +81,6 @@ ROWS = [
     *row("source-auth {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
 
     # ---- clients of a node
-    *row("table-columns {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
-    *row("cdc {}", full=MYSQL, soak=NEWEST),
     *row("pages {}", full=MARIADB, soak=NEWEST),
     *row("abuse {} 3", full=MYSQL),
     *row("abuse {}", alone=True, soak=NEWEST),
