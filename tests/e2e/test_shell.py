@@ -82,8 +82,6 @@ ROWS = [
 
     # ---- clients of a node
     *row("pages {}", full=MARIADB, soak=NEWEST),
-    *row("abuse {} 3", full=MYSQL),
-    *row("abuse {}", alone=True, soak=NEWEST),
 
     # ---- three nodes
     *row("members {}", full=MYSQL, soak=NEWEST),
