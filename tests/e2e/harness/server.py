@@ -169,8 +169,9 @@ class Server(SqlEndpoint):
                 text = re.sub(new, old, text)
         return text
 
-    def add_user(self, name, grants="REPLICATION SLAVE, REPLICATION CLIENT ON *.*", password=PASSWORD):
-        self.sql(f"CREATE USER {name} IDENTIFIED BY '{password}'; GRANT {grants} TO {name}")
+    def add_user(self, name, grants="REPLICATION SLAVE, REPLICATION CLIENT ON *.*", password=PASSWORD, logged=True):
+        run = self.sql if logged else self.locally
+        run(f"CREATE USER {name} IDENTIFIED BY '{password}'; GRANT {grants} TO {name}")
 
     def add_admin(self, name="ops"):
         self.sql(f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON *.* TO {name} WITH GRANT OPTION")
