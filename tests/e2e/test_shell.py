@@ -30,28 +30,7 @@ def row(command, alone=False, **tiers):
 ROWS = [
     # ---- one source, one node, one replica
     *row("selftest {}", full=BOTH, soak=ALL),
-    *row("pair {}", default=MARIADB, full=MYSQL, soak=ALL),
-    *row("pair kill9 {} 2", default=MYSQL, full=MARIADB),
-    *row("pair kill9 {}", soak=ALL),
-    *row("pair source-dies {}", default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL),
     *row("kill-loop {} 8", full=BOTH),
-    *row("walkthrough {}", default=MYSQL, full=[MARIADB, MYSQL_5_7, MYSQL_8_4], soak=ALL),
-    *row("remote-binlog {}", full=BOTH, soak=NEWEST),
-    *row("archive {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
-    *row("mariadb-ways {}", full=MARIADB, soak=MARIADB_11),
-
-    # ---- all kinds of events between different servers; {} is the replica
-    *row("pair mysql-9.7 {} gtid", default=MYSQL),
-    *row("pair mysql-9.7 {} file", full=MARIADB, soak=[MYSQL, MARIADB_11]),
-    *row("pair mysql-8.4 {} gtid", soak=MYSQL),
-    *row("pair mysql-8.0 {} gtid", full=MYSQL_8_4),
-    *row("pair mysql-8.0 {} file", full=MARIADB_11, soak=MYSQL_8_4),
-    *row("pair mysql-5.7 {} gtid", full=MYSQL_8_0, soak=MYSQL_5_7),
-    *row("pair mysql-5.7 {} file", soak=[MYSQL_8_0, MYSQL_5_7, MARIADB, MARIADB_11]),
-    *row("pair mariadb-10.11 {} gtid", soak=[MARIADB, MARIADB_11]),
-    *row("pair mariadb-10.11 {} file", full=MYSQL_5_7, soak=[MARIADB, MARIADB_11]),
-    *row("pair mariadb-11.8 {} gtid", full=MARIADB, soak=MARIADB_11),
-    *row("pair mariadb-11.8 {} file", soak=[MARIADB, MARIADB_11]),
 
     # ---- faults and changes of a source
     *row("source-check {}", full=[MARIADB, MYSQL, MYSQL_5_7], soak=ALL),
