@@ -1,5 +1,6 @@
 """holdfast member certificates: the one file with which clients verify all nodes."""
 import shutil
+import signal
 
 import pytest
 
@@ -94,3 +95,24 @@ def test_the_client_of_a_server_verifies_each_node_with_the_file(world):
     for node in cluster:
         world.run(need(world.flavour) / "bin/mysql", "--no-defaults", "-h", node.host, "-P", node.port, "-u", "eye",
                   f"-p{PASSWORD}", f"--ssl-ca={make_file(world, node)}", verify, "-e", "DO 1")
+
+
+@pytest.mark.full
+def test_sighup_loads_a_new_certificate_only_together_with_its_key(world):
+    old, new = world.certificate("old"), world.certificate("new")
+    certificate, key = (shutil.copy(file, world.dir / f"node{file.suffix}") for file in old)
+    cluster = world.cluster(1, {"mysql": {"ssl_cert": certificate, "ssl_key": key}})
+    node = cluster[1]
+
+    def shown():
+        return world.run("openssl", "s_client", "-starttls", "mysql", "-connect", node.address, check=False,
+                         quiet=True).out
+
+    assert old[0].read_text() in shown()
+    shutil.copy(new[0], certificate)
+    node.process.signal(signal.SIGHUP)
+    wait_until(lambda: "was not changed" in node.log_text())
+    assert old[0].read_text() in shown()
+    shutil.copy(new[1], key)
+    node.process.signal(signal.SIGHUP)
+    wait_until(lambda: new[0].read_text() in shown())

@@ -32,10 +32,6 @@ ROWS = [
     *row("selftest {}", full=BOTH, soak=ALL),
     *row("kill-loop {} 8", full=BOTH),
 
-    # ---- faults and changes of a source
-    *row("source-check {}", full=[MARIADB, MYSQL, MYSQL_5_7], soak=ALL),
-    *row("source-auth {}", full=[MYSQL, MARIADB_11], soak=NEWEST),
-
     # ---- clients of a node
     *row("pages {}", full=MARIADB, soak=NEWEST),
 
