@@ -11,6 +11,7 @@ import pytest
 from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, flavours, holds_for, rounds, wait_for,
                      wait_until)
 from harness.binlog import check_copy
+from harness.ledger import ids_in_files
 
 
 class Site:
@@ -76,16 +77,6 @@ class Site:
         return next((line for line in lines if f"{server.address}: it has " in line), "")
 
 
-def ids_in_files(site, node):
-    """The rows in a node's files, as the server's own mysqlbinlog reads them."""
-    ids = set()
-    for file in node.dir.glob("data/binlog/[0-9]*/mysql-bin.[0-9]*"):
-        text = site.world.run(site.second.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS",
-                              file, quiet=True, check=False).out
-        ids.update(map(int, re.findall(r"^###   @1=(\d{9,})", text, re.M)))
-    return ids
-
-
 def newest_era_equals(site, node):
     """Of a later source, the nodes hold the files from some file on."""
     ours = node.binlogs()
@@ -130,7 +121,7 @@ def check_all_hold_all(site):
     assert site.second.content() == site.source.content()
     returned = {commit.id for commit in site.ledger.commits()}
     for node in site.cluster:
-        wait_for(lambda: returned - ids_in_files(site, node), set(), 30)
+        wait_for(lambda: returned - ids_in_files(node, site.second), set(), 30)
         wait_until(lambda: newest_era_equals(site, node), 30)
     assert site.source.semi_sync()["no_tx"] == 0
 

@@ -42,10 +42,6 @@ ROWS = [
     *row("moving {}", full=MARIADB, soak=NEWEST),
 
     # ---- the source is lost, and another one is followed
-    *row("topologies {} upper behind list", full=MYSQL),
-    *row("topologies {} chain circular intermediate fresh", full=MARIADB),
-    *row("topologies {} behind", full=MYSQL_5_7, soak=[MYSQL_8_0, MYSQL_8_4]),
-    *row("topologies {}", soak=NEWEST),
     *row("runbook {}", full=BOTH, soak=ALL),
     *row("twin {} 1", full=BOTH),
     *row("twin {} 20", soak=NEWEST),

@@ -9,12 +9,15 @@ from .timing import wait_until
 
 
 class Cluster:
-    def __init__(self, world, size, config, http, places):
+    def __init__(self, world, size, config, http, places, first_id=1):
         self.world = world
         self.nodes = [Node(world, number, place, http)
-                      for number, place in enumerate(places or [LOOPBACK] * size, 1)]
+                      for number, place in enumerate(places or [LOOPBACK] * size, first_id)]
+        secret = world.dir / "members-secret"
+        if not secret.exists():
+            world.file(secret.name, secrets.token_urlsafe(32))
         raft = {"initial_cluster": ", ".join(f"{node.id}@{node.raft_address}" for node in self),
-                "secret_file": world.file("members-secret", secrets.token_urlsafe(32))}
+                "secret_file": secret}
         for node in self:
             node.configure({"raft": raft})
             node.configure(config)

@@ -4,6 +4,7 @@ Each try inserts a row with a new id into hf_load.commits. No id is used twice i
 load could write a lost row again, and hide the loss.
 """
 import itertools
+import re
 import threading
 from collections import namedtuple
 
@@ -84,6 +85,16 @@ class Ledger:
 
 def ids_on(server):
     return {row[0] for row in server.sql("SELECT id FROM hf_load.commits")}
+
+
+def ids_in_files(node, server):
+    """The clients' rows in a node's files, as the server's own mysqlbinlog reads them."""
+    ids = set()
+    for file in node.dir.glob("data/binlog/[0-9]*/mysql-bin.[0-9]*"):
+        text = node.world.run(server.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS", file,
+                              quiet=True, check=False).out
+        ids.update(map(int, re.findall(r"^###   @1=(\d{9,})", text, re.M)))
+    return ids
 
 
 class Load:

@@ -54,9 +54,12 @@ class World:
         server.start(wait=wait)
         return server
 
-    def cluster(self, size=3, config=None, http=False, places=None, start=True):
-        """`config` is more configuration for each node, such as {"alarm": {"command": path}}."""
-        cluster = Cluster(self, size, config or {}, http, places)
+    def cluster(self, size=3, config=None, http=False, places=None, start=True, first_id=1):
+        """`config` is more configuration for each node, such as {"alarm": {"command": path}}.
+
+        A further cluster in the same world needs a `first_id` that no node has yet.
+        """
+        cluster = Cluster(self, size, config or {}, http, places, first_id)
         self.nodes += cluster.nodes
         if start:
             cluster.start()
