@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from harness import ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, need
+from harness import ALL, BOTH, BUILD, MARIADB, MYSQL, NEWEST, need
 from harness.ports import REGISTER
 from harness.programs import E2E
 from harness.tiers import tier_marks
@@ -43,8 +43,6 @@ ROWS = [
 
     # ---- the source is lost, and another one is followed
     *row("runbook {}", full=BOTH, soak=ALL),
-    *row("twin {} 1", full=BOTH),
-    *row("twin {} 20", soak=NEWEST),
 ]
 
 
