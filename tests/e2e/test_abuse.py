@@ -28,7 +28,8 @@ def test_no_attack_holds_up_commits_or_fills_the_memory(world, seconds, longest_
     leader.sql(f"CREATE USER nobody IDENTIFIED BY '{PASSWORD}'")
     world.load(source, clients=1, pause=0.002)
     if cluster.leader() is not leader:
-        leader.holdfast("member", "lead")
+        leader.holdfast("member", "lead", leader.id)
+    assert cluster.leader() is leader
 
     def check_attack(kind, connections, ports, meanwhile=lambda: None):
         cluster.wait_protected()
