@@ -36,10 +36,6 @@ ROWS = [
     *row("pages {}", full=MARIADB, soak=NEWEST),
 
     # ---- three nodes
-    *row("members {}", full=MYSQL, soak=NEWEST),
-    *row("upgrade {} 30", full=MYSQL),
-    *row("upgrade {}", soak=NEWEST),
-    *row("moving {}", full=MARIADB, soak=NEWEST),
 
     # ---- the source is lost, and another one is followed
     *row("runbook {}", full=BOTH, soak=ALL),

@@ -36,6 +36,7 @@ class Node(Cli, SqlEndpoint):
             "log": {"level": os.environ.get("HOLDFAST_LOG", "info")},
             **({"http": {"listen": http_listen}} if http else {}),
         }
+        self.program = "holdfastd"  # in the build directory
         self.wrapper = []  # a command that starts the daemon, such as unshare
         self.process = None
         self.should_run = False
@@ -60,7 +61,7 @@ class Node(Cli, SqlEndpoint):
         path = self.dir / "holdfast.conf"
         path.write_text("".join(f"[{section}]\n" + "".join(f"{key} = {value}\n" for key, value in keys.items())
                                 for section, keys in self.config.items()))
-        self.process = self.world.start(*self.place.enter, *self.wrapper, built("holdfastd"), "--config", path,
+        self.process = self.world.start(*self.place.enter, *self.wrapper, built(self.program), "--config", path,
                                         log=self.log)
         self.should_run = True
         if wait:

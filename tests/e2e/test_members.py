@@ -1,0 +1,324 @@
+"""Nodes come, go, move and are upgraded while clients commit. A harmful step is refused, with the way out."""
+import os
+import pty
+import shutil
+import time
+
+import pytest
+
+from harness import BUILD, MARIADB, MYSQL, NEWEST, flavours, holds_for, wait_for, wait_until
+
+
+class Site:
+    """A cluster, a source that waits for its ACKs, and clients."""
+
+    def __init__(self, world, size=1, clients=1, pause=0.02):
+        self.world, self.cluster = world, world.cluster(size)
+        self.source = world.followed_source(self.cluster)
+        world.ledger.prepare(self.source)
+        self.source.enable_semi_sync()
+        wait_for(lambda: self.source.semi_sync()["clients"], 1)
+        self.cluster.add_user("repl")
+        self.load = world.load(self.source, clients=clients, pause=pause)
+
+    def grow_to(self, size):
+        for number in range(len(self.cluster.nodes) + 1, size + 1):
+            through = self.cluster[number - 1]
+            add(self.cluster.new_node(number, through), through)
+        self.world.ledger.wait_commits(20)
+        return self.cluster
+
+    def check_nothing_lost(self):
+        self.world.ledger.wait_commits(20)
+        self.load.stop()
+        replica = self.world.replica(self.cluster.any())
+        replica.catch_up(self.source)
+        self.world.ledger.check(replica)
+        for node in self.cluster:
+            if node.should_run:
+                node.wait_files_equal(self.source)
+
+
+@pytest.fixture
+def site(world):
+    return Site(world)
+
+
+def voters(node):
+    return sorted(member["id"] for member in node.json("member", "list") if member["role"] == "voter")
+
+
+def add(node, through):
+    through.holdfast("member", "add", node.id, node.raft_address, "--wait", "60")
+    wait_until(lambda: node.id in voters(node), 10)
+
+
+def lead(cluster, node):
+    if cluster.leader() is not node:
+        node.holdfast("member", "lead", node.id)
+    wait_for(cluster.leader, node, 10)
+
+
+def check_start_fails(node, reason):
+    """Returns what the node has written to its log this time."""
+    before = len(node.log_text())
+    node.start(wait=False)
+    assert node.wait_exit() == 2
+    assert reason in node.log_text()[before:]
+    return node.log_text()[before:]
+
+
+def recover_command(node):
+    return [BUILD / "holdfast", "recover", "--data-dir", node.dir / "data", "--force-new-cluster"]
+
+
+def check_recover_fails(node, reason, *words):
+    result = node.world.run(*recover_command(node), *words, check=False)
+    assert result.status and reason in result.text
+    return result.text
+
+
+@flavours(full=MYSQL, soak=NEWEST)
+def test_one_node_grows_to_five_and_their_roles_change(site):
+    cluster, first = site.cluster, site.cluster[1]
+    first.refused("is the last voter", "member", "remove", 1)
+    first.refused("unknown node 7", "member", "promote", 7)
+
+    second = cluster.new_node(2, first)
+    wait_until(lambda: "on any member run: holdfast member add 2 ADDR" in second.log_text(), 20)
+    assert f"holdfast member add 2 {second.raft_address}" in [
+        problem["command"] for problem in second.json("status", check=False)["problems"]]
+    first.refused("already belongs to node 1", "member", "add", 2, first.raft_address)
+    assert "becomes a voter" in first.holdfast("member", "add", 2, second.raft_address, "--dry-run").out
+    assert len(first.json("member", "list")) == 1
+    add(second, first)
+    first.refused("is already a member", "member", "add", 2, second.raft_address)
+    first.refused("is already a voter", "member", "promote", 2)
+    site.world.ledger.wait_commits(20)
+    site.grow_to(5)
+    assert voters(cluster[4]) == [1, 2, 3, 4, 5]
+
+    second.holdfast("member", "demote", 5, "--wait", "30")
+    second.refused("is not a voter", "member", "demote", 5)
+    cluster[5].holdfast("member", "promote", 5, "--wait", "30")
+    leader = cluster.leader()
+    leader.holdfast("member", "demote", leader.id, "--wait", "30")
+    assert cluster.leader() is not leader
+    second.holdfast("member", "promote", leader.id, "--wait", "30")
+    site.check_nothing_lost()
+
+
+@flavours(full=MYSQL, soak=NEWEST)
+def test_five_nodes_shrink_to_three_and_the_removed_ones_stay_away(site):
+    cluster = site.grow_to(5)
+
+    def remove(node, through):
+        through.holdfast("member", "remove", node.id)
+        node.wait_exit()
+        assert "was removed from cluster" in node.log_text()
+        site.world.ledger.wait_commits(20)
+        return node
+
+    removed = [remove(cluster.leader(), through=cluster.leader())]
+    leader = cluster.leader()
+    leader.refused("never used again", "member", "add", removed[0].id, f"127.0.0.1:{site.world.port()}")
+    last, *others = [node for node in cluster.followers()[::-1] if node.awake]
+    removed.append(remove(last, through=leader))
+    assert voters(leader) == sorted(node.id for node in [leader, *others])
+    check_start_fails(removed[0], "was removed from cluster")
+
+    others[0].kill()
+    leader.refused("not a majority", "member", "remove", others[1].id)
+    others[0].start()
+    site.check_nothing_lost()
+
+    for node in [leader, *others]:  # now nobody can tell a removed node so
+        node.stop()
+    for node in removed:
+        check_start_fails(node, f"data: node {node.id} was removed from cluster")
+        check_recover_fails(node, "was removed from cluster", "--yes")
+
+
+@flavours(full=MYSQL, soak=NEWEST)
+def test_a_voter_with_an_old_or_empty_disk_is_refused_until_it_is_replaced(site):
+    cluster, ledger = site.grow_to(3), site.world.ledger
+    lead(cluster, cluster[2])
+    node = cluster[3]
+    data, old, true, new = (node.dir / name for name in ("data", "old", "true", "new"))
+    node.stop()
+    shutil.copytree(data, old)
+    node.start()
+    ledger.wait_commits(20)
+    time.sleep(2)  # the others note only now and then how far a node is, and nothing shows when they have
+    node.kill()
+
+    data.rename(true)
+    old.rename(data)
+    assert "holdfast member replace 3;" in check_start_fails(node, "has lost data that it had acknowledged")
+    shutil.rmtree(data)
+    check_start_fails(node, "is empty but cluster")
+
+    cluster[2].holdfast("member", "replace", 3, "--no-wait")
+    ledger.wait_commits(20)
+    node.start()
+    wait_for(lambda: (voters(cluster[2]), voters(node)), ([1, 2, 3], [1, 2, 3]))
+
+    node.stop()
+    data.rename(new)
+    true.rename(data)
+    check_start_fails(node, "was replaced")
+    shutil.rmtree(data)
+    new.rename(data)
+    node.start()
+    wait_for(lambda: voters(node), [1, 2, 3])
+
+    # The configuration of node 1 names nobody else. So it forms a cluster of its own, until a member calls.
+    first = cluster[1]
+    first.stop()
+    (first.dir / "data").rename(first.dir / "true")
+    check_start_fails(first, "has formed a new cluster alone, but it is a member of")
+    shutil.rmtree(first.dir / "data")
+    (first.dir / "true").rename(first.dir / "data")
+    first.start()
+    site.check_nothing_lost()
+
+
+@flavours(full=MYSQL, soak=NEWEST)
+def test_the_last_node_of_three_goes_on_as_a_new_cluster(world, site):
+    cluster = site.grow_to(3)
+    last, lost = cluster.leader(), cluster.followers()
+
+    def server_id():
+        return next(row["value"] for row in last.json("setting", "list") if row["name"] == "cluster_server_id")
+
+    def recover_at_a_terminal(answer):
+        keyboard, terminal = pty.openpty()
+        for end in (keyboard, terminal):
+            world.cleanup.callback(os.close, end)
+        os.write(keyboard, f"{answer}\n".encode())
+        return world.start(*recover_command(last), stdin=terminal, log=f"recover-{answer}")
+
+    old_server_id = server_id()
+    for node in lost:
+        node.kill()
+    # A restart or an attack looks the same at first, so the verdict does not lead to `recover` yet.
+    wait_until(lambda: "quorum lost" in (last.status()["protected_reason"] or ""), 30)
+    assert "recover" not in last.holdfast("status").out.splitlines()[0]
+    check_recover_fails(last, "is in use by another holdfastd", "--yes")
+    last.stop()
+    assert f"Everything that nodes {lost[0].id} and {lost[1].id} had and this node lacks" in check_recover_fails(
+        last, "is not a terminal")
+    assert recover_at_a_terminal("no").wait() != 0
+    recover = recover_at_a_terminal("yes")
+    assert recover.wait() == 0 and f"Node {last.id} is now the only voter" in recover.output
+
+    last.start()
+    world.ledger.wait_commits(20)
+    assert voters(last) == [last.id]
+    assert server_id() != old_server_id
+    assert "one voter, no redundancy" in last.status()["protected_reason"]
+
+    lost[0].start()
+    wait_until(lambda: ", this is cluster" in lost[0].log_text().partition("belongs to cluster")[2], 30)
+    lost[0].stop()
+    for node in lost:
+        shutil.rmtree(node.dir / "data")
+        node.join_through(last)
+        node.start()
+        add(node, last)
+    assert voters(last) == [1, 2, 3]
+    lost[0].kill()
+    world.ledger.wait_commits(20)
+    lost[0].start()
+    site.check_nothing_lost()
+
+
+@flavours(full=MARIADB, soak=NEWEST)
+def test_a_node_that_starts_at_another_address_tells_the_others(world, site):
+    cluster = site.cluster
+
+    def move(node):
+        node.stop()
+        node.raft_address = node.config["raft"]["listen"] = f"{node.host}:{world.port()}"
+        node.start()
+        wait_for(lambda: {member["address"] for each in cluster for member in each.json("member", "list")
+                          if member["id"] == node.id}, {node.raft_address}, 20)
+
+    # Newcomers read all of this before they come to the entry with the new address.
+    site.source.sql("CREATE TABLE hf_load.before (x LONGTEXT);" +
+                    "INSERT INTO hf_load.before VALUES (REPEAT('x', 60000));" * 200)
+    move(cluster[1])
+    for number in (2, 3):
+        add(cluster.new_node(number, cluster[1]), cluster[1])
+    cluster.wait_protected()
+
+    move(cluster.followers()[0])
+    cluster.wait_protected()
+    moved = cluster.leader()
+    move(moved)
+    cluster.wait_protected()
+    for verb in ("demote", "promote"):
+        cluster.leader().holdfast("member", verb, moved.id, "--wait", "30")
+    cluster.wait_protected()
+    site.check_nothing_lost()
+
+
+@flavours(full=MYSQL, soak=NEWEST)
+def test_the_feature_level_rises_when_the_last_node_is_upgraded_and_then_keeps_old_programs_out(world):
+    site = Site(world, size=3, clients=3, pause=0.005)
+    cluster, ledger, (first, second, third) = site.cluster, world.ledger, site.cluster
+    old, new = "holdfastd", "holdfastd-next"
+
+    def levels():
+        return {dict(node.sql("SHOW STATUS"))["Holdfast_feature_level"] for node in cluster}
+
+    def install(program, node):
+        node.stop()
+        node.program = program
+        node.start()
+        cluster.wait_protected()
+        ledger.wait_commits(200)
+
+    def commit_under(leader):
+        lead(cluster, leader)
+        ledger.wait_commits(200)
+
+    cluster.wait_protected()
+    commit_under(first)
+    assert levels() == {"1"}
+    install(new, second)
+    commit_under(second)  # an upgraded node leads two old ones
+    install(new, third)
+    commit_under(first)  # an old node leads two upgraded ones
+    holds_for(lambda: levels() == {"1"}, 2)  # the nodes report their levels every second
+    install(old, third)  # so far there is a way back
+
+    install(new, third)
+    install(new, first)
+    wait_for(levels, {"2"}, 30)
+    assert cluster.log_text().count("feature level to 2: all members") == 1
+    ledger.wait_commits(200)
+    commit_under(third)
+
+    second.stop()
+    second.program = old
+    check_start_fails(second, "the cluster uses feature level 2, this holdfastd supports only 1: "
+                              "install the one that ran here before, or a newer one")
+    check_recover_fails(second, "feature level 2", "--yes")
+    ledger.wait_commits(200)
+    second.program = new
+    second.start()
+    wait_for(lambda: voters(second), [1, 2, 3])
+    ledger.wait_commits(200)
+
+    fourth = cluster.new_node(4, first)
+    first.holdfast("member", "add", 4, fourth.raft_address, "--no-wait")
+    assert fourth.wait_exit() == 2
+    assert "node 4 supports only feature level 1, cluster" in fourth.log_text()
+    assert "uses level 2: install a newer holdfastd" in fourth.log_text()
+    fourth.program = new
+    fourth.start()
+    wait_for(lambda: voters(first), [1, 2, 3, 4])
+    first.holdfast("member", "remove", 4, "--wait", "30")
+    fourth.wait_exit()
+    site.check_nothing_lost()
