@@ -197,6 +197,36 @@ def test_a_failover_by_hand_loses_no_commit(world):
     fail_over(Site(world), 2, by_itself=False)
 
 
+@flavours(full=BOTH, soak=ALL)
+def test_the_commands_that_compensate_prints_make_a_protected_source(world):
+    """These are the steps of the page, in its order."""
+    site = Site(world)
+    node, old, heir = site.cluster[2], site.source, site.new_server("source2")
+    lose_the_source(site, heir, rotate=False)
+    heir.sql("SET GLOBAL read_only = ON")
+    assert node.holdfast("status").out.startswith("protected: no")
+    site.compensate(heir, site.second)
+    printed = site.compensate(heir)
+
+    def commands_below(heading):
+        return re.findall(r"  (.*)", re.search(rf"^{heading}.*\n((?:  .*\n)+)", printed, re.M)[1])
+
+    heir.sql("".join(commands_below("To make it the source")))
+    stop, protect = commands_below("then:")
+    assert [stop, protect] == ["holdfast source stop", f"holdfast source protect {heir.address} --target-user ops"]
+    node.holdfast(*stop.split()[1:])
+    node.holdfast(*protect.split()[1:], "--yes")
+    assert heir.read_only
+    heir.sql("".join(commands_below("and when it is protected")))
+    assert not heir.read_only
+
+    site.source = heir
+    site.cluster.wait_protected()
+    site.commit_some(200)
+    check_all_hold_all(site)
+    old_source_is_refused(site, old)
+
+
 @pytest.mark.timeout(900 * len(rounds(1)))
 @flavours(full=MARIADB, soak=ALL)
 def test_one_source_after_the_other_is_lost(world):

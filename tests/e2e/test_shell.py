@@ -38,7 +38,6 @@ ROWS = [
     # ---- three nodes
 
     # ---- the source is lost, and another one is followed
-    *row("runbook {}", full=BOTH, soak=ALL),
 ]
 
 
