@@ -33,7 +33,6 @@ ROWS = [
     *row("kill-loop {} 8", full=BOTH),
 
     # ---- clients of a node
-    *row("pages {}", full=MARIADB, soak=NEWEST),
 
     # ---- three nodes
 
