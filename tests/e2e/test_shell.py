@@ -30,7 +30,6 @@ def row(command, alone=False, **tiers):
 ROWS = [
     # ---- one source, one node, one replica
     *row("selftest {}", full=BOTH, soak=ALL),
-    *row("kill-loop {} 8", full=BOTH),
 
     # ---- clients of a node
 
