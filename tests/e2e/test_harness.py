@@ -89,6 +89,7 @@ def test_ledger(world):
     with pytest.raises(AssertionError, match="missing on one"):
         ledger.check(one)
     assert ledger.committed_at_once() == []
+    assert one.content() != other.content()
 
     one.sql("SET GLOBAL read_only = OFF")
     began = now()

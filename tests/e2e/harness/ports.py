@@ -1,4 +1,4 @@
-"""Ports that no other test on this machine uses. lib.sh takes part in the same register."""
+"""Ports that no other test on this machine uses."""
 import fcntl
 import os
 import random
@@ -7,7 +7,7 @@ import socket
 import tempfile
 from pathlib import Path
 
-REGISTER = Path(os.environ.get("HOLDFAST_PORTS") or f"{tempfile.gettempdir()}/holdfast-ports.{os.getuid()}")
+REGISTER = Path(f"{tempfile.gettempdir()}/holdfast-ports.{os.getuid()}")
 
 
 def claim(entry):

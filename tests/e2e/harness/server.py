@@ -41,8 +41,7 @@ class Server(SqlEndpoint):
         self.dir.mkdir()
         self.config.write_text(
             f"[mysqld]\ndatadir = {self.dir}/data\nlog-bin = {self.dir}/binlog/mysql-bin\n{config}\n")
-        self.command = world.run(E2E / "servers/server", "command", flavour, self.dir, self.port,
-                                 quiet=True).out.splitlines()
+        self.command = world.run(E2E / "servers/server", flavour, self.dir, self.port, quiet=True).out.splitlines()
         self.options = [f"--bind-address={self.host}", *options]
         self.process = None
         self.gate_file = None  # the nodes and the gate's account; see use_gate
