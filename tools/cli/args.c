@@ -459,13 +459,10 @@ static int args_find_addresses(struct cli *cli)
     return rv;
 }
 
-/* Broken credentials must not keep a database server down. These commands go on as if no node
- * answered. */
-static bool args_works_without_nodes(const struct command *c)
+static bool args_needs_node(const struct cli *cli)
 {
-    return c &&
-           (c->run == cmd_server_gate || c->run == cmd_server_guard || c->run == cmd_server_leave ||
-            c->run == cmd_server_open || c->run == cmd_server_uninstall);
+    bool from_archive = cli->options.archive.access.url; /* restore --from */
+    return !cli->help && !cli->version && !(cli->command->flags & COMMAND_NO_NODE) && !from_archive;
 }
 
 int args_parse(struct cli *cli, int argc, char **argv)
@@ -499,11 +496,10 @@ int args_parse(struct cli *cli, int argc, char **argv)
     if (rv) {
         return rv;
     }
-    if (!nodes_rv && !cli->help && !cli->version && cli->command->run != cmd_help &&
-        cli->command->run != cmd_completion && cli->command->run != cmd_server_install) {
+    if (!nodes_rv && args_needs_node(cli)) {
         nodes_rv = args_find_addresses(cli);
     }
-    if (nodes_rv && args_works_without_nodes(cli->command)) {
+    if (nodes_rv && cli->command && cli->command->flags & COMMAND_NODE_OPTIONAL) {
         cli->node.naddrs = 0;
         return OUTCOME_OK;
     }

@@ -21,16 +21,16 @@ const struct command COMMANDS_TABLE[] = {
      "--check is for monitoring systems: it prints the verdict and the problems. "
      "Exit status: 0 no problem, 1 a warning, 2 a critical problem (such as commits that are not protected), 3 unknown.\n",
      "holdfast status\nholdfast status --all\nholdfast -h node1,node2 -u monitor -p --format json status\nholdfast -h node1,node2 -u monitor status --check\n",
-     "--all --check", 0, 0, cmd_status},
+     "--all --check", 0, 0, cmd_status, 0},
     {"topology", TASK_WATCH, "the tree of source, nodes and replicas", "",
      "draw the source, the nodes and the replicas as a tree",
      "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the cluster has an account for failovers.\n"
      "--dsn-table and --replica-hosts are for tools that wait for replicas. They list only those servers, and none that is delayed on purpose.\n",
      "holdfast topology\nholdfast topology --dsn-table percona.dsns | mysql -h db1\nholdfast -h node1 -u monitor -p --format json topology\n", "", 0, 0,
-     cmd_topology},
+     cmd_topology, 0},
     {"source show", TASK_WATCH, "show the source; check it, or an old one", "",
      "show the source, and how far the cluster has followed it", "", "holdfast source show\n", "",
-     0, 0, cmd_source_show},
+     0, 0, cmd_source_show, 0},
     {"source check", TASK_WATCH, NULL, "[HOST[:P]]",
      "check the settings of the source, or whether HOST can rejoin as a replica",
      "Asks the source now, even if it is not followed yet. "
@@ -40,7 +40,7 @@ const struct command COMMANDS_TABLE[] = {
      "With HOST, for an old source that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), whether it can rejoin, and the statements for that. "
      "Nothing is changed. Options and password are those of holdfast compensate.\n",
      "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
-     "", 0, 1, cmd_source_check},
+     "", 0, 1, cmd_source_check, 0},
     {"source protect", TASK_PROTECT, "make its commits wait for ACKs, or end that",
      "HOST[:P] [--give-up-after SECONDS] [--dry-run] [--yes]",
      "protect a source that is in use, without stopping it",
@@ -60,7 +60,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source protect db1 --target-user root\n"
      "holdfast source protect db1:3306 --target-user root --dry-run\n"
      "holdfast source protect db1 --target-user root --give-up-after 60s\n",
-     "", 1, 1, cmd_source_protect},
+     "", 1, 1, cmd_source_protect, 0},
     {"source release", TASK_PROTECT, NULL, "[HOST[:P]] [--target-user USER]",
      "end the protection: commits no longer wait, and the cluster stops following",
      "Switches semi-sync off on the source, and then stops following it.\n"
@@ -70,7 +70,7 @@ const struct command COMMANDS_TABLE[] = {
      "With HOST or --target-user, this command logs in to the source itself, with the account of --target-user. "
      "HOST is the source as this machine reaches it; the default is the address that the cluster uses.\n",
      "holdfast source release\nholdfast source release --target-user root\nholdfast source release db1 --target-user root\n",
-     "", 0, 1, cmd_source_release},
+     "", 0, 1, cmd_source_release, 0},
     {"source set", TASK_PROTECT, "only follow it, and change nothing there", "KEY=VALUE...",
      "set which source to follow, and how",
      "Keys:\n"
@@ -96,14 +96,14 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source set host=db1 port=3306 user=holdfast password=- start=oldest\n"
      "holdfast source set password=- < /root/new-password\n",
      "host= port= user= password=- ssl_mode= ssl_ca= ssl_cert= ssl_key= compression= get_public_key=yes start=oldest start=now follow=manual follow=auto",
-     1, 16, cmd_source_set},
+     1, 16, cmd_source_set, 0},
     {"source start", TASK_PROTECT, NULL, "", "start following the source", "",
-     "holdfast source start\n", "", 0, 0, cmd_source_start},
+     "holdfast source start\n", "", 0, 0, cmd_source_start, 0},
     {"source stop", TASK_PROTECT, NULL, "[--yes]",
      "stop following the source; commits there may wait",
      "If semi-sync is on there, commits wait until the source is followed again, or until the semi-sync timeout. "
      "So the command asks first. To stop without making commits wait: holdfast source release.\n",
-     "holdfast source stop\n", "", 0, 0, cmd_source_stop},
+     "holdfast source stop\n", "", 0, 0, cmd_source_stop, 0},
     {"source reset", TASK_PROTECT, NULL, "--keep-old DIR [--force]",
      "forget the history of the source, and move the binlog files away",
      "For a source whose history differs for good from the one held here: it was reset, or it lost transactions. "
@@ -115,7 +115,7 @@ const struct command COMMANDS_TABLE[] = {
      "Replicas of the old history must be set up again. "
      "While a replica still needs a file, the command is refused; --force overrides that.\n",
      "holdfast source stop\nholdfast source reset --keep-old 2026-11-before-reset\nholdfast source start\n",
-     "", 0, 0, cmd_source_reset},
+     "", 0, 0, cmd_source_reset, 0},
     {"source switch", TASK_CHANGE, "switchover: a replica and the source swap",
      "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
      "switchover: make a replica the source, and the source a replica",
@@ -125,7 +125,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Until HOST is about to take writes, a failure or Ctrl-C undoes the change.\n",
      "holdfast source switch db2 --target-user ops --dry-run\nholdfast source switch db2 --target-user ops\n",
-     "", 0, 16, cmd_source_switch},
+     "", 0, 16, cmd_source_switch, 0},
     {"source promote", TASK_CHANGE, "failover: a replica replaces a lost source",
      "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
      "failover: make a replica the source, after the source was lost",
@@ -136,7 +136,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Unless the old source has the gate, do not start it before holdfast source rewind.\n",
      "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
-     "", 0, 16, cmd_source_promote},
+     "", 0, 16, cmd_source_promote, 0},
     {"source prepare", TASK_CHANGE, "candidates, automatic failover; rehearse it",
      "[HOST[:P]...] [--auto] [--priority N] [--remove] [--dry-run]",
      "check replicas that may become the source, and add them to the candidates",
@@ -148,12 +148,12 @@ const struct command COMMANDS_TABLE[] = {
      "--auto does that too, and sets failover=auto: the cluster promotes the best candidate when the source is gone.\n",
      "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n"
      "holdfast source prepare db2 --priority 10 --target-user ops\nholdfast source prepare --remove db3\n",
-     "", 0, 15, cmd_source_prepare},
+     "", 0, 15, cmd_source_prepare, 0},
     {"source drill", TASK_CHANGE, NULL, "[--dry-run] [--yes]",
      "rehearse an automatic failover",
      "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the source, and runs the hook of [failover]. "
      "The old source is not killed: it hands over as in holdfast source switch.\n",
-     "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill},
+     "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill, 0},
     {"source account", TASK_CHANGE, NULL, "[--renew | --existing | --remove] [--dry-run]",
      "create or replace the account with which the nodes change the servers",
      "holdfast source prepare does this too. The account is created on the source, with a random password, and replicated from there. "
@@ -162,21 +162,21 @@ const struct command COMMANDS_TABLE[] = {
      "A working account is kept. One that lacks a privilege, or the network of a new node, is replaced by one with another name. "
      "--renew does that to change the password. The old account works until every candidate has the new one.\n",
      "holdfast source account --renew --target-user ops\nholdfast source account --existing --target-user failover\n",
-     "", 0, 0, cmd_source_account},
+     "", 0, 0, cmd_source_account, 0},
     {"source changes", TASK_CHANGE, "list changes; finish an interruption", "",
      "list the switchovers and failovers",
      "For each change: how far it came, where the old source's binlog ends, and which transactions a rewind has cut.\n",
-     "holdfast source changes\n", "", 0, 0, cmd_source_changes},
+     "holdfast source changes\n", "", 0, 0, cmd_source_changes, 0},
     {"source resume", TASK_CHANGE, NULL, "",
      "finish or undo a source change whose command has died",
      "A switchover is undone if the new source cannot have taken writes yet. Every other change is finished. "
      "With an account for failovers, the leader does this by itself after five seconds.\n",
-     "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume},
+     "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume, 0},
     {"source reopen", TASK_CHANGE, NULL, "",
      "protect a restarted source again, and let clients write there",
      "For a source that has started read-only, or without semi-sync. The command acts once for each start of the server, and only if a majority says that it is still the source. "
      "With an account for failovers, the leader does this by itself.\n",
-     "holdfast source reopen --target-user ops\n", "", 0, 0, cmd_source_reopen},
+     "holdfast source reopen --target-user ops\n", "", 0, 0, cmd_source_reopen, 0},
     {"source rewind", TASK_BRING_BACK, "cut a crashed source's unacknowledged tail",
      "--data-dir DIR [--server-config FILE] [--dry-run]",
      "cut what was never acknowledged from the binlog of a crashed source",
@@ -186,7 +186,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "The command refuses if one of them may have been committed, or would not be rolled back.\n",
      "holdfast -h node1,node2 -u admin -p source rewind --data-dir /var/lib/mysql\n", "", 0, 0,
-     cmd_source_rewind},
+     cmd_source_rewind, 0},
     {"source rejoin", TASK_BRING_BACK, "bring an old source back; end errant GTIDs",
      "HOST[:P] [REPLICA[:P]...] [--dry-run]",
      "make an old source, or one of its replicas, a replica of a node",
@@ -198,7 +198,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Each REPLICA was connected to HOST directly; the default is the servers of holdfast source prepare. "
      "If one of them has read a transaction that was cut, its replication is stopped.\n",
-     "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin},
+     "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin, 0},
     {"source fill", TASK_BRING_BACK, NULL,
      "HOST[:P]... [--dry-run]", "end errant transactions of replicas that change no data",
      "Reads the transactions that each HOST has and the source lacks. "
@@ -206,16 +206,16 @@ const struct command COMMANDS_TABLE[] = {
      "If one changes data, or its binlog is purged, nothing is changed.\n"
      "\n"
      "Only MySQL needs this.\n",
-     "holdfast source fill db2 db3 --target-user ops\n", "", 1, 16, cmd_source_fill},
+     "holdfast source fill db2 db3 --target-user ops\n", "", 1, 16, cmd_source_fill, 0},
     {"server list", TASK_CHANGE, "the known servers; what speaks against each", "",
      "list the database servers that the cluster knows",
      "A server is known by its server_id, since it was protected or prepared, or since its gate has asked.\n",
-     "holdfast server list\n", "", 0, 0, cmd_server_list},
+     "holdfast server list\n", "", 0, 0, cmd_server_list, 0},
     {"server check", TASK_CHANGE, NULL, "",
      "check all known servers for what would endanger a failover",
      "For each condition that a server does not meet, the command says why it matters and what to do. "
      "The cluster stores the result, and status shows it. With an account for failovers, the leader does this every five seconds.\n",
-     "holdfast server check --target-user ops\n", "", 0, 0, cmd_server_check},
+     "holdfast server check --target-user ops\n", "", 0, 0, cmd_server_check, 0},
     {"server install", TASK_BRING_BACK, "the gate: rewind and rejoin without a person",
      "[TOKEN] [--server-config FILE] [--unit NAME | --dir DIR] [--dry-run]",
      "put the gate into the systemd unit of the database server on this machine",
@@ -229,12 +229,12 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Without systemd, --dir DIR only writes the files for holdfast server gate below DIR.\n",
      "holdfast server install TOKEN --dry-run\nholdfast server install TOKEN\n",
-     "", 0, 1, cmd_server_install},
+     "", 0, 1, cmd_server_install, COMMAND_NO_NODE},
     {"server uninstall", TASK_BRING_BACK, NULL, "[--server-config FILE] [--unit NAME] [--dry-run]",
      "remove the gate from a systemd unit",
      "Without options it removes every gate of this machine. No node has to answer. "
      "A running server stays as it is.\n",
-     "holdfast server uninstall\n", "", 0, 0, cmd_server_uninstall},
+     "holdfast server uninstall\n", "", 0, 0, cmd_server_uninstall, COMMAND_NODE_OPTIONAL},
     {"server open", TASK_BRING_BACK, NULL, "[--server-config FILE] [--writable] [--yes]",
      "open the database server on this machine without any node",
      "For the case that no majority of the nodes answers. "
@@ -244,7 +244,7 @@ const struct command COMMANDS_TABLE[] = {
      "Use it on one server only. It is refused if a majority says that this server is not the source.\n"
      "\n"
      "After a refused rewind, the command lets the server start once without a rewind, closed to ordinary accounts.\n",
-     "holdfast server open\nholdfast server open --writable\n", "", 0, 0, cmd_server_open},
+     "holdfast server open\nholdfast server open --writable\n", "", 0, 0, cmd_server_open, COMMAND_NODE_OPTIONAL},
     {"server gate", TASK_BRING_BACK, "the parts of the gate, which systemd runs",
      "[--server-config FILE] [-- COMMAND...]",
      "ask the cluster how the database server on this machine may start",
@@ -257,19 +257,19 @@ const struct command COMMANDS_TABLE[] = {
      "That is for containers; under systemd use holdfast server install. "
      "The account on the nodes is gate_N with the role gate, where N is the server_id.\n",
      "holdfast --defaults-file /etc/holdfast/gate.cnf server gate -- mysqld --user=mysql\n", "", 0,
-     0, cmd_server_gate},
+     0, cmd_server_gate, COMMAND_NODE_OPTIONAL},
     {"server guard", TASK_BRING_BACK, NULL, "[--server-config FILE]",
      "kill the database server on this machine if it was replaced as the source",
      "Asks the cluster twice a second, until it is stopped. "
      "A source that was replaced while it was cut off gets SIGKILL, so that the gate can rewind it.\n",
-     "holdfast --defaults-file /etc/holdfast/gate.cnf server guard\n", "", 0, 0, cmd_server_guard},
+     "holdfast --defaults-file /etc/holdfast/gate.cnf server guard\n", "", 0, 0, cmd_server_guard, COMMAND_NODE_OPTIONAL},
     {"server leave", TASK_BRING_BACK, NULL, "[--server-config FILE]",
      "prepare an orderly stop of the database server on this machine",
      "If the server is the source and failover is auto, the cluster makes a switchover first. "
      "A server that stays the source is made read-only. "
      "If that fails, it gets SIGKILL, because SIGTERM would answer its waiting commits with OK. "
      "The command takes at most about ten seconds.\n",
-     "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave},
+     "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave, COMMAND_NODE_OPTIONAL},
     {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
      "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",
@@ -292,7 +292,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast -h node1 -u admin -p compensate db2 db3 --target-user ops\n"
      "holdfast -h node1 -u admin -p compensate db2 --target-user ops --dry-run\n"
      "holdfast compensate db2:3306 --via node1:3307 --target-user ops --target-password-file /root/ops-password\n",
-     "", 1, 16, cmd_compensate},
+     "", 1, 16, cmd_compensate, 0},
     {"init", TASK_MACHINE, "make a new cluster, with a first node here", "--name NAME --address HOST[:P] [--site SITE] [--dry-run]",
      "make a new cluster, with its first node on this machine",
      "Chooses free ports, makes the members' secret, writes NAME.conf, and enables and starts the node and the status page. "
@@ -301,7 +301,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "The command can be repeated: it finishes what is missing, and prints a new token. "
      "Without systemd give --dir DIR; all files are then below DIR, and the node is a detached process.\n",
-     "holdfast init --name shop --address 10.0.0.1\nholdfast init --name shop --address 127.0.0.1 --dir ~/machine1\n", "", 0, 0, cmd_init},
+     "holdfast init --name shop --address 10.0.0.1\nholdfast init --name shop --address 127.0.0.1 --dir ~/machine1\n", "", 0, 0, cmd_init, 0},
     {"join", TASK_MACHINE, "add a node here to a cluster", "HOST[:P] [TOKEN] [--address HOST[:P]] [--site SITE] [--dry-run]",
      "add a node on this machine to a cluster",
      "HOST:P is the members' port of any member. holdfast init and holdfast token create print it, with the token. "
@@ -310,7 +310,7 @@ const struct command COMMANDS_TABLE[] = {
      "Gets the cluster's name, an id and the secret, chooses free ports, writes NAME.conf, enables and starts the node and the status page, and waits until the node is a voter. "
      "The command may be interrupted and repeated; that costs no further use of the token. "
      "Without systemd give --dir DIR.\n",
-     "holdfast join 10.0.0.1:4307 8c0f5d1e6b7a49c2a3e4f60718293a4b\nholdfast join 10.0.0.1:4307 --site fra-2 <token.txt\n", "", 1, 2, cmd_join},
+     "holdfast join 10.0.0.1:4307 8c0f5d1e6b7a49c2a3e4f60718293a4b\nholdfast join 10.0.0.1:4307 --site fra-2 <token.txt\n", "", 1, 2, cmd_join, 0},
     {"drain", TASK_MACHINE, "maintain this machine; spread the leaders", "[--wait SECONDS] [--dry-run]",
      "move all leaders away from this machine, and tell whether it may go down",
      "Exit status 0 means that each cluster can do without this machine: a majority of its other voters is up, has caught up and is not drained, "
@@ -318,9 +318,9 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "In both cases the machine stays drained until holdfast undrain, also after a reboot. Its nodes still store and serve the binlog. "
      "They lead only if no other voter can.\n",
-     "holdfast drain && reboot\nholdfast drain --dry-run\n", "", 0, 0, cmd_drain},
+     "holdfast drain && reboot\nholdfast drain --dry-run\n", "", 0, 0, cmd_drain, 0},
     {"undrain", TASK_MACHINE, NULL, "[--dry-run]", "let the nodes of this machine lead again",
-     "Other machines can be drained again afterwards.\n", "holdfast undrain\n", "", 0, 0, cmd_undrain},
+     "Other machines can be drained again afterwards.\n", "holdfast undrain\n", "", 0, 0, cmd_undrain, 0},
     {"restart", TASK_MACHINE, NULL, "[--all] [--wait SECONDS] [--dry-run]",
      "restart a node, or all of this machine, without stopping commits",
      "For an upgrade, or a changed configuration. First the installed holdfastd checks the configuration. "
@@ -328,27 +328,27 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "--all restarts one node after the other, and then holdfast-watch. It stops at the first failure, and does not start a node that is stopped. "
      "It may run on all machines at once. A cluster with fewer than three voters is skipped, and needs --force.\n",
-     "holdfast restart --all\nholdfast -C shop restart\n", "--all", 0, 0, cmd_restart},
+     "holdfast restart --all\nholdfast -C shop restart\n", "--all", 0, 0, cmd_restart, 0},
     {"balance", TASK_MACHINE, NULL, "[--dry-run]", "give away the leads that this machine has too many of",
      "holdfast-watch does this by itself. A lead moves only to a voter that is as fast as any other, and only if all voters have been well for ten seconds. "
      "It stays after holdfast member lead, and with the setting fastest_leader=off.\n",
-     "holdfast balance --dry-run\n", "", 0, 0, cmd_balance},
+     "holdfast balance --dry-run\n", "", 0, 0, cmd_balance, 0},
     {"token create", TASK_MACHINE, "tokens that let nodes and gates in", "[--for node|gate] [--uses N] [--expires TIME]",
      "make a token, with which a new node or a gate gets into the cluster",
      "Prints the command to run on the other machine. The token is shown only now; the cluster does not have it. "
      "Treat it like a password until it is used up or has expired.\n",
-     "holdfast token create\nholdfast token create --uses 1 --expires 10m\n", "", 0, 0, cmd_token_create},
+     "holdfast token create\nholdfast token create --uses 1 --expires 10m\n", "", 0, 0, cmd_token_create, 0},
     {"token list", TASK_MACHINE, NULL, "", "list the tokens, with their ids and the uses that are left", "",
-     "holdfast token list\n", "", 0, 0, cmd_token_list},
+     "holdfast token list\n", "", 0, 0, cmd_token_list, 0},
     {"token revoke", TASK_MACHINE, NULL, "ID", "make a token invalid",
      "ID is from holdfast token list; the token itself will do, too. Nodes and gates that have used it stay.\n",
-     "holdfast token revoke 5c1e07a2b9d4\n", "", 1, 1, cmd_token_revoke},
+     "holdfast token revoke 5c1e07a2b9d4\n", "", 1, 1, cmd_token_revoke, 0},
     {"member list", TASK_MEMBERS, "list and change the members", "",
      "list the members of the cluster",
      "Nodes that were added and have not joined yet are listed, too. "
      "GOAL is the role that a member will get. "
      "NOTE says what is wrong, or what the member waits for.\n",
-     "holdfast member list\n", "", 0, 0, cmd_member_list},
+     "holdfast member list\n", "", 0, 0, cmd_member_list, 0},
     {"member add", TASK_MEMBERS, NULL,
      "ID ADDR [--standby] [--wait SECONDS | --no-wait] [--dry-run]", "add a member to the cluster",
      "This is for a node whose configuration you write yourself; otherwise use holdfast join. "
@@ -360,7 +360,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "To give up a node that never joined: holdfast member remove ID.\n",
      "holdfast member add 4 10.0.0.4:4307\nholdfast member add 5 10.0.0.5:4307 --standby --no-wait\n",
-     "", 2, 2, cmd_member_add},
+     "", 2, 2, cmd_member_add, 0},
     {"member replace", TASK_MEMBERS, NULL, "ID [ADDR] [--wait SECONDS | --no-wait] [--dry-run]",
      "replace the data directory of a member, or its machine",
      "For a member whose data directory is lost, damaged or an old image. "
@@ -368,28 +368,28 @@ const struct command COMMANDS_TABLE[] = {
      "Then run holdfast join there, or start holdfastd with an empty one as for member add. The ID stays the same. "
      "ADDR is needed only if the address changes.\n",
      "holdfast member replace 2 10.0.0.2:4307\nholdfast member replace 2 --dry-run\n", "", 1, 2,
-     cmd_member_replace},
+     cmd_member_replace, 0},
     {"member remove", TASK_MEMBERS, NULL, "ID [--wait SECONDS | --no-wait] [--dry-run]",
      "remove a member for good",
      "The node stops, and logs the reason. Its ID can never be used again. "
      "The command deletes nothing, and says what is left on the node's machine. "
      "If it leads, another voter takes over first. "
      "The last voter cannot be removed, nor a voter without which no majority is reachable.\n",
-     "holdfast member remove 5\n", "", 1, 1, cmd_member_remove},
+     "holdfast member remove 5\n", "", 1, 1, cmd_member_remove, 0},
     {"member promote", TASK_MEMBERS, "change which nodes vote, and which one leads",
      "ID [--wait SECONDS | --no-wait] [--dry-run]", "make a standby a voter",
      "The standby becomes a voter as soon as it has caught up.\n", "holdfast member promote 4\n",
-     "", 1, 1, cmd_member_promote},
+     "", 1, 1, cmd_member_promote, 0},
     {"member demote", TASK_MEMBERS, NULL, "ID [--wait SECONDS | --no-wait] [--dry-run]",
      "make a voter a standby",
      "A standby has all data and serves replicas, but does not count for the majority. "
      "If the member leads, another voter takes over first.\n",
-     "holdfast member demote 4\n", "", 1, 1, cmd_member_demote},
+     "holdfast member demote 4\n", "", 1, 1, cmd_member_demote, 0},
     {"member lead", TASK_MEMBERS, NULL, "[ID]",
      "make another node the leader; the source stays the same",
      "Transfers the leadership of the cluster to the given voter, or to the best one, and waits until it leads. "
      "Commits on the source wait for that moment.\n",
-     "holdfast member lead\nholdfast member lead 2\n", "", 0, 1, cmd_member_lead},
+     "holdfast member lead\nholdfast member lead 2\n", "", 0, 1, cmd_member_lead, 0},
     {"member certificates", TASK_MEMBERS, "the file with which clients verify the nodes", "",
      "print the file with which clients verify the nodes",
      "The file has the certificates that the members have made for themselves, in PEM format. "
@@ -398,7 +398,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Run the command on a node. From another machine it needs --ssl-ca, for example with the previous file. "
      "It ends with status 1 if the file does not verify every member: one is down, or has a certificate from a CA.\n",
-     "holdfast member certificates >holdfast-ca.pem\n", "", 0, 0, cmd_member_certificates},
+     "holdfast member certificates >holdfast-ca.pem\n", "", 0, 0, cmd_member_certificates, 0},
     {"recover", TASK_MEMBERS, "start anew from one node, without a majority",
      "--data-dir DIR --force-new-cluster [--yes]",
      "make one node a new cluster, after a majority was lost for good",
@@ -410,7 +410,7 @@ const struct command COMMANDS_TABLE[] = {
      "Start holdfastd on it, and add empty nodes with holdfast member add. "
      "Old members are refused if they come back. "
      "If several nodes remain, choose the one whose log ends last.\n",
-     "holdfast recover --data-dir /var/lib/holdfast --force-new-cluster\n", "", 0, 0, cmd_recover},
+     "holdfast recover --data-dir /var/lib/holdfast --force-new-cluster\n", "", 0, 0, cmd_recover, COMMAND_NO_NODE},
     {"debug", TASK_OTHER, "print a file of a data directory as text", "FILE",
      "print a file of a data directory as text",
      "FILE is a segment of the log (raft/wal-...), the replicated state (raft/snapshot), the checkpoint or the list of binlog files "
@@ -418,18 +418,18 @@ const struct command COMMANDS_TABLE[] = {
      "The file is only read, so the node may run. Passwords are not printed.\n"
      "\n"
      "Binlog files are read with mysqlbinlog or mariadb-binlog.\n",
-     "holdfast debug /var/lib/holdfast/raft/snapshot\n", "", 1, 1, cmd_debug},
+     "holdfast debug /var/lib/holdfast/raft/snapshot\n", "", 1, 1, cmd_debug, COMMAND_NO_NODE},
     {"replica list", TASK_WATCH, "the replicas of all nodes, and their lag", "",
      "list the replicas of all nodes, and their lag",
      "Replicas that disconnected within the last hour are listed as gone, unless they read from another node now. "
      "Those of a dead node are listed as stranded. UNSENT is what the node has not sent yet. LAG SECONDS is the lag of what the replica has applied; see holdfast topology.\n",
      "holdfast replica list\nholdfast -h node1 -u monitor -p replica list --format json\n", "", 0,
-     0, cmd_replica_list},
+     0, cmd_replica_list, 0},
     {"replica watch", TASK_WATCH, NULL, "",
      "measure the lag of the known replicas, and move those of a dead node",
      "With an account for failovers, every node runs this command by itself. It tells its node every second what each replica has applied. "
      "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
-     "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch},
+     "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch, 0},
     {"replica move", TASK_PROTECT, "put replicas below the nodes; build one",
      "HOST[:P]... [--to-source] [--dry-run]", "put existing replicas below the nodes, or back below the source",
      "Each HOST gets a node, and an account of its own on the nodes. Its side of semi-sync is switched off, and it reads by GTID from then on. "
@@ -438,7 +438,7 @@ const struct command COMMANDS_TABLE[] = {
      "HOST is refused if the nodes cannot give it every transaction that it needs. If it cannot reach its node, it goes back to where it was. "
      "An interrupted command can be repeated.\n",
      "holdfast replica move db2 db3 db4 --target-user ops\nholdfast replica move db2 --to-source --target-user ops\n",
-     "", 1, 16, cmd_replica_move},
+     "", 1, 16, cmd_replica_move, 0},
     {"replica add", TASK_PROTECT, NULL, "HOST[:P] [--from DONOR[:P]] [--replace] [--dry-run]",
      "make an empty server a replica, or rebuild one that has diverged",
      "Copies DONOR to HOST, puts HOST below a node, and compares all its tables with the source's. "
@@ -448,7 +448,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "--replace names the data on HOST, and asks before it is destroyed. The source is never replaced. An interrupted command can be repeated.\n",
      "holdfast replica add db5 --target-user ops\nholdfast replica add db1 --replace --from db3 --target-user ops\n",
-     "", 1, 1, cmd_replica_add},
+     "", 1, 1, cmd_replica_add, 0},
     {"log find", TASK_BINLOG, "find transactions, and print their rows",
      "[--since TIME] [--until TIME] [--table T] [--kind K] [--min-rows N] [--text TEXT] [--key COLUMN=VALUE]",
      "find transactions by time, table, kind, size or statement",
@@ -460,7 +460,7 @@ const struct command COMMANDS_TABLE[] = {
      "A name without a database matches that table in every database. * matches any text, and ? one character.  "
      "The account needs the role replica or admin.\n",
      "holdfast log find --table shop.orders --since 2h --min-rows 1000\nholdfast log find --table shop.invoices --kind ddl\nholdfast log find --since 14:00+02:00 --until 14:10+02:00 --text 'delete from'\n",
-     "", 0, 0, cmd_log_find},
+     "", 0, 0, cmd_log_find, 0},
     {"log show", TASK_BINLOG, NULL,
      "[GTIDS... | --since TIME] [--table T] [--key COLUMN=VALUE] [--changed] [--follow]",
      "print the rows of transactions, before and after",
@@ -473,12 +473,12 @@ const struct command COMMANDS_TABLE[] = {
      "If DDL has changed the table since, the columns are numbered instead: @1, @2. "
      "The account on the node needs the role replica or admin.\n",
      "holdfast log show 0-1-9041\nholdfast log show --table shop.orders --key id=42 --since 7d\nholdfast log show --table 'shop.*' --follow --format json\n",
-     "", 0, CLI_WORDS_MAX, cmd_log_show},
+     "", 0, CLI_WORDS_MAX, cmd_log_show, 0},
     {"log list", TASK_BINLOG, "list, read, purge and verify binlog files", "",
      "list the binlog files of all eras",
      "The oldest file comes first. "
      "For each file: its era (a number that grows with each source that was followed), its size, whether it is still being written, the source it came from, and the GTIDs in it.\n",
-     "holdfast log list\n", "", 0, 0, cmd_log_list},
+     "holdfast log list\n", "", 0, 0, cmd_log_list, 0},
     {"log events", TASK_BINLOG, NULL, "[[ERA/]FILE] [--from POS] [--since TIME] [--limit N]",
      "list the events of a binlog file",
      "FILE is the newest file of that name, or the one of ERA (see holdfast log list). "
@@ -489,7 +489,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "TIME is " WHEN_FORMS ".\n",
      "holdfast log events mysql-bin.000042\nholdfast log events mysql-bin.000042 --from 4711 --limit 20\nholdfast log events 1/mysql-bin.000007\nholdfast log events --since 2026-11-21T14:03\n",
-     "", 0, 1, cmd_log_events},
+     "", 0, 1, cmd_log_events, 0},
     {"log purge", TASK_BINLOG, NULL, "--to [ERA/]FILE | --before TIME [--force] [--dry-run]",
      "remove the oldest binlog files, on all nodes",
      "Removes the files before FILE (the newest of that name, or the one of ERA), or those whose last event is older than TIME: " WHEN_FORMS
@@ -504,7 +504,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "For automatic retention, set binlog_expire_logs_seconds or max_binlog_total_size (holdfast setting list).\n",
      "holdfast log purge --before 7d --dry-run\nholdfast log purge --to mysql-bin.000042\nholdfast log purge --to 2/mysql-bin.000007\n",
-     "", 0, 0, cmd_log_purge},
+     "", 0, 0, cmd_log_purge, 0},
     {"log verify", TASK_BINLOG, NULL, "[--rate MIB] [--rebuild]",
      "check the binlog files of this node for damage",
      "Checks the files of all eras: the checksum of each event, the hashes that were stored when the file was written, and its index. "
@@ -514,7 +514,7 @@ const struct command COMMANDS_TABLE[] = {
      "A damaged index loses no data: it is rebuilt when a replica needs it, or now with --rebuild. "
      "A damaged file is served only up to the damage: replace the member (holdfast member replace).\n",
      "holdfast log verify\nholdfast --timeout 600 log verify --rate 50 --rebuild\n", "", 0, 0,
-     cmd_log_verify},
+     cmd_log_verify, 0},
     {"undo", TASK_BINLOG, "take a wrong transaction back",
      "GTIDS... [--table T] [--skip-conflicts] [--apply | --sql]",
      "take committed transactions back on the source",
@@ -529,7 +529,7 @@ const struct command COMMANDS_TABLE[] = {
      "GTIDS are GTIDs, a MySQL set (uuid:5-9), a MariaDB range (0-1-5..9), or - for the output of holdfast log find. "
      "The command can be repeated: rows that have their old values are done.\n",
      "holdfast undo 0-1-9041 --target-user ops\nholdfast undo 0-1-9041 --target-user ops --apply\nholdfast undo 0-1-9041 --table shop.orders --sql >undo.sql\n",
-     "", 1, CLI_WORDS_MAX, cmd_undo},
+     "", 1, CLI_WORDS_MAX, cmd_undo, 0},
     {"restore", TASK_BINLOG, "bring a backup forward to any second",
      "HOST[:P] --until TIME | --until-gtid G | --before-gtid G [--from URL]",
      "bring a spare server from a backup to a point in time",
@@ -548,9 +548,9 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast restore db4 --until 14:03:10 --target-user ops --dry-run\n"
      "holdfast restore db4 --before-gtid 0-1-9041 --target-user ops\n"
      "holdfast restore db4 --from s3://backups/shop --target-user ops\n",
-     "", 1, 1, cmd_restore},
+     "", 1, 1, cmd_restore, 0},
     {"gtid show", TASK_BINLOG, "the GTIDs that the cluster holds", "",
-     "show the GTIDs that the cluster holds", "", "holdfast gtid show\n", "", 0, 0, cmd_gtid_show},
+     "show the GTIDs that the cluster holds", "", "holdfast gtid show\n", "", 0, 0, cmd_gtid_show, 0},
     {"gtid missing", TASK_BINLOG, NULL, "SET", "compare a GTID set with that of the cluster",
      "Shows what the cluster lacks of SET, and what it holds beyond SET. "
      "SET is @@gtid_executed of a MySQL server, or @@gtid_binlog_state of a MariaDB server.\n"
@@ -558,12 +558,12 @@ const struct command COMMANDS_TABLE[] = {
      "A server that lacks transactions can get them from a node (holdfast compensate). "
      "A server that has transactions which the cluster lacks can still become the source, but the nodes may refuse it as a replica; holdfast source check HOST says whether they do.\n",
      "holdfast gtid missing 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120\nholdfast gtid missing 0-1-4711\n",
-     "", 1, 1, cmd_gtid_missing},
+     "", 1, 1, cmd_gtid_missing, 0},
     {"gtid wait", TASK_BINLOG, NULL, "SET [--timeout SECONDS]",
      "wait until the cluster holds a GTID set",
      "Exit status: 0 if it does, 1 if the time is over (--timeout, 10 seconds by default).\n",
      "holdfast gtid wait 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120 --timeout 60\n", "", 1, 1,
-     cmd_gtid_wait},
+     cmd_gtid_wait, 0},
     {"archive set", TASK_BINLOG, "keep the binlog in S3 or a directory",
      "URL [--credentials-file FILE] [--key-file FILE] [--dry-run]",
      "begin to archive the binlog, or move the archive",
@@ -575,28 +575,28 @@ const struct command COMMANDS_TABLE[] = {
      "oldest file that the new place lacks.\n",
      "holdfast archive set s3://backups/binlog --credentials-file /etc/holdfast/s3\n"
      "holdfast archive set file:///mnt/backup --key-file /etc/holdfast/archive.key\n",
-     "", 1, 1, cmd_archive_set},
+     "", 1, 1, cmd_archive_set, 0},
     {"archive show", TASK_BINLOG, NULL, "",
      "show how far the archive reaches, who uploads, and the base backups", "",
-     "holdfast archive show\n", "", 0, 0, cmd_archive_show},
+     "holdfast archive show\n", "", 0, 0, cmd_archive_show, 0},
     {"archive off", TASK_BINLOG, NULL, "[--yes]", "stop archiving",
      "The objects stay, and holdfast restore --from can read them. "
      "The nodes no longer serve files that only the archive has.\n",
-     "holdfast archive off\n", "", 0, 0, cmd_archive_off},
+     "holdfast archive off\n", "", 0, 0, cmd_archive_off, 0},
     {"archive keep", TASK_BINLOG, NULL, "NAME GTIDS",
      "record a base backup, so that the binlog after it does not expire",
      "GTIDS are those that the backup has: gtid_executed (MySQL) or gtid_binlog_pos (MariaDB).\n",
      "holdfast archive keep sunday 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120\n", "", 2, 2,
-     cmd_archive_keep},
+     cmd_archive_keep, 0},
     {"archive forget", TASK_BINLOG, NULL, "NAME", "forget a base backup", "",
-     "holdfast archive forget sunday\n", "", 1, 1, cmd_archive_forget},
+     "holdfast archive forget sunday\n", "", 1, 1, cmd_archive_forget, 0},
     {"archive push", TASK_BINLOG, NULL, "--data-dir DIR",
      "upload for one member; each node runs this by itself", "",
-     "holdfast archive push --data-dir /var/lib/holdfast\n", "", 0, 0, cmd_archive_push},
+     "holdfast archive push --data-dir /var/lib/holdfast\n", "", 0, 0, cmd_archive_push, 0},
     {"archive pull", TASK_BINLOG, NULL, "URL --data-dir DIR --cache-size BYTES",
      "download what the readers of a node need of the archive",
      "Every node runs this command by itself while a binlog file is only in the archive. It runs until it gets a signal.\n",
-     "holdfast archive pull s3://backups/binlog --data-dir /var/lib/holdfast --cache-size 268435456\n", "", 1, 1, cmd_archive_pull},
+     "holdfast archive pull s3://backups/binlog --data-dir /var/lib/holdfast --cache-size 268435456\n", "", 1, 1, cmd_archive_pull, 0},
     {"archive list", TASK_BINLOG, NULL, "URL",
      "list the files in an archive, and the times that it can restore",
      "Needs no node. Shows each file with its size, times and GTIDs, each gap, and the first and last recoverable second of each range without a gap. "
@@ -605,13 +605,13 @@ const struct command COMMANDS_TABLE[] = {
      "URL is s3://BUCKET/PREFIX, with ?endpoint=https://HOST:PORT for a service other than AWS, or file:///DIRECTORY.\n",
      "holdfast archive list s3://backups/binlog --credentials-file ~/.aws/credentials\n"
      "holdfast --format json archive list file:///backup\n",
-     "", 1, 1, cmd_archive_list},
+     "", 1, 1, cmd_archive_list, COMMAND_NO_NODE},
     {"archive verify", TASK_BINLOG, NULL, "URL", "read a whole archive, and check it for damage",
      "Needs no node. Checks the hashes of each object, the checksum and the index of each file, and that each file continues the one before it. "
      "It names each damage and each gap, and then ends with exit status 1. "
      "The cluster may upload and expire files meanwhile.\n",
      "holdfast archive verify s3://backups/binlog --key-file /etc/holdfast/archive.key\n", "", 1, 1,
-     cmd_archive_verify},
+     cmd_archive_verify, COMMAND_NO_NODE},
     {"archive fetch", TASK_BINLOG, NULL, "URL [[ERA/]FILE...] --to DIR",
      "download binlog files from an archive",
      "Needs no node. Writes the files that are named, or else all, to DIR/ERA/FILE. The newest file ends with its last archived transaction. "
@@ -619,26 +619,26 @@ const struct command COMMANDS_TABLE[] = {
      "Nothing is overwritten, and the command can be repeated after an interruption.\n",
      "holdfast archive fetch s3://backups/binlog --to /srv/binlog\n"
      "holdfast archive fetch file:///backup 2/mysql-bin.000017 --to .\n",
-     "", 1, CLI_WORDS_MAX - 2, cmd_archive_fetch},
+     "", 1, CLI_WORDS_MAX - 2, cmd_archive_fetch, COMMAND_NO_NODE},
     {"setting list", TASK_OTHER, "settings of the cluster", "",
      "list the settings of the cluster, with their valid values and meaning", "",
-     "holdfast setting list\n", "", 0, 0, cmd_setting_list},
+     "holdfast setting list\n", "", 0, 0, cmd_setting_list, 0},
     {"setting set", TASK_OTHER, NULL, "NAME=VALUE", "change a setting of the cluster",
      "The change takes effect on all nodes at once, and survives restarts. "
      "DEFAULT restores the default value. Sizes may end in K, M or G.\n",
      "holdfast setting set max_connections=500\nholdfast setting set replica_queue_all=64M\n"
      "holdfast setting set max_connections=DEFAULT\n",
-     SETTINGS(OFFER_SETTING), 1, 1, cmd_setting_set},
+     SETTINGS(OFFER_SETTING), 1, 1, cmd_setting_set, 0},
     {"alarm list", TASK_WATCH, "list and acknowledge alarms", "", "list alarms",
      "For example loss windows: commits on the source returned without the cluster's ACK. "
      "For each alarm: when it began and ended, whom it concerns, and which transactions. "
      "The cluster keeps the newest 64.\n",
-     "holdfast alarm list\n", "", 0, 0, cmd_alarm_list},
+     "holdfast alarm list\n", "", 0, 0, cmd_alarm_list, 0},
     {"alarm ack", TASK_WATCH, NULL, "ID", "acknowledge an alarm (hides it from status)",
      "An alarm that has not ended is shown until it ends, and must then be acknowledged again.\n",
-     "holdfast alarm ack 3\n", "", 1, 1, cmd_alarm_ack},
+     "holdfast alarm ack 3\n", "", 1, 1, cmd_alarm_ack, 0},
     {"user list", TASK_OTHER, "accounts on the nodes", "", "list the accounts and their roles", "",
-     "holdfast user list\n", "", 0, 0, cmd_user_list},
+     "holdfast user list\n", "", 0, 0, cmd_user_list, 0},
     {"user add", TASK_OTHER, NULL, "NAME[@HOST] [--role ROLE,...] [--tables LIST] [OPTION]...",
      "create an account",
      "The password is asked for twice on a terminal; otherwise it is read from standard input.\n"
@@ -660,29 +660,29 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast user add repl\nholdfast user add ops@localhost --role admin\nholdfast user add repl@10.1.% --auth mysql_native_password\n"
      "holdfast user add probe --role monitor < /root/probe-password\n"
      "holdfast user add cdc --role replica,monitor --tables 'shop.*,crm.people' --unpack\n",
-     "", 1, 1, cmd_user_add},
+     "", 1, 1, cmd_user_add, 0},
     {"user set", TASK_OTHER, NULL, "NAME[@HOST] OPTION...", "change what the readers of an account get",
      "Connected readers are disconnected if that changes their events. They connect again, and go on where they were. "
      "They do not get the older rows of a table that is added.\n",
-     "holdfast user set cdc --tables 'shop.*'\nholdfast user set cdc --tables all --no-unpack\nholdfast user set cdc --hold 7d --hold-max 200G\n", "", 1, 1, cmd_user_set},
+     "holdfast user set cdc --tables 'shop.*'\nholdfast user set cdc --tables all --no-unpack\nholdfast user set cdc --hold 7d --hold-max 200G\n", "", 1, 1, cmd_user_set, 0},
     {"user holds", TASK_OTHER, NULL, "", "list the files that accounts hold for their readers",
      "An account with --hold has a line for each reader: the oldest file that stays, the size of the closed files from there on, and when the hold ends if the reader stays away.\n",
-     "holdfast user holds\n", "", 0, 0, cmd_user_holds},
+     "holdfast user holds\n", "", 0, 0, cmd_user_holds, 0},
     {"user release", TASK_OTHER, NULL, "NAME[@HOST] SERVER_ID", "stop holding files for one reader",
      "This is for a reader that will not come back. It raises no alarm. holdfast user set NAME --hold off ends the hold for all readers.\n",
-     "holdfast user release cdc 5401\n", "", 2, 2, cmd_user_release},
+     "holdfast user release cdc 5401\n", "", 2, 2, cmd_user_release, 0},
     {"user passwd", TASK_OTHER, NULL, "NAME[@HOST]", "change the password of an account",
      "The password is asked for twice on a terminal; otherwise it is read from standard input.\n",
-     "holdfast user passwd repl\n", "", 1, 1, cmd_user_passwd},
+     "holdfast user passwd repl\n", "", 1, 1, cmd_user_passwd, 0},
     {"user drop", TASK_OTHER, NULL, "NAME[@HOST]", "remove an account",
      "Its connections are closed.\n", "holdfast user drop repl\nholdfast user drop ops@localhost\n",
-     "", 1, 1, cmd_user_drop},
+     "", 1, 1, cmd_user_drop, 0},
     {"sql", TASK_OTHER, "run an SQL statement on a node", "STATEMENT|-", "run an SQL statement",
      "Several words are joined by blanks. '-' reads the statement from standard input. "
      "A statement that ends with \\G prints each column on a line of its own. holdfast sql HELP lists the statements.\n",
      "holdfast sql 'SHOW REPLICA STATUS\\G'\nholdfast --format json sql 'SHOW BINARY LOGS'\n"
      "holdfast sql - < statement.sql\n",
-     "", 1, CLI_WORDS_MAX, cmd_sql},
+     "", 1, CLI_WORDS_MAX, cmd_sql, 0},
     {"tap", TASK_OTHER, "show what a client and a server say", "LISTEN TARGET",
      "show what clients and a server say to each other",
      "The tap is a proxy. Point a client or a replica at LISTEN, which is a port on 127.0.0.1 or HOST:PORT. TARGET is HOST:PORT of a database server or a node. "
@@ -694,14 +694,14 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "TLS and compression hide the rest of a connection; the tap then says how to switch them off. "
      "Ctrl-C ends the tap and all its connections.\n",
-     "holdfast tap 3310 node1:3307\nholdfast tap 3310 db1:3306 --hex --write record.txt\n", "", 2, 2, cmd_tap},
+     "holdfast tap 3310 node1:3307\nholdfast tap 3310 db1:3306 --hex --write record.txt\n", "", 2, 2, cmd_tap, COMMAND_NO_NODE},
     {"help", TASK_OTHER, "help for a command, or for \"options\"", "[COMMAND|options]", "show help for all commands, for one, or for the options of all",
-     "", "holdfast help source set\nholdfast help options\n", "options", 0, 2, cmd_help},
+     "", "holdfast help source set\nholdfast help options\n", "options", 0, 2, cmd_help, COMMAND_NO_NODE},
     {"completion", TASK_OTHER, "print a script for bash or zsh", "bash|zsh",
      "print a script with which the shell completes commands",
      "make install puts both scripts where the shells look for them.\n",
      "source <(holdfast completion bash)\nholdfast completion zsh > ~/.zfunc/_holdfast\n",
-     "bash zsh", 1, 1, cmd_completion},
+     "bash zsh", 1, 1, cmd_completion, COMMAND_NO_NODE},
 };
 /* clang-format on */
 const size_t COMMANDS_COUNT = sizeof COMMANDS_TABLE / sizeof COMMANDS_TABLE[0];

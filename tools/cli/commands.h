@@ -18,6 +18,13 @@ enum task {
     TASKS
 };
 
+enum command_flag {
+    COMMAND_NO_NODE = 1, /* the options that choose a node are not looked at */
+    /* If these options or the defaults file are wrong, it goes on as if no node answered: broken
+     * credentials must not keep a database server down. */
+    COMMAND_NODE_OPTIONAL = 2,
+};
+
 struct command {
     const char *name; /* one word or two, such as "user add" */
     enum task task;
@@ -31,6 +38,7 @@ struct command {
     const char *complete; /* words that the shell offers as arguments; "": none */
     size_t min_words, max_words;
     int (*run)(struct cli *cli);
+    unsigned flags; /* enum command_flag */
 };
 
 /* Commands with the same first word follow each other. */

@@ -638,6 +638,16 @@ static void recover_runs_the_daemon(void)
     EXPECT(r, 2, "", "for 'recover' only");
 }
 
+static void some_commands_need_no_account(void)
+{
+    struct ran r = cli_run("", "-h", "node1", "debug", "/nowhere", NULL);
+    UNIT_TRUE(cli_has(&r.err, "/nowhere"));
+    cli_ran_free(&r);
+    r = cli_run("", "-h", "node1", "archive", "list", "file:///nowhere", NULL);
+    UNIT_TRUE(cli_has(&r.err, "/nowhere"));
+    cli_ran_free(&r);
+}
+
 UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login),
           UNIT_TEST(a_cluster_of_this_machine_is_chosen), UNIT_TEST(ps_shows_no_secret),
           UNIT_TEST(terminal_asks_twice_without_echo), UNIT_TEST(interrupt_gives_echo_back),
@@ -652,4 +662,5 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(a_history_is_put_away_under_a_name),
           UNIT_TEST(a_purge_names_a_file_and_its_era), UNIT_TEST(member_remove_names_its_replicas),
           UNIT_TEST(member_lead_asks_again_if_a_third_node_wins),
-          UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon))
+          UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon),
+          UNIT_TEST(some_commands_need_no_account))
