@@ -473,7 +473,7 @@ const struct command COMMANDS_TABLE[] = {
      "If DDL has changed the table since, the columns are numbered instead: @1, @2. "
      "The account on the node needs the role replica or admin.\n",
      "holdfast log show 0-1-9041\nholdfast log show --table shop.orders --key id=42 --since 7d\nholdfast log show --table 'shop.*' --follow --format json\n",
-     "", 0, CLI_WORDS_MAX, cmd_log_show, 0},
+     "", 0, CLI_WORDS_MAX, cmd_log_show, COMMAND_READS_GTIDS},
     {"log list", TASK_BINLOG, "list, read, purge and verify binlog files", "",
      "list the binlog files of all eras",
      "The oldest file comes first. "
@@ -529,7 +529,7 @@ const struct command COMMANDS_TABLE[] = {
      "GTIDS are GTIDs, a MySQL set (uuid:5-9), a MariaDB range (0-1-5..9), or - for the output of holdfast log find. "
      "The command can be repeated: rows that have their old values are done.\n",
      "holdfast undo 0-1-9041 --target-user ops\nholdfast undo 0-1-9041 --target-user ops --apply\nholdfast undo 0-1-9041 --table shop.orders --sql >undo.sql\n",
-     "", 1, CLI_WORDS_MAX, cmd_undo, 0},
+     "", 1, CLI_WORDS_MAX, cmd_undo, COMMAND_READS_GTIDS},
     {"restore", TASK_BINLOG, "bring a backup forward to any second",
      "HOST[:P] --until TIME | --until-gtid G | --before-gtid G [--from URL]",
      "bring a spare server from a backup to a point in time",

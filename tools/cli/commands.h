@@ -23,6 +23,7 @@ enum command_flag {
     /* If these options or the defaults file are wrong, it goes on as if no node answered: broken
      * credentials must not keep a database server down. */
     COMMAND_NODE_OPTIONAL = 2,
+    COMMAND_READS_GTIDS = 4, /* from standard input, if an argument is "-" */
 };
 
 struct command {

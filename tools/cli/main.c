@@ -19,10 +19,15 @@ enum { OUT_MAX = 256 << 20 }; /* max bytes of the output */
 
 static int main_find_password(struct cli *cli)
 {
+    for (size_t i = 0; cli->command->flags & COMMAND_READS_GTIDS && i < cli->nwords; i++) {
+        if (strcmp(cli->words[i], "-") == 0) {
+            input_reserve_stdin();
+        }
+    }
     if (cli->ask_password) {
         struct errmsg em;
         if (password_ask("Password", cli->node.password, &em)) {
-            return report_usage("%s", em.text);
+            return report_usage("%s\nTo give it in another way, set HOLDFAST_PASSWORD", em.text);
         }
     } else if (!cli->has_password) {
         const char *given = getenv("HOLDFAST_PASSWORD");

@@ -62,16 +62,40 @@ int input_read_number(const char *text, unsigned long max, unsigned long *number
     return valid ? 0 : E_INVALID;
 }
 
+static bool is_stdin_reserved;
+
+void input_reserve_stdin(void)
+{
+    is_stdin_reserved = true;
+}
+
+bool input_is_stdin_reserved(void)
+{
+    return is_stdin_reserved;
+}
+
+int input_open_terminal(void)
+{
+    if (!isatty(is_stdin_reserved ? STDERR_FILENO : STDIN_FILENO)) {
+        return -1;
+    }
+    int fd = open("/dev/tty", O_RDWR | O_CLOEXEC);
+    return fd >= 0 || is_stdin_reserved ? fd : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
+}
+
 bool input_confirm(const char *fmt, ...)
 {
     va_list ap;
-    char answer[16];
-    if (!isatty(STDIN_FILENO)) {
+    char answer[256];
+    int fd = input_open_terminal();
+    if (fd < 0) {
         return false;
     }
     va_start(ap, fmt);
     vfprintf(stderr, fmt, ap);
     va_end(ap);
     fprintf(stderr, " [y/N] ");
-    return fgets(answer, sizeof answer, stdin) && (answer[0] == 'y' || answer[0] == 'Y');
+    ssize_t n = read(fd, answer, sizeof answer); /* a terminal gives one line */
+    close(fd);
+    return n > 0 && (answer[0] == 'y' || answer[0] == 'Y');
 }

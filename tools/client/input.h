@@ -25,6 +25,13 @@ int input_read_file(const char *option, const char *path, const char *purpose, s
 /* Reads a number from 1 to `max`. Returns 0 or E_INVALID. */
 int input_read_number(const char *text, unsigned long max, unsigned long *number);
 
+/* Says that standard input carries data. From then on, questions and passwords are read only from
+ * the terminal. */
+void input_reserve_stdin(void);
+bool input_is_stdin_reserved(void);
+/* Opens the terminal on which a person answers. -1: there is none. The caller closes it. */
+int input_open_terminal(void);
+
 /* Asks a yes-or-no question on the terminal. Without a terminal the answer is no. */
 bool input_confirm(const char *fmt, ...) PRINTF_LIKE(1);
 

@@ -9,8 +9,9 @@
  * password. */
 #include "tools/client/password.h"
 
+#include "tools/client/input.h"
+
 #include <errno.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -115,14 +116,17 @@ static int password_ask_terminal(int fd, const char *prompt, char out[PASSWORD_S
 int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em)
 {
     memset(out, 0, PASSWORD_SIZE);
-    if (!isatty(STDIN_FILENO)) {
+    int fd = input_open_terminal();
+    if (fd < 0 && input_is_stdin_reserved()) {
+        return err_set(
+            em, E_INVALID,
+            "cannot ask for the password: standard input is in use, and there is no terminal");
+    }
+    if (fd < 0) {
         return password_read_line(STDIN_FILENO, NULL, out, em);
     }
-    int fd = open("/dev/tty", O_RDWR | O_CLOEXEC);
-    int rv = password_ask_terminal(fd < 0 ? STDIN_FILENO : fd, prompt, out, em);
-    if (fd >= 0) {
-        close(fd);
-    }
+    int rv = password_ask_terminal(fd, prompt, out, em);
+    close(fd);
     if (rv) {
         explicit_bzero(out, PASSWORD_SIZE);
     }

@@ -6,8 +6,9 @@
 
 enum { PASSWORD_SIZE = 1024 }; /* bytes, with the NUL */
 
-/* If standard input is a terminal: prints "prompt: " and reads a line that is not echoed.
- * Otherwise: reads the next line of standard input, without a prompt. Errors: E_INVALID (no line,
+/* On a terminal (input_open_terminal): prints "prompt: " and reads a line that is not echoed.
+ * Otherwise: reads the next line of standard input, without a prompt, unless that is reserved.
+ * Errors: E_INVALID (no line,
  * too long, contains a NUL), E_CANCELED (interrupted), E_IO. */
 int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
 

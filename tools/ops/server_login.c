@@ -66,13 +66,28 @@ static void login_confirm_unverified(struct run *r, const struct env_addr *addr)
     }
 }
 
+static int login_ask_password(struct run *r, struct server_list named, struct errmsg *em)
+{
+    LOCAL_BUF(prompt, RUN_TEXT_MAX);
+    struct errmsg why;
+    buf_printf(&prompt, "Password of %s on %s", r->options.user ? r->options.user : "root",
+               named.n ? "" : "the database server");
+    for (size_t i = 0; i < named.n; i++) {
+        buf_printf(&prompt, "%s%s", i ? ", " : "", named.addresses[i]);
+    }
+    int rv = password_ask(buf_cstr(&prompt), r->password, &why);
+    return rv ? err_set(em, rv, "%s. Give --target-password-file, or set HOLDFAST_TARGET_PASSWORD",
+                        why.text)
+              : 0;
+}
+
 /* The password is in the first line of a file, in the environment, or it is asked for. */
-static int login_find_password(struct run *r, struct errmsg *em)
+static int login_find_password(struct run *r, struct server_list named, struct errmsg *em)
 {
     const char *given = getenv("HOLDFAST_TARGET_PASSWORD"), *file = r->options.password_file;
     LOCAL_SECRET(text, PASSWORD_FILE_MAX + READ_AT_ONCE);
     if (!file && !given) {
-        return password_ask("Password of the account on the server", r->password, em);
+        return login_ask_password(r, named, em);
     }
     if (!file) {
         buf_str(&text, given);
@@ -110,10 +125,10 @@ static bool login_prepare(struct run *r, struct server_list named, bool with_nod
     for (size_t i = 0; with_node && run_ok(r) && i < named.n; i++) {
         login_confirm_unverified(r, &addrs[i]);
     }
-    if (run_ok(r) &&
-        (login_find_password(r, &em) || (ca && input_load("target-ssl-ca", ca, "", &r->ca, &em)) ||
-         (cert && input_load("target-ssl-cert", cert, "", &r->cert, &em)) ||
-         (key && input_load("target-ssl-key", key, "", &r->key, &em)))) {
+    if (run_ok(r) && (login_find_password(r, named, &em) ||
+                      (ca && input_load("target-ssl-ca", ca, "", &r->ca, &em)) ||
+                      (cert && input_load("target-ssl-cert", cert, "", &r->cert, &em)) ||
+                      (key && input_load("target-ssl-key", key, "", &r->key, &em)))) {
         run_fail_usage(r, "%s", em.text);
     }
     return run_ok(r);

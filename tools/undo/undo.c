@@ -422,19 +422,6 @@ static void say_result(struct undo *u)
     }
 }
 
-static bool confirm(struct undo *u)
-{
-    bool has_read_input = false; /* the names have come through a pipe */
-    for (size_t i = 0; i < u->options->n_names; i++) {
-        has_read_input = has_read_input || !strcmp(u->options->names[i], "-");
-    }
-    if (has_read_input && !u->r->options.yes && isatty(STDERR_FILENO) &&
-        !freopen("/dev/tty", "r", stdin)) {
-        return false;
-    }
-    return run_confirm(u->r, "Change these rows on %s?", u->source.name);
-}
-
 static void undo_steps(struct undo *u)
 {
     struct run *r = u->r;
@@ -469,7 +456,7 @@ static void undo_steps(struct undo *u)
         script_print(u);
     } else if (!options->apply) {
         run_done(r, "Nothing was changed. To do this, add --apply.");
-    } else if (!confirm(u)) {
+    } else if (!run_confirm(r, "Change these rows on %s?", u->source.name)) {
         run_fail_usage(r, "the undo was not confirmed. In a script, give --yes");
     } else {
         restore_all(u);

@@ -648,6 +648,30 @@ static void some_commands_need_no_account(void)
     cli_ran_free(&r);
 }
 
+/* As in `holdfast log find | holdfast undo -`. */
+static void piped_gtids_are_no_password(void)
+{
+    START(node, {"SHOW", "ERR 1105 the password was read"});
+    LOCAL_BUF(seen, 65536);
+    int fd;
+    struct ran r = cli_run("0-1-5\n", "-S", node.socket, "undo", "-", "--target-user=ops", NULL);
+    EXPECT(r, 2, "", "no terminal. Give --target-password-file, or set HOLDFAST_TARGET_PASSWORD");
+    r = cli_run("0-1-5\n0-1-6\n", "-S", node.socket, "-p", "log", "show", "-", NULL);
+    EXPECT(r, 2, "", "set HOLDFAST_PASSWORD");
+    int pid = forkpty(&fd, NULL, NULL, NULL);
+    if (pid == 0) {
+        execl("/bin/sh", "sh", "-c", "echo 0-1-5 | \"$0\" -S \"$1\" undo - --target-user ops",
+              cli_program(), node.socket, (char *)NULL);
+        _exit(127);
+    }
+    UNIT_TRUE(terminal_shows(fd, &seen, "Password of ops on the database server: "));
+    UNIT_TRUE(write(fd, "hush\n", 5) == 5);
+    UNIT_TRUE(terminal_shows(fd, &seen, "the password was read"));
+    close(fd);
+    waitpid(pid, NULL, 0);
+    fake_node_stop(&node);
+}
+
 UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login),
           UNIT_TEST(a_cluster_of_this_machine_is_chosen), UNIT_TEST(ps_shows_no_secret),
           UNIT_TEST(terminal_asks_twice_without_echo), UNIT_TEST(interrupt_gives_echo_back),
@@ -663,4 +687,4 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(a_purge_names_a_file_and_its_era), UNIT_TEST(member_remove_names_its_replicas),
           UNIT_TEST(member_lead_asks_again_if_a_third_node_wins),
           UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon),
-          UNIT_TEST(some_commands_need_no_account))
+          UNIT_TEST(some_commands_need_no_account), UNIT_TEST(piped_gtids_are_no_password))
