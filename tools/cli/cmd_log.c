@@ -295,6 +295,13 @@ int cmd_log_purge(struct cli *cli)
     if (!cli->options.purge.to == !cli->options.purge.before) {
         return report_usage("log purge: give either --to FILE or --before TIME");
     }
+    if (cli->options.purge.before > time(NULL)) {
+        char text[LOG_TIME_SIZE];
+        log_time_text(cli->options.purge.before, text);
+        return report_usage(
+            "log purge: %s UTC is in the future. For a local time, add its offset: 14:03+02:00",
+            text);
+    }
     if (cli->options.purge.to) {
         log_put_purge_to(&sql, cli->options.purge.to);
     } else {

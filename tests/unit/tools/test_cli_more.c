@@ -672,6 +672,15 @@ static void piped_gtids_are_no_password(void)
     fake_node_stop(&node);
 }
 
+static void a_purge_refuses_the_future(void)
+{
+    START(node, {"PURGE", "OK"});
+    struct ran r = cli_run("", "-S", node.socket, "log", "purge", "--before=2099-01-01", NULL);
+    EXPECT(r, 2, "", "is in the future");
+    cli_expect_log(&node, "");
+    fake_node_stop(&node);
+}
+
 UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login),
           UNIT_TEST(a_cluster_of_this_machine_is_chosen), UNIT_TEST(ps_shows_no_secret),
           UNIT_TEST(terminal_asks_twice_without_echo), UNIT_TEST(interrupt_gives_echo_back),
@@ -687,4 +696,5 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(a_purge_names_a_file_and_its_era), UNIT_TEST(member_remove_names_its_replicas),
           UNIT_TEST(member_lead_asks_again_if_a_third_node_wins),
           UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon),
-          UNIT_TEST(some_commands_need_no_account), UNIT_TEST(piped_gtids_are_no_password))
+          UNIT_TEST(some_commands_need_no_account), UNIT_TEST(piped_gtids_are_no_password),
+          UNIT_TEST(a_purge_refuses_the_future))
