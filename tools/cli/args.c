@@ -408,6 +408,16 @@ static const char *args_peek(const struct cli *cli, size_t n, const char *name)
     return NULL;
 }
 
+static bool args_contain(const struct cli *cli, const char *word)
+{
+    for (size_t i = 0; i < cli->nargs; i++) {
+        if (strcmp(cli->args[i], word) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The options that say how to reach a node. */
 struct way_to_node {
     const char *hosts, *socket, *cluster, *dir;
@@ -474,7 +484,9 @@ int args_parse(struct cli *cli, int argc, char **argv)
     int rv = args_copy(cli, argc, argv);
     size_t nargs = cli->nargs;
     const char *format = args_peek(cli, nargs, "--format");
-    cli->json = format && strcmp(format, "json") == 0; /* also for an error in an earlier option */
+    /* These two decide how an error in any other option is reported. */
+    cli->json = format && strcmp(format, "json") == 0;
+    cli->options.status.check = args_contain(cli, "status") && args_contain(cli, "--check");
     int nodes_rv = rv ? rv : optfile_read(cli, args_peek(cli, nargs, "--defaults-file"));
     struct way_to_node in_file = {cli->hosts, cli->socket, cli->cluster, cli->dir, cli->has_port};
     for (size_t i = 0; !rv && i < nargs; i++) {
