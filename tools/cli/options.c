@@ -157,6 +157,11 @@ static int option_set_give_up_after(struct cli *cli, const struct option_row *ro
     enum { GIVE_UP_MAX = 4294967 }; /* seconds; in milliseconds they must fit in 32 bits */
     char text[16];
     size_t n = strlen(value);
+    cli->options.protect.has_give_up_after = true;
+    if (strcmp(value, "never") == 0) {
+        cli->options.protect.give_up_after = 0;
+        return OUTCOME_OK;
+    }
     snprintf(text, sizeof text, "%.*s", (int)(n && value[n - 1] == 's' ? n - 1 : n), value);
     return n >= sizeof text ||
                    input_read_number(text, GIVE_UP_MAX, &cli->options.protect.give_up_after)
@@ -329,8 +334,8 @@ const struct option_row OPTIONS[] = {
     {0, "standby", NULL, "keep it a standby: it has all data, and does not count for the majority",
      "member add", "", FLAG(options.member.standby)},
     {0, "give-up-after", "SECONDS",
-     "semi-sync timeout: let commits return without an ACK after that time (never)",
-     "source protect", "", option_set_give_up_after, 0},
+     "semi-sync timeout: let commits return without an ACK after that time, or never (as before; at first never)",
+     "source protect", "never", option_set_give_up_after, 0},
     {0, "data-dir", "DIR", "data directory of the remaining node", "recover", "",
      TEXT(options.recover.data_dir)},
     {0, "data-dir", "DIR", "data directory of the database server", "source rewind", "",

@@ -13,6 +13,7 @@
 struct protect_options {
     char *address;
     unsigned long give_up_after; /* seconds after which commits return without an ACK; 0: never */
+    bool has_give_up_after;      /* false: the cluster's setting stays as it is */
 };
 
 void protect_source(struct run *r, const struct protect_options *options);

@@ -491,6 +491,9 @@ void protect_source(struct run *r, const struct protect_options *options)
     protect_check_server(&p);
     protect_confirm_replica(r, &s);
     protect_check_cluster(&p);
+    if (!options->has_give_up_after) {
+        p.give_up_after = strtoul(run_setting(r, "give_up_after"), NULL, 10);
+    }
     if (run_ok(r)) {
         protect_warn_of_other_replicas(&p);
         protect_ask_durable(&p);
