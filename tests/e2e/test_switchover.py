@@ -220,3 +220,15 @@ def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, 
     assert topology.change()["step"] == outcome
     check_replicas(topology)
     assert world.ledger.committed_at_once() == []
+
+
+@flavours(full=MYSQL)
+def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, topology):
+    source, heir, _ = topology.servers
+    heir.locally("SET sql_log_bin = 1; FLUSH PRIVILEGES")
+    with heir.connect() as blocker:
+        blocker.sql("LOCK TABLES hf_load.commits READ")
+        source.sql("INSERT INTO hf_load.commits VALUES (7, 0, 'waits on the replica')")
+        before = source.gtids()
+        topology.refused(" lags; ", "switch", heir, "--wait", "1", "--yes")
+        assert source.gtids() == before

@@ -84,18 +84,6 @@ static void switch_check_old(struct run *r, struct server *s)
     }
 }
 
-/* The old source must have all that the new one passes on, or the switchover could not be undone.
- * The inspection has shown that these transactions change no data. */
-static void switch_fill_harmless(struct run *r, struct source_change *c)
-{
-    LOCAL_GTIDS(own) = run_ok(r) && c->new.flavour == FLAVOUR_MYSQL
-                           ? inspect_own_transactions(r, &c->new)
-                           : NULL;
-    if (own && !gtid_set_is_empty(own)) {
-        own_transactions_fill(r, &c->old, own);
-    }
-}
-
 /* Waits until the new source has nearly caught up. During the switchover, clients cannot write
  * while it applies the rest. */
 static void switch_await_caught_up(struct run *r, struct server *s)
@@ -112,6 +100,19 @@ static void switch_await_caught_up(struct run *r, struct server *s)
              clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s does not keep up", s->name));
     if (run_recover(r, "it does not catch up")) {
         run_fail(r, "%s lags; --wait SECONDS waits longer for it", s->name);
+    }
+}
+
+/* The old source must have all that the new one passes on, or the switchover could not be undone.
+ * The inspection has shown that these transactions change no data. */
+static void switch_fill_harmless(struct run *r, struct source_change *c)
+{
+    LOCAL_GTIDS(own) = run_ok(r) && c->new.flavour == FLAVOUR_MYSQL
+                           ? inspect_own_transactions(r, &c->new)
+                           : NULL;
+    if (own && !gtid_set_is_empty(own)) {
+        switch_await_caught_up(r, &c->new); /* if it lags, nothing may be changed */
+        own_transactions_fill(r, &c->old, own);
     }
 }
 
