@@ -13,7 +13,7 @@ int cmd_setting_set(struct cli *cli)
     const char *text = cli->words[0], *value = strchr(text, '=');
     static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
     size_t n = value ? (size_t)(value - text) : 0;
-    if (n == 0 || strspn(text, letters) != n || !value[1]) {
+    if (n == 0 || strspn(text, letters) != n) {
         return report_usage(
             "setting set: '%s' is not NAME=VALUE; holdfast setting list shows the names", text);
     }

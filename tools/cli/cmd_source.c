@@ -280,6 +280,10 @@ int cmd_source_check(struct cli *cli)
     if (cli->nwords) {
         return cmd_source_examine(cli);
     }
+    if (cli->options.run.user || cli->options.run.password_file) {
+        return report_usage(
+            "source check: an account is only needed with HOST; without it, the cluster checks the source");
+    }
     int rv = node_query(&cli->node, "CHECK REPLICATION SOURCE", &r);
     if (!rv && cli->json) {
         out_json_rows(&cli->out, &r);

@@ -7,8 +7,8 @@ static int undo_check_options(const struct cli *cli)
     if (options->sql && (options->apply || cli->json)) {
         return report_usage("undo: --sql cannot be given with --apply or --format json");
     }
-    if (options->batch && options->sql) {
-        return report_usage("undo: --batch cannot be given with --sql");
+    if (options->batch && !options->apply) {
+        return report_usage("undo: --batch needs --apply");
     }
     return OUTCOME_OK;
 }

@@ -74,7 +74,7 @@ static void release_stop_following(struct run *r)
     release_name_replicas(r);
     run_set(r, "protect", "off");
     run_change(r, "STOP REPLICA");
-    json_bool(&r->json, "still_followed", r->options.dry_run);
+    json_bool(&r->json, "still_followed", false);
     if (!r->options.dry_run) {
         failover_account_say_left(r);
         run_done(
@@ -184,6 +184,10 @@ static void release_by_cluster(struct run *r)
 {
     run_connect(r);
     release_check_no_other_source(r);
+    /* Without --dry-run, the node refuses that by itself. */
+    if (r->options.dry_run && run_read_own_status(r) && !run_status(r, STATUS_source)[0]) {
+        run_fail(r, "no source is set");
+    }
     run_hold_signals();
     if (run_ok(r) && !run_change(r, "RELEASE REPLICATION SOURCE") && r->failure.number) {
         run_explain(r, "Use an account that may do it: holdfast source release --target-user USER");

@@ -681,6 +681,26 @@ static void a_purge_refuses_the_future(void)
     fake_node_stop(&node);
 }
 
+static void what_would_have_no_effect_is_refused(void)
+{
+    START(node, {"SHOW STATUS", "Variable_name\tValue\nHoldfast_source\t"});
+    struct ran r = cli_run("", "-S", node.socket, "source", "release", "--dry-run", NULL);
+    EXPECT(r, 1, "", "no source is set");
+    r = cli_run("", "-S", node.socket, "source", "check", "--target-user=ops", NULL);
+    EXPECT(r, 2, "", "only needed with HOST");
+    r = cli_run("", "-S", node.socket, "undo", "0-1-5", "--batch=10", NULL);
+    EXPECT(r, 2, "", "--batch needs --apply");
+    fake_node_stop(&node);
+}
+
+static void a_setting_can_be_emptied(void)
+{
+    START(node, {"SET GLOBAL holdfast_administrators = ''", "OK"});
+    struct ran r = cli_run("", "-S", node.socket, "setting", "set", "administrators=", NULL);
+    EXPECT(r, 0, "is changed", "");
+    fake_node_stop(&node);
+}
+
 UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login),
           UNIT_TEST(a_cluster_of_this_machine_is_chosen), UNIT_TEST(ps_shows_no_secret),
           UNIT_TEST(terminal_asks_twice_without_echo), UNIT_TEST(interrupt_gives_echo_back),
@@ -697,4 +717,5 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(member_lead_asks_again_if_a_third_node_wins),
           UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon),
           UNIT_TEST(some_commands_need_no_account), UNIT_TEST(piped_gtids_are_no_password),
-          UNIT_TEST(a_purge_refuses_the_future))
+          UNIT_TEST(a_purge_refuses_the_future), UNIT_TEST(what_would_have_no_effect_is_refused),
+          UNIT_TEST(a_setting_can_be_emptied))
