@@ -57,7 +57,7 @@ int cli_done(struct cli *cli, int outcome, const char *text)
     return outcome;
 }
 
-void cli_put_failure(struct json *j, int outcome)
+static void cli_put_failure(struct json *j, int outcome)
 {
     static const char *const names[] = {[OUTCOME_FAILED] = "failed",
                                         [OUTCOME_USAGE] = "usage",
@@ -74,6 +74,16 @@ void cli_put_failure(struct json *j, int outcome)
     }
     json_str(j, "message", report_failure_text());
     json_close(j, '}');
+}
+
+void cli_put_outcome(struct cli *cli, struct json *j, int outcome)
+{
+    if (outcome) {
+        cli_put_failure(j, outcome);
+    } else {
+        json_bool(j, "ok", true);
+    }
+    cli->keep_output = true;
 }
 
 void cli_print_rows(struct cli *cli, const struct result *r, const char *none)

@@ -157,8 +157,9 @@ void cli_warnings(struct cli *cli);
 int cli_done(struct cli *cli, int outcome, const char *text);
 /* The same for a success, with one more field in the JSON. */
 void cli_done_with(struct cli *cli, const char *text, const char *key, bool value);
-/* Adds "ok": false and "error" to an open object, from what has been reported. */
-void cli_put_failure(struct json *j, int outcome);
+/* Adds "ok" to an open object, and "error" after a failure. main() then prints this document, and
+ * does not replace it by the object for a failure. */
+void cli_put_outcome(struct cli *cli, struct json *j, int outcome);
 /* Prints rows as a table or as a JSON list. `none` is printed instead of an empty table. */
 void cli_print_rows(struct cli *cli, const struct result *r, const char *none);
 /* Runs a statement and prints its rows as cli_print_rows does. */

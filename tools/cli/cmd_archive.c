@@ -56,13 +56,8 @@ static void json_gtids(struct json *j, const char *key, const struct gtid_set *s
 static struct json begin_document(struct cli *cli, const struct survey *s, int outcome)
 {
     struct json j = json_begin(&cli->out, '{');
-    if (outcome) {
-        cli_put_failure(&j, outcome);
-    } else {
-        json_bool(&j, "ok", true);
-    }
+    cli_put_outcome(cli, &j, outcome);
     json_str(&j, "cluster", archive_cluster(s->archive));
-    cli->keep_output = true;
     return j;
 }
 

@@ -78,7 +78,7 @@ int cmd_member_certificates(struct cli *cli)
         return rv;
     }
     struct json j = json_begin(&cli->out, '{');
-    json_bool(&j, "ok", true);
+    cli_put_outcome(cli, &j, rv);
     json_str(&j, "pem", buf_cstr(&file));
     json_end(&j, '}');
     return rv;

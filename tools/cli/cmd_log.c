@@ -39,9 +39,8 @@ static int log_end_lines(struct cli *cli, struct run *r)
     int rv = run_end(r, &unused);
     if (rv && cli->json) { /* a line, like the others */
         struct json j = json_begin_line(&cli->out);
-        cli_put_failure(&j, rv);
+        cli_put_outcome(cli, &j, rv);
         json_end(&j, '}');
-        cli->keep_output = true;
     }
     return rv;
 }
@@ -240,13 +239,8 @@ int cmd_log_verify(struct cli *cli)
     }
     if (cli->json) {
         json_close(&j, ']');
-        if (rv) {
-            cli_put_failure(&j, rv);
-        } else {
-            json_bool(&j, "ok", true);
-        }
+        cli_put_outcome(cli, &j, rv);
         json_end(&j, '}');
-        cli->keep_output = true;
     }
     return rv;
 }

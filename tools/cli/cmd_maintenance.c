@@ -24,13 +24,8 @@ static int maintenance_run(struct cli *cli, maintenance_work *work,
     int rv = work(&m, list);
     json_close(&j, ']');
     json_bool(&j, "dry_run", m.dry_run);
-    if (rv) {
-        cli_put_failure(&j, rv);
-    } else {
-        json_bool(&j, "ok", true);
-    }
+    cli_put_outcome(cli, &j, rv);
     json_end(&j, '}');
-    cli->keep_output = true;
     return rv;
 }
 

@@ -31,13 +31,8 @@ int cmd_undo(struct cli *cli)
     struct json j = json_begin(&cli->out, '{');
     undo_transactions(&run, options, &j);
     rv = run_end(&run, &unused);
-    if (rv) {
-        cli_put_failure(&j, rv);
-    } else {
-        json_bool(&j, "ok", true);
-    }
+    cli_put_outcome(cli, &j, rv);
     json_end(&j, '}');
-    cli->keep_output = true;
     if (!cli->json) {
         buf_reset(&cli->out);
     }

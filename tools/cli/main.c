@@ -76,7 +76,7 @@ int main(int argc, char **argv)
     if (rv && cli.json && !cli.keep_output && !cli.options.status.check) {
         buf_reset(&cli.out);
         struct json j = json_begin(&cli.out, '{');
-        cli_put_failure(&j, rv);
+        cli_put_outcome(&cli, &j, rv);
         json_end(&j, '}');
     }
     if (cli.out.len || cli.out.err) {

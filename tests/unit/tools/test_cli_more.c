@@ -701,6 +701,15 @@ static void a_setting_can_be_emptied(void)
     fake_node_stop(&node);
 }
 
+static void certificates_are_printed_after_a_failure(void)
+{
+    START(node, {"SHOW CLUSTER CERTIFICATES", "Node#\tCertificate\tNote\n2\t\tit is down"});
+    struct ran r = cli_run("", "-S", node.socket, "--format=json", "member", "certificates", NULL);
+    UNIT_TRUE(cli_has(&r.out, "\"ok\": false"));
+    EXPECT(r, 1, "\"pem\": ", "node 2 is missing");
+    fake_node_stop(&node);
+}
+
 UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login),
           UNIT_TEST(a_cluster_of_this_machine_is_chosen), UNIT_TEST(ps_shows_no_secret),
           UNIT_TEST(terminal_asks_twice_without_echo), UNIT_TEST(interrupt_gives_echo_back),
@@ -718,4 +727,4 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon),
           UNIT_TEST(some_commands_need_no_account), UNIT_TEST(piped_gtids_are_no_password),
           UNIT_TEST(a_purge_refuses_the_future), UNIT_TEST(what_would_have_no_effect_is_refused),
-          UNIT_TEST(a_setting_can_be_emptied))
+          UNIT_TEST(a_setting_can_be_emptied), UNIT_TEST(certificates_are_printed_after_a_failure))
