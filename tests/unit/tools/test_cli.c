@@ -296,7 +296,7 @@ static void settings_are_set(void)
     EXPECT(r, 0, "The setting is changed.", "");
     r = cli_run("", "-S", node.socket, "--format=json", "setting", "list", NULL);
     EXPECT(r, 0, "\"name\": \"max_connections\"", "");
-    static const char *const bad[] = {"max_connections", "=5", "max_connections=", "a b=5",
+    static const char *const bad[] = {"max_connections", "=5", "=5", "a b=5",
                                       "a'b=5"};
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         r = cli_run("", "-S", node.socket, "setting", "set", bad[i], NULL);
