@@ -7,7 +7,8 @@
  * Failure modes: a member cannot be asked, or does not answer. It may have replicas that no other
  * node knows. So all files stay until the member has been silent for replica_grace, which is also
  * the time for which files are kept for a replica that has left. After that the member is ignored.
- * A cluster that has to make room on a disk goes by the member's last report instead.
+ * A cluster that has to make room on a disk goes by the member's last report instead. If that is
+ * urgent, it waits only as long as replicas need to come to another node.
  *
  * A node forgets its departed replicas when it ends. A replica that does not come back within a
  * minute after the next start (or within replica_grace, if that is shorter) is ignored. */
@@ -181,15 +182,16 @@ static void plan_keep(struct purge_plan *plan, size_t at, const struct cluster_n
     }
 }
 
-static void check_silent_member(const struct control *control, const struct cluster_member_info *m,
-                                struct purge_plan *plan)
+/* Returns the time after which the replicas of a silent member do not count any more. */
+static uint64_t patience(const struct control *control)
 {
-    uint64_t grace = setting_number(cluster_state(control->cluster), SETTING_ID_replica_grace) *
-                     ENV_S;
-    uint64_t silent = silence_of(control, m);
-    if (silent > grace || m->role == CLUSTER_INVITED) {
-        return;
-    }
+    uint64_t grace = setting_number(cluster_state(control->cluster), SETTING_ID_replica_grace);
+    return (disk_cluster_need(control).urgent && grace > COME_BACK_S ? COME_BACK_S : grace) * ENV_S;
+}
+
+static void keep_all_for(const struct cluster_member_info *m, uint64_t time_left,
+                         struct purge_plan *plan)
+{
     plan->n = 0;
     plan->ends_soon = false;
     plan->replica[0] = '\0';
@@ -197,20 +199,21 @@ static void check_silent_member(const struct control *control, const struct clus
         plan->why, sizeof plan->why,
         "node %llu at %.80s cannot be asked what its replicas need (%.100s); if it stays unreachable, it will be ignored in %llu s",
         (unsigned long long)m->id, m->address, m->up ? "it does not answer" : m->trouble,
-        (unsigned long long)((grace - silent) / ENV_S + 1));
+        (unsigned long long)(time_left / ENV_S + 1));
 }
 
 static void check_member(const struct control *control, const struct cluster_member_info *m,
                          struct purge_plan *plan)
 {
+    uint64_t silent = silence_of(control, m), most = patience(control);
     size_t at;
-    if (m->self) {
+    if (m->self || (!m->polled && (silent > most || m->role == CLUSTER_INVITED))) {
         return;
     }
     /* If a disk is almost full, a wait of an hour for the member may stop the commits. Then its
      * last report counts. */
     if (!m->polled && !(m->reported && disk_cluster_need(control).keep)) {
-        check_silent_member(control, m, plan);
+        keep_all_for(m, most - silent, plan);
     } else if (m->need.era && filelist_find(cluster_state(control->cluster)->files, m->need.era,
                                             m->need.name, &at)) {
         plan_keep(plan, at, &m->need, m->id,

@@ -160,3 +160,22 @@ def test_a_source_that_restarts_while_its_cluster_waits_for_room_is_protected_ag
         (host.files / "ballast").unlink()
     commit.result(30)
     assert busy.semi_sync()["no_tx"] == 0
+
+
+@flavours(full=MARIADB)
+def test_the_replica_of_a_dead_node_does_not_stop_commits_for_lack_of_room(world):
+    fleet = two_clusters_on_small_disks(world)
+    busy, away = fleet.sources["busy"], fleet.hosts[2]
+    fleet.holdfast("busy", "user", "add", "repl", input=PASSWORD)
+    replica = world.server("replica")
+    address = fleet.hosts[0].json("-C", "busy", "topology")["nodes"][2]["address"]
+    replica.replicate_from(Upstream(*address.split(":")))
+    replica.catch_up(busy)
+    time.sleep(2)  # the node reports its replica
+    away.kill("busy")
+    fleet.holdfast("busy", "setting", "set", "disk_budget=10M")
+    footprint.write_binlog(busy, 80)
+    for host in fleet.hosts[:2]:
+        leave_free(host, 9)
+    wait_until(lambda: "mysql-bin.000001" not in files_of(fleet, "busy"), 90)
+    busy.sql("CREATE DATABASE returns")
