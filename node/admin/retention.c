@@ -19,6 +19,7 @@
 #include "node/admin/holds.h"
 #include "node/serve/session.h"
 #include "node/source/source.h"
+#include "raft/state/handover.h"
 #include "raft/state/settings.h"
 #include "storage/filelist.h"
 
@@ -544,7 +545,9 @@ static void check_disks(struct env_timer *timer)
 {
     struct retention *r = CONTAINER_OF(timer, struct retention, disk_timer);
     struct disk_need need = r->leading ? disk_cluster_need(r->control) : (struct disk_need){0};
-    source_wait_for_room(r->control->source, need.is_out_of_room);
+    /* A source change has to read the binlog, and little is written while it lasts. */
+    source_wait_for_room(r->control->source,
+                         need.is_out_of_room && !handover_unfinished(state_of(r)));
     if (need.keep && !r->is_hurried && !r->busy) {
         env_timer_start(&r->timer, 0);
     }

@@ -179,3 +179,22 @@ def test_the_replica_of_a_dead_node_does_not_stop_commits_for_lack_of_room(world
         leave_free(host, 9)
     wait_until(lambda: "mysql-bin.000001" not in files_of(fleet, "busy"), 90)
     busy.sql("CREATE DATABASE returns")
+
+
+@flavours(full=MARIADB)
+def test_a_failover_does_not_wait_for_room(world):
+    fleet = Fleet(world, disk_megabytes=400)
+    for name in ("busy", "quiet"):
+        fleet.add_cluster(name)
+    source = fleet.add_source("busy")
+    heir = world.server("db2", config="read_only = ON")
+    heir.replicate_from(source, user="ops", tls=False)
+    heir.catch_up(source)
+    fleet.holdfast("busy", "source", "rejoin", heir.address, "--target-user", "ops")
+    fleet.holdfast("busy", "source", "prepare", "--auto", heir.address, "--yes", "--target-user", "ops")
+    fleet.holdfast("busy", "setting", "set", "disk_budget=1")
+    for host in fleet.hosts:
+        leave_free(host, 9)
+    wait_until(lambda: "out_of_room" in [problem["kind"] for problem in fleet.status("busy")["problems"]], 30)
+    source.kill()
+    wait_until(lambda: not heir.read_only, 30)
