@@ -203,8 +203,8 @@ bool cluster_is_up(const struct cluster *c, uint64_t id);
 /* Counts the voters other than `id`, and those of them that are reachable. True: a majority of them
  * is reachable. */
 bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, size_t *voters);
-/* The same, but a drained voter does not count as reachable: its machine has been told that it may
- * go down. */
+/* The same, but counts only voters on which commits can rely. The machine of a drained voter may go
+ * down, and a voter that fetches files or whose disk hangs stores nothing new. */
 bool cluster_majority_stays_without(const struct cluster *c, uint64_t id, size_t *up,
                                     size_t *voters);
 

@@ -83,6 +83,12 @@ bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, 
     return *up > *voters / 2;
 }
 
+static bool is_reliable(const struct cluster *c, uint64_t id)
+{
+    const struct cluster_member_info *report = cluster_report_of(c, id);
+    return !cluster_drain_of(c, id) && !(report && (report->to_fetch || report->speed.stalled_ms));
+}
+
 bool cluster_majority_stays_without(const struct cluster *c, uint64_t id, size_t *up,
                                     size_t *voters)
 {
@@ -90,7 +96,7 @@ bool cluster_majority_stays_without(const struct cluster *c, uint64_t id, size_t
     cluster_majority_without(c, id, up, voters);
     for (size_t i = 0; cluster_member_at(c, i, &m); i++) {
         *up -= m.role == RAFT_VOTER && m.id != id && cluster_is_up(c, m.id) &&
-               cluster_drain_of(c, m.id);
+               !is_reliable(c, m.id);
     }
     return *up > *voters / 2;
 }

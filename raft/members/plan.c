@@ -40,7 +40,7 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
         return err_set(
             em, E_INVALID,
             "with node %" PRIu64
-            " %s, the majority would depend on a drained node, which may go down at any time; first run holdfast undrain on its machine, or wait for the end of its restart (see: holdfast member list)",
+            " %s, the majority would depend on a node that is drained, is fetching files, or whose disk hangs; first run holdfast undrain on its machine, or wait until it is ready (see: holdfast member list)",
             id, what);
     }
     return err_set(
@@ -262,7 +262,7 @@ void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text
     if (leaves && s->role == RAFT_VOTER && !cluster_majority_stays_without(c, id, &up, &voters)) {
         snprintf(
             text, size,
-            "waits until a majority of the other voters is reachable and not drained (%zu of %zu now)",
+            "waits until a majority of the other voters is reachable, up to date and not drained (%zu of %zu now)",
             up, voters);
     } else if (leaves) {
         snprintf(text, size, "being removed or demoted");
