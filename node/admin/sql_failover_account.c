@@ -17,10 +17,15 @@ static bool build_account(struct control *control, const void *what, struct repl
 {
     const struct state *state = cluster_state(control->cluster);
     const struct record_failover_account *account = what;
-    if (!account->user[0] && !strcmp(setting_text(state, SETTING_ID_protect), "on") &&
-        !strcmp(setting_text(state, SETTING_ID_start_read_only), "on")) {
+    bool drops_needed = !account->user[0] && !strcmp(setting_text(state, SETTING_ID_protect), "on");
+    if (drops_needed && !strcmp(setting_text(state, SETTING_ID_start_read_only), "on")) {
         return reply_fail(
             reply, "the source starts read-only, and without this account no node could open it");
+    }
+    if (drops_needed && servers_get(state, servers_source_id(state)).gate) {
+        return reply_fail(
+            reply,
+            "the source's gate does not work without this account; first run on the source's machine: holdfast server uninstall");
     }
     passwords_put_failover_account(control, account, entry);
     return true;

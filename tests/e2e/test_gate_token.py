@@ -78,6 +78,7 @@ def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
 
     site.start_through_gate()
     assert "server install" not in site.ops("prepare", site.source.address).out
+    site.cluster.refused("gate does not work without", "source", "account", "--remove")
     site.cluster[1].kill()  # the token has named only this node
     with world.load(site.source):
         site.source.kill()
