@@ -5,7 +5,7 @@
  *   less than 2.5 GB free  out of room: a cluster beyond its budget stops reading its source,
  *                          and no node fetches missing files
  *
- * A node that has its disk to itself never stops: that would help nobody. */
+ * A node that has its disk to itself never stops reading: that would help nobody. */
 #include "node/admin/disk_budget.h"
 
 #include "raft/state/settings.h"
@@ -13,6 +13,9 @@
 
 /* The disk is almost full if less than a tenth of it is free, and less than this many bytes. */
 #define LITTLE_ROOM (20ull << 30)
+
+/* bytes that a fetch leaves for the Raft log, on a disk that is not shared */
+#define LOG_ROOM (256ull << 20)
 
 enum { REPORT_VALID_S = 2 };
 
@@ -60,12 +63,13 @@ struct disk_need disk_judge(struct disk_use disk, uint64_t own)
     return need;
 }
 
-/* Within its budget a node fetches step by step, because its neighbours make room meanwhile. Beyond
- * its budget it goes on only if the whole rest fits: a part would be of no use to anybody. */
+/* On a shared disk and within its budget, a node fetches step by step, because its neighbours make
+ * room meanwhile. Otherwise it goes on only if the whole rest fits: a part would be of no use. */
 bool disk_allows_fetch(struct disk_use disk, uint64_t own, uint64_t missing, uint64_t next)
 {
-    return !disk.is_shared || !disk.size ||
-           less_by(disk.left, last_room(disk)) >= (own < disk.budget ? next : missing);
+    uint64_t spare = disk.is_shared || last_room(disk) < LOG_ROOM ? last_room(disk) : LOG_ROOM;
+    return !disk.size ||
+           less_by(disk.left, spare) >= (disk.is_shared && own < disk.budget ? next : missing);
 }
 
 uint64_t disk_binlog_bytes(const struct state *state)

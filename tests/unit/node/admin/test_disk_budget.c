@@ -47,7 +47,10 @@ static void a_fetch_leaves_the_last_room_to_the_neighbours(void)
     UNIT_TRUE(disk_allows_fetch(disk, 500, 75, 1) && !disk_allows_fetch(disk, 500, 76, 1));
     UNIT_TRUE(disk_allows_fetch(disk, 50, 140, 75) && !disk_allows_fetch(disk, 50, 140, 76));
     disk.is_shared = false;
-    UNIT_TRUE(disk_allows_fetch(disk, 500, 90, 1));
+    UNIT_TRUE(disk_allows_fetch(disk, 50, 75, 1) && !disk_allows_fetch(disk, 50, 76, 1));
+    disk = (struct disk_use){.size = 1ull << 40, .left = 1 << 30};
+    UNIT_TRUE(disk_allows_fetch(disk, 0, 768 << 20, 1) &&
+              !disk_allows_fetch(disk, 0, 769 << 20, 1));
 }
 
 UNIT_MAIN("disk_budget", UNIT_TEST(a_fetch_leaves_the_last_room_to_the_neighbours),
