@@ -11,6 +11,7 @@
 #include "node/monitor/monitor.h"
 #include "node/monitor/survival.h"
 #include "node/source/source.h"
+#include "protocol/base/mem.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -61,10 +62,12 @@ static void put_time(struct table *t, const char *name, uint64_t wall)
 
 static void put_weakness(const struct status_facts *f, struct table *t)
 {
-    char text[2048];
+    char urgent[1024], weakened[1024];
     LOCAL_PROBLEMS(list);
     problems_find_of_cluster(f->control, &list);
-    problem_list_join(&list, EFFECT_WEAKENED, text, sizeof text);
+    problem_list_join(&list, EFFECT_URGENT, urgent, sizeof urgent);
+    problem_list_join(&list, EFFECT_WEAKENED, weakened, sizeof weakened);
+    LOCAL_STR(text) = mem_printf("%s%s%s", urgent, urgent[0] && weakened[0] ? "; " : "", weakened);
     table_text(t, text);
 }
 

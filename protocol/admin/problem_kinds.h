@@ -13,7 +13,9 @@ enum problem_effect {
     /* critical: the verdict is "protected: no", and the problem's text is among the reasons. Only
        node/monitor/verdict.c may find such a problem. */
     EFFECT_UNPROTECTED,
-    EFFECT_URGENT, /* critical, although the verdict may be "protected: yes" */
+    /* critical, although commits are protected; a problem of the cluster gives the verdict a "but"
+     */
+    EFFECT_URGENT,
     /* warning: the verdict is "protected: yes, but" and the problem's text; not for SCOPE_NODE */
     EFFECT_WEAKENED,
     EFFECT_OTHER /* warning */
