@@ -207,8 +207,14 @@ static void client_login_packet(struct client *c, const struct packet *p)
         c->handler->ready(c->owner);
     } else if (rv < 0) {
         client_send_output(c);
-        client_fail(c, (uint16_t)client_auth_result(c->link.auth)->code, "login as '%s' failed: %s",
-                    c->settings.user, em.text);
+        /* For an unknown account MySQL picks a plugin at random, also one that is not loaded. */
+        uint16_t code = (uint16_t)client_auth_result(c->link.auth)->code;
+        bool may_be_unknown = code == ER_PLUGIN_IS_NOT_LOADED;
+        client_fail(c, may_be_unknown ? ER_ACCESS_DENIED : code, "login as '%s' failed: %s%s",
+                    c->settings.user, em.text,
+                    may_be_unknown
+                        ? "; MySQL also says this if it has no such account for this node's address"
+                        : "");
     }
 }
 
