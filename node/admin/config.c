@@ -101,7 +101,7 @@ static int set_join_address(struct config *c, const char *text, struct errmsg *e
     return rv;
 }
 
-/* Calls set() for each part of a comma-separated list. */
+/* Calls set() for each part of a list. Commas or blanks separate the parts. */
 static int set_each(struct config *c, const char *v,
                     int (*set)(struct config *c, const char *text, struct errmsg *em),
                     struct errmsg *em)
@@ -109,10 +109,8 @@ static int set_each(struct config *c, const char *v,
     LOCAL_STR(copy) = mem_str(v);
     char *rest = copy, *part;
     int rv = 0;
-    while (!rv && (part = strsep(&rest, ","))) {
-        part += strspn(part, " \t");
-        part[strcspn(part, " \t")] = 0;
-        rv = set(c, part, em);
+    while (!rv && (part = strsep(&rest, ", \t"))) {
+        rv = part[0] ? set(c, part, em) : 0;
     }
     return rv;
 }
@@ -132,7 +130,7 @@ static int set_level(struct config *c, const char *v, struct errmsg *em)
 struct config_key {
     const char *section, *key;
     int (*set)(struct config *c, const char *value, struct errmsg *em);
-    bool is_list; /* `set` is called for each part of a comma-separated list */
+    bool is_list; /* `set` is called for each part of a list */
     /* If `set` is NULL: offset and size of the member of struct config that gets the value, and
      * whether the value must be an absolute path. */
     size_t at, size;
@@ -270,12 +268,33 @@ static int check_config_complete(const char *name, struct config *c, struct errm
     return 0;
 }
 
+enum { CONFIG_LINE_MAX = 198 }; /* bytes; inih reads 200, with the newline and a NUL */
+
+/* The library would cut a longer line, and read the rest as a key. Returns 0 if there is none. */
+static int find_long_line(const char *text)
+{
+    for (int line = 1; *text; line++) {
+        size_t length = strcspn(text, "\n");
+        if (length > CONFIG_LINE_MAX) {
+            return line;
+        }
+        text += length + (text[length] == '\n');
+    }
+    return 0;
+}
+
 int config_parse(const char *name, const char *text, struct config *c, struct errmsg *em)
 {
     struct config_parsing p = {.name = name, .config = c, .em = em};
     const char *file = strrchr(name, '/') ? strrchr(name, '/') + 1 : name;
     snprintf(c->name, sizeof c->name, "%.*s", (int)strcspn(file, "."), file);
-    int line = ini_parse_string(text, take_key, &p);
+    int line = find_long_line(text);
+    if (line) {
+        return err_set(em, E_INVALID,
+                       "%s: line %d is longer than %d bytes; a list can go on in indented lines",
+                       name, line, CONFIG_LINE_MAX);
+    }
+    line = ini_parse_string(text, take_key, &p);
     if (p.rv) {
         return p.rv;
     }
