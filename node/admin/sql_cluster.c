@@ -330,6 +330,19 @@ static void reply_plan_steps(struct sql_call *call, const struct entry_member *p
     reply_rows(call->reply, t);
 }
 
+/* Is the member a standby, or planned to become one? */
+static bool is_meant_as_standby(const struct control *control, uint64_t id)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        if (m->id == id) {
+            return m->goal ? m->goal == MEMBER_STANDBY : m->role == CLUSTER_STANDBY;
+        }
+    }
+    return false;
+}
+
 /* ALTER CLUSTER ADD, REPLACE, REMOVE, PROMOTE and DEMOTE MEMBER */
 void sql_change_member(struct sql_call *call)
 {
@@ -347,7 +360,8 @@ void sql_change_member(struct sql_call *call)
     if (wish.fresh && !call->failed) {
         read_member_address(call, &wish, adds);
     }
-    if (adds && sql_match(call, "AS STANDBY")) {
+    if (adds ? sql_match(call, "AS STANDBY")
+             : replaces && is_meant_as_standby(call->control, wish.id)) {
         wish.goal = MEMBER_STANDBY;
     }
     bool dry = sql_match(call, "DRY RUN");

@@ -125,13 +125,13 @@ static int plan_check_leave(const struct cluster *c, const struct entry_member *
                             struct errmsg *em)
 {
     const struct raft_server *s = cluster_server(c, wish->id);
-    const char *what = wish->goal == MEMBER_STANDBY ? "a standby"
-                       : wish->fresh                ? "replaced"
-                                                    : "removed";
+    const char *what = wish->fresh                    ? "replaced"
+                       : wish->goal == MEMBER_STANDBY ? "demoted"
+                                                      : "removed";
     if (!s) {
         return plan_unknown_id(c, wish->id, em);
     }
-    if (wish->goal == MEMBER_STANDBY && s->role != RAFT_VOTER) {
+    if (!wish->fresh && wish->goal == MEMBER_STANDBY && s->role != RAFT_VOTER) {
         return err_set(em, E_INVALID, "node %" PRIu64 " is not a voter", wish->id);
     }
     int rv = s->role == RAFT_VOTER ? plan_check_quorum(c, wish->id, what, em) : 0;

@@ -1,4 +1,8 @@
 """A node that does not lead is as good as the leader: for replicas, for readers, and for commands."""
+import shutil
+
+import pytest
+
 from harness import BOTH, MARIADB, NEWEST, PASSWORD, flavours, rounds, wait_for, wait_until
 from harness.sql import Session
 
@@ -139,3 +143,15 @@ def test_each_node_has_a_commit_as_soon_as_it_has_returned_or_says_that_it_canno
         assert "no majority of the cluster answered" in str(leader.sql(f"{statement}; SHOW WARNINGS"))
     reader = read_events(leader, end, check=False)
     assert reader.status and "1236" not in reader.err  # after that error, a reader would give up its position
+
+
+@pytest.mark.full
+def test_a_standby_that_is_replaced_stays_a_standby(world):
+    cluster = world.cluster()
+    cluster.holdfast("member", "demote", 3)
+    cluster[1].holdfast("member", "replace", 3, "--no-wait")
+    cluster[3].wait_exit()
+    shutil.rmtree(cluster[3].dir / "data")
+    cluster[3].join_through(cluster[1])
+    cluster[3].start()
+    wait_for(lambda: [(m["role"], m["goal"]) for m in cluster[1].json("member", "list")][2:], [("standby", None)])

@@ -251,6 +251,13 @@ int cmd_member_add(struct cli *cli)
 
 int cmd_member_replace(struct cli *cli)
 {
+    LOCAL_RESULT(r);
+    (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &r);
+    size_t row = member_find_row(&r, cli->words[0]);
+    if (!strcmp(rows_cell(&r, row, rows_cell(&r, row, "Goal")[0] ? "Goal" : "Role"), "standby")) {
+        return member_change(cli,
+                             (struct member_change){"REPLACE", "standby", "a standby again", true});
+    }
     return member_change(cli, (struct member_change){"REPLACE", "voter", "a voter again", true});
 }
 
