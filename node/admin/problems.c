@@ -29,6 +29,16 @@ static uint64_t problems_first_found(const struct problem_list *known, const str
     return now;
 }
 
+/* On a machine with several clusters, a command can be pasted only if it names its cluster. */
+static void name_cluster_in_command(const struct control *control, struct problem *p)
+{
+    static const char program[] = "holdfast ";
+    if (control->disk_neighbours && p->command && !strncmp(p->command, program, strlen(program))) {
+        problem_advise(p, p->action, "holdfast -C %s %s", control->config->name,
+                       p->command + strlen(program));
+    }
+}
+
 void problems_find(struct control *control, struct problem_list *list)
 {
     struct problems *problems = control->problems;
@@ -40,6 +50,7 @@ void problems_find(struct control *control, struct problem_list *list)
     }
     problems_find_of_node(control, list);
     for (struct problem *p = list->first; p; p = p->next) {
+        name_cluster_in_command(control, p);
         if (!p->since) {
             p->since = problems_first_found(&problems->known, p, now);
             problem_add(&known, p->kind, p->subject, "%s", "")->since = p->since;

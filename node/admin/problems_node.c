@@ -8,6 +8,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 enum { DAY_S = 86400, CERTIFICATE_WARN_DAYS = 14 };
 
@@ -66,19 +67,21 @@ static struct problem *find_old_certificate(const struct control *control, const
 static void find_old_certificates(const struct control *control, const char *node,
                                   struct problem_list *list)
 {
+    bool is_default = !strcmp(control->config->name, "holdfast");
     struct problem *p = find_old_certificate(control, node, "clients", control->certificate_expires,
                                              list);
     if (p) {
         problem_advise(p,
                        "Replace the files of [mysql] ssl_cert and ssl_key, then run on that node",
-                       "systemctl reload holdfast");
+                       "systemctl reload holdfast%s%s", is_default ? "" : "@",
+                       is_default ? "" : control->config->name);
     }
     p = find_old_certificate(control, node, "members", control->member_certificate_expires, list);
     if (p) {
         problem_advise(p,
                        "Replace the files of [raft] ssl_cert and ssl_key, then run on one node at "
                        "a time",
-                       "systemctl restart holdfast");
+                       "holdfast restart");
     }
 }
 

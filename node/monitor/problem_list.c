@@ -35,9 +35,10 @@ void problem_advise(struct problem *p, const char *action, const char *command, 
 {
     va_list ap;
     va_start(ap, command);
-    mem_free(p->command);
-    p->command = problem_format(command, ap);
+    char *text = problem_format(command, ap); /* an argument may be the old command */
     va_end(ap);
+    mem_free(p->command);
+    p->command = text;
     p->action = action;
 }
 

@@ -96,7 +96,7 @@ def test_a_cluster_that_may_not_purge_waits_and_its_neighbour_goes_on(world):
         fleet.wait_commits("quiet")
         assert files_of(fleet, "busy")[0] == "mysql-bin.000001", "the replica needs it"
         advice = next(p["command"] for p in fleet.status("busy")["problems"] if p["kind"] == "out_of_room")
-        assert "needs it" in fleet.holdfast("busy", *advice.split()[1:], check=False).text
+        assert "needs it" in fleet.hosts[0].holdfast(*advice.split()[1:], check=False).text
         assert all(os.statvfs(host.files).f_bavail for host in fleet.hosts)
 
         replica.sql("START REPLICA")  # now its files may go
@@ -130,7 +130,7 @@ def test_a_node_that_comes_back_does_not_fill_the_disk_of_its_neighbour(world):
         return {problem["kind"]: problem for problem in fleet.status("busy")["problems"]}
 
     away.refused("has not caught up", "-C", "busy", "restart", "--wait", 3)
-    wait_until(lambda: problems()["member_fetching"]["command"] == "holdfast member replace 3", 30)
+    wait_until(lambda: problems()["member_fetching"]["command"] == "holdfast -C busy member replace 3", 30)
     assert len(away.pids()) == 2
     fleet.hosts[0].refused("is fetching files", "-C", "busy", "member", "remove", 2)
 

@@ -528,7 +528,7 @@ def test_a_cluster_beyond_its_budget_on_shared_disks_that_are_nearly_full(world,
         readiness = cluster[3].rows("SHOW CLUSTER READINESS")
         assert [row["Id"] for row in readiness if row["Trouble"]] == [1], "a drain must not count on it"
         disks[1].fill(0.02)
-        outputs.expect("out_of_room", source.address, "holdfast log purge")
+        outputs.expect("out_of_room", source.address, "holdfast -C holdfast log purge")
         assert "stopped reading" in cluster.json("status")["protected_but"]
         source.kill()  # a link that does not read has to notice this, too
         wait_until(lambda: outputs.listed("source_unreachable"), 15)
