@@ -107,6 +107,12 @@ def test_a_cluster_that_may_not_purge_waits_and_its_neighbour_goes_on(world):
     assert all(len(host.pids()) == 2 for host in fleet.hosts)
 
 
+def wait_for_logs_to_go(hosts):
+    """A quiet node gives the room of its Raft log back."""
+    wait_until(lambda: all(footprint.disk_beside_binlog(path) < 20 * MB
+                           for host in hosts for path in host.files.glob("*/data")), 60)
+
+
 def leave_free(host, megabytes):
     disk = os.statvfs(host.files)
     with open(host.files / "ballast", "wb") as file:
@@ -122,8 +128,7 @@ def test_a_node_that_comes_back_does_not_fill_the_disk_of_its_neighbour(world):
     fleet.holdfast("busy", "setting", "set", "disk_budget=1")
     away.kill("busy")
     footprint.write_binlog(busy, 40)
-    wait_until(lambda: all(footprint.disk_beside_binlog(host.files / "busy/data") < 20 * MB
-                           for host in fleet.hosts[:2]), 60)  # the log is gone, so the files have to be fetched
+    wait_for_logs_to_go(fleet.hosts[:2])  # so the files have to be fetched
     leave_free(away, 30)
 
     def problems():
@@ -176,6 +181,7 @@ def test_the_replica_of_a_dead_node_does_not_stop_commits_for_lack_of_room(world
     away.kill("busy")
     fleet.holdfast("busy", "setting", "set", "disk_budget=10M")
     footprint.write_binlog(busy, 80)
+    wait_for_logs_to_go(fleet.hosts[:2])
     for host in fleet.hosts[:2]:
         leave_free(host, 9)
     wait_until(lambda: "mysql-bin.000001" not in files_of(fleet, "busy"), 90)
