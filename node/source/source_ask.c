@@ -154,11 +154,9 @@ static void take_binary_logs(struct source *s)
     }
 }
 
-static bool is_nearly_level(const struct source *s)
+static bool is_nearly_caught_up(const struct source *s)
 {
-    return s->probe == PROBE_NONE &&
-           s->peer.behind <=
-               setting_number(cluster_state(s->cluster), SETTING_ID_semi_sync_within) &&
+    return s->probe == PROBE_NONE && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP &&
            !source_newest_file_is_torn(s);
 }
 
@@ -171,7 +169,7 @@ static bool must_judge_semi_sync(const struct source *s)
 
 static bool must_ask_semi_sync(const struct source *s)
 {
-    return is_nearly_level(s) || must_judge_semi_sync(s);
+    return is_nearly_caught_up(s) || must_judge_semi_sync(s);
 }
 
 static bool semi_sync_still_unknown(const struct source *s)
@@ -181,7 +179,7 @@ static bool semi_sync_still_unknown(const struct source *s)
 
 static bool must_register_semi_sync(const struct source *s)
 {
-    return is_nearly_level(s) && s->peer.semi_sync;
+    return is_nearly_caught_up(s) && s->peer.semi_sync;
 }
 
 static bool starts_at_source_end(const struct source *s)

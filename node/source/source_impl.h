@@ -43,6 +43,8 @@ enum {
     SOURCE_ENTRIES_IN_FLIGHT = 3,
     /* Bytes proposed and not yet applied. Above this, the source's socket is not read. */
     SOURCE_IN_FLIGHT_MAX = 8 << 20,
+    /* With a larger lag in bytes, the cluster catches up before it sends ACKs. */
+    SOURCE_NEARLY_CAUGHT_UP = 16 << 20,
     /* Delay before the next attempt to connect: the first one, and the longest. It doubles after
      * each round through all addresses. */
     SOURCE_BACKOFF_FIRST_MS = 100,

@@ -23,7 +23,6 @@
  * forgotten, and the next connection begins at the committed end. While too much is uncommitted,
  * the socket is not read. */
 #include "node/source/source_impl.h"
-#include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -467,8 +466,7 @@ void source_stream_begin(struct source *s)
     s->status.semi_sync = s->peer.semi_sync && s->peer.semi_sync_on;
     /* on MariaDB, an event in the file will tell: see take_start_encryption */
     s->status.encrypted = s->peer.encrypted;
-    s->status.catching_up = s->peer.behind > setting_number(cluster_state(s->cluster),
-                                                            SETTING_ID_semi_sync_within) ||
+    s->status.catching_up = s->peer.behind > SOURCE_NEARLY_CAUGHT_UP ||
                             source_newest_file_is_torn(s);
     s->status.behind = s->peer.behind;
     note_unguarded(s);

@@ -27,14 +27,12 @@ enum setting_kind {
       "maximum number of network clients on each node; 0: as many as file descriptors allow, up to 20000") \
     X(replica_queue, SETTING_BYTES, 64 << 10, 1 << 30, NULL, "256K", \
       "maximum bytes queued for one slow replica") \
-    X(semi_sync_within, SETTING_BYTES, 4 << 10, 1ull << 40, NULL, "16M", \
-      "the cluster sends ACKs while it is at most this far behind the source; otherwise it catches up first") \
     X(replica_queue_all, SETTING_BYTES, 1 << 20, 1ull << 40, NULL, "32M", \
       "maximum bytes queued for all replicas of a node together; with many replicas each gets less") \
     X(replica_grace, SETTING_NUMBER, 0, 604800, NULL, "3600", \
       "seconds to keep the binlog files that a replica was reading when it disconnected") \
     X(replica_margin, SETTING_BYTES, 0, 1ull << 40, NULL, "16M", \
-      "keep binlog files with the last bytes sent to a replica, because it may lose them with its connection: up to this many of the last minute") \
+      "bytes before a replica's position that are not purged for a minute, because they may not have arrived") \
     X(replica_holds_most, SETTING_BYTES, 0, 1ull << 50, NULL, "10G", \
       "raise an alarm when one replica prevents the purge of more than this; 0: never") \
     X(binlog_expire_logs_seconds, SETTING_NUMBER, 0, UINT32_MAX, NULL, "0", \
@@ -70,7 +68,7 @@ enum setting_kind {
     X(failover_after, SETTING_NUMBER, 3, 86400, NULL, "5", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
     X(failover_pause, SETTING_NUMBER, 0, 31536000, NULL, "3600", \
-      "seconds after a failover in which a source that is only silent gets 6x failover_after") \
+      "for this many seconds after a failover, the next one needs six times as long a silence") \
     X(recovery_wait, SETTING_NUMBER, 1, 86400, NULL, "120", \
       "seconds for which no failover begins after the gate has let the source start") \
     X(start_read_only, SETTING_CHOICE, 0, 0, "off|on", "off", \
