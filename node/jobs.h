@@ -1,5 +1,5 @@
-/* jobs.h: runs the programs with which the leader changes the source, if the configuration has
- * [failover]. main.c calls these functions on the loop. */
+/* jobs.h: runs the programs with which the leader checks and changes the database servers.
+ * main.c calls these functions on the loop. */
 #ifndef HOLDFAST_NODE_JOBS_H
 #define HOLDFAST_NODE_JOBS_H
 

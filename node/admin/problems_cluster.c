@@ -113,13 +113,13 @@ static void find_member_problems(const struct control *control, struct problem_l
                                        "%s is fetching missing files: %" PRIu64 " of %" PRIu64
                                        " MiB",
                                        node.text, m->fetched >> 20, m->to_fetch >> 20),
-                           "Wait. To see how far it is", "holdfast member list");
+                           "Wait. To see the progress", "holdfast member list");
         } else if (quorum_lags(m) && !quorum_disk_hangs(m)) {
             problem_advise(
                 problem_add(list, PROBLEM_member_behind, node.text,
                             "%s has not kept up for %" PRIu64 " s", node.text,
                             (uint64_t)(m->behind_for / ENV_S)),
-                "If this lasts, its line or its disk is too slow for the binlog. To see how far behind it is",
+                "If this lasts, its network or its disk is too slow for the binlog. To see its lag",
                 "holdfast member list");
         }
         find_sick_disk(control, m, margin, list);
@@ -313,8 +313,9 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
         problem_advise(p, "It is over. When you have dealt with it, acknowledge the alarm",
                        "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->kind == ALARM_FILES_HELD) {
-        problem_advise(p, "Let the replica catch up. Or stop it, give it up, and purge the files",
-                       "holdfast log purge --to %s --force", a->from);
+        problem_advise(
+            p, "Let the replica catch up. Or stop it, purge the files, and rebuild it later",
+            "holdfast log purge --to %s --force", a->from);
     } else {
         problem_advise(p, "Find the setting or the replica that causes it",
                        "holdfast source check");

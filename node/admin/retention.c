@@ -424,10 +424,10 @@ static void plan_for_room(const struct state *state, uint64_t bytes, size_t end,
     }
 }
 
-/* Makes room on a disk that is almost full, whatever the settings say: somebody who purges by hand
- * is held back by the archive too. Archived files go first, which loses nothing. Others are given
- * up only if it is urgent, and as few as possible. Replicas cannot prevent that: one that waits for
- * the same dead archive would otherwise stop the commits. */
+/* Makes room on a disk that is almost full. This runs even if no retention is set, because a manual
+ * purge cannot remove unarchived files either. Archived files go first, which loses nothing. Others
+ * are given up only if it is urgent, and as few as possible. Replicas cannot prevent that: one that
+ * waits for the same dead archive would otherwise stop the commits. */
 static void make_room(struct retention *r, struct purge_plan *plan)
 {
     const struct state *state = state_of(r);

@@ -80,7 +80,7 @@ static const struct sql_row rows[] = {
      "make another node the leader; the source stays the same. FOR BALANCE: only if all is well and that node is as fast",
      "ALTER CLUSTER LEADER 2"},
     {"ALTER NODE DRAIN", "[FOR seconds]", SQL_ADMIN, ON_LOOP, sql_drain_node,
-     "let this node lead only if no other one can, until its restart; holdfast drain also outlasts that",
+     "let this node lead only if no other one can, until it restarts; holdfast drain lasts across restarts",
      "ALTER NODE DRAIN FOR 0"},
     {"ALTER NODE UNDRAIN", "", SQL_ADMIN, ON_LOOP, sql_drain_node, "end ALTER NODE DRAIN",
      "ALTER NODE UNDRAIN"},

@@ -261,7 +261,8 @@ bool verdict(const struct verdict_facts *facts, char *reason, size_t size)
     }
     if (facts->leader != facts->self) {
         snprintf(reason, size,
-                 "node %" PRIu64 " leads and knows the rest; ask it (SHOW CLUSTER STATUS)",
+                 "only the leader, node %" PRIu64
+                 ", knows the source's state; ask it (SHOW CLUSTER STATUS)",
                  facts->leader);
         return false;
     }

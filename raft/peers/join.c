@@ -144,7 +144,7 @@ static void join_take_answer(struct join *j)
     } else if (rv == 0) {
         return;
     } else if (kind != MESSAGE_JOIN_ANSWER || message_join_answer_get(&body, &j->answer)) {
-        join_fail_attempt(j, "unexpected answer; is that node an older holdfastd?");
+        join_fail_attempt(j, "unexpected answer; is that the members' port of a Holdfast node?");
     } else {
         j->has_answer = true;
         if (j->answer.text[0]) {
