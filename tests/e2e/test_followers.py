@@ -154,4 +154,4 @@ def test_a_standby_that_is_replaced_stays_a_standby(world):
     shutil.rmtree(cluster[3].dir / "data")
     cluster[3].join_through(cluster[1])
     cluster[3].start()
-    wait_for(lambda: [(m["role"], m["goal"]) for m in cluster[1].json("member", "list")][2:], [("standby", None)])
+    wait_for(lambda: [(m["role"], m["goal"]) for m in cluster[1].json("member", "list")][2:], [("standby", "")])

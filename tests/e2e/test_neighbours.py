@@ -124,7 +124,7 @@ def test_a_node_that_comes_back_does_not_fill_the_disk_of_its_neighbour(world):
     fleet = Fleet(world, disk_megabytes=400)
     for name in ("busy", "quiet"):
         fleet.add_cluster(name)
-    busy, away = fleet.add_source("busy", config="max_binlog_size = 4M"), fleet.hosts[2]
+    busy, away = fleet.add_source("busy"), fleet.hosts[2]  # one binlog file, so nothing can be purged
     fleet.holdfast("busy", "setting", "set", "disk_budget=1")
     away.kill("busy")
     footprint.write_binlog(busy, 40)
