@@ -1,12 +1,12 @@
-/* settings.c: see settings.h. Sizes are stored as plain numbers. K, M and G are understood when a
- * value is set. */
+/* settings.c: see settings.h. Sizes and times are stored as plain numbers. Units are understood
+ * when a value is set. */
 #include "raft/state/settings.h"
 
 #include "protocol/base/err.h"
+#include "protocol/base/units.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -27,22 +27,11 @@ const struct setting *setting_find(const char *name)
     return NULL;
 }
 
-static bool setting_parse_number(const char *text, bool bytes, uint64_t *number)
+static bool setting_parse_number(const struct setting *setting, const char *text, uint64_t *number)
 {
-    static const char units[] = "KMG";
-    size_t digits = strspn(text, "0123456789");
-    const char *unit = bytes && text[digits] ? strchr(units, text[digits] & ~0x20) : NULL;
-    if (digits == 0 || digits > 15 || text[digits + (unit != NULL)]) {
-        return false;
-    }
-    *number = strtoull(text, NULL, 10);
-    for (const char *u = units; unit && u <= unit; u++) {
-        if (*number > UINT64_MAX >> 10) {
-            return false;
-        }
-        *number <<= 10;
-    }
-    return true;
+    return setting->kind == SETTING_BYTES     ? units_parse_size(text, number)
+           : setting->kind == SETTING_SECONDS ? units_parse_duration(text, number)
+                                              : units_parse_number(text, number);
 }
 
 /* Finds `text` among the choices, in the table's spelling. Returns its length; 0: not found. */
@@ -74,8 +63,8 @@ int setting_read(const struct setting *setting, const char *text,
         snprintf(value, VALUE_SIZE, "%.*s", (int)n, choice ? choice : "");
         return n ? 0 : E_INVALID;
     }
-    if (!setting_parse_number(text, setting->kind == SETTING_BYTES, &number) ||
-        number < setting->min || number > setting->max) {
+    if (!setting_parse_number(setting, text, &number) || number < setting->min ||
+        number > setting->max) {
         return E_INVALID;
     }
     snprintf(value, VALUE_SIZE, "%" PRIu64, number);
@@ -104,5 +93,5 @@ const char *setting_text(const struct state *state, enum setting_id id)
 uint64_t setting_number(const struct state *state, enum setting_id id)
 {
     uint64_t number = 0;
-    return setting_parse_number(setting_text(state, id), true, &number) ? number : 0;
+    return setting_parse_number(&SETTINGS_TABLE[id], setting_text(state, id), &number) ? number : 0;
 }

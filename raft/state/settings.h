@@ -11,12 +11,13 @@
 
 enum setting_kind {
     SETTING_NUMBER,
-    SETTING_BYTES, /* K, M or G may follow the number */
+    SETTING_BYTES,   /* K, M, G or T may follow the number */
+    SETTING_SECONDS, /* s, m, h or d may follow the number */
     SETTING_CHOICE,
     SETTING_TEXT /* free text; `choices` shows its format, such as "HOST:PORT,..." */
 };
 
-/* Columns: name, kind, least and greatest value (of numbers and bytes), choices, default, help. */
+/* Columns: name, kind, least and greatest value (of all numbers), choices, default, help. */
 #define SETTINGS(X) \
     X(cluster_server_id, SETTING_NUMBER, 1, UINT32_MAX, NULL, "", \
       "server_id that the source sees; random unless set; takes effect at the next connect to the source") \
@@ -29,23 +30,23 @@ enum setting_kind {
       "maximum bytes queued for one slow replica") \
     X(replica_queue_all, SETTING_BYTES, 1 << 20, 1ull << 40, NULL, "32M", \
       "maximum bytes queued for all replicas of a node together; with many replicas each gets less") \
-    X(replica_grace, SETTING_NUMBER, 0, 604800, NULL, "3600", \
+    X(replica_grace, SETTING_SECONDS, 0, 604800, NULL, "3600", \
       "seconds to keep the binlog files that a replica was reading when it disconnected") \
     X(replica_margin, SETTING_BYTES, 0, 1ull << 40, NULL, "16M", \
       "bytes before a replica's position that are not purged for a minute, because they may not have arrived") \
     X(replica_holds_most, SETTING_BYTES, 0, 1ull << 50, NULL, "10G", \
       "raise an alarm when one replica prevents the purge of more than this; 0: never") \
-    X(binlog_expire_logs_seconds, SETTING_NUMBER, 0, UINT32_MAX, NULL, "0", \
+    X(binlog_expire_logs_seconds, SETTING_SECONDS, 0, UINT32_MAX, NULL, "0", \
       "purge binlog files whose last event is older than this, unless a replica needs them; 0: never") \
     X(max_binlog_total_size, SETTING_BYTES, 0, 1ull << 50, NULL, "0", \
       "maximum size of a node's binlog files; above it the oldest are purged, unless a replica needs them; 0: no limit") \
     X(disk_budget, SETTING_BYTES, 0, 1ull << 50, NULL, "0", \
       "when a node's disk is almost full, the oldest binlog files beyond this size are purged, unless a replica needs them; 0: half of the disk, divided by the nodes on it") \
-    X(archive_interval, SETTING_NUMBER, 1, 3600, NULL, "10", \
+    X(archive_interval, SETTING_SECONDS, 1, 3600, NULL, "10", \
       "seconds between two uploads of the newest transactions to the archive") \
     X(archive_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
       "bytes per second at which a member writes to the archive; 0: no limit") \
-    X(archive_expire, SETTING_NUMBER, 0, UINT32_MAX, NULL, "0", \
+    X(archive_expire, SETTING_SECONDS, 0, UINT32_MAX, NULL, "0", \
       "seconds after which a binlog file is deleted from the archive, unless a base backup or a replica needs it; 0: never") \
     X(archive_cache, SETTING_BYTES, 128 << 20, 1ull << 40, NULL, "256M", \
       "maximum bytes that a node keeps on its disk of binlog files that it reads from the archive") \
@@ -59,17 +60,17 @@ enum setting_kind {
       "auto: may follow another server of the source's address list, if it is writable, waits for ACKs and lacks nothing") \
     X(protect, SETTING_CHOICE, 0, 0, "off|on", "off", \
       "on: switch semi-sync on after each start of a MariaDB source; set by holdfast source protect and source release") \
-    X(give_up_after, SETTING_NUMBER, 0, 4294967, NULL, "0", \
+    X(give_up_after, SETTING_SECONDS, 0, 4294967, NULL, "0", \
       "seconds after which a commit on a protected source returns without an ACK; 0: never") \
     X(administrators, SETTING_TEXT, 0, 0, "USER,...", "", \
       "accounts of people on the database servers; only these may have the right to ignore read_only") \
     X(failover, SETTING_CHOICE, 0, 0, "off|auto", "off", \
       "auto: the cluster promotes the best candidate when the source is gone; begin with holdfast source prepare --auto") \
-    X(failover_after, SETTING_NUMBER, 3, 86400, NULL, "5", \
+    X(failover_after, SETTING_SECONDS, 3, 86400, NULL, "5", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
-    X(failover_pause, SETTING_NUMBER, 0, 31536000, NULL, "3600", \
+    X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
       "for this many seconds after a failover, the next one needs six times as long a silence") \
-    X(recovery_wait, SETTING_NUMBER, 1, 86400, NULL, "120", \
+    X(recovery_wait, SETTING_SECONDS, 1, 86400, NULL, "120", \
       "seconds for which no failover begins after the gate has let the source start") \
     X(start_read_only, SETTING_CHOICE, 0, 0, "off|on", "off", \
       "on: all servers start read-only, and the leader makes the source writable; set by holdfast source prepare")

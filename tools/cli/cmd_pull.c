@@ -1,10 +1,10 @@
 /* cmd_pull.c: holdfast archive pull, which a node runs. */
 #include "tools/cli/cli.h"
 
+#include "protocol/base/units.h"
 #include "tools/archive/pull.h"
 #include "tools/client/parent.h"
 
-#include <limits.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -12,10 +12,10 @@ int cmd_archive_pull(struct cli *cli)
 {
     struct archive_access access = cli->options.archive.access;
     const char *data_dir = cli->options.pull.data_dir, *size = cli->options.pull.cache_size;
-    unsigned long bytes;
+    uint64_t bytes;
     struct errmsg em;
-    if (!data_dir || !size || input_read_number(size, LONG_MAX, &bytes)) {
-        return report_usage("give --data-dir DIR and --cache-size BYTES");
+    if (!data_dir || !size || !units_parse_size(size, &bytes) || !bytes) {
+        return report_usage("give --data-dir DIR and --cache-size SIZE");
     }
     if (cli->options.run.unattended) {
         end_with_parent(getppid(), SIGKILL);

@@ -2,7 +2,7 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/admin/states.h"
-#include "tools/log/when.h"
+#include "protocol/base/units.h"
 
 #include <string.h>
 
@@ -14,7 +14,7 @@ int cli_read_token_options(const struct cli *cli, struct token_wish *wish)
 {
     const char *kind = cli->options.token.kind, *uses = cli->options.token.uses;
     int found = kind ? state_name_find(TOKEN_KIND_NAMES, TOKEN_KINDS, kind) : TOKEN_FOR_NODE;
-    int64_t seconds = 0;
+    uint64_t seconds = 0;
     *wish = (struct token_wish){.kind = (enum token_kind)found, .uses = DEFAULT_USES};
     wish->lifetime = cli->options.token.expires ? cli->options.token.expires : DEFAULT_LIFETIME;
     if (found < 0) {
@@ -23,9 +23,9 @@ int cli_read_token_options(const struct cli *cli, struct token_wish *wish)
     if (uses && input_read_number(uses, TOKEN_USES_MAX, &wish->uses)) {
         return report_usage("--uses: invalid number '%s' (1-%d)", uses, TOKEN_USES_MAX);
     }
-    if (!when_parse_age(wish->lifetime, &seconds) || seconds < 1 ||
+    if (!units_parse_duration(wish->lifetime, &seconds) || seconds < 1 ||
         seconds > TOKEN_LIFETIME_MAX_S) {
-        return report_usage("--expires: invalid time '%s'; give 90s, 10m, 2h or up to 365d",
+        return report_usage("--expires: invalid duration '%s'; give 60, 90s, 10m, 2h or up to 365d",
                             wish->lifetime);
     }
     wish->seconds = (unsigned long)seconds;
@@ -43,6 +43,7 @@ void cli_put_token(struct json *j, const struct token_wish *wish, const struct n
 
 void cli_print_token(struct cli *cli, const struct token_wish *wish, const struct new_token *made)
 {
+    const char *unit = wish->lifetime[strspn(wish->lifetime, "0123456789")] ? "" : "s";
     if (wish->kind == TOKEN_FOR_NODE) {
         buf_printf(&cli->out, "On the other machines run: holdfast join %s %s\n", made->member,
                    made->text);
@@ -51,9 +52,9 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
                    made->text);
     }
     buf_printf(&cli->out,
-               "This token admits %lu %s%s within %s. To revoke it: holdfast token revoke %s\n",
+               "This token admits %lu %s%s within %s%s. To revoke it: holdfast token revoke %s\n",
                wish->uses, TOKEN_KIND_NAMES[wish->kind], wish->uses == 1 ? "" : "s", wish->lifetime,
-               made->id);
+               unit, made->id);
 }
 
 int cmd_token_create(struct cli *cli)

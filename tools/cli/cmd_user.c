@@ -9,9 +9,9 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/admin/states.h"
+#include "protocol/base/units.h"
 #include "protocol/binlog/pattern.h"
 #include "tools/client/input.h"
-#include "tools/log/when.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -118,36 +118,21 @@ static int user_read_auth(const struct cli *cli, const char **plugin)
                      *plugin);
 }
 
-/* Reads 4096, 500M or 2T. Returns the bytes; 0: the text is invalid. */
-static uint64_t user_read_size(const char *text)
-{
-    enum { DIGITS_MAX = 15 };
-    static const char units[] = "KMGT";
-    size_t digits = strspn(text, "0123456789");
-    const char *unit = text[digits] ? strchr(units, text[digits] & ~0x20) : NULL;
-    unsigned shift = unit ? 10 * (unsigned)(unit - units + 1) : 0;
-    uint64_t number = strtoull(text, NULL, 10);
-    return digits > DIGITS_MAX || text[digits + (unit && *unit)] ||
-                   number > (uint64_t)INT64_MAX >> shift
-               ? 0
-               : number << shift;
-}
-
 static int user_read_hold(const struct cli *cli, struct buf *sql)
 {
     const char *hold = cli->options.user.hold, *max = cli->options.user.hold_max;
-    int64_t seconds = 0;
-    if (hold && strcmp(hold, "off") != 0 && !when_parse_age(hold, &seconds)) {
-        return report_usage("--hold: invalid time '%s'; give 90m, 36h, 7d, or off", hold);
+    uint64_t seconds = 0, bytes = 0;
+    if (hold && strcmp(hold, "off") != 0 && !units_parse_duration(hold, &seconds)) {
+        return report_usage("--hold: invalid duration '%s'; give 90m, 36h, 7d, or off", hold);
     }
-    if (max && !user_read_size(max)) {
+    if (max && (!units_parse_size(max, &bytes) || !bytes)) {
         return report_usage("--hold-max: invalid size '%s'; give 500M, 50G or 2T", max);
     }
     if (hold) {
-        buf_printf(sql, " HOLD %" PRId64, seconds);
+        buf_printf(sql, " HOLD %" PRIu64, seconds);
     }
     if (max) {
-        buf_printf(sql, " HOLD MAX %" PRIu64, user_read_size(max));
+        buf_printf(sql, " HOLD MAX %" PRIu64, bytes);
     }
     return OUTCOME_OK;
 }

@@ -42,7 +42,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
      "", 0, 1, cmd_source_check, 0},
     {"source protect", TASK_PROTECT, "make its commits wait for ACKs, or end that",
-     "HOST[:P] [--give-up-after SECONDS] [--dry-run] [--yes]",
+     "HOST[:P] [--give-up-after DURATION] [--dry-run] [--yes]",
      "protect a source that is in use, without stopping it",
      "Creates an account for the cluster on the source, follows the source, and waits until the cluster has caught up. "
      "Then it switches semi-sync on with a timeout of one second, and checks that commits are acknowledged. "
@@ -271,7 +271,7 @@ const struct command COMMANDS_TABLE[] = {
      "The command takes at most about ten seconds.\n",
      "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave, COMMAND_NODE_OPTIONAL},
     {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
-     "HOST[:P]... [--dry-run] [--wait SECONDS] [--yes]",
+     "HOST[:P]... [--dry-run] [--wait DURATION] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",
      "Shows which transactions the server lacks, and which ones the cluster does not hold. "
      "Then the server replicates from a member of the cluster, with the replication account that it already uses: host and port change, and it replicates by GTID from then on. "
@@ -311,7 +311,7 @@ const struct command COMMANDS_TABLE[] = {
      "The command may be interrupted and repeated; that costs no further use of the token. "
      "Without systemd give --dir DIR.\n",
      "holdfast join 10.0.0.1:4307 8c0f5d1e6b7a49c2a3e4f60718293a4b\nholdfast join 10.0.0.1:4307 --site fra-2 <token.txt\n", "", 1, 2, cmd_join, 0},
-    {"drain", TASK_MACHINE, "maintain this machine; spread the leaders", "[--wait SECONDS] [--dry-run]",
+    {"drain", TASK_MACHINE, "maintain this machine; spread the leaders", "[--wait DURATION] [--dry-run]",
      "move all leaders away from this machine, and tell whether it may go down",
      "Exit status 0 means that each cluster can do without this machine: a majority of its other voters is up, has caught up and is not drained, "
      "one of them leads, and no source change is running. Otherwise the status is 1, and the clusters that need the machine are named.\n"
@@ -321,7 +321,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast drain && reboot\nholdfast drain --dry-run\n", "", 0, 0, cmd_drain, 0},
     {"undrain", TASK_MACHINE, NULL, "[--dry-run]", "let the nodes of this machine lead again",
      "Other machines can be drained again afterwards.\n", "holdfast undrain\n", "", 0, 0, cmd_undrain, 0},
-    {"restart", TASK_MACHINE, NULL, "[--all] [--wait SECONDS] [--dry-run]",
+    {"restart", TASK_MACHINE, NULL, "[--all] [--wait DURATION] [--dry-run]",
      "restart a node, or all of this machine, without stopping commits",
      "For an upgrade, or a changed configuration. First the installed holdfastd checks the configuration. "
      "A node is restarted when it has handed the lead on and its cluster can do without it. The command waits until it has caught up again.\n"
@@ -333,7 +333,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast-watch does this by itself. A lead moves only to a voter that is as fast as any other, and only if all voters have been well for ten seconds. "
      "It stays after holdfast member lead, and with the setting fastest_leader=off.\n",
      "holdfast balance --dry-run\n", "", 0, 0, cmd_balance, 0},
-    {"token create", TASK_MACHINE, "tokens that let nodes and gates in", "[--for node|gate] [--uses N] [--expires TIME]",
+    {"token create", TASK_MACHINE, "tokens that let nodes and gates in", "[--for node|gate] [--uses N] [--expires DURATION]",
      "make a token, with which a new node or a gate gets into the cluster",
      "Prints the command to run on the other machine. The token is shown only now; the cluster does not have it. "
      "Treat it like a password until it is used up or has expired.\n",
@@ -350,7 +350,7 @@ const struct command COMMANDS_TABLE[] = {
      "NOTE says what is wrong, or what the member waits for.\n",
      "holdfast member list\n", "", 0, 0, cmd_member_list, 0},
     {"member add", TASK_MEMBERS, NULL,
-     "ID ADDR [--standby] [--wait SECONDS | --no-wait] [--dry-run]", "add a member to the cluster",
+     "ID ADDR [--standby] [--wait DURATION | --no-wait] [--dry-run]", "add a member to the cluster",
      "This is for a node whose configuration you write yourself; otherwise use holdfast join. "
      "ID is a number that no member has or had. "
      "ADDR is the address at which the other members reach the node ([raft] listen there). "
@@ -361,7 +361,7 @@ const struct command COMMANDS_TABLE[] = {
      "To give up a node that never joined: holdfast member remove ID.\n",
      "holdfast member add 4 10.0.0.4:4307\nholdfast member add 5 10.0.0.5:4307 --standby --no-wait\n",
      "", 2, 2, cmd_member_add, 0},
-    {"member replace", TASK_MEMBERS, NULL, "ID [ADDR] [--wait SECONDS | --no-wait] [--dry-run]",
+    {"member replace", TASK_MEMBERS, NULL, "ID [ADDR] [--wait DURATION | --no-wait] [--dry-run]",
      "replace the data directory of a member, or its machine",
      "For a member whose data directory is lost, damaged or an old image. "
      "The cluster refuses the old data directory from then on; a node that still runs with it stops. "
@@ -369,7 +369,7 @@ const struct command COMMANDS_TABLE[] = {
      "ADDR is needed only if the address changes.\n",
      "holdfast member replace 2 10.0.0.2:4307\nholdfast member replace 2 --dry-run\n", "", 1, 2,
      cmd_member_replace, 0},
-    {"member remove", TASK_MEMBERS, NULL, "ID [--wait SECONDS | --no-wait] [--dry-run]",
+    {"member remove", TASK_MEMBERS, NULL, "ID [--wait DURATION | --no-wait] [--dry-run]",
      "remove a member for good",
      "The node stops, and logs the reason. Its ID can never be used again. "
      "The command deletes nothing, and says what is left on the node's machine. "
@@ -377,10 +377,10 @@ const struct command COMMANDS_TABLE[] = {
      "The last voter cannot be removed, nor a voter without which no majority is reachable.\n",
      "holdfast member remove 5\n", "", 1, 1, cmd_member_remove, 0},
     {"member promote", TASK_MEMBERS, "change which nodes vote, and which one leads",
-     "ID [--wait SECONDS | --no-wait] [--dry-run]", "make a standby a voter",
+     "ID [--wait DURATION | --no-wait] [--dry-run]", "make a standby a voter",
      "The standby becomes a voter as soon as it has caught up.\n", "holdfast member promote 4\n",
      "", 1, 1, cmd_member_promote, 0},
-    {"member demote", TASK_MEMBERS, NULL, "ID [--wait SECONDS | --no-wait] [--dry-run]",
+    {"member demote", TASK_MEMBERS, NULL, "ID [--wait DURATION | --no-wait] [--dry-run]",
      "make a voter a standby",
      "A standby has all data and serves replicas, but does not count for the majority. "
      "If the member leads, another voter takes over first.\n",
@@ -559,7 +559,7 @@ const struct command COMMANDS_TABLE[] = {
      "A server that has transactions which the cluster lacks can still become the source, but the nodes may refuse it as a replica; holdfast source check HOST says whether they do.\n",
      "holdfast gtid missing 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120\nholdfast gtid missing 0-1-4711\n",
      "", 1, 1, cmd_gtid_missing, 0},
-    {"gtid wait", TASK_BINLOG, NULL, "SET [--timeout SECONDS]",
+    {"gtid wait", TASK_BINLOG, NULL, "SET [--timeout DURATION]",
      "wait until the cluster holds a GTID set",
      "Exit status: 0 if it does, 1 if the time is over (--timeout, 10 seconds by default).\n",
      "holdfast gtid wait 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120 --timeout 60\n", "", 1, 1,
@@ -593,10 +593,10 @@ const struct command COMMANDS_TABLE[] = {
     {"archive push", TASK_BINLOG, NULL, "--data-dir DIR",
      "upload for one member; each node runs this by itself", "",
      "holdfast archive push --data-dir /var/lib/holdfast\n", "", 0, 0, cmd_archive_push, 0},
-    {"archive pull", TASK_BINLOG, NULL, "URL --data-dir DIR --cache-size BYTES",
+    {"archive pull", TASK_BINLOG, NULL, "URL --data-dir DIR --cache-size SIZE",
      "download what the readers of a node need of the archive",
      "Every node runs this command by itself while a binlog file is only in the archive. It runs until it gets a signal.\n",
-     "holdfast archive pull s3://backups/binlog --data-dir /var/lib/holdfast --cache-size 268435456\n", "", 1, 1, cmd_archive_pull, 0},
+     "holdfast archive pull s3://backups/binlog --data-dir /var/lib/holdfast --cache-size 256M\n", "", 1, 1, cmd_archive_pull, 0},
     {"archive list", TASK_BINLOG, NULL, "URL",
      "list the files in an archive, and the times that it can restore",
      "Needs no node. Shows each file with its size, times and GTIDs, each gap, and the first and last recoverable second of each range without a gap. "
@@ -625,8 +625,8 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast setting list\n", "", 0, 0, cmd_setting_list, 0},
     {"setting set", TASK_OTHER, NULL, "NAME=VALUE", "change a setting of the cluster",
      "The change takes effect on all nodes at once, and survives restarts. "
-     "DEFAULT restores the default value. Sizes may end in K, M or G.\n",
-     "holdfast setting set max_connections=500\nholdfast setting set replica_queue_all=64M\n"
+     "DEFAULT restores the default value. Sizes may end in K, M, G or T, and times in s, m, h or d.\n",
+     "holdfast setting set max_connections=500\nholdfast setting set max_binlog_total_size=2T\nholdfast setting set binlog_expire_logs_seconds=30d\n"
      "holdfast setting set max_connections=DEFAULT\n",
      SETTINGS(OFFER_SETTING), 1, 1, cmd_setting_set, 0},
     {"alarm list", TASK_WATCH, "list and acknowledge alarms", "", "list alarms",

@@ -121,6 +121,8 @@ static void help_common_options(struct buf *b)
         "Without --host the command asks a node on this machine, through its socket. Each file NAME.conf in " HOLDFAST_CONFIG_DIR
         " is one cluster; -C chooses one if there are several. The environment variable HOLDFAST_PASSWORD can replace --password.\n"
         "\n"
+        "A DURATION is 60 (seconds), 90s, 5m, 2h or 7d. A SIZE is 4096 (bytes), 64K, 500M, 50G or 2T.\n"
+        "\n"
         "Exit status: 0 done, 1 refused or failed, 2 invalid command line, 3 no node reachable.\n");
 }
 

@@ -1,16 +1,16 @@
 /* options.c: the table of options, and the functions that check and store their values. */
 #include "tools/cli/options.h"
 
+#include "protocol/base/units.h"
 #include "tools/log/when.h"
 
 #include <limits.h>
 #include <stddef.h>
-#include <stdio.h>
 #include <string.h>
 
 /* TIMEOUT_MAX: seconds. EVENTS_MAX: most events that `log events` lists. RATE_MAX: MiB per
  * second. */
-enum { TIMEOUT_MAX = 86400, EVENTS_MAX = 100000, RATE_MAX = 1000000 };
+enum { TIMEOUT_MAX = 7 * 86400, EVENTS_MAX = 100000, RATE_MAX = 1000000 };
 
 /* Returns the member of struct cli that the option sets. */
 static void *option_member(struct cli *cli, const struct option_row *row)
@@ -40,12 +40,22 @@ static int option_set_number(const struct option_row *row, const char *what, con
                : OUTCOME_OK;
 }
 
+/* Reads a length of time, from 1 to `max` seconds. */
+static int option_read_duration(const struct option_row *row, const char *value, unsigned max,
+                                unsigned *seconds)
+{
+    uint64_t number;
+    if (!units_parse_duration(value, &number) || number < 1 || number > max) {
+        return report_usage("--%s: invalid duration '%s'; give 60, 90s, 5m, 2h or up to %ud",
+                            row->name, value, max / 86400);
+    }
+    *seconds = (unsigned)number;
+    return OUTCOME_OK;
+}
+
 static int option_set_seconds(struct cli *cli, const struct option_row *row, const char *value)
 {
-    unsigned long number = 0;
-    int rv = option_set_number(row, "number of seconds", value, TIMEOUT_MAX, &number);
-    *(unsigned *)option_member(cli, row) = (unsigned)number;
-    return rv;
+    return option_read_duration(row, value, TIMEOUT_MAX, option_member(cli, row));
 }
 
 static int option_set_timeout(struct cli *cli, const struct option_row *row, const char *value)
@@ -150,24 +160,16 @@ static int option_set_rate(struct cli *cli, const struct option_row *row, const 
                : OUTCOME_OK;
 }
 
-/* Accepts "60" and "60s". */
 static int option_set_give_up_after(struct cli *cli, const struct option_row *row,
                                     const char *value)
 {
     enum { GIVE_UP_MAX = 4294967 }; /* seconds; in milliseconds they must fit in 32 bits */
-    char text[16];
-    size_t n = strlen(value);
+    unsigned seconds = 0;
+    int rv = strcmp(value, "never") == 0 ? OUTCOME_OK
+                                         : option_read_duration(row, value, GIVE_UP_MAX, &seconds);
+    cli->options.protect.give_up_after = seconds;
     cli->options.protect.has_give_up_after = true;
-    if (strcmp(value, "never") == 0) {
-        cli->options.protect.give_up_after = 0;
-        return OUTCOME_OK;
-    }
-    snprintf(text, sizeof text, "%.*s", (int)(n && value[n - 1] == 's' ? n - 1 : n), value);
-    return n >= sizeof text ||
-                   input_read_number(text, GIVE_UP_MAX, &cli->options.protect.give_up_after)
-               ? report_usage("--%s: invalid number of seconds '%s' (1-%d)", row->name, value,
-                              GIVE_UP_MAX)
-               : OUTCOME_OK;
+    return rv;
 }
 
 static int option_set_priority(struct cli *cli, const struct option_row *row, const char *value)
@@ -225,7 +227,7 @@ const struct option_row OPTIONS[] = {
     {'S', "socket", "PATH", "local socket of a node", NULL, "", TEXT(socket)},
     {0, "format", "table|json", "format of the output (table)", NULL, "table json",
      option_set_format, 0},
-    {0, "timeout", "SECONDS", "timeout of each connect and each answer (10)", NULL, "",
+    {0, "timeout", "DURATION", "timeout of each connect and each answer (10s)", NULL, "",
      option_set_timeout, offsetof(struct cli, node.timeout)},
     {0, "ssl-mode", "MODE", "disabled, preferred (default), required, verify_ca, verify_identity",
      NULL, "disabled preferred required verify_ca verify_identity", TLS_MODE(node.tls)},
@@ -254,7 +256,7 @@ const struct option_row OPTIONS[] = {
      FLAG(options.user.unpack)},
     {0, "no-unpack", NULL, "its readers get compressed events as they are", "user set", "",
      FLAG(options.user.no_unpack)},
-    {0, "hold", "TIME", "keep files for a reader that is away for so long: 36h, 7d, or off",
+    {0, "hold", "DURATION", "keep files for a reader that is away for so long: 36h, 7d, or off",
      USER_ADD_SET, "", TEXT(options.user.hold)},
     {0, "hold-max", "SIZE", "give the hold up when its files are larger: 500M, 2T (50G)",
      USER_ADD_SET, "", TEXT(options.user.hold_max)},
@@ -282,8 +284,8 @@ const struct option_row OPTIONS[] = {
     {0, "min-rows", "N", "at least N such changed rows", "log find", "", option_set_min_rows, 0},
     {0, "text", "TEXT", "changes by a statement that contains TEXT, in any case", "log find", "",
      TEXT(options.find.text)},
-    {0, "wait", "SECONDS", "timeout for a lost connection to come back (30)", "log find, log show",
-     "", SECONDS(options.run.wait)},
+    {0, "wait", "DURATION", "timeout for a lost connection to come back (30s)",
+     "log find, log show", "", SECONDS(options.run.wait)},
     {0, "key", "COLUMN=VALUE", "changes of rows with these values: id=42, @1=42, a=1,b='x'",
      "log find", "", TEXT(options.find.key)},
     {0, "since", "TIME", "begin at TIME (UTC), or at an age: 90m, 2h", "log show", "",
@@ -311,29 +313,29 @@ const struct option_row OPTIONS[] = {
      FLAG(options.purge.dry_run)},
     {0, "dry-run", NULL, "only show what would be done", MEMBER_CHANGES, "",
      FLAG(options.member.dry_run)},
-    {0, "wait", "SECONDS", "timeout for catching up (600)",
+    {0, "wait", "DURATION", "timeout for catching up (10m)",
      "compensate, " PROMOTE ", source resume", "", SECONDS(options.run.wait)},
-    {0, "wait", "SECONDS", "timeout for catching up (none)", "source protect", "",
+    {0, "wait", "DURATION", "timeout for catching up (none)", "source protect", "",
      SECONDS(options.run.wait)},
-    {0, "wait", "SECONDS", "timeout for catching up, before anything is changed (5)", SWITCH, "",
+    {0, "wait", "DURATION", "timeout for catching up, before anything is changed (5s)", SWITCH, "",
      SECONDS(options.run.wait)},
-    {0, "wait", "SECONDS", "timeout for each candidate to get a new account (60)",
+    {0, "wait", "DURATION", "timeout for each candidate to get a new account (1m)",
      PREPARE ", " ACCOUNT, "", SECONDS(options.run.wait)},
-    {0, "wait", "SECONDS", "timeout for catching up (3600)", "source rejoin", "",
+    {0, "wait", "DURATION", "timeout for catching up (1h)", "source rejoin", "",
      SECONDS(options.run.wait)},
-    {0, "wait", "SECONDS", "timeout for each replica to connect (15)", "replica move", "",
+    {0, "wait", "DURATION", "timeout for each replica to connect (15s)", "replica move", "",
      SECONDS(options.run.wait)},
-    {0, "wait", "SECONDS", "timeout for the restart after CLONE, and for catching up (3600)",
+    {0, "wait", "DURATION", "timeout for the restart after CLONE, and for catching up (1h)",
      "replica add", "", SECONDS(options.run.wait)},
-    {0, "wait", "SECONDS", "timeout for reading the binlog of each HOST (600)", "source fill", "",
+    {0, "wait", "DURATION", "timeout for reading the binlog of each HOST (10m)", "source fill", "",
      SECONDS(options.run.wait)},
-    {0, "wait", "SECONDS", "timeout of the change (none; a minute for a node that does not join)",
+    {0, "wait", "DURATION", "timeout of the change (none; a minute for a node that does not join)",
      MEMBER_CHANGES, "", SECONDS(options.member.wait)},
     {0, "no-wait", NULL, "do not wait until it is done", MEMBER_CHANGES, "",
      FLAG(options.member.no_wait)},
     {0, "standby", NULL, "keep it a standby: it has all data, and does not count for the majority",
      "member add", "", FLAG(options.member.standby)},
-    {0, "give-up-after", "SECONDS",
+    {0, "give-up-after", "DURATION",
      "semi-sync timeout: let commits return without an ACK after that time, or never (as before; at first never)",
      "source protect", "never", option_set_give_up_after, 0},
     {0, "data-dir", "DIR", "data directory of the remaining node", "recover", "",
@@ -422,7 +424,7 @@ const struct option_row OPTIONS[] = {
      FLAG(options.undo.sql)},
     {0, "dry-run", NULL, "change nothing, even with --apply", "undo", "",
      FLAG(options.run.dry_run)},
-    {0, "wait", "SECONDS", "timeout for the node to catch up with the source (30)", "undo", "",
+    {0, "wait", "DURATION", "timeout for the node to catch up with the source (30s)", "undo", "",
      SECONDS(options.run.wait)},
     {0, "yes", NULL, "do not ask for confirmation", "undo", "", FLAG(options.run.yes)},
     {0, "until", "TIME", "restore up to and including the second TIME (UTC), or an age", "restore",
@@ -441,7 +443,7 @@ const struct option_row OPTIONS[] = {
      "restore", "", FLAG(options.restore.accept_crash)},
     {0, "dry-run", NULL, "show the transactions around the point, change nothing", "restore", "",
      FLAG(options.run.dry_run)},
-    {0, "wait", "SECONDS", "timeout for applying the binlog (none)", "restore", "",
+    {0, "wait", "DURATION", "timeout for applying the binlog (none)", "restore", "",
      SECONDS(options.run.wait)},
     {0, "yes", NULL, "remove the server's old replication channel without asking", "restore", "",
      FLAG(options.run.yes)},
@@ -474,7 +476,7 @@ const struct option_row OPTIONS[] = {
      ARCHIVE_ACCESS, "", TEXT(options.archive.access.credentials_file)},
     {0, "data-dir", "DIR", "data directory of the node", "archive pull", "",
      TEXT(options.pull.data_dir)},
-    {0, "cache-size", "BYTES", "maximum size of the cache", "archive pull", "",
+    {0, "cache-size", "SIZE", "maximum size of the cache", "archive pull", "",
      TEXT(options.pull.cache_size)},
     {0, "key-file", "FILE", "key of an encrypted archive", ARCHIVE_ACCESS, "",
      TEXT(options.archive.access.key_file)},
@@ -497,18 +499,18 @@ const struct option_row OPTIONS[] = {
      TEXT(options.setup.client_port)},
     {0, "site", "SITE", "the data centre or zone of this machine", "init, join", "",
      TEXT(options.setup.site)},
-    {0, "wait", "SECONDS", "stop waiting for the node after this time (a minute without progress)",
+    {0, "wait", "DURATION", "stop waiting for the node after this time (a minute without progress)",
      "init, join", "", SECONDS(options.setup.wait)},
     {0, "dry-run", NULL, "only show the steps", "init, join", "", FLAG(options.setup.dry_run)},
     {0, "for", "node|gate", "let in a new node (default), or the gate of a database server",
      "token create", "node gate", TEXT(options.token.kind)},
     {0, "uses", "N", "how many machines the token admits (2)", "init, token create", "",
      TEXT(options.token.uses)},
-    {0, "expires", "TIME", "how long the token is valid: 10m, 2h, 7d (1h)", "init, token create",
-     "", TEXT(options.token.expires)},
+    {0, "expires", "DURATION", "how long the token is valid: 10m, 2h, 7d (1h)",
+     "init, token create", "", TEXT(options.token.expires)},
     {0, "dry-run", NULL, "only show what would be done", "drain, undrain, restart, balance", "",
      FLAG(options.run.dry_run)},
-    {0, "wait", "SECONDS", "timeout for a cluster to be ready (60)", "drain, restart", "",
+    {0, "wait", "DURATION", "timeout for a cluster to be ready (1m)", "drain, restart", "",
      SECONDS(options.run.wait)},
     {0, "force", NULL, "restart although commits may stop meanwhile", "restart", "",
      FLAG(options.force_restart)},

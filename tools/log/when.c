@@ -1,6 +1,8 @@
 /* when.c: see when.h. */
 #include "tools/log/when.h"
 
+#include "protocol/base/units.h"
+
 #include <ctype.h>
 #include <string.h>
 #include <time.h>
@@ -24,15 +26,14 @@ static bool take_number(const char **at, int digits, int max, int *number)
     return *at > from && *number <= max;
 }
 
-bool when_parse_age(const char *at, int64_t *age)
+/* An age needs its unit: "2026" is more likely a year than a number of seconds. */
+static bool read_age(const char *text, int64_t *age)
 {
-    static const char units[] = "smhd";
-    static const int seconds[] = {1, MINUTE, HOUR, DAY};
-    int count;
-    if (!take_number(&at, 9, INT32_MAX, &count) || !take_mark(&at, units) || *at) {
+    uint64_t seconds;
+    if (units_parse_number(text, &seconds) || !units_parse_duration(text, &seconds)) {
         return false;
     }
-    *age = (int64_t)count * seconds[strchr(units, at[-1]) - units];
+    *age = (int64_t)seconds;
     return true;
 }
 
@@ -99,7 +100,7 @@ static bool read_moment(const char *text, int64_t now, int64_t *moment)
 bool when_parse(const char *text, int64_t now, uint32_t *time)
 {
     int64_t moment;
-    if (when_parse_age(text, &moment)) {
+    if (read_age(text, &moment)) {
         moment = now - moment;
     } else if (!read_moment(text, now, &moment)) {
         return false;

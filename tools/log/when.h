@@ -12,6 +12,5 @@
 /* `now` and *time are seconds since 1970; *time is at least 1. False: the text has none of the
  * WHEN_FORMS. */
 bool when_parse(const char *text, int64_t now, uint32_t *time);
-bool when_parse_age(const char *text, int64_t *age); /* only an age; *age: seconds */
 
 #endif

@@ -99,7 +99,7 @@ static void switch_await_caught_up(struct run *r, struct server *s)
     } while (run_look_at_status(r) && replica_catch_up(r, s, &w, false) &&
              clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s does not keep up", s->name));
     if (run_recover(r, "it does not catch up")) {
-        run_fail(r, "%s lags; --wait SECONDS waits longer for it", s->name);
+        run_fail(r, "%s lags; --wait DURATION waits longer for it", s->name);
     }
 }
 

@@ -1,0 +1,62 @@
+/* units.c: reads a number with at most one letter after it, and prints sizes. A size may have its
+ * letter in either case. A time must have it in lower case, because "1M" could mean a month. */
+#include "protocol/base/units.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { DIGITS_MAX = 18 }; /* any such number fits in 63 bits */
+
+/* `factors` has one element for each of the `letters`. */
+static bool units_parse(const char *text, const char *letters, const uint64_t *factors,
+                        uint64_t *result)
+{
+    size_t digits = strspn(text, "0123456789");
+    const char *letter = text[digits] ? strchr(letters, text[digits]) : NULL;
+    if (digits == 0 || digits > DIGITS_MAX || text[digits + (letter != NULL)]) {
+        return false;
+    }
+    uint64_t number = strtoull(text, NULL, 10), factor = letter ? factors[letter - letters] : 1;
+    if (number > INT64_MAX / factor) {
+        return false;
+    }
+    *result = number * factor;
+    return true;
+}
+
+bool units_parse_number(const char *text, uint64_t *number)
+{
+    static const uint64_t unused[] = {1};
+    return units_parse(text, "", unused, number);
+}
+
+bool units_parse_size(const char *text, uint64_t *bytes)
+{
+    static const uint64_t factors[] = {1ull << 10, 1ull << 20, 1ull << 30, 1ull << 40,
+                                       1ull << 10, 1ull << 20, 1ull << 30, 1ull << 40};
+    return units_parse(text, "KMGTkmgt", factors, bytes);
+}
+
+bool units_parse_duration(const char *text, uint64_t *seconds)
+{
+    static const uint64_t factors[] = {1, 60, 3600, 86400};
+    return units_parse(text, "smhd", factors, seconds);
+}
+
+struct size_text units_size_text(uint64_t bytes)
+{
+    static const char letters[] = "KMGT";
+    struct size_text size;
+    size_t unit = 0;
+    if (bytes < 1024) {
+        snprintf(size.text, sizeof size.text, "%u byte%s", (unsigned)bytes, bytes == 1 ? "" : "s");
+        return size;
+    }
+    double amount = (double)bytes / 1024;
+    for (; amount >= 1024 && letters[unit + 1]; unit++) {
+        amount /= 1024;
+    }
+    snprintf(size.text, sizeof size.text, "%.1f %ciB", amount, letters[unit]);
+    return size;
+}

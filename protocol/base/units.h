@@ -1,0 +1,19 @@
+/* units.h: sizes and lengths of time, as people write them in options and settings. */
+#ifndef HOLDFAST_UNITS_H
+#define HOLDFAST_UNITS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Each returns false if the text has another form, or the result is above INT64_MAX. */
+bool units_parse_number(const char *text, uint64_t *number);    /* only digits */
+bool units_parse_size(const char *text, uint64_t *bytes);       /* 4096, 64K, 500M, 50G, 2T */
+bool units_parse_duration(const char *text, uint64_t *seconds); /* 60, 60s, 5m, 2h, 7d */
+
+/* A size for a sentence: "157 bytes", "4.6 KiB", "1.5 GiB". */
+struct size_text {
+    char text[24];
+};
+struct size_text units_size_text(uint64_t bytes);
+
+#endif
