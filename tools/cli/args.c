@@ -286,7 +286,7 @@ static int optfile_read(struct cli *cli, const char *given)
 
 /* ---- the command ---- */
 
-static int args_fail_unknown_command(const struct cli *cli)
+int args_fail_unknown_command(const struct cli *cli)
 {
     const char *first = cli->words[0];
     char typed[128];
@@ -303,15 +303,10 @@ static int args_fail_unknown_command(const struct cli *cli)
                  : report_usage("unknown command '%s'; holdfast --help lists the commands", typed);
 }
 
-static int args_fail_other_command(const char *option, const struct command *c)
+static int args_fail_option(const char *option, const struct command *c)
 {
-    LOCAL_BUF(others, CLI_STATEMENT_MAX);
-    for (size_t i = 0; i < OPTIONS_COUNT; i++) {
-        if (strcmp(OPTIONS[i].name, option) == 0) {
-            buf_printf(&others, "%s%s", others.len ? ", " : "", OPTIONS[i].only);
-        }
-    }
-    return report_usage("--%s is for '%s' only, not for '%s'", option, buf_cstr(&others), c->name);
+    return report_usage("%s has no option --%s; holdfast %s --help lists its options", c->name,
+                        option, c->name);
 }
 
 static int args_find_command(struct cli *cli, const struct scoped_options *scoped)
@@ -334,14 +329,16 @@ static int args_find_command(struct cli *cli, const struct scoped_options *scope
     for (size_t i = 0; i < scoped->n; i++) {
         const struct option_row *row = args_option_of(scoped->given[i].name, c);
         int rv = row ? row->set(cli, row, scoped->given[i].value)
-                     : args_fail_other_command(scoped->given[i].name, c);
+                     : args_fail_option(scoped->given[i].name, c);
         if (rv) {
             return rv;
         }
     }
     if (!cli->help && (cli->nwords < c->min_words || cli->nwords > c->max_words)) {
-        return report_usage("usage: holdfast %s%s%s\nholdfast %s --help says more", c->name,
-                            c->args[0] ? " " : "", c->args, c->name);
+        LOCAL_BUF(usage, CLI_STATEMENT_MAX);
+        help_usage(&usage, c);
+        return report_usage("%s: too %s arguments\n%sholdfast %s --help says more", c->name,
+                            cli->nwords < c->min_words ? "few" : "many", buf_cstr(&usage), c->name);
     }
     return OUTCOME_OK;
 }

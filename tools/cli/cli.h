@@ -142,6 +142,8 @@ struct cli {
  * or OUTCOME_USAGE. */
 int args_parse(struct cli *cli, int argc, char **argv);
 void args_free(struct cli *cli);
+/* Reports that cli->words are no command, and names a similar one. Returns OUTCOME_USAGE. */
+int args_fail_unknown_command(const struct cli *cli);
 /* Takes the nodes and the account from an option file, unless the user has named nodes. If the file
  * cannot be used, cli->node has no address. */
 void args_use_file(struct cli *cli, const char *path);

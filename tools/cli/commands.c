@@ -22,7 +22,7 @@ const struct command COMMANDS_TABLE[] = {
      "Exit status: 0 no problem, 1 a warning, 2 a critical problem (such as commits that are not protected), 3 unknown.\n",
      "holdfast status\nholdfast status --all\nholdfast -h node1,node2 -u monitor -p --format json status\nholdfast -h node1,node2 -u monitor status --check\n",
      "--all --check", 0, 0, cmd_status, 0},
-    {"topology", TASK_WATCH, "the tree of source, nodes and replicas", "",
+    {"topology", TASK_WATCH, "the tree of source, nodes and replicas", "[--dsn-table DB.TABLE | --replica-hosts]",
      "draw the source, the nodes and the replicas as a tree",
      "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the cluster has an account for failovers.\n"
      "--dsn-table and --replica-hosts are for tools that wait for replicas. They list only those servers, and none that is delayed on purpose.\n",
@@ -31,7 +31,7 @@ const struct command COMMANDS_TABLE[] = {
     {"source show", TASK_WATCH, "show the source; check it, or an old one", "",
      "show the source, and how far the cluster has followed it", "", "holdfast source show\n", "",
      0, 0, cmd_source_show, 0},
-    {"source check", TASK_WATCH, NULL, "[HOST[:P]]",
+    {"source check", TASK_WATCH, NULL, "[HOST[:PORT] [--target-user USER]]",
      "check the settings of the source, or whether HOST can rejoin as a replica",
      "Asks the source now, even if it is not followed yet. "
      "Each setting is ok, warn, critical (commits are not protected) or unknown. "
@@ -42,7 +42,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
      "", 0, 1, cmd_source_check, 0},
     {"source protect", TASK_PROTECT, "make its commits wait for ACKs, or end that",
-     "HOST[:P] [--give-up-after DURATION] [--dry-run] [--yes]",
+     "HOST[:PORT] [--give-up-after DURATION] [--target-user USER] [--dry-run] [--yes]",
      "protect a source that is in use, without stopping it",
      "Creates an account for the cluster on the source, follows the source, and waits until the cluster has caught up. "
      "Then it switches semi-sync on with a timeout of one second, and checks that commits are acknowledged. "
@@ -61,7 +61,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source protect db1:3306 --target-user root --dry-run\n"
      "holdfast source protect db1 --target-user root --give-up-after 60s\n",
      "", 1, 1, cmd_source_protect, 0},
-    {"source release", TASK_PROTECT, NULL, "[HOST[:P]] [--target-user USER]",
+    {"source release", TASK_PROTECT, NULL, "[HOST[:PORT]] [--target-user USER]",
      "end the protection: commits no longer wait, and the cluster stops following",
      "Switches semi-sync off on the source, and then stops following it.\n"
      "\n"
@@ -74,21 +74,24 @@ const struct command COMMANDS_TABLE[] = {
     {"source set", TASK_PROTECT, "only follow it, and change nothing there", "KEY=VALUE...",
      "set which source to follow, and how",
      "Keys:\n"
-     "  host=HOST        name or address of the source. Several are possible: HOST[:PORT],... The next one is tried when one\n"
-     "                   is unreachable, or is not the server that is followed\n"
+     "  host=HOST        name or address of the source. Several are possible:\n"
+     "                   HOST[:PORT],... The next one is tried when one is\n"
+     "                   unreachable, or is not the server that is followed\n"
      "  port=PORT        its port (3306)\n"
      "  user=USER        account on the source, with REPLICATION SLAVE\n"
      "  password=-       its password: asked for, or read from standard input\n"
      "  password=TEXT    the password itself; the shell remembers it\n"
      "  ssl_mode=MODE    disabled, preferred, required, verify_ca, verify_identity\n"
-     "  ssl_ca=FILE      CA that must have signed the source's certificate; without ssl_mode= implies verify_ca\n"
+     "  ssl_ca=FILE      CA that must have signed the source's certificate; without\n"
+     "                   ssl_mode= implies verify_ca\n"
      "  ssl_cert=FILE    client certificate, for a source that requires one\n"
-     "  ssl_key=FILE     its key. All three are paths of PEM files on each node, read at each connect; empty: none\n"
+     "  ssl_key=FILE     its key. All three are paths of PEM files on each node, read\n"
+     "                   at each connect; empty: none\n"
      "  compression=HOW  none, zlib, zstd or zstd:LEVEL, if the source offers it\n"
-     "  get_public_key=yes  without TLS: send the password encrypted with a key that the source itself sends\n"
-     "  follow=HOW       manual (default): another server is followed only if it is the only address. auto: also if it is\n"
-     "                   one of several, is writable, waits for ACKs and has all transactions of the cluster\n"
-     "  start=WHERE      where a new cluster starts: oldest (default), now, the name of a binlog file, or a GTID set\n"
+     "  get_public_key=yes  without TLS: send the password encrypted with a key that\n"
+     "                   the source itself sends\n"
+     "  start=WHERE      where a new cluster starts: oldest (default), now, the name\n"
+     "                   of a binlog file, or a GTID set\n"
      "\n"
      "Keys that are left out keep their values. user, password, ssl_..., get_public_key and compression may change while the source is followed: the new login is tested first, and used from the next connection on. "
      "To follow another server, stop first (holdfast source release). "
@@ -117,7 +120,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source stop\nholdfast source reset --keep-old 2026-11-before-reset\nholdfast source start\n",
      "", 0, 0, cmd_source_reset, 0},
     {"source switch", TASK_CHANGE, "switchover: a replica and the source swap",
-     "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
+     "HOST[:PORT] | --best [HOST[:PORT]...] [--target-user USER] [--dry-run]",
      "switchover: make a replica the source, and the source a replica",
      "For a planned change. The command first checks both servers, and changes nothing if something is in the way. "
      "Then it makes the source read-only, waits until HOST has everything, protects HOST and makes it writable. "
@@ -127,7 +130,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source switch db2 --target-user ops --dry-run\nholdfast source switch db2 --target-user ops\n",
      "", 0, 16, cmd_source_switch, 0},
     {"source promote", TASK_CHANGE, "failover: a replica replaces a lost source",
-     "HOST[:P] | --best [HOST[:P]...] [--dry-run]",
+     "HOST[:PORT] | --best [HOST[:PORT]...] [--target-user USER] [--dry-run]",
      "failover: make a replica the source, after the source was lost",
      "HOST first gets what it lacks from a node. Then a majority of the nodes agrees where the old source's binlog ends. From then on no node acknowledges it. "
      "HOST is protected, and becomes writable.\n"
@@ -138,7 +141,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
      "", 0, 16, cmd_source_promote, 0},
     {"source prepare", TASK_CHANGE, "candidates, automatic failover; rehearse it",
-     "[HOST[:P]...] [--auto] [--priority N] [--remove] [--dry-run]",
+     "[HOST[:PORT]...] [--auto] [--priority N] [--remove] [--target-user USER] [--dry-run]",
      "check replicas that may become the source, and add them to the candidates",
      "Creates the account for failovers (holdfast source account), and installs the semi-sync plugin where it is missing. The servers and the present source are added to the candidates, from which --best and the automatic failover choose. "
      "Of those that have caught up, the one with the highest priority is taken. --remove makes the cluster forget servers.\n"
@@ -154,7 +157,7 @@ const struct command COMMANDS_TABLE[] = {
      "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the source, and runs the hook of [failover]. "
      "The old source is not killed: it hands over as in holdfast source switch.\n",
      "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill, 0},
-    {"source account", TASK_CHANGE, NULL, "[--renew | --existing | --remove] [--dry-run]",
+    {"source account", TASK_CHANGE, NULL, "[--renew | --existing | --remove] [--target-user USER] [--dry-run]",
      "create or replace the account with which the nodes change the servers",
      "holdfast source prepare does this too. The account is created on the source, with a random password, and replicated from there. "
      "The cluster stores the password encrypted, and no node has to be restarted.\n"
@@ -167,12 +170,12 @@ const struct command COMMANDS_TABLE[] = {
      "list the switchovers and failovers",
      "For each change: how far it came, where the old source's binlog ends, and which transactions a rewind has cut.\n",
      "holdfast source changes\n", "", 0, 0, cmd_source_changes, 0},
-    {"source resume", TASK_CHANGE, NULL, "",
+    {"source resume", TASK_CHANGE, NULL, "[--target-user USER]",
      "finish or undo a source change whose command has died",
      "A switchover is undone if the new source cannot have taken writes yet. Every other change is finished. "
      "With an account for failovers, the leader does this by itself after five seconds.\n",
      "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume, 0},
-    {"source reopen", TASK_CHANGE, NULL, "",
+    {"source reopen", TASK_CHANGE, NULL, "[--target-user USER]",
      "protect a restarted source again, and let clients write there",
      "For a source that has started read-only, or without semi-sync. The command acts once for each start of the server, and only if a majority says that it is still the source. "
      "With an account for failovers, the leader does this by itself.\n",
@@ -188,7 +191,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast -h node1,node2 -u admin -p source rewind --data-dir /var/lib/mysql\n", "", 0, 0,
      cmd_source_rewind, 0},
     {"source rejoin", TASK_BRING_BACK, "bring an old source back; end errant GTIDs",
-     "HOST[:P] [REPLICA[:P]...] [--dry-run]",
+     "HOST[:PORT] [REPLICA[:PORT]...] [--target-user USER] [--dry-run]",
      "make an old source, or one of its replicas, a replica of a node",
      "HOST is refused if it has transactions that the cluster lacks and that change data. Otherwise it becomes read-only, gets an account on the nodes, and catches up.\n"
      "\n"
@@ -200,7 +203,7 @@ const struct command COMMANDS_TABLE[] = {
      "If one of them has read a transaction that was cut, its replication is stopped.\n",
      "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin, 0},
     {"source fill", TASK_BRING_BACK, NULL,
-     "HOST[:P]... [--dry-run]", "end errant transactions of replicas that change no data",
+     "HOST[:PORT]... [--target-user USER] [--dry-run]", "end errant transactions of replicas that change no data",
      "Reads the transactions that each HOST has and the source lacks. "
      "If all are FLUSH, ANALYZE TABLE or empty, it commits an empty transaction with each of their GTIDs on the source. "
      "If one changes data, or its binlog is purged, nothing is changed.\n"
@@ -211,7 +214,7 @@ const struct command COMMANDS_TABLE[] = {
      "list the database servers that the cluster knows",
      "A server is known by its server_id, since it was protected or prepared, or since its gate has asked.\n",
      "holdfast server list\n", "", 0, 0, cmd_server_list, 0},
-    {"server check", TASK_CHANGE, NULL, "",
+    {"server check", TASK_CHANGE, NULL, "[--target-user USER]",
      "check all known servers for what would endanger a failover",
      "For each condition that a server does not meet, the command says why it matters and what to do. "
      "The cluster stores the result, and status shows it. With an account for failovers, the leader does this every five seconds.\n",
@@ -271,7 +274,7 @@ const struct command COMMANDS_TABLE[] = {
      "The command takes at most about ten seconds.\n",
      "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave, COMMAND_NODE_OPTIONAL},
     {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
-     "HOST[:P]... [--dry-run] [--wait DURATION] [--yes]",
+     "HOST[:PORT]... [--target-user USER] [--dry-run] [--wait DURATION] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",
      "Shows which transactions the server lacks, and which ones the cluster does not hold. "
      "Then the server replicates from a member of the cluster, with the replication account that it already uses: host and port change, and it replicates by GTID from then on. "
@@ -293,7 +296,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast -h node1 -u admin -p compensate db2 --target-user ops --dry-run\n"
      "holdfast compensate db2:3306 --via node1:3307 --target-user ops --target-password-file /root/ops-password\n",
      "", 1, 16, cmd_compensate, 0},
-    {"init", TASK_MACHINE, "make a new cluster, with a first node here", "--name NAME --address HOST[:P] [--site SITE] [--dry-run]",
+    {"init", TASK_MACHINE, "make a new cluster, with a first node here", "--name NAME --address HOST[:PORT] [--site SITE] [--dry-run]",
      "make a new cluster, with its first node on this machine",
      "Chooses free ports, makes the members' secret, writes NAME.conf, and enables and starts the node and the status page. "
      "Binlog files are kept for 30 days. "
@@ -302,9 +305,9 @@ const struct command COMMANDS_TABLE[] = {
      "The command can be repeated: it finishes what is missing, and prints a new token. "
      "Without systemd give --dir DIR; all files are then below DIR, and the node is a detached process.\n",
      "holdfast init --name shop --address 10.0.0.1\nholdfast init --name shop --address 127.0.0.1 --dir ~/machine1\n", "", 0, 0, cmd_init, 0},
-    {"join", TASK_MACHINE, "add a node here to a cluster", "HOST[:P] [TOKEN] [--address HOST[:P]] [--site SITE] [--dry-run]",
+    {"join", TASK_MACHINE, "add a node here to a cluster", "HOST[:PORT] [TOKEN] [--address HOST[:PORT]] [--site SITE] [--dry-run]",
      "add a node on this machine to a cluster",
-     "HOST:P is the members' port of any member. holdfast init and holdfast token create print it, with the token. "
+     "HOST:PORT is the members' port of any member. holdfast init and holdfast token create print it, with the token. "
      "Without TOKEN, or with -, the token is read from standard input.\n"
      "\n"
      "Gets the cluster's name, an id and the secret, chooses free ports, writes NAME.conf, enables and starts the node and the status page, and waits until the node is a voter. "
@@ -321,7 +324,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast drain && reboot\nholdfast drain --dry-run\n", "", 0, 0, cmd_drain, 0},
     {"undrain", TASK_MACHINE, NULL, "[--dry-run]", "let the nodes of this machine lead again",
      "Other machines can be drained again afterwards.\n", "holdfast undrain\n", "", 0, 0, cmd_undrain, 0},
-    {"restart", TASK_MACHINE, NULL, "[--all] [--wait DURATION] [--dry-run]",
+    {"restart", TASK_MACHINE, NULL, "[--all | --force] [--wait DURATION] [--dry-run]",
      "restart a node, or all of this machine, without stopping commits",
      "For an upgrade, or a changed configuration. First the installed holdfastd checks the configuration. "
      "A node is restarted when it has handed the lead on and its cluster can do without it. The command waits until it has caught up again.\n"
@@ -350,10 +353,10 @@ const struct command COMMANDS_TABLE[] = {
      "NOTE says what is wrong, or what the member waits for.\n",
      "holdfast member list\n", "", 0, 0, cmd_member_list, 0},
     {"member add", TASK_MEMBERS, NULL,
-     "ID ADDR [--standby] [--wait DURATION | --no-wait] [--dry-run]", "add a member to the cluster",
+     "ID ADDRESS [--standby] [--wait DURATION | --no-wait] [--dry-run]", "add a member to the cluster",
      "This is for a node whose configuration you write yourself; otherwise use holdfast join. "
      "ID is a number that no member has or had. "
-     "ADDR is the address at which the other members reach the node ([raft] listen there). "
+     "ADDRESS is the address at which the other members reach the node ([raft] listen there). "
      "Start holdfastd on the new node, before or after this command, with an empty data directory and join = (addresses of some members) in its configuration. "
      "The node fetches the cluster's data and becomes a voter by itself. "
      "This command shows the progress, and may be interrupted.\n"
@@ -361,12 +364,12 @@ const struct command COMMANDS_TABLE[] = {
      "To give up a node that never joined: holdfast member remove ID.\n",
      "holdfast member add 4 10.0.0.4:4307\nholdfast member add 5 10.0.0.5:4307 --standby --no-wait\n",
      "", 2, 2, cmd_member_add, 0},
-    {"member replace", TASK_MEMBERS, NULL, "ID [ADDR] [--wait DURATION | --no-wait] [--dry-run]",
+    {"member replace", TASK_MEMBERS, NULL, "ID [ADDRESS] [--wait DURATION | --no-wait] [--dry-run]",
      "replace the data directory of a member, or its machine",
      "For a member whose data directory is lost, damaged or an old image. "
      "The cluster refuses the old data directory from then on; a node that still runs with it stops. "
      "Then run holdfast join there, or start holdfastd with an empty one as for member add. The ID stays the same. "
-     "ADDR is needed only if the address changes.\n",
+     "ADDRESS is needed only if the address changes.\n",
      "holdfast member replace 2 10.0.0.2:4307\nholdfast member replace 2 --dry-run\n", "", 1, 2,
      cmd_member_replace, 0},
     {"member remove", TASK_MEMBERS, NULL, "ID [--wait DURATION | --no-wait] [--dry-run]",
@@ -431,7 +434,7 @@ const struct command COMMANDS_TABLE[] = {
      "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
      "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch, 0},
     {"replica move", TASK_PROTECT, "put replicas below the nodes; build one",
-     "HOST[:P]... [--to-source] [--dry-run]", "put existing replicas below the nodes, or back below the source",
+     "HOST[:PORT]... [--to-source] [--target-user USER] [--dry-run]", "put existing replicas below the nodes, or back below the source",
      "Each HOST gets a node, and an account of its own on the nodes. Its side of semi-sync is switched off, and it reads by GTID from then on. "
      "Its delay, its filters and the settings of its applier stay; so does an applier that is stopped. The command waits until HOST replicates.\n"
      "\n"
@@ -439,7 +442,7 @@ const struct command COMMANDS_TABLE[] = {
      "An interrupted command can be repeated.\n",
      "holdfast replica move db2 db3 db4 --target-user ops\nholdfast replica move db2 --to-source --target-user ops\n",
      "", 1, 16, cmd_replica_move, 0},
-    {"replica add", TASK_PROTECT, NULL, "HOST[:P] [--from DONOR[:P]] [--replace] [--dry-run]",
+    {"replica add", TASK_PROTECT, NULL, "HOST[:PORT] [--from DONOR[:PORT]] [--replace] [--target-user USER] [--dry-run]",
      "make an empty server a replica, or rebuild one that has diverged",
      "Copies DONOR to HOST, puts HOST below a node, and compares all its tables with the source's. "
      "MySQL 8.0.17 and later use CLONE, which restarts HOST. Other servers use their dump program and their client, which must be on this machine.\n"
@@ -450,7 +453,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast replica add db5 --target-user ops\nholdfast replica add db1 --replace --from db3 --target-user ops\n",
      "", 1, 1, cmd_replica_add, 0},
     {"log find", TASK_BINLOG, "find transactions, and print their rows",
-     "[--since TIME] [--until TIME] [--table T] [--kind K] [--min-rows N] [--text TEXT] [--key COLUMN=VALUE]",
+     "[--since TIME] [--until TIME] [--table TABLES] [--kind KINDS] [--min-rows N] [--text TEXT] [--key COLUMN=VALUE]",
      "find transactions by time, table, kind, size or statement",
      "Prints one line for each transaction that has a change which passes all filters, oldest first, across all changes of the source. "
      "The line counts all rows of the transaction. ? stands for a number that the binlog does not tell, as in statement format; such changes pass --min-rows.\n"
@@ -462,7 +465,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast log find --table shop.orders --since 2h --min-rows 1000\nholdfast log find --table shop.invoices --kind ddl\nholdfast log find --since 14:00+02:00 --until 14:10+02:00 --text 'delete from'\n",
      "", 0, 0, cmd_log_find, 0},
     {"log show", TASK_BINLOG, NULL,
-     "[GTIDS... | --since TIME] [--table T] [--key COLUMN=VALUE] [--changed] [--follow]",
+     "[GTIDS... | --since TIME] [--table TABLES] [--key COLUMN=VALUE] [--changed] [--follow]",
      "print the rows of transactions, before and after",
      "Prints each row with the names of its columns; * marks the changed values. "
      "GTIDS are GTIDs, a MySQL set (uuid:5-9), a MariaDB range (0-1-5..9), or - for the output of holdfast log find. "
@@ -516,7 +519,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast log verify\nholdfast --timeout 600 log verify --rate 50 --rebuild\n", "", 0, 0,
      cmd_log_verify, 0},
     {"undo", TASK_BINLOG, "take a wrong transaction back",
-     "GTIDS... [--table T] [--skip-conflicts] [--apply | --sql]",
+     "GTIDS... [--table TABLES] [--skip-conflicts] [--apply | --sql] [--target-user USER]",
      "take committed transactions back on the source",
      "Says which rows it would restore, and what stands in the way. "
      "With --apply it asks, locks the rows on the source, compares them again, and restores them in one transaction, which can be undone too.\n"
@@ -531,7 +534,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast undo 0-1-9041 --target-user ops\nholdfast undo 0-1-9041 --target-user ops --apply\nholdfast undo 0-1-9041 --table shop.orders --sql >undo.sql\n",
      "", 1, CLI_WORDS_MAX, cmd_undo, COMMAND_READS_GTIDS},
     {"restore", TASK_BINLOG, "bring a backup forward to any second",
-     "HOST[:P] --until TIME | --until-gtid G | --before-gtid G [--from URL]",
+     "HOST[:PORT] --until TIME | --until-gtid GTID | --before-gtid GTID [--from URL] [--target-user USER] [--dry-run]",
      "bring a spare server from a backup to a point in time",
      "HOST is a spare server with a base backup of any kind. "
      "The command reads the binlog from that backup up to the point, and shows the transactions around it. "

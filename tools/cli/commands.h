@@ -57,6 +57,7 @@ const char *command_guess(const char *typed);
 /* ---- help.c ---- */
 
 void help_program(struct buf *b);
+void help_usage(struct buf *b, const struct command *command);
 void help_command(struct buf *b, const struct command *command);
 void help_group(struct buf *b, const char *word);
 

@@ -1,9 +1,11 @@
 /* help.c: prints the help, from the tables of commands and options. */
 #include "tools/cli/commands.h"
+#include "protocol/base/mem.h"
 #include "tools/cli/options.h"
 
 #include "build.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -69,10 +71,51 @@ static void help_put_options(struct buf *b, const char *only)
     }
 }
 
+/* Returns the length of the first argument of a usage line. An option stays with its value, and
+ * brackets stay together. */
+static size_t help_argument_length(const char *args)
+{
+    size_t n = 0;
+    for (int depth = 0; args[n]; n++) {
+        depth += (args[n] == '[') - (args[n] == ']');
+        if (args[n] == ' ' && !depth && !(args[0] == '-' && isupper((unsigned char)args[n + 1]))) {
+            break;
+        }
+    }
+    return n;
+}
+
+/* Appends `before`, the name of the command and its arguments, wrapped between two arguments. */
+static void help_put_synopsis(struct buf *b, const char *before, const struct command *c)
+{
+    size_t indent = strlen(before) + strlen(c->name), column = indent;
+    buf_printf(b, "%s%s", before, c->name);
+    for (const char *at = c->args; *at;) {
+        size_t n = help_argument_length(at);
+        if (column > indent && column + 1 + n > WIDTH) {
+            buf_printf(b, "\n%*s", (int)indent, "");
+            column = indent;
+        }
+        buf_printf(b, " %.*s", (int)n, at);
+        column += 1 + n;
+        at += n + (at[n] != 0);
+    }
+    buf_str(b, "\n");
+}
+
+void help_usage(struct buf *b, const struct command *c)
+{
+    help_put_synopsis(b, "usage: holdfast ", c);
+}
+
 static void help_put_command(struct buf *b, const struct command *c)
 {
     char left[128];
     snprintf(left, sizeof left, "%s%s%s", c->name, c->args[0] ? " " : "", c->args);
+    if (strlen(left) + 4 > COLUMN) {
+        help_put_synopsis(b, "  ", c);
+        left[0] = 0;
+    }
     help_put_line(b, left, c->summary);
 }
 
@@ -128,9 +171,9 @@ static void help_common_options(struct buf *b)
 
 void help_command(struct buf *b, const struct command *c)
 {
-    buf_printf(b, "usage: holdfast [OPTION]... %s%s%s\n\n", c->name, c->args[0] ? " " : "",
-               c->args);
-    buf_printf(b, "%s: %s\n", c->name, c->summary);
+    LOCAL_STR(summary) = mem_printf("\n%s: %s", c->name, c->summary);
+    help_usage(b, c);
+    help_put_wrapped(b, summary);
     if (c->details[0]) {
         buf_str(b, "\n");
         help_put_wrapped(b, c->details);
@@ -177,9 +220,7 @@ int cmd_help(struct cli *cli)
     } else if (cli->nwords == 1 && command_is_group(cli->words[0])) {
         help_group(&cli->out, cli->words[0]);
     } else {
-        return report_usage("unknown command '%s%s%s'; holdfast --help lists the commands",
-                            cli->words[0], cli->nwords > 1 ? " " : "",
-                            cli->nwords > 1 ? cli->words[1] : "");
+        return args_fail_unknown_command(cli);
     }
     return OUTCOME_OK;
 }

@@ -41,9 +41,9 @@ static void wrong_use_is_2(void)
     EXPECT(r, 2, "", "--timeout");
     r = cli_run("", "status", "--from=node1",
                 NULL); /* not the parser of another command's option */
-    EXPECT(r, 2, "", "--from is for 'log events, replica add, restore' only");
+    EXPECT(r, 2, "", "has no option --from");
     r = cli_run("", "status", "--role=admin", NULL);
-    EXPECT(r, 2, "", "for 'user add' only");
+    EXPECT(r, 2, "", "status has no option --role");
     r = cli_run("", "-h", "127.0.0.1", "status", NULL);
     EXPECT(r, 2, "", "--user");
     r = cli_run("", "-h", "x", "-S", "/y", "status", NULL);
@@ -296,8 +296,7 @@ static void settings_are_set(void)
     EXPECT(r, 0, "The setting is changed.", "");
     r = cli_run("", "-S", node.socket, "--format=json", "setting", "list", NULL);
     EXPECT(r, 0, "\"name\": \"max_connections\"", "");
-    static const char *const bad[] = {"max_connections", "=5", "=5", "a b=5",
-                                      "a'b=5"};
+    static const char *const bad[] = {"max_connections", "=5", "=5", "a b=5", "a'b=5"};
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         r = cli_run("", "-S", node.socket, "setting", "set", bad[i], NULL);
         EXPECT(r, 2, "", "is not NAME=VALUE");
@@ -507,7 +506,7 @@ static void logs_are_verified_file_by_file(void)
     r = cli_run("", "-S", node.socket, "log", "verify", "--rate", "x", NULL);
     EXPECT(r, 2, "", "--rate: invalid number of MiB per second 'x'");
     r = cli_run("", "-S", node.socket, "log", "list", "--rebuild", NULL);
-    EXPECT(r, 2, "", "--rebuild is for 'log verify' only");
+    EXPECT(r, 2, "", "has no option --rebuild");
     fake_node_stop(&node);
 }
 

@@ -427,10 +427,10 @@ static void what_a_server_lacks_is_brought(void)
     struct ran r = cli_run("", "compensate", "/tmp/x", NULL);
     EXPECT(r, 2, "", "is not HOST or HOST:PORT");
     r = cli_run("", "status", "--dry-run", NULL);
-    EXPECT(r, 2, "", "--dry-run is for 'compensate");
+    EXPECT(r, 2, "", "has no option --dry-run");
     /* --dry-run is wrong here; the next option, which is right, must not hide that */
     r = cli_run("", "source", "reset", "--dry-run", "--keep-old", "x", NULL);
-    EXPECT(r, 2, "", "--dry-run is for 'compensate");
+    EXPECT(r, 2, "", "has no option --dry-run");
 }
 
 /* The best server comes first: it lacks nothing, and has no transactions that the others lack. A
@@ -551,7 +551,7 @@ static void a_history_is_put_away_under_a_name(void)
     r = cli_run("", "-S", node.socket, "source", "reset", "--keep-old=it's", "--force", NULL);
     EXPECT(r, 0, "The old binlog files were moved away.", "");
     r = cli_run("", "-S", node.socket, "log", "list", "--keep-old=a", NULL);
-    EXPECT(r, 2, "", "for 'source reset' only");
+    EXPECT(r, 2, "", "has no option --keep-old");
     cli_expect_log(&node,
                    "RESET REPLICA KEEP OLD 'before'\nRESET REPLICA KEEP OLD 'it''s' FORCE\n");
     fake_node_stop(&node);
@@ -635,7 +635,7 @@ static void recover_runs_the_daemon(void)
                 NULL);
     EXPECT(r, 2, "", "holdfastd: /nowhere/at/all is not a data directory of a node");
     r = cli_run("", "status", "--force-new-cluster", NULL);
-    EXPECT(r, 2, "", "for 'recover' only");
+    EXPECT(r, 2, "", "status has no option --force-new-cluster");
 }
 
 static void some_commands_need_no_account(void)
