@@ -136,7 +136,7 @@ static bool is_intended_source(struct source *s)
     if (!source_follows_by_itself(s)) {
         return source_refused(
             s,
-            "it is not the server that is followed, but only another one of the source's addresses. To follow it, run: holdfast source set host=%s port=%u (or let the cluster choose: holdfast source set follow=auto)",
+            "it is not the server that is followed, but only another one of the source's addresses. To follow it, run: holdfast source set host=%s port=%u (or let the cluster choose: holdfast setting set follow=auto)",
             s->status.addr.host, (unsigned)s->status.addr.port);
     }
     if (!s->peer.writable || !s->peer.semi_sync || !s->peer.semi_sync_on) {

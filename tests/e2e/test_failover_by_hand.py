@@ -44,7 +44,8 @@ class Site:
         """With two servers, the cluster chooses by itself."""
         self.cluster.holdfast("source", "stop", "--yes")
         if len(servers) > 1:
-            keys = ["host=" + ",".join(server.address for server in servers), "follow=auto"]
+            keys = ["host=" + ",".join(server.address for server in servers)]
+            self.cluster[1].holdfast("setting", "set", "follow=auto")
         else:
             keys = [f"host={servers[0].host}", f"port={servers[0].port}"]
         self.cluster[1].holdfast("source", "set", *keys)

@@ -16,7 +16,6 @@
 enum { SQL_MAX = 1 << 20 }; /* max bytes of an SQL statement */
 
 enum key_kind {
-    KEY_FOLLOW,
     KEY_TEXT,
     KEY_PORT,
     KEY_SECRET,
@@ -42,18 +41,8 @@ static const struct source_key {
     {"compression", "SOURCE_COMPRESSION", KEY_COMPRESSION},
     {"get_public_key", "GET_SOURCE_PUBLIC_KEY", KEY_YES_NO},
     {"start", "SOURCE_START", KEY_TEXT},
-    /* `follow` is a cluster setting, and is set by a separate statement. It must be the last
-     * row. */
-    {"follow", "holdfast_follow", KEY_FOLLOW},
 };
-enum {
-    NKEYS = sizeof KEYS / sizeof KEYS[0],
-    HOST = 0,
-    PORT = 1,
-    PASSWORD = 3,
-    START = NKEYS - 2,
-    FOLLOW = NKEYS - 1
-};
+enum { NKEYS = sizeof KEYS / sizeof KEYS[0], HOST = 0, PORT = 1, PASSWORD = 3, START = NKEYS - 1 };
 
 /* Finds the key of an argument. *value: the text after the '='. */
 static int source_find_key(const char *word, size_t *key, const char **value)
@@ -71,7 +60,7 @@ static int source_find_key(const char *word, size_t *key, const char **value)
     }
     return report_usage(
         "source set: unknown key '%.*s'; valid keys: host, port, user, password, ssl_mode, ssl_ca, ssl_cert, "
-        "ssl_key, compression, get_public_key, start, follow",
+        "ssl_key, compression, get_public_key, start",
         (int)n, word);
 }
 
@@ -98,9 +87,6 @@ static int source_check_value(enum key_kind kind, const char *value)
     } else if (kind == KEY_YES_NO && strcasecmp(value, "yes") != 0 &&
                strcasecmp(value, "no") != 0) {
         return report_usage("source set: get_public_key=%s is neither yes nor no", value);
-    } else if (kind == KEY_FOLLOW && strcasecmp(value, "auto") != 0 &&
-               strcasecmp(value, "manual") != 0) {
-        return report_usage("source set: follow=%s is neither manual nor auto", value);
     } else if (kind == KEY_TEXT && !value[0]) {
         return report_usage(
             "source set: a value is empty; leave the key out to keep what is there");
@@ -130,7 +116,7 @@ static void source_put_change(struct buf *sql, const char *const values[NKEYS])
 {
     const char *comma = "";
     buf_str(sql, "CHANGE REPLICATION SOURCE TO ");
-    for (size_t i = 0; i < FOLLOW; i++) {
+    for (size_t i = 0; i < NKEYS; i++) {
         if (!values[i]) {
             continue;
         }
@@ -164,28 +150,12 @@ static int source_set_link(struct cli *cli, const char *values[NKEYS])
     return cli_change(cli, buf_cstr(&sql));
 }
 
-static int source_set_follow(struct cli *cli, bool automatic)
-{
-    if (automatic) {
-        return cli_done(
-            cli, cli_change(cli, "SET GLOBAL holdfast_follow = 'auto'"),
-            "Set. If another one of the addresses becomes the source, the cluster follows it by itself: it must be writable, wait for ACKs and have all transactions of the cluster.");
-    }
-    return cli_done(cli, cli_change(cli, "SET GLOBAL holdfast_follow = 'manual'"),
-                    "Set. Another server is followed only if it is the only address in host=.");
-}
-
 int cmd_source_set(struct cli *cli)
 {
     const char *values[NKEYS] = {NULL};
     int rv = source_read_keys(cli, values);
     rv = rv ? rv : node_connect(&cli->node); /* first, so that nobody types a password in vain */
-    if (!rv && cli->nwords > (values[FOLLOW] != NULL)) {
-        rv = source_set_link(cli, values);
-    }
-    if (!rv && values[FOLLOW]) {
-        return source_set_follow(cli, strcasecmp(values[FOLLOW], "auto") == 0);
-    }
+    rv = rv ? rv : source_set_link(cli, values);
     bool place = values[HOST] || values[PORT] || values[START];
     return cli_done(cli, rv,
                     place ? "The source is set. To follow it: holdfast source start"

@@ -95,10 +95,11 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Keys that are left out keep their values. user, password, ssl_..., get_public_key and compression may change while the source is followed: the new login is tested first, and used from the next connection on. "
      "To follow another server, stop first (holdfast source release). "
-     "To start following: holdfast source start.\n",
+     "To start following: holdfast source start. "
+     "The setting follow decides whether another one of several addresses may become the source.\n",
      "holdfast source set host=db1 port=3306 user=holdfast password=- start=oldest\n"
      "holdfast source set password=- < /root/new-password\n",
-     "host= port= user= password=- ssl_mode= ssl_ca= ssl_cert= ssl_key= compression= get_public_key=yes start=oldest start=now follow=manual follow=auto",
+     "host= port= user= password=- ssl_mode= ssl_ca= ssl_cert= ssl_key= compression= get_public_key=yes start=oldest start=now",
      1, 16, cmd_source_set, 0},
     {"source start", TASK_PROTECT, NULL, "", "start following the source", "",
      "holdfast source start\n", "", 0, 0, cmd_source_start, 0},

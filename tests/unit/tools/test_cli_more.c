@@ -238,21 +238,6 @@ static void early_reader_is_no_failure(void)
     fake_node_stop(&node);
 }
 
-static void source_set_follow_is_a_setting(void)
-{
-    START(node, {"CHANGE", "OK"}, {"SET", "OK"});
-    struct ran r = cli_run("", "-S", node.socket, "source", "set", "follow=auto", NULL);
-    EXPECT(r, 0, "follows it by itself", "");
-    r = cli_run("", "-S", node.socket, "source", "set", "host=db1,db2", "follow=manual", NULL);
-    EXPECT(r, 0, "the only address", "");
-    cli_expect_log(
-        &node,
-        "SET GLOBAL holdfast_follow = 'auto'\nCHANGE REPLICATION SOURCE TO SOURCE_HOST='db1,db2'\nSET GLOBAL holdfast_follow = 'manual'\n");
-    r = cli_run("", "-S", node.socket, "source", "set", "follow=me", NULL);
-    EXPECT(r, 2, "", "neither manual nor auto");
-    fake_node_stop(&node);
-}
-
 static void a_followed_source_is_stopped_by_a_command(void)
 {
     START(
@@ -713,7 +698,7 @@ static void certificates_are_printed_after_a_failure(void)
 UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login),
           UNIT_TEST(a_cluster_of_this_machine_is_chosen), UNIT_TEST(ps_shows_no_secret),
           UNIT_TEST(terminal_asks_twice_without_echo), UNIT_TEST(interrupt_gives_echo_back),
-          UNIT_TEST(early_reader_is_no_failure), UNIT_TEST(source_set_follow_is_a_setting),
+          UNIT_TEST(early_reader_is_no_failure),
           UNIT_TEST(a_followed_source_is_stopped_by_a_command),
           UNIT_TEST(release_names_the_replicas_that_get_nothing),
           UNIT_TEST(what_the_node_does_not_report_is_an_error),
