@@ -139,7 +139,7 @@ def test_set_names_the_member_and_the_cause_and_changes_nothing(world):
     cluster.start()
 
     wait_until(lambda: all(member["state"] != "unreachable" for member in cluster.json("member", "list")))
-    assert not cluster.json("archive", "set", s3.url, *s3.options, "--dry-run")["changed"]
+    assert cluster.json("archive", "set", s3.url, *s3.options, "--dry-run")["dry_run"]
     assert cluster.json("archive", "show")["archive"] is None and not s3.keys()
     uploads = Uploads(world, cluster, s3)
     wait_until(lambda: not any(uploads.program(node) for node in cluster))

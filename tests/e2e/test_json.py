@@ -175,7 +175,7 @@ def check_archive_readers(contract, world):
 
 def check_archive(contract, world):
     (world.dir / "archive").mkdir()
-    assert contract.check("archive set", f"file://{world.dir}/archive")["changed"]
+    assert not contract.check("archive set", f"file://{world.dir}/archive")["dry_run"]
     contract.check("archive keep", "sunday", contract.check("gtid show")["executed"])
     wait_until(lambda: contract.check("status")["archive"]["first_recoverable"])
     assert contract.check("archive show")["backups"]
@@ -256,7 +256,7 @@ def check_alarms_and_the_end(contract, topology, source):
     contract.check("alarm ack", str(alarm["id"]))
     assert contract.ops("source protect", source)["source"] == source.address
     newest = contract.check("log list")[-1]["log_name"]
-    assert contract.check("log purge --dry-run", "--to", newest, "--force")
+    assert contract.check("log purge --dry-run", "--to", newest, "--force")["files"]
     contract.check("log purge", "--to", newest)
     assert not contract.ops("source release")["still_followed"]
     contract.check("source set", "compression=none")
@@ -267,7 +267,7 @@ def check_alarms_and_the_end(contract, topology, source):
 def check_members(contract, world, cluster):
     assert contract.check("member certificates")["pem"].count("BEGIN CERTIFICATE") == 3
     assert contract.check("member lead")["leader_id"] == cluster.leader().id
-    assert contract.check_as("member --dry-run", "member", "demote", "3", "--dry-run")
+    assert contract.check_as("member --dry-run", "member", "demote", "3", "--dry-run")["steps"]
     assert contract.check("member demote", "3")["complete"]
     assert contract.check("member promote", "3")["complete"]
     assert not contract.check("member add", "4", f"127.0.0.1:{world.port()}", "--no-wait")["complete"]

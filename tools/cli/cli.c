@@ -5,6 +5,7 @@
 #include "protocol/admin/errors.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 void cli_warnings(struct cli *cli)
 {
@@ -105,6 +106,32 @@ int cli_list(struct cli *cli, const char *sql, const char *none)
         cli_print_rows(cli, &r, none);
     }
     return rv;
+}
+
+int cli_list_dry_run(struct cli *cli, const char *sql, const char *key, const char *none)
+{
+    if (!cli->json) {
+        return cli_list(cli, sql, none);
+    }
+    LOCAL_RESULT(r);
+    int rv = node_query(&cli->node, sql, &r);
+    if (!rv) {
+        struct json j = json_begin(&cli->out, '{');
+        json_bool(&j, "ok", true);
+        json_bool(&j, "dry_run", true);
+        json_rows(&j, key, &r);
+        json_end(&j, '}');
+    }
+    return rv;
+}
+
+int cli_confirm_on_terminal(struct cli *cli, const char *question)
+{
+    if (cli->options.run.yes || !isatty(STDIN_FILENO)) {
+        return OUTCOME_OK;
+    }
+    int rv = node_connect(&cli->node); /* first, so that nobody answers in vain */
+    return rv || input_confirm("%s", question) ? rv : report_error("nothing was changed");
 }
 
 int cli_read_status(struct cli *cli, enum status_variable variable, struct result *rows,

@@ -48,7 +48,7 @@ struct command_options {
     struct {
         const char *to;
         uint32_t before;
-        bool force, dry_run;
+        bool force;
     } purge;
     struct {
         uint32_t since;
@@ -67,7 +67,7 @@ struct command_options {
     } reset;
     struct {
         unsigned wait;
-        bool no_wait, standby, dry_run;
+        bool no_wait, standby;
     } member;
     struct {
         const char *kind, *uses, *expires;
@@ -75,7 +75,7 @@ struct command_options {
     struct setup_options setup;
     struct {
         const char *data_dir;
-        bool force_new_cluster, yes;
+        bool force_new_cluster;
     } recover;
     struct {
         struct archive_access access; /* the URL only with --from */
@@ -88,10 +88,9 @@ struct command_options {
     struct {
         struct set_options set;
         const char *data_dir;
-        bool yes;
     } upload;
 
-    struct run_options run; /* for all procedures */
+    struct run_options run; /* for all procedures; dry_run and yes also for other commands */
     struct protect_options protect;
     struct candidate_options switchover;
     struct promote_options promote;
@@ -166,6 +165,11 @@ void cli_put_outcome(struct cli *cli, struct json *j, int outcome);
 void cli_print_rows(struct cli *cli, const struct result *r, const char *none);
 /* Runs a statement and prints its rows as cli_print_rows does. */
 int cli_list(struct cli *cli, const char *sql, const char *none);
+/* The same for a statement with DRY RUN. As JSON, the rows are the list `key` of an object. */
+int cli_list_dry_run(struct cli *cli, const char *sql, const char *key, const char *none);
+/* Asks before a change that cannot be undone. With --yes, or without a terminal, it does not ask.
+ * Returns OUTCOME_OK, or OUTCOME_FAILED after a "no". */
+int cli_confirm_on_terminal(struct cli *cli, const char *question);
 /* Reads one status variable of the node into `rows`. It is an error if the node lacks it. */
 int cli_read_status(struct cli *cli, enum status_variable variable, struct result *rows,
                     const char **value);

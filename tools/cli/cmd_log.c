@@ -302,9 +302,9 @@ int cmd_log_purge(struct cli *cli)
         log_put_time(&sql, "PURGE BINARY LOGS BEFORE ", cli->options.purge.before);
     }
     buf_str(&sql, cli->options.purge.force ? " FORCE" : "");
-    if (cli->options.purge.dry_run) {
+    if (cli->options.run.dry_run) {
         buf_str(&sql, " DRY RUN");
-        rv = cli_list(cli, buf_cstr(&sql), "No file would be purged.");
+        rv = cli_list_dry_run(cli, buf_cstr(&sql), "files", "No file would be purged.");
         if (!rv) {
             cli_warnings(cli);
         }

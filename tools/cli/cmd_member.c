@@ -200,7 +200,7 @@ static void member_tell_remains(struct cli *cli, const char *address)
 static int member_change(struct cli *cli, struct member_change change)
 {
     const char *id = cli->words[0];
-    bool dry_run = cli->options.member.dry_run;
+    bool dry_run = cli->options.run.dry_run;
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     unsigned long number;
     if (id[0] == '0' || input_read_number(id, UINT32_MAX, &number)) {
@@ -217,7 +217,7 @@ static int member_change(struct cli *cli, struct member_change change)
     buf_str(&sql, cli->options.member.standby ? " AS STANDBY" : "");
     buf_str(&sql, dry_run ? " DRY RUN" : "");
     if (dry_run) {
-        return cli_list(cli, buf_cstr(&sql), "Nothing would be changed.");
+        return cli_list_dry_run(cli, buf_cstr(&sql), "steps", "There is nothing to do.");
     }
     int rv = cli_change(cli, buf_cstr(&sql));
     if (rv) {
@@ -267,7 +267,7 @@ int cmd_member_remove(struct cli *cli)
     (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &members);
     int rv = member_change(
         cli, (struct member_change){"REMOVE", NULL, "removed; its id is never used again", false});
-    if (!rv && !cli->json && !cli->options.member.dry_run) {
+    if (!rv && !cli->json && !cli->options.run.dry_run) {
         member_tell_remains(
             cli, rows_cell(&members, member_find_row(&members, cli->words[0]), "Address"));
     }

@@ -16,7 +16,7 @@ int cmd_recover(struct cli *cli)
                     "--force-new-cluster",
                     "--data-dir",
                     dir,
-                    cli->options.recover.yes ? "--yes" : NULL,
+                    cli->options.run.yes ? "--yes" : NULL,
                     NULL};
     return holdfastd_exec("recover", args);
 }

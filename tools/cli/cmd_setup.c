@@ -11,6 +11,7 @@ static const struct setup_options *setup_options_of(struct cli *cli)
     struct setup_options *o = &cli->options.setup;
     o->dir = cli->dir;
     o->json = cli->json;
+    o->dry_run = cli->options.run.dry_run;
     o->name = o->name ? o->name : cli->cluster;
     return o;
 }
@@ -21,7 +22,7 @@ static struct json setup_begin_json(struct cli *cli, const struct setup_result *
     char address[300];
     struct json j = json_begin(&cli->out, '{');
     json_bool(&j, "ok", true);
-    json_bool(&j, "dry_run", cli->options.setup.dry_run);
+    json_bool(&j, "dry_run", cli->options.run.dry_run);
     json_bool(&j, "changed", !r->existed);
     json_str(&j, "name", r->cluster.name);
     if (r->cluster.id) {
@@ -48,16 +49,15 @@ static void setup_print(struct cli *cli, const struct setup_result *r)
     if (r->existed) {
         buf_printf(out, "%s exists already, and stays as it is.\n", r->cluster.config);
     }
-    if (cli->options.setup.dry_run) {
-        buf_printf(out, "Nothing was changed. The node of %s would have these addresses:\n",
-                   r->cluster.name);
+    if (cli->options.run.dry_run) {
+        buf_printf(out, "The node of %s would have these addresses:\n", r->cluster.name);
     } else {
         buf_printf(out, "Node %" PRIu64 " is a %s of the cluster %s.\n", r->cluster.id,
                    r->is_voter ? "voter" : "standby", r->cluster.name);
     }
     buf_printf(out, "  for members:  %s\n  for replicas: %s\n  status page:  %s\n", members,
                clients, r->page[0] ? r->page : "-");
-    if (r->service.dir[0] && !cli->options.setup.dry_run) {
+    if (r->service.dir[0] && !cli->options.run.dry_run) {
         LOCAL_STR(home) = service_path(&r->service, "");
         buf_printf(out,
                    "  its status:   holdfast --dir %s -C %s status\n  its log:      %slog\n"
@@ -75,7 +75,7 @@ int cmd_init(struct cli *cli)
     struct setup_result result;
     struct token_wish wish;
     struct new_token token;
-    bool invites = !cli->options.setup.dry_run;
+    bool invites = !cli->options.run.dry_run;
     int rv = cli_read_token_options(cli, &wish);
     rv = rv ? rv : setup_init(setup_options_of(cli), &cli->node, &result);
     if (!rv && invites) {

@@ -7,19 +7,20 @@ enum { TITLE_WIDTH = 20, MEMBER_COLUMNS = 3 /* the others are for tools/upload/s
 
 int cmd_archive_set(struct cli *cli)
 {
-    const struct set_options *options = &cli->options.upload.set;
+    struct set_options *options = &cli->options.upload.set;
     struct archive_access access = cli->options.archive.access;
     size_t members = 0;
     access.url = cli->words[0];
+    options->dry_run = cli->options.run.dry_run;
     int rv = upload_set(&cli->node, &access, options, &members);
     if (!rv) {
         LOCAL_BUF(text, 1024);
-        buf_printf(&text, "%s the place%s. %s",
-                   members == 1 ? "The member reaches" : "All members reach",
+        buf_printf(&text, "%s can write to this URL and read from it%s.%s",
+                   members == 1 ? "The member" : "All members",
                    access.key_file ? ", with the same key" : "",
-                   options->dry_run ? "Nothing was changed."
-                                    : "The binlog is being archived; see holdfast archive show.");
-        cli_done_with(cli, buf_cstr(&text), "changed", !options->dry_run);
+                   options->dry_run ? ""
+                                    : " The binlog is being archived; see holdfast archive show.");
+        cli_done_with(cli, buf_cstr(&text), "dry_run", options->dry_run);
     }
     return rv;
 }
@@ -110,7 +111,7 @@ int cmd_archive_off(struct cli *cli)
     LOCAL_RESULT(archive);
     int rv = node_query(&cli->node, "SHOW ARCHIVE", &archive);
     const char *url = rows_cell(&archive, 0, "Url");
-    if (!rv && url[0] && !cli->options.upload.yes &&
+    if (!rv && url[0] && !cli->options.run.yes &&
         !input_confirm("The objects in %s stay, but nothing is added, and replicas no longer get "
                        "the files that only the archive has. Stop archiving?",
                        url)) {

@@ -9,6 +9,7 @@
 #include "tools/cli/commands.h"
 
 #include "build.h"
+#include "tools/client/progress.h"
 
 #include <signal.h>
 #include <stdlib.h>
@@ -60,7 +61,12 @@ static int main_run_command(struct cli *cli)
         help_program(&cli->out);
     } else {
         int rv = main_find_password(cli);
-        return rv ? main_wrong_usage(cli, rv) : cli->command->run(cli);
+        rv = rv ? main_wrong_usage(cli, rv) : cli->command->run(cli);
+        progress_clear();
+        if (!rv && cli->options.run.dry_run && !cli->json && !cli->options.undo.sql) {
+            buf_str(&cli->out, "Nothing was changed.\n");
+        }
+        return rv;
     }
     return OUTCOME_OK;
 }

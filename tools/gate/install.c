@@ -140,8 +140,9 @@ static void install_finish(struct run *r, const struct local_server *s, const ch
     json_str(&r->json, "unit", unit);
     json_str(&r->json, "credentials", s->credentials);
     if (r->options.dry_run) {
-        run_done(r, "Nothing was changed.");
-    } else if (unit) {
+        return;
+    }
+    if (unit) {
         run_done(r, "%s now starts and stops through the gate. It need not be restarted.", unit);
     } else {
         run_done(
@@ -290,9 +291,7 @@ void gate_uninstall(struct run *r, const struct local_options *options, const ch
     globfree(&found);
     if (!n) {
         run_done(r, "No such gate is installed.");
-    } else if (r->options.dry_run) {
-        run_done(r, "Nothing was changed.");
-    } else {
+    } else if (!r->options.dry_run) {
         run_done(
             r,
             "A running server stays as it is. From its next start on, only its own configuration counts: a replica needs read_only there.");

@@ -143,7 +143,7 @@ int machine_drain(const struct maintenance *m, const struct local_clusters *list
                 ? ""
                 : "\nIt stays drained. Run holdfast drain again later, or holdfast undrain.");
     }
-    maintenance_say(m, m->dry_run ? "This machine could be drained now. Nothing was changed."
+    maintenance_say(m, m->dry_run ? "This machine could be drained now."
                                   : "This machine may go down. Afterwards run: holdfast undrain");
     return OUTCOME_OK;
 }
@@ -164,8 +164,7 @@ static void undrain_node(const struct local_cluster *cluster, struct node *node,
 int machine_undrain(const struct maintenance *m, const struct local_clusters *list)
 {
     if (m->dry_run) {
-        maintenance_say(m, "This machine is %sdrained. Nothing was changed.",
-                        list->is_drained ? "" : "not ");
+        maintenance_say(m, "This machine is %sdrained.", list->is_drained ? "" : "not ");
         return OUTCOME_OK;
     }
     int rv = maintenance_lock(m);

@@ -419,7 +419,6 @@ void add_replica(struct run *r, const struct add_options *options)
     json_str(&r->json, "donor", is_copied ? NULL : donor.name);
     json_str(&r->json, "method", is_copied ? NULL : c.clones ? "clone" : "dump");
     if (!run_ok(r) || r->options.dry_run) {
-        run_done(r, "Nothing was changed.");
         return;
     }
     run_hold_signals();

@@ -453,8 +453,8 @@ static void account_remove(struct run *r)
                  "The nodes no longer log in as %s. The account is still on the servers: drop it "
                  "on the source, unless somebody else uses it.",
                  old);
-    } else {
-        run_done(r, "Nothing was changed.");
+    } else if (!old[0]) {
+        run_done(r, "The cluster has no account for failovers.");
     }
 }
 
@@ -472,9 +472,7 @@ void set_failover_account(struct run *r, const struct account_options *options)
     run_read_status(r);
     const char *user = run_status(r, STATUS_failover_user);
     json_str(&r->json, "account", user[0] ? user : NULL);
-    if (!options->remove && r->options.dry_run) {
-        run_done(r, "Nothing was changed.");
-    } else if (!options->remove) {
+    if (!options->remove && !r->options.dry_run) {
         run_done(r, "The nodes log in to the servers as %s.", user);
     }
 }

@@ -63,9 +63,9 @@ void fill_source(struct run *r, struct server_list named)
     own_transactions_fill(r, &source, all);
     gtid_set_print(all, &text);
     json_str(&r->json, "filled", buf_cstr(&text));
-    if (r->options.dry_run || gtid_set_is_empty(all)) {
-        run_done(r, "Nothing was changed.");
-    } else {
+    if (gtid_set_is_empty(all)) {
+        run_done(r, "There is nothing to fill in.");
+    } else if (!r->options.dry_run) {
         run_done(r, "The source has an empty transaction for each of these GTIDs now.");
     }
 }

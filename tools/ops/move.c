@@ -726,6 +726,5 @@ void move_replicas(struct run *r, const struct move_options *options)
         last_word_say(r);
     } else {
         json_str(&r->json, "protected", NULL);
-        run_done(r, "Nothing was changed.");
     }
 }

@@ -202,9 +202,7 @@ static void prepare_say_candidates(struct run *r, bool automatic)
         }
     }
     json_close(&r->json, ']');
-    if (r->options.dry_run) {
-        run_done(r, "Nothing was changed.");
-    } else {
+    if (!r->options.dry_run) {
         run_done(r, "These servers can be the source: %s.%s", list.len ? buf_cstr(&list) : "none",
                  automatic ? "\nfailover=auto is on. To rehearse it: holdfast source drill" : "");
     }

@@ -287,7 +287,6 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     }
     if (!run_ok(r) || r->options.dry_run) {
         rejoin_store_refusal(&j);
-        run_done(r, "Nothing was changed.");
         return j.differs;
     }
     json_str(&r->json, "node", s->source);

@@ -471,8 +471,7 @@ static void rewind_finish(struct rewind *w)
             : "--max-user-connections=-1 --read-only=ON --init-rpl-role=MASTER --rpl-semi-sync-slave-enabled=OFF --event-scheduler=OFF";
     rewind_put_json(w, start_options);
     if (w->tail.found && r->options.dry_run) {
-        run_done(r, "Transactions that would be cut: %" PRIu64 ". Nothing was changed.",
-                 w->tail.transactions);
+        run_done(r, "Transactions that would be cut: %" PRIu64 ".", w->tail.transactions);
         return;
     }
     if (w->tail.found) {

@@ -237,7 +237,7 @@ static void change_say_result(struct source_change *c)
 {
     struct run *r = c->r;
     if (r->options.dry_run) {
-        run_done(r, "%s can become the source. Nothing was changed.", c->to);
+        run_done(r, "%s can become the source.", c->to);
         return;
     }
     run_say(r, "%s", "");

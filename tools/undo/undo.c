@@ -455,7 +455,9 @@ static void undo_steps(struct undo *u)
     if (options->sql && script_check(u)) {
         script_print(u);
     } else if (!options->apply) {
-        run_done(r, "Nothing was changed. To do this, add --apply.");
+        if (!r->options.dry_run) {
+            run_done(r, "Nothing was changed. To do this, add --apply.");
+        }
     } else if (!run_confirm(r, "Change these rows on %s?", u->source.name)) {
         run_fail_usage(r, "the undo was not confirmed. In a script, give --yes");
     } else {
