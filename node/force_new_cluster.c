@@ -221,11 +221,13 @@ static int force_new_cluster(struct recover *r, const char *dir, bool yes)
         show_node(r, dir);
         show_loss(r);
         if (!yes && !isatty(STDIN_FILENO)) {
-            return report_refusal(
+            (void)report_refusal(
                 "nothing was changed: standard input is not a terminal, so this command cannot ask; confirm with --yes");
+            return EXIT_FAILURE;
         }
         if (!yes && !is_confirmed()) {
-            return report_refusal("nothing was changed");
+            (void)report_refusal("nothing was changed");
+            return EXIT_FAILURE;
         }
     }
     snprintf(before, sizeof before, "%s", r->formation.cluster);

@@ -458,7 +458,7 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     source.wait_up()
     assert reads(source) and not writes(source)
 
-    assert server_command(source, "open", "--writable", check=False).status == 2  # it asks first
+    assert server_command(source, "open", "--writable", check=False).status == 1  # it asks first
     assert not writes(source)
     server_command(source, "open", "--writable", "--yes")
     assert writes(source)

@@ -309,7 +309,13 @@ int cmd_log_purge(struct cli *cli)
             cli_warnings(cli);
         }
     } else {
-        rv = log_run_purge(cli, buf_cstr(&sql));
+        rv =
+            cli->options.purge.force
+                ? cli_confirm_on_terminal(
+                      cli,
+                      "A replica that needs a purged file must be built again, and no restore can pass a file that is not archived. Purge?")
+                : OUTCOME_OK;
+        rv = rv ? rv : log_run_purge(cli, buf_cstr(&sql));
     }
     return rv;
 }

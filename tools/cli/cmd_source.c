@@ -178,7 +178,11 @@ int cmd_source_reset(struct cli *cli)
     }
     sql_literal(&sql, "RESET REPLICA KEEP OLD ", cli->options.reset.keep_old);
     buf_str(&sql, cli->options.reset.force ? " FORCE" : "");
-    return cli_done(cli, cli_change(cli, buf_cstr(&sql)), "The old binlog files were moved away.");
+    int rv = cli_confirm_on_terminal(
+        cli,
+        "The cluster forgets all GTIDs, and the replicas of the old history must be built again. Reset?");
+    return cli_done(cli, rv ? rv : cli_change(cli, buf_cstr(&sql)),
+                    "The old binlog files were moved away.");
 }
 
 /* ---- show ---- */

@@ -135,7 +135,11 @@ int cmd_archive_forget(struct cli *cli)
 {
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     sql_literal(&sql, "ALTER ARCHIVE FORGET ", cli->words[0]);
-    return cli_done(cli, cli_change(cli, buf_cstr(&sql)), "The base backup is forgotten.");
+    int rv = cli_confirm_on_terminal(
+        cli,
+        "The archived binlog that only this backup needs may then be deleted. Forget the backup?");
+    return cli_done(cli, rv ? rv : cli_change(cli, buf_cstr(&sql)),
+                    "The base backup is forgotten.");
 }
 
 int cmd_archive_push(struct cli *cli)

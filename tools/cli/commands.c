@@ -108,7 +108,7 @@ const struct command COMMANDS_TABLE[] = {
      "If semi-sync is on there, commits wait until the source is followed again, or until the semi-sync timeout. "
      "So the command asks first. To stop without making commits wait: holdfast source release.\n",
      "holdfast source stop\n", "", 0, 0, cmd_source_stop, 0},
-    {"source reset", TASK_PROTECT, NULL, "--keep-old DIR [--force]",
+    {"source reset", TASK_PROTECT, NULL, "--keep-old DIR [--force] [--yes]",
      "forget the history of the source, and move the binlog files away",
      "For a source whose history differs for good from the one held here: it was reset, or it lost transactions. "
      "Each node moves all its binlog files to binlog/old/DIR in its data directory, and the cluster forgets their GTIDs. "
@@ -117,7 +117,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Stop following first (holdfast source stop). "
      "Replicas of the old history must be set up again. "
-     "While a replica still needs a file, the command is refused; --force overrides that.\n",
+     "While a replica still needs a file, the command is refused; --force overrides that. On a terminal the command asks first.\n",
      "holdfast source stop\nholdfast source reset --keep-old 2026-11-before-reset\nholdfast source start\n",
      "", 0, 0, cmd_source_reset, 0},
     {"source switch", TASK_CHANGE, "switchover: a replica and the source swap",
@@ -494,7 +494,7 @@ const struct command COMMANDS_TABLE[] = {
      "TIME is " WHEN_FORMS ".\n",
      "holdfast log events mysql-bin.000042\nholdfast log events mysql-bin.000042 --from 4711 --limit 20\nholdfast log events 1/mysql-bin.000007\nholdfast log events --since 2026-11-21T14:03\n",
      "", 0, 1, cmd_log_events, 0},
-    {"log purge", TASK_BINLOG, NULL, "--to [ERA/]FILE | --before TIME [--force] [--dry-run]",
+    {"log purge", TASK_BINLOG, NULL, "--to [ERA/]FILE | --before TIME [--force] [--dry-run] [--yes]",
      "remove the oldest binlog files, on all nodes",
      "Removes the files before FILE (the newest of that name, or the one of ERA), or those whose last event is older than TIME: " WHEN_FORMS
      ". "
@@ -504,7 +504,7 @@ const struct command COMMANDS_TABLE[] = {
      "This includes replicas that disconnected less than replica_grace ago (a setting, one hour by default). "
      "While a node cannot be asked what its replicas need, nothing is purged, until the node has been silent for replica_grace. "
      "A warning names the file and the reason. "
-     "--force purges anyway: a replica that needs such a file must be set up again.\n"
+     "--force purges anyway, on a terminal after a question: a replica that needs such a file must be set up again.\n"
      "\n"
      "For automatic retention, set binlog_expire_logs_seconds or max_binlog_total_size (holdfast setting list).\n",
      "holdfast log purge --before 7d --dry-run\nholdfast log purge --to mysql-bin.000042\nholdfast log purge --to 2/mysql-bin.000007\n",
@@ -592,7 +592,7 @@ const struct command COMMANDS_TABLE[] = {
      "GTIDS are those that the backup has: gtid_executed (MySQL) or gtid_binlog_pos (MariaDB).\n",
      "holdfast archive keep sunday 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120\n", "", 2, 2,
      cmd_archive_keep, 0},
-    {"archive forget", TASK_BINLOG, NULL, "NAME", "forget a base backup", "",
+    {"archive forget", TASK_BINLOG, NULL, "NAME [--yes]", "forget a base backup", "The binlog that only this backup needs may then expire. On a terminal the command asks first.\n",
      "holdfast archive forget sunday\n", "", 1, 1, cmd_archive_forget, 0},
     {"archive push", TASK_BINLOG, NULL, "--data-dir DIR",
      "upload for one member; each node runs this by itself", "",

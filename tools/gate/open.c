@@ -32,7 +32,7 @@ static bool open_confirm_writable(struct run *r, const struct local_server *s)
                "Commits will return without an ACK, also those that wait now. If the cluster has promoted another server, there will be two sources. Make server %" PRIu32
                " writable?",
                s->server_id) ||
-           run_fail_usage(r, "nothing was changed; confirm on a terminal, or with --yes");
+           run_fail(r, "nothing was changed; confirm on a terminal, or with --yes");
 }
 
 static void open_running(struct run *r, const struct local_server *s, bool writable)

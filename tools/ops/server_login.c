@@ -59,7 +59,7 @@ static void login_confirm_unverified(struct run *r, const struct env_addr *addr)
             r,
             "%s is known only from an alarm, and its certificate is not verified. Is it your server, and may it receive the password?",
             name)) {
-        run_fail_usage(
+        run_fail(
             r,
             "no password was sent to %s: it is known only from an alarm, and its certificate is not verified.\nVerify it with --target-ssl-ca, or confirm with --yes that it is your server",
             name);

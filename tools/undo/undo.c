@@ -459,7 +459,7 @@ static void undo_steps(struct undo *u)
             run_done(r, "Nothing was changed. To do this, add --apply.");
         }
     } else if (!run_confirm(r, "Change these rows on %s?", u->source.name)) {
-        run_fail_usage(r, "the undo was not confirmed. In a script, give --yes");
+        run_fail(r, "the undo was not confirmed. In a script, give --yes");
     } else {
         restore_all(u);
         say_result(u);

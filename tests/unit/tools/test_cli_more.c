@@ -695,6 +695,38 @@ static void certificates_are_printed_after_a_failure(void)
     fake_node_stop(&node);
 }
 
+/* Runs the command on a terminal, and types the answer to its question. NULL: it must not ask. */
+static int answer_on_terminal(const struct fake_node *node, const char *command, const char *answer)
+{
+    LOCAL_BUF(seen, 65536);
+    int fd, status = 0;
+    int pid = forkpty(&fd, NULL, NULL, NULL);
+    if (pid == 0) {
+        execl("/bin/sh", "sh", "-c", "exec \"$0\" -S \"$1\" $2", cli_program(), node->socket,
+              command, (char *)NULL);
+        _exit(127);
+    }
+    UNIT_TRUE(!answer || terminal_shows(fd, &seen, "[y/N] "));
+    (void)dprintf(fd, "%s\n", answer ? answer : "");
+    terminal_ends(fd, &seen);
+    waitpid(pid, &status, 0);
+    close(fd);
+    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+static void what_cannot_be_undone_is_asked_on_a_terminal(void)
+{
+    START(node, {"RESET", "OK"}, {"PURGE", "OK"}, {"ALTER ARCHIVE", "OK"});
+    UNIT_INT(answer_on_terminal(&node, "source reset --keep-old old", "n"), 1);
+    UNIT_INT(answer_on_terminal(&node, "log purge --to b.2 --force", "n"), 1);
+    UNIT_INT(answer_on_terminal(&node, "archive forget sunday", ""), 1);
+    cli_expect_log(&node, "");
+    UNIT_INT(answer_on_terminal(&node, "archive forget sunday", "y"), 0);
+    UNIT_INT(answer_on_terminal(&node, "source reset --keep-old old --yes", NULL), 0);
+    UNIT_INT(answer_on_terminal(&node, "log purge --to b.2", NULL), 0);
+    fake_node_stop(&node);
+}
+
 UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login),
           UNIT_TEST(a_cluster_of_this_machine_is_chosen), UNIT_TEST(ps_shows_no_secret),
           UNIT_TEST(terminal_asks_twice_without_echo), UNIT_TEST(interrupt_gives_echo_back),
@@ -712,4 +744,5 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon),
           UNIT_TEST(some_commands_need_no_account), UNIT_TEST(piped_gtids_are_no_password),
           UNIT_TEST(a_purge_refuses_the_future), UNIT_TEST(what_would_have_no_effect_is_refused),
-          UNIT_TEST(a_setting_can_be_emptied), UNIT_TEST(certificates_are_printed_after_a_failure))
+          UNIT_TEST(a_setting_can_be_emptied), UNIT_TEST(certificates_are_printed_after_a_failure),
+          UNIT_TEST(what_cannot_be_undone_is_asked_on_a_terminal))
