@@ -108,9 +108,8 @@ void cli_check_new_voter(struct cli *cli, const char *id)
     }
     for (double begin = clock_seconds(); clock_seconds() - begin < LOGIN_S; clock_nap()) {
         if (member_cannot_reach_source(cli, id)) {
-            fprintf(
-                stderr,
-                "WARNING: node %s cannot log in to the source. If it becomes the leader, commits stop.\nPrevent that while commits are still acknowledged: holdfast source protect HOST --target-user ADMIN\n",
+            report_warn(
+                "node %s cannot log in to the source. If it becomes the leader, commits stop.\nAllow its address on the source now: holdfast source protect HOST --target-user USER",
                 id);
             return;
         }
@@ -224,9 +223,8 @@ static int member_change(struct cli *cli, struct member_change change)
         return rv;
     }
     if (change.fresh && !cli->json) {
-        fprintf(
-            stderr,
-            "Clients that verify the nodes' own certificates need a new file when node %s runs: holdfast member certificates\n",
+        report_note(
+            "clients that verify the nodes' own certificates need a new file when node %s runs: holdfast member certificates",
             id);
     }
     if (stops_own_node) { /* so it cannot report the end */
@@ -298,17 +296,17 @@ static void member_read_leader(struct cli *cli, char *id, size_t size)
 static void member_warn_of_faster(struct cli *cli, const char *id, const char *faster)
 {
     LOCAL_RESULT(r);
-    fprintf(stderr,
-            "WARNING: the lead will move on to node %s by itself, because commits are faster there",
-            faster);
+    char times[TEXT_SIZE] = "";
     if (!node_try(&cli->node, "SHOW CLUSTER MEMBERS", &r)) {
         size_t slow = member_find_row(&r, id), fast = member_find_row(&r, faster);
         if (slow < r.nrows && fast < r.nrows) {
-            fprintf(stderr, " (%s ms instead of %s ms)", rows_cell(&r, fast, "Commit_ms"),
-                    rows_cell(&r, slow, "Commit_ms"));
+            snprintf(times, sizeof times, " (%s ms instead of %s ms)",
+                     rows_cell(&r, fast, "Commit_ms"), rows_cell(&r, slow, "Commit_ms"));
         }
     }
-    fputs(".\nTo prevent that: holdfast setting set fastest_leader=off\n", stderr);
+    report_warn(
+        "the lead will move on to node %s by itself, because commits are faster there%s.\nTo prevent that: holdfast setting set fastest_leader=off",
+        faster, times);
 }
 
 static void member_print_leader(struct cli *cli, const char *id)

@@ -8,6 +8,7 @@
 #include "tools/ops/candidate.h"
 
 #include "protocol/base/mem.h"
+#include "tools/client/input.h"
 #include "tools/ops/difference.h"
 
 #include <inttypes.h>
@@ -51,7 +52,7 @@ static void candidate_confirm_restart(struct run *r, const struct server *s, str
 {
     char *finding = in->found[CONDITION_restart];
     if (finding[0] &&
-        run_confirm(r, "Careful, %s: %s. Promote it all the same?", s->name, finding)) {
+        run_confirm(r, INPUT_WARNING "%s: %s.\nPromote it all the same?", s->name, finding)) {
         finding[0] = 0;
     }
 }

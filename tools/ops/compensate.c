@@ -241,10 +241,9 @@ static void compensate_one(struct run *r, struct server *s)
     difference_say(r, &d);
     difference_put_json(r, &d);
     json_bool(&r->json, "holds_everything", complete);
-    if (d.diverges) {
-        run_say(
-            r,
-            "WARNING: if %s becomes the source, every replica runs the transactions that only it has. Check them first: holdfast source check %s",
+    if (d.diverges && run_ok(r)) {
+        report_warn(
+            "if %s becomes the source, every replica runs the transactions that only it has. Check them first: holdfast source check %s",
             s->name, s->name);
     }
     if (s->flavour == FLAVOUR_MARIADB) {

@@ -22,6 +22,7 @@
 
 #include "protocol/admin/conditions.h"
 #include "protocol/base/mem.h"
+#include "tools/client/input.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/last_word.h"
 #include "tools/ops/own_transactions.h"
@@ -294,7 +295,7 @@ static void moving_check_way_back(struct moving *m)
         s->name);
     if (!m->keeps_relay_log && r->options.dry_run) {
         report_warn("%s", risk);
-    } else if (!m->keeps_relay_log && !run_confirm(r, "Note: %s. Continue?", risk)) {
+    } else if (!m->keeps_relay_log && !run_confirm(r, INPUT_WARNING "%s.\nContinue?", risk)) {
         run_fail(r, "%s. To accept that, give --yes", risk);
     }
 }

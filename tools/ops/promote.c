@@ -8,6 +8,7 @@
  */
 #include "tools/ops/procedures.h"
 
+#include "tools/client/input.h"
 #include "tools/ops/candidate.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/source_change.h"
@@ -39,7 +40,8 @@ static void promote_confirm_unfenced(struct promotion *p)
     if (!p->fenced &&
         !run_confirm(
             r,
-            "Careful: %s. It may have commits that the cluster lacks. Is %s dead, and kept from starting or out of the clients' reach?",
+            INPUT_WARNING
+            "%s. It may have commits that the cluster lacks.\nIs %s down, and unable to restart or to be reached by clients?",
             reason, p->from)) {
         run_fail(
             r,

@@ -373,21 +373,21 @@ static void what_a_server_lacks_is_brought(void)
     static const char errant[] = HAS U1 ":1-100," U2 ":1-2\t1\tON";
     static const char lacks[] = HAS U1 ":1-100\t1\tON", all[] = HAS U1 ":1-120\t1\tON",
                       off[] = HAS "\t0\tOFF";
-    compensate(all, below, "--dry-run", 0, "lacks nothing that the cluster holds", "",
-               LOOK PURGED "\n");
-    compensate(all, below, "--wait=1", 0, ":\n  SET GLOBAL read_only = OFF;\n", "",
-               LOOK PURGED "\n");
-    compensate(all, below, "--wait=1", 0, "every replica runs the transactions that only it has",
-               "", LOOK PURGED "\n");
-    compensate(errant, below, "--wait=1", 1, "WARNING: if ",
+    compensate(all, below, "--dry-run", 0, "lacks nothing that the cluster holds",
+               "holdfast: warning: if ", LOOK PURGED "\n");
+    compensate(all, below, "--wait=1", 0, ":\n  SET GLOBAL read_only = OFF;\n",
+               "holdfast: warning: if ", LOOK PURGED "\n");
+    compensate(all, below, "--wait=1", 0, "has 3 transactions",
+               "every replica runs the transactions that only it has", LOOK PURGED "\n");
+    compensate(errant, below, "--wait=1", 1, "has 2 transactions",
                "nothing was changed; --yes continues without asking", LOOK PURGED "\n" PLUGIN);
-    compensate(all, below, "--format=json", 0, "\"errant_gtids\": \"" U1 ":118-120\"", "",
-               LOOK PURGED "\n");
+    compensate(all, below, "--format=json", 0, "\"errant_gtids\": \"" U1 ":118-120\"",
+               "holdfast: warning: if ", LOOK PURGED "\n");
     compensate(lacks, below, "--dry-run", 0,
                "lacks 17 transactions that the cluster holds: " U1 ":101-117", "", LOOK PLUGIN);
     compensate(errant, below, "--dry-run", 0,
-               "has 2 transactions that the cluster does not hold (errant): " U2 ":1-2", "",
-               LOOK PURGED "\n" PLUGIN);
+               "has 2 transactions that the cluster does not hold (errant): " U2 ":1-2",
+               "holdfast: warning: if ", LOOK PURGED "\n" PLUGIN);
     compensate(
         lacks, below, "--dry-run", 0,
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST='node1', SOURCE_PORT=3307, SOURCE_AUTO_POSITION=1;",
