@@ -318,7 +318,7 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
         return command
 
     command = start_copy()
-    wait_until(lambda: "MiB are copied" in command.output)
+    wait_until(lambda: " are copied" in command.output)
     command.signal(signal.SIGINT)
     assert command.wait() == 1
     assert traces(donor) == before and traces(new)[0] == []

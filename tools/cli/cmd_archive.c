@@ -3,6 +3,7 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/base/units.h"
 #include "tools/archive/description.h"
 #include "tools/archive/survey.h"
 
@@ -250,8 +251,8 @@ int cmd_archive_verify(struct cli *cli)
         for (size_t i = 0; i < s.n; i++) {
             put_damages(&cli->out, &s.files[i]);
         }
-        buf_printf(&cli->out, "%zu file%s with %" PRIu64 " bytes checked, up to ", s.n,
-                   s.n == 1 ? "" : "s", bytes);
+        buf_printf(&cli->out, "%zu file%s with %s checked, up to ", s.n, s.n == 1 ? "" : "s",
+                   units_size_text(bytes).text);
         put_name(&cli->out, &s.files[s.n - 1].name, damages ? ": " : ": no damage\n");
         if (damages) {
             buf_printf(&cli->out, "%zu error%s\n", damages, damages == 1 ? "" : "s");
@@ -289,7 +290,7 @@ static void put_fetched(struct buf *b, const struct surveyed_file *file, const c
     if (file->fetched) {
         out_text(b, "", directory, "/");
         put_name(b, &file->name, "");
-        buf_printf(b, "  %" PRIu64 " bytes%s%s\n", file->file.size,
+        buf_printf(b, "  %s%s%s\n", units_size_text(file->file.size).text,
                    file->file.is_closed ? "" : ", still open",
                    file->fetched == FETCHED_BEFORE ? ", was there already" : "");
     }

@@ -3,6 +3,7 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/admin/states.h"
+#include "protocol/base/units.h"
 #include "tools/client/progress.h"
 #include "tools/log/reader.h"
 
@@ -119,7 +120,7 @@ static void log_print_verdict(struct buf *b, const struct result *r)
 {
     const char *what = rows_cell(r, 0, "What");
     out_text(b, "", rows_cell(r, 0, "Log_name"), ": ");
-    out_text(b, "", rows_cell(r, 0, "Size"), " bytes, ");
+    buf_printf(b, "%s, ", units_size_text(strtoull(rows_cell(r, 0, "Size"), NULL, 10)).text);
     out_text(b, "", rows_cell(r, 0, "Events"), " events, ");
     out_text(b, "", rows_cell(r, 0, "State"), what[0] ? ": " : "");
     out_text(b, "", what, "\n");
@@ -191,7 +192,6 @@ static size_t log_first_local(const struct result *files)
 static int log_verify_files(struct cli *cli, const struct result *files, struct json *j,
                             size_t *bad)
 {
-    static const double gib = 1 << 30;
     uint64_t total = 0, done = 0;
     int rv = 0;
     for (size_t i = log_first_local(files); i < files->nrows; i++) {
@@ -200,8 +200,8 @@ static int log_verify_files(struct cli *cli, const struct result *files, struct 
     for (size_t i = log_first_local(files); !rv && i < files->nrows; i++) {
         const char *name = rows_cell(files, i, "Log_name");
         bool sound = false;
-        progress_show(done, total, "%.1f of %.1f GiB  %s", (double)done / gib, (double)total / gib,
-                      name);
+        progress_show(done, total, "%s of %s  %s", units_size_text(done).text,
+                      units_size_text(total).text, name);
         log_allow_time(cli, log_file_size(files, i));
         rv = log_verify_file(cli, rows_cell(files, i, "Era"), name, j, &sound);
         *bad += !rv && !sound;

@@ -1,8 +1,8 @@
 /* cmd_member.c: `holdfast member …`: lists and changes the members, and transfers the leadership.
  *
  * Happy path of a change: one statement says what is wanted. The cluster then does it by itself,
- * and this program only watches. Whenever the member's role changes, or what it waits for, the
- * program prints that on standard error.
+ * and this program only watches. Meanwhile it shows the member's role, and what the member waits
+ * for.
  *
  * Failure modes: the node refuses: its message is printed. The time of --wait is over: the command
  * ends with an error, but the cluster continues with the change. */
@@ -11,6 +11,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/admin/states.h"
+#include "tools/client/progress.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -69,17 +70,11 @@ static enum progress member_progress(const struct result *r, size_t row, const c
     return PROGRESS_GOES_ON;
 }
 
-/* Prints the member's state, unless it is the same as in `printed`. */
-static void member_print_state(const struct result *r, size_t row, char printed[TEXT_SIZE])
+static void member_show_state(const struct result *r, size_t row)
 {
-    char text[TEXT_SIZE];
     const char *note = rows_cell(r, row, "Note");
-    snprintf(text, sizeof text, "node %s: %s%s%.400s", rows_cell(r, row, "Id"),
-             rows_cell(r, row, "Role"), note[0] ? ": " : "", note);
-    if (strcmp(text, printed) != 0) {
-        fprintf(stderr, "%s\n", text);
-        memcpy(printed, text, TEXT_SIZE);
-    }
+    progress_show(0, 0, "node %s: %s%s%s", rows_cell(r, row, "Id"), rows_cell(r, row, "Role"),
+                  note[0] ? ": " : "", note);
 }
 
 static bool member_cannot_reach_source(struct cli *cli, const char *id)
@@ -119,7 +114,7 @@ void cli_check_new_voter(struct cli *cli, const char *id)
 static int member_watch(struct cli *cli, const char *id, const struct member_change *change)
 {
     unsigned wait = cli->options.member.wait;
-    char printed[TEXT_SIZE] = "", done[TEXT_SIZE];
+    char done[TEXT_SIZE];
     LOCAL_RESULT(r);
     for (double begin = clock_seconds();; clock_nap()) {
         int rv = node_query(&cli->node, "SHOW CLUSTER MEMBERS", &r);
@@ -132,8 +127,8 @@ static int member_watch(struct cli *cli, const char *id, const struct member_cha
         if (progress == PROGRESS_DONE) {
             break;
         }
-        if (row < r.nrows && !cli->json) {
-            member_print_state(&r, row, printed);
+        if (row < r.nrows) {
+            member_show_state(&r, row);
         }
         if (wait ? spent > wait : progress == PROGRESS_AWAITED && spent > COME_S) {
             return report_error(

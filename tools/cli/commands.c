@@ -512,7 +512,6 @@ const struct command COMMANDS_TABLE[] = {
     {"log verify", TASK_BINLOG, NULL, "[--rate MIB] [--rebuild]",
      "check the binlog files of this node for damage",
      "Checks the files of all eras: the checksum of each event, the hashes that were stored when the file was written, and its index. "
-     "On a terminal it shows the progress. "
      "The command allows a slow disk enough time for each file; --timeout adds to that.\n"
      "\n"
      "A damaged index loses no data: it is rebuilt when a replica needs it, or now with --rebuild. "

@@ -1,6 +1,8 @@
 /* input.c: reads files, numbers, and answers to questions. */
 #include "tools/client/input.h"
 
+#include "tools/client/progress.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
@@ -91,6 +93,7 @@ bool input_confirm(const char *fmt, ...)
     if (fd < 0) {
         return false;
     }
+    progress_clear();
     va_start(ap, fmt);
     vfprintf(stderr, fmt, ap);
     va_end(ap);

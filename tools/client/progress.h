@@ -1,5 +1,5 @@
-/* progress.h: one line on standard error that shows how far long work has come. Nothing is shown
- * unless that is a terminal. One thread. */
+/* progress.h: shows on standard error how far long work has come, or what it waits for. On a
+ * terminal that is one line which is redrawn; otherwise a line every ten seconds. One thread. */
 #ifndef HOLDFAST_TOOLS_CLIENT_PROGRESS_H
 #define HOLDFAST_TOOLS_CLIENT_PROGRESS_H
 
@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-/* Shows a bar and the text, at most ten times a second:
+/* Shows the text, with a bar unless `total` is 0. It may be called as often as is convenient.
  *
  *     [######........]  42%  12.3 of 29.1 GiB */
 void progress_show(uint64_t done, uint64_t total, const char *fmt, ...) PRINTF_LIKE(3);

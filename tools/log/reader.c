@@ -9,6 +9,7 @@
 #include "tools/log/reader.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/base/units.h"
 #include "protocol/binlog/deflated.h"
 #include "protocol/binlog/payload.h"
 #include "protocol/binlog/txn.h"
@@ -258,14 +259,14 @@ static int take_content(struct log_reader *reader, const struct event_format *f,
 
 static void show_progress(struct log_reader *reader)
 {
-    static const double mib = 1 << 20;
     struct log_stream *s = &reader->stream;
     char time[LOG_TIME_SIZE];
     reader->looked_up_at = s->bytes_read;
     if (run_show_life(s->r) && s->bytes_read < s->bytes_expected) {
         log_time_text(reader->txn.time, time);
-        progress_show(s->bytes_read, s->bytes_expected, "%.0f of %.0f MiB  %s",
-                      (double)s->bytes_read / mib, (double)s->bytes_expected / mib, time);
+        progress_show(s->bytes_read, s->bytes_expected, "%s of %s  %s",
+                      units_size_text(s->bytes_read).text, units_size_text(s->bytes_expected).text,
+                      time);
     }
 }
 

@@ -8,6 +8,7 @@
 #include "protocol/base/mem.h"
 #include "tools/client/file.h"
 #include "tools/client/input.h"
+#include "tools/client/progress.h"
 #include "tools/client/random.h"
 #include "tools/machine/free_ports.h"
 
@@ -32,6 +33,7 @@ enum {
 void new_node_say(const struct new_node *n, const char *fmt, ...)
 {
     va_list ap;
+    progress_clear();
     if (!n->options->json) {
         va_start(ap, fmt);
         vprintf(fmt, ap);

@@ -12,6 +12,7 @@
 #include "protocol/base/mem.h"
 #include "tools/client/clock.h"
 #include "tools/client/file.h"
+#include "tools/client/progress.h"
 #include "tools/machine/free_ports.h"
 
 #include <errno.h>
@@ -20,7 +21,6 @@
 
 enum {
     STALLED_S = 60,  /* time limit without any progress, unless --wait is given */
-    SAY_EVERY_S = 2, /* progress is printed at most this often */
     LOOK_US = 20000, /* pause between two questions to the node */
     STATE_SIZE = 600
 };
@@ -118,7 +118,7 @@ static int wait_for_role(const struct new_node *n, struct node *node)
 {
     LOCAL_STR(log) = service_log_command(&n->result->service);
     char state[STATE_SIZE], before[STATE_SIZE] = "";
-    double begin = clock_seconds(), changed = begin, said = begin;
+    double begin = clock_seconds(), changed = begin;
     while (!read_own_role(node, n->result, state) || !is_up_to_date(node, state) ||
            !read_own_role(node, n->result, state)) {
         double now = clock_seconds();
@@ -130,10 +130,7 @@ static int wait_for_role(const struct new_node *n, struct node *node)
             memcpy(before, state, sizeof before);
             changed = now;
         }
-        if (changed > said && now - said > SAY_EVERY_S) {
-            new_node_say(n, "  %s", state);
-            said = now;
-        }
+        progress_show(0, 0, "%s", state);
         if (n->options->wait ? now - begin > n->options->wait : now - changed > STALLED_S) {
             return report_error(
                 "the node of %s is not ready yet (%s). It continues by itself; repeat this command to wait for it.\nDoes a firewall let the members reach port %u here? See: %s",

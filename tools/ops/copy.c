@@ -1,22 +1,18 @@
 /* copy.c: the steps that CLONE and the dump have in common. */
 #include "tools/ops/copy.h"
 
+#include "protocol/base/units.h"
 #include "tools/client/progress.h"
 
 #include <stdlib.h>
 
-enum { LINE_S = 10 /* between two lines of progress */, SIZE_S = 600 /* timeout for the sizes */ };
+enum { SIZE_S = 600 }; /* timeout for the sizes */
 
-void copy_show_progress(const struct run *r, uint64_t bytes, uint64_t total)
+void copy_show_progress(uint64_t bytes, uint64_t total)
 {
-    static double shown_at;
-    double done = (double)bytes / (1 << 20),
-           all = (double)(bytes > total ? bytes : total) / (1 << 20);
-    if (clock_seconds() >= shown_at + LINE_S && bytes) {
-        shown_at = clock_seconds();
-        run_say(r, "  %.0f of about %.0f MiB are copied", done, all);
-    }
-    progress_show(bytes, total, "%.0f of about %.0f MiB", done, all);
+    total = bytes > total ? bytes : total;
+    progress_show(bytes, total, "%s of about %s are copied", units_size_text(bytes).text,
+                  units_size_text(total).text);
 }
 
 bool copy_forget_gtids(struct run *r, struct server *s)

@@ -58,7 +58,7 @@ bool dump_rows(struct copy *c, struct dumping *g, struct server *reader,
 /* ---- copy.c ---- */
 
 /* Shows progress: a bar on a terminal, and a line now and then. `total` is an estimate. */
-void copy_show_progress(const struct run *r, uint64_t bytes, uint64_t total);
+void copy_show_progress(uint64_t bytes, uint64_t total);
 /* Both delete the binlog of a server. The second then makes these its GTIDs. */
 bool copy_forget_gtids(struct run *r, struct server *s);
 bool copy_set_gtids(struct run *r, struct server *s, const struct gtid_set *gtids);

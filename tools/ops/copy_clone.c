@@ -108,7 +108,7 @@ static void clone_show_progress(struct copy *c)
     if (server_ask(
             r, c->recipient,
             "SELECT SUM(DATA) AS Done, SUM(ESTIMATE) AS Total FROM performance_schema.clone_progress")) {
-        copy_show_progress(r, strtoull(rows_cell(&r->rows, 0, "Done"), NULL, 10),
+        copy_show_progress(strtoull(rows_cell(&r->rows, 0, "Done"), NULL, 10),
                            strtoull(rows_cell(&r->rows, 0, "Total"), NULL, 10));
     }
     /* The server may be shutting down already. The answer to CLONE decides. */

@@ -253,7 +253,7 @@ bool dump_watch(struct dumping *g)
     struct copy *c = g->c;
     struct run *r = c->r;
     if (clock_seconds() >= g->watched_at + POLL_MS / 1e3) {
-        copy_show_progress(r, g->bytes, g->total);
+        copy_show_progress(g->bytes, g->total);
         server_ask(r, c->recipient, "DO 1");
         if (c->from_source && c->locked_table && run_ok(r)) {
             dump_check_clients_go_on(c);

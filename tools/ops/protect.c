@@ -16,6 +16,8 @@
 #include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/base/units.h"
+#include "tools/client/progress.h"
 #include "tools/ops/cluster_account.h"
 #include "tools/ops/direct_replicas.h"
 #include "tools/ops/known_servers.h"
@@ -202,7 +204,7 @@ static void protect_begin_following(struct protection *p)
 static void protect_await_caught_up(struct protection *p)
 {
     struct run *r = p->r;
-    double began = clock_seconds(), failing_since = 0, shown_at = 0;
+    double began = clock_seconds(), failing_since = 0;
     bool admitted = false;
     while (!r->options.dry_run && run_read_status(r)) {
         uint64_t clients = semi_sync_count(r, p->s).clients;
@@ -231,9 +233,8 @@ static void protect_await_caught_up(struct protection *p)
                 r,
                 "the cluster has not caught up after %u s. It keeps what it has: run this command again to continue from there",
                 r->options.wait);
-        } else if (streams && !caught_up && now >= shown_at + 1) {
-            run_say(r, "  %s bytes to go", lag);
-            shown_at = now;
+        } else if (streams && !caught_up) {
+            progress_show(0, 0, "%s to go", units_size_text(strtoull(lag, NULL, 10)).text);
         }
         clock_nap();
         run_show_life(r);

@@ -335,9 +335,8 @@ bool run_wait(struct run *r, struct waiting *w, const char *what, ...)
     if (waited >= w->timeout) {
         return run_fail(r, "after %.0f s: %s", w->timeout, buf_cstr(&text));
     }
-    if (waited >= w->shown_at + 1) {
-        w->shown_at = waited;
-        run_say(r, "  %s", buf_cstr(&text));
+    if (waited >= 0.5 && run_ok(r)) { /* a shorter wait would only flicker */
+        progress_show(0, 0, "%s", buf_cstr(&text));
     }
     usleep(waited < 1 ? SOON_US : LATER_US);
     return run_show_life(r);

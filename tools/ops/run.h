@@ -112,7 +112,7 @@ bool run_recover(struct run *r, const char *what);
 
 /* ---- output, and questions; nothing is printed after a failure ---- */
 
-void run_say(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* one line of progress */
+void run_say(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* one line */
 void run_print(const struct run *r, struct buf *text); /* whole lines, which are escaped already */
 /* Prints a statement that changes something, without secrets. `where`: a server's address. NULL:
  * the cluster. */
@@ -133,14 +133,12 @@ void run_hold_signals(void);
 bool run_show_life(struct run *r);
 
 struct waiting {
-    /* In seconds. began: start of the wait (clock_seconds). shown_at: how long it had taken when
-     * progress was last printed. */
-    double began, timeout, shown_at;
+    double began, timeout; /* in seconds; `began` is from clock_seconds */
 };
 /* Begins a wait for run_wait. Its timeout is --wait if that was given, otherwise `seconds`. */
 struct waiting run_begin_wait(const struct run *r, double seconds);
-/* Sleeps for a moment inside a polling loop. `what` describes what is still missing: it is printed
- * every second, and becomes the error at the timeout. */
+/* Sleeps for a moment inside a polling loop. `what` describes what is still missing: it is shown
+ * as progress, and becomes the error at the timeout. */
 bool run_wait(struct run *r, struct waiting *w, const char *what, ...) PRINTF_LIKE(3);
 
 /* ---- statements on the cluster ---- */

@@ -34,10 +34,9 @@
 enum {
     PASSWORD_MAX = 32, /* the longest that a MySQL replica can store */
     RANDOM_DIGITS = 6,
-    SLOW_S = 600,     /* more time for statements that wait for the server's disk */
-    NEXT_NODE_S = 3,  /* seconds without a connection, after which another node is tried */
-    GIVE_UP_S = 60,   /* without a connection to any node */
-    SAY_EVERY_S = 10, /* progress, where there is no terminal */
+    SLOW_S = 600,    /* more time for statements that wait for the server's disk */
+    NEXT_NODE_S = 3, /* seconds without a connection, after which another node is tried */
+    GIVE_UP_S = 60,  /* without a connection to any node */
     POLL_US = 50000
 };
 
@@ -278,7 +277,7 @@ struct watch {
     size_t refusals; /* by nodes, since the server last got something */
     uint64_t unsent; /* transactions */
     /* clock_seconds */
-    double began, said_at, pointed_at, connected_at;
+    double began, pointed_at, connected_at;
 };
 
 static void watch_show_progress(struct restore *x, struct watch *w, uint64_t missing)
@@ -292,10 +291,6 @@ static void watch_show_progress(struct restore *x, struct watch *w, uint64_t mis
                  s / 60 % 60, s % 60);
     }
     progress_show(done, total, "%" PRIu64 " of %" PRIu64 " transactions%s", done, total, left);
-    if (!isatty(STDERR_FILENO) && now >= w->said_at + SAY_EVERY_S) {
-        w->said_at = now;
-        run_say(x->r, "  %" PRIu64 " of %" PRIu64 " transactions%s", done, total, left);
-    }
 }
 
 static uint64_t watch_count_unsent(const struct restore *x)
@@ -355,7 +350,7 @@ static bool channel_await_point(struct restore *x, struct watch *w, const char *
     struct run *r = x->r;
     struct server *s = &x->server;
     uint64_t missing;
-    w->began = w->said_at = w->connected_at = clock_seconds();
+    w->began = w->connected_at = clock_seconds();
     w->unsent = UINT64_MAX;
     while (server_look(r, s) &&
            (missing = channel_count_missing(x, s->applied ? s->applied : s->has))) {

@@ -501,7 +501,7 @@ static void logs_are_verified_file_by_file(void)
                            NULL);
     EXPECT(r, 0, "b.000009: 157 bytes, 2 events, index rebuilt: it was missing\n", "");
     r = cli_run("", "-S", node.socket, "log", "verify", NULL);
-    EXPECT(r, 1, "b.000001: 4711 bytes, 7 events, damaged: b.000001 at 120: crc\n",
+    EXPECT(r, 1, "b.000001: 4.6 KiB, 7 events, damaged: b.000001 at 120: crc\n",
            "1 of the files have errors");
     r = cli_run("", "-S", node.socket, "log", "verify", "--rate", "x", NULL);
     EXPECT(r, 2, "", "--rate: invalid number of MiB per second 'x'");
