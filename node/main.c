@@ -58,7 +58,7 @@ static void print_usage(FILE *to)
         "                   lost and asks for confirmation; --yes confirms\n"
         "  --inspect FILE   print a file of a data directory as text, and exit (holdfast debug)\n"
         "  --seed           serve an archive from a temporary data directory; only for holdfast restore\n"
-        "  --version        print the version and exit\n"
+        "  -V, --version    print the version and exit\n"
         "  --help           print this help and exit\n"
         "\n"
         "Signals: SIGTERM and SIGINT stop the node cleanly; SIGHUP reads the log level and the files of the clients' certificate again.\n"
@@ -219,7 +219,7 @@ int main(int argc, char **argv)
                                             {"yes", no_argument, NULL, 'y'},
                                             {"inspect", required_argument, NULL, 'i'},
                                             {"seed", no_argument, NULL, 's'},
-                                            {"version", no_argument, NULL, 'v'},
+                                            {"version", no_argument, NULL, 'V'},
                                             {"help", no_argument, NULL, 'h'},
                                             {NULL, 0, NULL, 0}};
     static struct program p;
@@ -228,7 +228,7 @@ int main(int argc, char **argv)
     bool check_only = false, force = false, yes = false;
     int option;
     p.config_path = HOLDFAST_CONFIG_FILE;
-    while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
+    while ((option = getopt_long(argc, argv, "V", options, NULL)) != -1) {
         switch (option) {
         case 'c': p.config_path = optarg; break;
         case 'k': check_only = true; break;
@@ -237,7 +237,7 @@ int main(int argc, char **argv)
         case 'y': yes = true; break;
         case 's': p.is_seeded = true; break;
         case 'i': return inspect_file(optarg);
-        case 'v': printf("holdfastd %s\n", HOLDFAST_VERSION); return EXIT_SUCCESS;
+        case 'V': printf("holdfastd %s\n", HOLDFAST_VERSION); return EXIT_SUCCESS;
         case 'h': print_usage(stdout); return EXIT_SUCCESS;
         default: print_usage(stderr); return EXIT_BAD_START;
         }

@@ -47,7 +47,7 @@ static int usage(FILE *to, int status)
         "                       TEXT SEVERITY SINCE ACTION COMMAND, and with --all also CLUSTER\n"
         "  --alarm-state FILE   remember there what the hook was told, across restarts; with --all\n"
         "                       it is a directory (default DIR)\n"
-        "  --version, --help\n",
+        "  -V, --version, --help\n",
         HOLDFAST_CONFIG_DIR, HOLDFAST_SOCKET);
     return status;
 }
@@ -63,12 +63,12 @@ static void read_command_line(int argc, char **argv)
                                           {"alarm-command", required_argument, NULL, 'a'},
                                           {"alarm-state", required_argument, NULL, 't'},
                                           {"child", required_argument, NULL, 'p'},
-                                          {"version", no_argument, NULL, 'v'},
+                                          {"version", no_argument, NULL, 'V'},
                                           {"help", no_argument, NULL, 'h'},
                                           {NULL, 0, NULL, 0}};
     struct watch_options *o = &options;
     bool has_socket = false;
-    for (int option; (option = getopt_long(argc, argv, "", known, NULL)) != -1;) {
+    for (int option; (option = getopt_long(argc, argv, "V", known, NULL)) != -1;) {
         has_socket = has_socket || option == 's';
         switch (option) {
         case 'A': o->all = true; break;
@@ -80,7 +80,7 @@ static void read_command_line(int argc, char **argv)
         case 'a': o->alarm_command = optarg; break;
         case 't': o->alarm_state = optarg; break;
         case 'p': end_with_parent((pid_t)strtol(optarg, NULL, 10), SIGTERM); break;
-        case 'v': printf("holdfast-watch %s\n", HOLDFAST_VERSION); exit(OUTCOME_OK);
+        case 'V': printf("holdfast-watch %s\n", HOLDFAST_VERSION); exit(OUTCOME_OK);
         case 'h': exit(usage(stdout, OUTCOME_OK));
         default: exit(usage(stderr, OUTCOME_USAGE));
         }
