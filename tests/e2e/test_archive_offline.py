@@ -42,7 +42,7 @@ class Offline:
 
     def damages(self):
         """Returns what verify finds, as (kind, object or else file)."""
-        return [(damage["kind"], damage["object"] or damage["log_name"]) for damage in self.json("verify", status=1)["damages"]]
+        return [(damage["kind"], damage["object"] or damage["file"]) for damage in self.json("verify", status=1)["damages"]]
 
     def keys(self, *parts):
         keys = self.s3.keys() if self.s3 else (str(path.relative_to(self.dir)) for path in self.dir.rglob("*") if path.is_file())
@@ -114,7 +114,7 @@ def test_list_shows_each_range_and_fetch_never_overwrites(world):
     archive.call("piece", 5, 0, 2000)
     archive.call("piece", 5, 1000, 3000)
     listed = archive.json("list")
-    assert [(file["log_name"][-1], file["state"], file["size"]) for file in listed["files"]] == [
+    assert [(file["file"][-1], file["state"], file["size"]) for file in listed["files"]] == [
         ("1", "closed", 5000), ("2", "closed", 5000), ("4", "closed", 5000), ("5", "open", 3000)]
     assert [(r["first_time"], r["last_time"], r["gtids_before"], r["gtids_after"]) for r in listed["ranges"]] == [
         ("2023-11-14T22:15:00Z", "2023-11-14T22:18:19Z", "", "0-1-20"),
@@ -126,7 +126,7 @@ def test_list_shows_each_range_and_fetch_never_overwrites(world):
     assert (to / "1/bin.000005").read_bytes() == made_bytes(5, 3000)
     (to / "1/bin.000001").write_bytes(flipped(made_bytes(1, 5000), 7))
     fetched = archive.json("fetch", "--to", to, status=1)
-    assert [(file["log_name"][-1], file["was_there"]) for file in fetched["files"]] == [("2", True), ("4", False), ("5", True)]
+    assert [(file["file"][-1], file["was_there"]) for file in fetched["files"]] == [("2", True), ("4", False), ("5", True)]
     assert [damage["kind"] for damage in fetched["damages"]] == ["refused", "gap"]
     assert (to / "1/bin.000001").read_bytes() == flipped(made_bytes(1, 5000), 7)
     archive.json("fetch", "bin.000003", "--to", to, status=1)
@@ -313,7 +313,7 @@ def test_a_real_archive_is_enough_without_the_cluster(world, topology):
     fetched = archive.json("fetch", "--to", world.dir / "fetched")["files"]
     assert len(fetched) == len(list(files.glob("*/mysql-bin.0*"))) == archive.json("verify")["files"]
     for file in fetched:
-        name = f"{file['era']}/{file['log_name']}"
+        name = f"{file['era']}/{file['file']}"
         assert (world.dir / "fetched" / name).read_bytes() == (files / name).read_bytes()
 
     segment, other, index = archive.keys("/segments/000001/", "bin.000002")
@@ -323,5 +323,5 @@ def test_a_real_archive_is_enough_without_the_cluster(world, topology):
     for key in archive.keys("/000001/", "bin.000003"):
         s3.delete(key)
     assert archive.damages() == [
-        ("corrupt", segment), ("corrupt", other), ("missing", index), ("gap", fetched[3]["log_name"])]
+        ("corrupt", segment), ("corrupt", other), ("missing", index), ("gap", fetched[3]["file"])]
     world.run(*archive.argv("verify"), env=s3.env, check=False)

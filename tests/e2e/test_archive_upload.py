@@ -32,7 +32,7 @@ def times_in_the_log(cluster):
 
 
 def purge(cluster):
-    cluster.holdfast("log", "purge", "--to", cluster.json("log", "list")[-1]["log_name"])
+    cluster.holdfast("log", "purge", "--to", cluster.json("log", "list")[-1]["file"])
 
 
 @flavours(full=BOTH, soak=OLDER)
@@ -182,7 +182,7 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
     uploads.set().wait_caught_up()
     assert uploads.files() == files and uploads.offline("verify")["ok"]
     assert uploads.show()["archive"]["first_recoverable"] == first
-    assert cluster.json("log", "list")[0]["log_name"] == "mysql-bin.000001"
+    assert cluster.json("log", "list")[0]["file"] == "mysql-bin.000001"
 
     # An uploader that has been suspended cannot move the record.
     position = uploads.position()
@@ -193,7 +193,7 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
 
     cluster.refused("--yes", "archive", "off")
     cluster.holdfast("archive", "off", "--yes")
-    assert cluster.json("log", "list")[0]["log_name"] == "mysql-bin.000003" and uploads.files() == files
+    assert cluster.json("log", "list")[0]["file"] == "mysql-bin.000003" and uploads.files() == files
     wait_until(lambda: not any(uploads.program(node) for node in cluster))
     add_files(source, 1)
     uploads.set().wait_caught_up()  # file 3 is the oldest one now, and is there with its predecessor
@@ -201,7 +201,7 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
 
     purge(cluster)
     cluster.holdfast("archive", "set", f"file://{empty}", "--force")
-    assert [file["log_name"] for file in cluster.json("log", "list")] == ["mysql-bin.000006"]
+    assert [file["file"] for file in cluster.json("log", "list")] == ["mysql-bin.000006"]
 
 
 @flavours(full=BOTH)
@@ -252,7 +252,7 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     cluster.holdfast("archive", "forget", "sunday")
     cluster.refused("unknown base backup", "archive", "forget", "sunday")
     wait_oldest(files[-4])
-    assert cluster.json("log", "list")[0]["log_name"] == files[-4].split("/")[1]
+    assert cluster.json("log", "list")[0]["file"] == files[-4].split("/")[1]
 
     # A replica that has left keeps its file for replica_grace.
     topology.set("replica_grace=3600")

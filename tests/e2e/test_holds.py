@@ -129,7 +129,7 @@ def test_a_replica_that_was_away_during_a_switchover_and_a_purge_gets_everything
     topology.set("max_binlog_total_size=1")
 
     def oldest():
-        return "{era}/{log_name}".format(**cluster.json("log", "list")[0])
+        return "{era}/{file}".format(**cluster.json("log", "list")[0])
 
     wait_for(oldest, left_at)
     holds_for(lambda: oldest() == left_at, 12)

@@ -131,7 +131,7 @@ def check_hold(contract, source):
 
 
 def check_lists(contract, source):
-    gtids = contract.check("gtid show")["executed"]
+    gtids = contract.check("gtid show")["gtid_executed"]
     contract.check("gtid missing", gtids)
     contract.check("gtid wait", gtids)
     for title in ("source show", "source check", "member list", "log list", "log events", "setting list", "user list"):
@@ -176,7 +176,7 @@ def check_archive_readers(contract, world):
 def check_archive(contract, world):
     (world.dir / "archive").mkdir()
     assert not contract.check("archive set", f"file://{world.dir}/archive")["dry_run"]
-    contract.check("archive keep", "sunday", contract.check("gtid show")["executed"])
+    contract.check("archive keep", "sunday", contract.check("gtid show")["gtid_executed"])
     wait_until(lambda: contract.check("status")["archive"]["first_recoverable"])
     assert contract.check("archive show")["backups"]
     contract.check("archive forget", "sunday")
@@ -255,7 +255,7 @@ def check_alarms_and_the_end(contract, topology, source):
     assert contract.check("status")["problems"]
     contract.check("alarm ack", str(alarm["id"]))
     assert contract.ops("source protect", source)["source"] == source.address
-    newest = contract.check("log list")[-1]["log_name"]
+    newest = contract.check("log list")[-1]["file"]
     assert contract.check("log purge --dry-run", "--to", newest, "--force")["files"]
     contract.check("log purge", "--to", newest)
     assert not contract.ops("source release")["still_followed"]

@@ -319,7 +319,7 @@ def test_compressed_and_very_large_events(world):
         INSERT INTO orders SELECT n, '', REPEAT('x', 20000) FROM {numbers(10000)};
         ALTER TABLE items ADD COLUMN a_name_that_makes_the_statement_long INT""")
     assert [event for event in cluster.json("log", "events", "--since", since)
-            if re.search("payload|Write_rows_compressed", event["event_type"])]
+            if re.search("payload|Write_rows_compressed", event["type"])]
     assert len(find(cluster, "--table", "items", "--text", "makes_the_statement_long")) == 1
 
     result = world.run("python3", "-c", "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True);"

@@ -367,7 +367,7 @@ def test_a_voter_that_lags_is_no_substitute_and_a_source_change_is_waited_for(wo
     (machine.dir / "shop.conf").write_text(f"[node]\nid = 1\n[mysql]\nsocket = {cluster[1].socket}\n")
     disk.slow(0.8)
     with world.load(source):
-        wait_until(lambda: cluster[1].json("member", "list")[2]["lag"] > 10)
+        wait_until(lambda: cluster[1].json("member", "list")[2]["lag_entries"] > 10)
         refused = checked("drain", machine, "drain", "--wait", 5, status=1)["shop"]
         assert "node 3" in refused["text"]
         disk.heal()

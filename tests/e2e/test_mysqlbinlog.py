@@ -115,7 +115,7 @@ def test_the_era_in_a_name_tells_the_files_of_two_sources_apart(world):
     check_copies(one, world.dir / "plain")
 
     def writers_of(name):
-        return {(event["log_name"].split("/")[-1], event["server_id"]) for event in node.json("log", "events", name)}
+        return {(event["file"].split("/")[-1], event["server_id"]) for event in node.json("log", "events", name)}
 
     for name in ("1/mysql-bin.000002", "1.mysql-bin.000002"):
         assert "@1=2\n" in world.run(*reader(one, node), "-v", name, quiet=True).out

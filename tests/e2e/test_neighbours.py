@@ -144,7 +144,7 @@ def test_a_node_that_comes_back_does_not_fill_the_disk_of_its_neighbour(world):
     for host in fleet.hosts[1:]:
         (host.files / "ballast").unlink()
     wait_until(lambda: not {"out_of_room", "member_fetching"} & set(problems()))
-    wait_until(lambda: fleet.hosts[0].json("-C", "busy", "member", "list")[2]["lag"] == 0)
+    wait_until(lambda: fleet.hosts[0].json("-C", "busy", "member", "list")[2]["lag_entries"] == 0)
 
 
 @flavours(full=MARIADB)

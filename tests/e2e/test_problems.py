@@ -59,7 +59,7 @@ class Outputs:
             assert f"{p['severity']}: {kind} ({p['subject']}) since " in status and advice in status
 
             labels = f'kind="{kind}",severity="{p["severity"]}",subject="{p["subject"]}"'
-            assert f"holdfast_problem{{{labels}}} " in self.cluster[p["node"]].get("/metrics").text
+            assert f"holdfast_problem{{{labels}}} " in self.cluster[p["node_id"]].get("/metrics").text
 
             page = self.browser.text(node)
             assert kind.replace("_", " ").capitalize() in page and advice in page, page

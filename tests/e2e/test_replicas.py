@@ -145,7 +145,7 @@ def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_name
     victim.kill()
 
     assert replica.address in wait_until(lambda: problems(cluster, "replica_stranded"))[0]["text"]
-    assert [(row["node"], row["state"]) for row in cluster.json("replica", "list")["replicas"]
+    assert [(row["node_id"], row["state"]) for row in cluster.json("replica", "list")["replicas"]
             if row["server_id"] == replica.port] == [(victim.id, "stranded")]
     topology.ops("rejoin", replica)
     wait_for(lambda: problems(cluster, "replica_stranded"), [])
@@ -256,7 +256,7 @@ def test_the_lag_is_that_of_what_is_applied(world, topology):
     assert [ask(node, topology.source).status, node.get("/replica/nobody:3306").status] == [503, 503]
     assert ask(node, replica, "?lag=soon").status == 400
     row = seen(node, replica)
-    assert (row["candidate"], row["node"], row["role"]) == (True, node_of(cluster, replica).id, "replica")
+    assert (row["candidate"], row["node_id"], row["role"]) == (True, node_of(cluster, replica).id, "replica")
     assert replica.value("SELECT VERSION()").startswith(row["version"])
 
     other.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")

@@ -73,10 +73,10 @@ static void end_document(struct json *j, const struct survey *s)
         for (const struct damage *damage = s->files[i].damages; damage; damage = damage->next) {
             json_open(j, NULL, '{');
             json_u64(j, "era", s->files[i].name.era);
-            json_str(j, "log_name", s->files[i].name.file);
+            json_str(j, "file", s->files[i].name.file);
             json_str(j, "kind", kinds[damage->kind]);
             json_str(j, "object", damage->key);
-            json_str(j, "what", damage->text);
+            json_str(j, "text", damage->text);
             json_close(j, '}');
         }
     }
@@ -126,7 +126,7 @@ static void json_list(struct json *j, const struct survey *s)
         const struct archive_file *file = &s->files[i].file;
         json_open(j, NULL, '{');
         json_u64(j, "era", s->files[i].name.era);
-        json_str(j, "log_name", s->files[i].name.file);
+        json_str(j, "file", s->files[i].name.file);
         json_str(j, "state", state_of(&s->files[i]));
         json_u64(j, "size", file->size);
         json_time(j, "first_time", file->first_time);
@@ -141,9 +141,9 @@ static void json_list(struct json *j, const struct survey *s)
     for (size_t at = 0; next_range(s, &at, &range);) {
         json_open(j, NULL, '{');
         json_u64(j, "first_era", range.first->name.era);
-        json_str(j, "first_log_name", range.first->name.file);
+        json_str(j, "first_file", range.first->name.file);
         json_u64(j, "last_era", range.last->name.era);
-        json_str(j, "last_log_name", range.last->name.file);
+        json_str(j, "last_file", range.last->name.file);
         json_time(j, "first_time", range.first_time);
         json_time(j, "last_time", range.last_time);
         json_gtids(j, "gtids_before", range.first->file.before);
@@ -273,7 +273,7 @@ static void json_fetched(struct json *j, const struct survey *s, const char *dir
         if (file->fetched) {
             json_open(j, NULL, '{');
             json_u64(j, "era", file->name.era);
-            json_str(j, "log_name", file->name.file);
+            json_str(j, "file", file->name.file);
             json_str(j, "state", state_of(file));
             json_u64(j, "size", file->file.size);
             json_str(j, "path", path);

@@ -43,7 +43,7 @@ int cmd_gtid_show(struct cli *cli)
     }
     if (cli->json) {
         struct json j = json_begin(&cli->out, '{');
-        json_str(&j, "executed", set);
+        json_str(&j, "gtid_executed", set);
         json_end(&j, '}');
     } else {
         out_text(&cli->out, "", set, "\n");

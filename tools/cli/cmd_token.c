@@ -38,7 +38,7 @@ void cli_put_token(struct json *j, const struct token_wish *wish, const struct n
     json_str(j, "token_id", made->id);
     json_str(j, "join_address", made->member);
     json_u64(j, "uses", wish->uses);
-    json_u64(j, "expires_in_s", wish->seconds);
+    json_u64(j, "expires_in_seconds", wish->seconds);
 }
 
 void cli_print_token(struct cli *cli, const struct token_wish *wish, const struct new_token *made)

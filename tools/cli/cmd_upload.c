@@ -44,7 +44,7 @@ static void show_archive_json(struct buf *out, const struct result *archive,
     json_open(&j, "members", '[');
     for (size_t row = 0; row < members->nrows; row++) {
         json_open(&j, NULL, '{');
-        json_cell(&j, "node", members, row, 0);
+        json_cell(&j, "node_id", members, row, 0);
         json_cell(&j, "state", members, row, 1);
         json_cell(&j, "last_error", members, row, 2);
         json_close(&j, '}');

@@ -365,6 +365,30 @@ void json_cell(struct json *j, const char *key, const struct result *r, size_t r
     }
 }
 
+/* The columns keep the names that MySQL has given them, or short ones for a table. In JSON a fact
+ * has the same name in every command, and a number has its unit. */
+static const char *json_field_of_column(const char *column)
+{
+    static const char *const names[][2] = {{"log_name", "file"},
+                                           {"file_size", "size"},
+                                           {"pos", "position"},
+                                           {"end_log_pos", "end_position"},
+                                           {"event_type", "type"},
+                                           {"what", "text"},
+                                           {"node", "node_id"},
+                                           {"applied", "applied_index"},
+                                           {"lag", "lag_entries"},
+                                           {"seen", "seen_seconds_ago"},
+                                           {"fenced_until", "fenced_until_unix_time"},
+                                           {"hold_max", "hold_max_bytes"}};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (strcmp(column, names[i][0]) == 0) {
+            return names[i][1];
+        }
+    }
+    return column;
+}
+
 void json_row(struct json *j, const struct result *r, size_t row)
 {
     json_open(j, NULL, '{');
@@ -373,7 +397,7 @@ void json_row(struct json *j, const struct result *r, size_t row)
         for (char *c = name; *c; c++) {
             *c = (char)(*c == ' ' ? '_' : tolower((unsigned char)*c));
         }
-        json_cell(j, name, r, row, i);
+        json_cell(j, json_field_of_column(name), r, row, i);
     }
     json_close(j, '}');
 }

@@ -66,7 +66,8 @@ void json_number(struct json *j, const char *key, const char *digits);
 /* Writes one value of a result: a number from a numeric column, true or false from a column of yes
  * and no, otherwise a string or null. */
 void json_cell(struct json *j, const char *key, const struct result *r, size_t row, size_t column);
-/* Writes one row as an object. The keys are the column names in lower case. */
+/* Writes one row as an object. The keys are the column names in lower case; out.c lists the
+ * exceptions. */
 void json_row(struct json *j, const struct result *r, size_t row);
 /* Writes all rows as a list of such objects. */
 void json_rows(struct json *j, const char *key, const struct result *r);

@@ -102,7 +102,7 @@ static void topology_json_item(struct json *j, const char *key, const struct top
         topology_json_text(j, "state", item->state);
     }
     if (item->kind == TOPOLOGY_REPLICA) {
-        topology_json_number(j, "node", item->node, item->node);
+        topology_json_number(j, "node_id", item->node, item->node);
         topology_json_text(j, "upstream", item->upstream);
         json_bool(j, "known", item->known);
         json_bool(j, "candidate", item->candidate);

@@ -48,7 +48,7 @@ static void examine_list_event(struct listing *l, const char *file, const char *
     LOCAL_BUF(line, RUN_TEXT_MAX);
     json_open(j, NULL, '{');
     json_str(j, "file", file);
-    json_number(j, "pos", pos);
+    json_number(j, "position", pos);
     json_str(j, "type", type);
     json_text(j, "info", info, n);
     json_close(j, '}');

@@ -289,7 +289,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         rejoin_store_refusal(&j);
         return j.differs;
     }
-    json_str(&r->json, "node", s->source);
+    json_str(&r->json, "reads_from", s->source);
     read_only_admit_clients(r, s);
     known_server_checked(r, s);
     known_server_alter(r, s->server_id, "REJOINED");

@@ -36,7 +36,7 @@ class Uploads:
         return self.cluster.leader().json("archive", "show")
 
     def states(self):
-        return {member["node"]: member["state"] for member in self.show()["members"]}
+        return {member["node_id"]: member["state"] for member in self.show()["members"]}
 
     def uploader(self):
         return wait_until(lambda: next((self.cluster[node] for node, state in self.states().items()
@@ -77,7 +77,7 @@ class Uploads:
                                          *self.options, *words, **{"quiet": True, **options}).out)
 
     def files(self):
-        return [f"{file['era']}/{file['log_name']}" for file in self.offline("list")["files"]]
+        return [f"{file['era']}/{file['file']}" for file in self.offline("list")["files"]]
 
     def keys(self, part=""):
         return self.s3.keys(part) if self.s3 else sorted(
