@@ -10,7 +10,8 @@ from harness.spare import Spare
 from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
-ONLY_TEXT = {"help", "completion", "recover", "debug", "tap", "server guard", "replica watch", "archive push", "archive pull"}
+ONLY_TEXT = {"help", "completion", "recover"}
+INTERNAL = {"server leave", "balance"}  # --help does not list them
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
 # test_replica_add.py, test_setup.py and test_many_clusters.py compare these
@@ -291,4 +292,4 @@ def test_every_command_prints_what_the_page_promises(world, topology):
 
     parts = {kind for rows in PAGE.values() for _, kind, _ in rows}
     assert set(PAGE) - parts - contract.seen == {"failure", "status --all"} | ELSEWHERE
-    assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT | ELSEWHERE
+    assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT | ELSEWHERE - INTERNAL

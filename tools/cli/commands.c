@@ -249,7 +249,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "After a refused rewind, the command lets the server start once without a rewind, closed to ordinary accounts.\n",
      "holdfast server open\nholdfast server open --writable\n", "", 0, 0, cmd_server_open, COMMAND_NODE_OPTIONAL},
-    {"server gate", TASK_BRING_BACK, "the parts of the gate, which systemd runs",
+    {"server gate", TASK_BRING_BACK, "run a server behind the gate, without systemd",
      "[--server-config FILE] [-- COMMAND...]",
      "ask the cluster how the database server on this machine may start",
      "Rewinds the server if it was replaced as the source, and writes its init file. "
@@ -262,18 +262,6 @@ const struct command COMMANDS_TABLE[] = {
      "The account on the nodes is gate_N with the role gate, where N is the server_id.\n",
      "holdfast --defaults-file /etc/holdfast/gate.cnf server gate -- mysqld --user=mysql\n", "", 0,
      0, cmd_server_gate, COMMAND_NODE_OPTIONAL},
-    {"server guard", TASK_BRING_BACK, NULL, "[--server-config FILE]",
-     "kill the database server on this machine if it was replaced as the source",
-     "Asks the cluster twice a second, until it is stopped. "
-     "A source that was replaced while it was cut off gets SIGKILL, so that the gate can rewind it.\n",
-     "holdfast --defaults-file /etc/holdfast/gate.cnf server guard\n", "", 0, 0, cmd_server_guard, COMMAND_NODE_OPTIONAL},
-    {"server leave", TASK_BRING_BACK, NULL, "[--server-config FILE]",
-     "prepare an orderly stop of the database server on this machine",
-     "If the server is the source and failover is auto, the cluster makes a switchover first. "
-     "A server that stays the source is made read-only. "
-     "If that fails, it gets SIGKILL, because SIGTERM would answer its waiting commits with OK. "
-     "The command takes at most about ten seconds.\n",
-     "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave, COMMAND_NODE_OPTIONAL},
     {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
      "HOST[:PORT]... [--target-user USER] [--dry-run] [--wait DURATION] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",
@@ -333,10 +321,6 @@ const struct command COMMANDS_TABLE[] = {
      "--all restarts one node after the other, and then holdfast-watch. It stops at the first failure, and does not start a node that is stopped. "
      "It may run on all machines at once. A cluster with fewer than three voters is skipped, and needs --force.\n",
      "holdfast restart --all\nholdfast -C shop restart\n", "--all", 0, 0, cmd_restart, 0},
-    {"balance", TASK_MACHINE, NULL, "[--dry-run]", "give away the leads that this machine has too many of",
-     "holdfast-watch does this by itself. A lead moves only to a voter that is as fast as any other, and only if all voters have been well for ten seconds. "
-     "It stays after holdfast member lead, and with the setting fastest_leader=off.\n",
-     "holdfast balance --dry-run\n", "", 0, 0, cmd_balance, 0},
     {"token create", TASK_MACHINE, "tokens that let nodes and gates in", "[--for node|gate] [--uses N] [--expires DURATION]",
      "make a token, with which a new node or a gate gets into the cluster",
      "Prints the command to run on the other machine. The token is shown only now; the cluster does not have it. "
@@ -415,25 +399,12 @@ const struct command COMMANDS_TABLE[] = {
      "Old members are refused if they come back. "
      "If several nodes remain, choose the one whose log ends last.\n",
      "holdfast recover --data-dir /var/lib/holdfast --force-new-cluster\n", "", 0, 0, cmd_recover, COMMAND_NO_NODE},
-    {"debug", TASK_OTHER, "print a file of a data directory as text", "FILE",
-     "print a file of a data directory as text",
-     "FILE is a segment of the log (raft/wal-...), the replicated state (raft/snapshot), the checkpoint or the list of binlog files "
-     "(binlog/checkpoint, binlog/files.N), or an index (index/ERA/NAME.idx). "
-     "The file is only read, so the node may run. Passwords are not printed.\n"
-     "\n"
-     "Binlog files are read with mysqlbinlog or mariadb-binlog.\n",
-     "holdfast debug /var/lib/holdfast/raft/snapshot\n", "", 1, 1, cmd_debug, COMMAND_NO_NODE},
     {"replica list", TASK_WATCH, "the replicas of all nodes, and their lag", "",
      "list the replicas of all nodes, and their lag",
      "Replicas that disconnected within the last hour are listed as gone, unless they read from another node now. "
      "Those of a dead node are listed as stranded. UNSENT is what the node has not sent yet. LAG SECONDS is the lag of what the replica has applied; see holdfast topology.\n",
      "holdfast replica list\nholdfast -h node1 -u monitor -p replica list --format json\n", "", 0,
      0, cmd_replica_list, 0},
-    {"replica watch", TASK_WATCH, NULL, "",
-     "measure the lag of the known replicas, and move those of a dead node",
-     "With an account for failovers, every node runs this command by itself. It tells its node every second what each replica has applied. "
-     "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
-     "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch, 0},
     {"replica move", TASK_PROTECT, "put replicas below the nodes; build one",
      "HOST[:PORT]... [--to-source] [--target-user USER] [--dry-run]", "put existing replicas below the nodes, or back below the source",
      "Each HOST gets a node, and an account of its own on the nodes. Its side of semi-sync is switched off, and it reads by GTID from then on. "
@@ -593,13 +564,6 @@ const struct command COMMANDS_TABLE[] = {
      cmd_archive_keep, 0},
     {"archive forget", TASK_BINLOG, NULL, "NAME [--yes]", "forget a base backup", "The binlog that only this backup needs may then expire. On a terminal the command asks first.\n",
      "holdfast archive forget sunday\n", "", 1, 1, cmd_archive_forget, 0},
-    {"archive push", TASK_BINLOG, NULL, "--data-dir DIR",
-     "upload for one member; each node runs this by itself", "",
-     "holdfast archive push --data-dir /var/lib/holdfast\n", "", 0, 0, cmd_archive_push, 0},
-    {"archive pull", TASK_BINLOG, NULL, "URL --data-dir DIR --cache-size SIZE",
-     "download what the readers of a node need of the archive",
-     "Every node runs this command by itself while a binlog file is only in the archive. It runs until it gets a signal.\n",
-     "holdfast archive pull s3://backups/binlog --data-dir /var/lib/holdfast --cache-size 256M\n", "", 1, 1, cmd_archive_pull, 0},
     {"archive list", TASK_BINLOG, NULL, "URL",
      "list the files in an archive, and the times that it can restore",
      "Needs no node. Shows each file with its size, times and GTIDs, each gap, and the first and last recoverable second of each range without a gap. "
@@ -686,7 +650,52 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast sql 'SHOW REPLICA STATUS\\G'\nholdfast --format json sql 'SHOW BINARY LOGS'\n"
      "holdfast sql - < statement.sql\n",
      "", 1, CLI_WORDS_MAX, cmd_sql, 0},
-    {"tap", TASK_OTHER, "show what a client and a server say", "LISTEN TARGET",
+    {"help", TASK_OTHER, "help for a command, or for \"options\"", "[COMMAND|options]", "show help for all commands, for one, or for the options of all",
+     "", "holdfast help source set\nholdfast help options\n", "options", 0, 2, cmd_help, COMMAND_NO_NODE},
+    {"completion", TASK_OTHER, "print a script for bash or zsh", "bash|zsh",
+     "print a script with which the shell completes commands",
+     "make install puts both scripts where the shells look for them.\n",
+     "source <(holdfast completion bash)\nholdfast completion zsh > ~/.zfunc/_holdfast\n",
+     "bash zsh", 1, 1, cmd_completion, COMMAND_NO_NODE},
+
+    /* ---- internal commands ---- */
+    {"server guard", TASK_OTHER, NULL, "[--server-config FILE]",
+     "kill the database server on this machine if it was replaced as the source",
+     "Asks the cluster twice a second, until it is stopped. "
+     "A source that was replaced while it was cut off gets SIGKILL, so that the gate can rewind it.\n",
+     "holdfast --defaults-file /etc/holdfast/gate.cnf server guard\n", "", 0, 0, cmd_server_guard, COMMAND_NODE_OPTIONAL | COMMAND_INTERNAL},
+    {"server leave", TASK_OTHER, NULL, "[--server-config FILE]",
+     "prepare an orderly stop of the database server on this machine",
+     "If the server is the source and failover is auto, the cluster makes a switchover first. "
+     "A server that stays the source is made read-only. "
+     "If that fails, it gets SIGKILL, because SIGTERM would answer its waiting commits with OK. "
+     "The command takes at most about ten seconds.\n",
+     "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave, COMMAND_NODE_OPTIONAL | COMMAND_INTERNAL},
+    {"replica watch", TASK_OTHER, NULL, "",
+     "measure the lag of the known replicas, and move those of a dead node",
+     "With an account for failovers, every node runs this command by itself. It tells its node every second what each replica has applied. "
+     "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
+     "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch, COMMAND_INTERNAL},
+    {"archive push", TASK_OTHER, NULL, "--data-dir DIR",
+     "upload for one member; each node runs this by itself", "",
+     "holdfast archive push --data-dir /var/lib/holdfast\n", "", 0, 0, cmd_archive_push, COMMAND_INTERNAL},
+    {"archive pull", TASK_OTHER, NULL, "URL --data-dir DIR --cache-size SIZE",
+     "download what the readers of a node need of the archive",
+     "Every node runs this command by itself while a binlog file is only in the archive. It runs until it gets a signal.\n",
+     "holdfast archive pull s3://backups/binlog --data-dir /var/lib/holdfast --cache-size 256M\n", "", 1, 1, cmd_archive_pull, COMMAND_INTERNAL},
+    {"balance", TASK_OTHER, NULL, "[--dry-run]", "give away the leads that this machine has too many of",
+     "holdfast-watch does this by itself. A lead moves only to a voter that is as fast as any other, and only if all voters have been well for ten seconds. "
+     "It stays after holdfast member lead, and with the setting fastest_leader=off.\n",
+     "holdfast balance --dry-run\n", "", 0, 0, cmd_balance, COMMAND_INTERNAL},
+    {"debug", TASK_OTHER, NULL, "FILE",
+     "print a file of a data directory as text",
+     "FILE is a segment of the log (raft/wal-...), the replicated state (raft/snapshot), the checkpoint or the list of binlog files "
+     "(binlog/checkpoint, binlog/files.N), or an index (index/ERA/NAME.idx). "
+     "The file is only read, so the node may run. Passwords are not printed.\n"
+     "\n"
+     "Binlog files are read with mysqlbinlog or mariadb-binlog.\n",
+     "holdfast debug /var/lib/holdfast/raft/snapshot\n", "", 1, 1, cmd_debug, COMMAND_NO_NODE | COMMAND_INTERNAL},
+    {"tap", TASK_OTHER, NULL, "LISTEN TARGET",
      "show what clients and a server say to each other",
      "The tap is a proxy. Point a client or a replica at LISTEN, which is a port on 127.0.0.1 or HOST:PORT. TARGET is HOST:PORT of a database server or a node. "
      "The bytes are passed on unchanged. Each packet gets a line: time (UTC), connection, direction, sequence number, bytes, and what it says. "
@@ -697,17 +706,19 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "TLS and compression hide the rest of a connection; the tap then says how to switch them off. "
      "Ctrl-C ends the tap and all its connections.\n",
-     "holdfast tap 3310 node1:3307\nholdfast tap 3310 db1:3306 --hex --write record.txt\n", "", 2, 2, cmd_tap, COMMAND_NO_NODE},
-    {"help", TASK_OTHER, "help for a command, or for \"options\"", "[COMMAND|options]", "show help for all commands, for one, or for the options of all",
-     "", "holdfast help source set\nholdfast help options\n", "options", 0, 2, cmd_help, COMMAND_NO_NODE},
-    {"completion", TASK_OTHER, "print a script for bash or zsh", "bash|zsh",
-     "print a script with which the shell completes commands",
-     "make install puts both scripts where the shells look for them.\n",
-     "source <(holdfast completion bash)\nholdfast completion zsh > ~/.zfunc/_holdfast\n",
-     "bash zsh", 1, 1, cmd_completion, COMMAND_NO_NODE},
+     "holdfast tap 3310 node1:3307\nholdfast tap 3310 db1:3306 --hex --write record.txt\n", "", 2, 2, cmd_tap, COMMAND_NO_NODE | COMMAND_INTERNAL},
 };
 /* clang-format on */
 const size_t COMMANDS_COUNT = sizeof COMMANDS_TABLE / sizeof COMMANDS_TABLE[0];
+
+size_t commands_count_listed(void)
+{
+    size_t n = 0;
+    while (n < COMMANDS_COUNT && !(COMMANDS_TABLE[n].flags & COMMAND_INTERNAL)) {
+        n++;
+    }
+    return n;
+}
 
 const struct command *command_find(char *const *words, size_t nwords, size_t *used)
 {

@@ -24,6 +24,8 @@ enum command_flag {
      * credentials must not keep a database server down. */
     COMMAND_NODE_OPTIONAL = 2,
     COMMAND_READS_GTIDS = 4, /* from standard input, if an argument is "-" */
+    /* Nodes, systemd or developers run it. Lists of commands and the completion leave it out. */
+    COMMAND_INTERNAL = 8,
 };
 
 struct command {
@@ -42,9 +44,10 @@ struct command {
     unsigned flags; /* enum command_flag */
 };
 
-/* Commands with the same first word follow each other. */
+/* Commands with the same first word follow each other, but all internal ones come last. */
 extern const struct command COMMANDS_TABLE[];
 extern const size_t COMMANDS_COUNT;
+size_t commands_count_listed(void); /* the rows before the internal commands */
 
 /* Finds the command that the first words name. *used: the number of words in its name. NULL: there
  * is none. */

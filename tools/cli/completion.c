@@ -12,7 +12,7 @@
 static void completion_put_first_words(struct buf *b)
 {
     const char *last = "";
-    for (size_t i = 0; i < COMMANDS_COUNT; i++) {
+    for (size_t i = 0; i < commands_count_listed(); i++) {
         const char *name = COMMANDS_TABLE[i].name;
         size_t n = strcspn(name, " ");
         if (strncmp(last, name, n) != 0 || (last[n] && last[n] != ' ')) {
@@ -24,7 +24,7 @@ static void completion_put_first_words(struct buf *b)
 
 static void completion_put_second_words(struct buf *b)
 {
-    for (size_t i = 0; i < COMMANDS_COUNT;) {
+    for (size_t i = 0; i < commands_count_listed();) {
         const char *name = COMMANDS_TABLE[i].name;
         size_t n = strcspn(name, " ");
         if (!name[n]) {
@@ -33,7 +33,8 @@ static void completion_put_second_words(struct buf *b)
         }
         buf_printf(b, "    %.*s) offered='", (int)n, name);
         const char *blank = "";
-        for (; i < COMMANDS_COUNT && strncmp(COMMANDS_TABLE[i].name, name, n + 1) == 0; i++) {
+        for (; i < commands_count_listed() && strncmp(COMMANDS_TABLE[i].name, name, n + 1) == 0;
+             i++) {
             buf_printf(b, "%s%s", blank, COMMANDS_TABLE[i].name + n + 1);
             blank = " ";
         }
@@ -44,7 +45,7 @@ static void completion_put_second_words(struct buf *b)
 static void completion_put_option_names(struct buf *b, const char *only)
 {
     for (size_t i = 0; i < OPTIONS_COUNT; i++) {
-        if (only ? option_belongs(&OPTIONS[i], only) : !OPTIONS[i].only) {
+        if (OPTIONS[i].help && (only ? option_belongs(&OPTIONS[i], only) : !OPTIONS[i].only)) {
             buf_printf(b, " --%s", OPTIONS[i].name);
         }
     }
@@ -52,7 +53,7 @@ static void completion_put_option_names(struct buf *b, const char *only)
 
 static void completion_put_arguments(struct buf *b)
 {
-    for (size_t i = 0; i < COMMANDS_COUNT; i++) {
+    for (size_t i = 0; i < commands_count_listed(); i++) {
         const struct command *c = &COMMANDS_TABLE[i];
         size_t before = b->len;
         buf_printf(b, "    '%s') offered=\"$offered %s", c->name, c->complete);

@@ -55,7 +55,7 @@ static void help_put_options(struct buf *b, const char *only)
     for (size_t i = 0; i < OPTIONS_COUNT; i++) {
         const struct option_row *o = &OPTIONS[i];
         char left[128], letter[8] = "    ";
-        if (only ? !option_belongs(o, only) : o->only != NULL) {
+        if (!o->help || (only ? !option_belongs(o, only) : o->only != NULL)) {
             continue;
         }
         bool optional = o->value && !option_needs_value(o);
@@ -121,14 +121,14 @@ static void help_put_command(struct buf *b, const struct command *c)
 
 static void help_put_task(struct buf *b, enum task task)
 {
-    for (size_t i = 0; i < COMMANDS_COUNT; i++) {
+    for (size_t i = 0; i < commands_count_listed(); i++) {
         const struct command *c = &COMMANDS_TABLE[i];
         LOCAL_BUF(names, CLI_STATEMENT_MAX);
         if (c->task != task || !c->brief) {
             continue;
         }
         buf_str(&names, c->name);
-        for (size_t k = i + 1; k < COMMANDS_COUNT && !COMMANDS_TABLE[k].brief; k++) {
+        for (size_t k = i + 1; k < commands_count_listed() && !COMMANDS_TABLE[k].brief; k++) {
             const char *blank = strchr(COMMANDS_TABLE[k].name, ' ');
             buf_printf(&names, "|%s", blank ? blank + 1 : COMMANDS_TABLE[k].name);
         }
@@ -197,7 +197,7 @@ void help_command(struct buf *b, const struct command *c)
 void help_group(struct buf *b, const char *word)
 {
     size_t n = strlen(word);
-    for (size_t i = 0; i < COMMANDS_COUNT; i++) {
+    for (size_t i = 0; i < commands_count_listed(); i++) {
         const char *name = COMMANDS_TABLE[i].name;
         if (strncmp(name, word, n) == 0 && name[n] == ' ') {
             help_put_command(b, &COMMANDS_TABLE[i]);

@@ -8,7 +8,7 @@ struct option_row {
     char letter;       /* the short option, such as 'h' for -h; 0: none */
     const char *name;  /* without the dashes */
     const char *value; /* what the help calls its value; NULL: the option takes none */
-    const char *help;
+    const char *help;  /* NULL: an internal option, which help and completion leave out */
     /* The commands that have this option, separated by ", ". NULL: all commands. Other commands may
      * have an option of the same name, in another row; it must have the same letter, and take a
      * value if this one does. */
