@@ -233,10 +233,9 @@ def check_source_changes(contract, topology):
     rewound = contract.check("source rewind", *topology.rewind_words(heir)[2:])
     assert rewound["transactions"] == 1
     heir.start(*shlex.split(rewound["start_options"]))
-    statements = contract.ops("source check HOST", heir)["rejoin_statements"]
-    assert f"_PORT={topology.cluster[1].port}" in "".join(statements)
+    assert contract.ops("source check HOST", heir)["needs_rejoin"]
     assert contract.ops("source rejoin", heir)["equal_tables"] == [{"database": "hf_load", "table": "commits"}]
-    assert contract.ops("source check HOST", heir)["rejoin_statements"] == []
+    assert not contract.ops("source check HOST", heir)["needs_rejoin"]
     assert len(contract.check("source changes")) == 2
 
     assert contract.ops("replica move", heir, "--dry-run")["moved"]

@@ -37,7 +37,7 @@ const struct command COMMANDS_TABLE[] = {
      "Each setting is ok, warn, critical (commits are not protected) or unknown. "
      "Below the table are the statements that correct them.\n"
      "\n"
-     "With HOST, for an old source that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), whether it can rejoin, and the statements for that. "
+     "With HOST, for an old source that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), and whether holdfast source rejoin can make it a replica. "
      "Nothing is changed. Options and password are those of holdfast compensate.\n",
      "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
      "", 0, 1, cmd_source_check, 0},

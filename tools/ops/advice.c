@@ -9,12 +9,3 @@ void advice_say(const struct run *r, struct buf *sql)
         run_say(r, "  %.*s;", (int)strcspn(at, "\n"), at);
     }
 }
-
-void advice_put_json(struct run *r, const char *key, struct buf *sql)
-{
-    json_open(&r->json, key, '[');
-    for (const char *at = buf_cstr(sql); *at; at += strcspn(at, "\n") + 1) {
-        json_text(&r->json, NULL, at, strcspn(at, "\n"));
-    }
-    json_close(&r->json, ']');
-}

@@ -5,6 +5,5 @@
 #include "tools/ops/run.h"
 
 void advice_say(const struct run *r, struct buf *sql);
-void advice_put_json(struct run *r, const char *key, struct buf *sql); /* a list of strings */
 
 #endif

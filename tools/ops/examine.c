@@ -1,6 +1,6 @@
 /* examine.c: `holdfast source check HOST` examines a server, for example an old source that came
  * back. It shows which transactions only this server has, and their events. It says whether the
- * server may rejoin, and prints the statements for that. Nothing is changed.
+ * server may rejoin, and prints the command for that. Nothing is changed.
  *
  * Happy path: read its errant transactions (own_transactions.h), and list their events as SHOW
  * BINLOG EVENTS does, EVENTS_LISTED at most.
@@ -14,7 +14,6 @@
 #include "tools/ops/difference.h"
 #include "tools/ops/nodes.h"
 #include "tools/ops/own_transactions.h"
-#include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 
 #include <inttypes.h>
@@ -160,28 +159,6 @@ static void examine_list_errant(struct listing *l)
 
 /* ---- the verdict ---- */
 
-/* Appends the statements that make the server a replica. If it has no replication account, the
- * operator has to fill one in. */
-static void examine_put_rejoin(struct run *r, struct server *s, const struct nodes *nodes,
-                               struct buf *sql)
-{
-    struct env_addr node = r->node->conn_addr;
-    if (r->options.via) {
-        (void)env_addr_parse(r->options.via, PORT_CLIENTS, &node, NULL);
-    } else if (node.is_path) {
-        node = (struct env_addr){.host = "a-node", .port = PORT_CLIENTS};
-        for (size_t i = nodes->n; i--;) {
-            node = nodes->all[i].serves ? nodes->all[i].addr : node;
-        }
-    }
-    if (s->semi_sync_on || s->persists) { /* a restart might switch it on again */
-        semi_sync_put_off(s, sql);
-    }
-    replica_put_point(
-        s, &node,
-        s->channels == 1 ? NULL : &(struct replica_account){.user = "...", .password = "..."}, sql);
-}
-
 /* Does the server have errant transactions with the server_uuid of the source? */
 static bool examine_has_source_uuid(struct run *r, const struct difference *d)
 {
@@ -260,22 +237,24 @@ static void examine_say_cannot_rejoin(const struct run *r, bool refused)
 }
 
 static void examine_say_may_rejoin(const struct run *r, const struct difference *d, bool harmless,
-                                   struct buf *sql)
+                                   bool needs_rejoin)
 {
-    if (!sql->len) {
+    const char *user = r->options.user, *via = r->options.via;
+    if (!needs_rejoin) {
         run_say(r, "It replicates from the node %s already, so it need not rejoin.",
                 d->server->source);
     } else if (d->n_errant) {
-        run_say(r, "It can rejoin as a replica; the nodes serve it. On it:");
+        run_say(r, "It can rejoin as a replica; the nodes serve it.");
     } else if (d->n_lacking) {
-        run_say(r, "It can rejoin as a replica: it has nothing that the others lack. On it:");
+        run_say(r, "It can rejoin as a replica: it has nothing that the others lack.");
     } else {
         run_say(
             r,
-            "It can rejoin as a replica, or be followed: it has exactly the transactions of the cluster. On it:");
+            "It can rejoin as a replica, or become the source: it has exactly the transactions of the cluster.");
     }
-    if (sql->len) {
-        advice_say(r, sql);
+    if (needs_rejoin) {
+        run_say(r, "To make it a replica: holdfast source rejoin %s --target-user %s%s%s",
+                d->server->name, user ? user : "root", via ? " --via " : "", via ? via : "");
     }
     if (harmless) {
         return;
@@ -293,8 +272,8 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
 
 static void examine_say_verdict(struct run *r, const struct difference *d)
 {
-    LOCAL_BUF(sql, STATEMENTS_MAX);
     struct server *s = d->server;
+    bool needs_rejoin = true;
     bool harmless = own_transactions_classify(r, s, d->errant, NULL, NULL) == OWN_HARMLESS,
          refused = d->n_errant && examine_is_refused(r, d);
     bool may_rejoin = !refused && (harmless || !examine_has_tail(r, d));
@@ -304,10 +283,8 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     } else {
         struct nodes nodes;
         nodes_read(r, s, &nodes);
-        if (!s->running || s->semi_sync_on || !nodes_find(&nodes, s->source)) {
-            examine_put_rejoin(r, s, &nodes, &sql);
-        }
-        examine_say_may_rejoin(r, d, harmless, &sql);
+        needs_rejoin = !s->running || s->semi_sync_on || !nodes_find(&nodes, s->source);
+        examine_say_may_rejoin(r, d, harmless, needs_rejoin);
     }
     if (d->n_errant && harmless && s->flavour == FLAVOUR_MYSQL) {
         run_say(
@@ -325,7 +302,7 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     json_bool(&r->json, "harmless", harmless);
     json_bool(&r->json, "served", !refused);
     json_bool(&r->json, "may_rejoin", may_rejoin);
-    advice_put_json(r, "rejoin_statements", &sql);
+    json_bool(&r->json, "needs_rejoin", may_rejoin && needs_rejoin);
 }
 
 /* Refuses a server on which commits wait for an ACK that nobody sends. These transactions are in

@@ -127,8 +127,9 @@ void replica_put_source(const struct server *s, const struct env_addr *node,
     }
 }
 
-void replica_put_point(const struct server *s, const struct env_addr *node,
-                       const struct replica_account *account, struct buf *sql)
+/* Appends the statements of replica_point, each with a newline. */
+static void replica_put_point(const struct server *s, const struct env_addr *node,
+                              const struct replica_account *account, struct buf *sql)
 {
     if (s->channels) {
         buf_printf(sql, "STOP %s\n", server_replica_word(s));

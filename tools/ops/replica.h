@@ -35,9 +35,6 @@ bool replica_make_account(struct run *r, struct server *on, const char *user, co
  * acknowledges what a replica applies, so it would wait and apply nothing more. */
 bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
                    const struct replica_account *account);
-/* Appends the statements of that step, each with a newline. */
-void replica_put_point(const struct server *s, const struct env_addr *node,
-                       const struct replica_account *account, struct buf *sql);
 /* Appends only the CHANGE statement among them, without a newline. */
 void replica_put_source(const struct server *s, const struct env_addr *node,
                         const struct replica_account *account, struct buf *sql);

@@ -119,13 +119,6 @@ bool semi_sync_switch_off(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-void semi_sync_put_off(const struct server *s, struct buf *sql)
-{
-    if (s->plugin) {
-        buf_printf(sql, SEMI_SYNC_OFF "\n", server_lasting_scope(s), s->plugin);
-    }
-}
-
 /* ---- counters ---- */
 
 static uint64_t semi_sync_counter(const struct run *r, const struct server *s, const char *ending)

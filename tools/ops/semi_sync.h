@@ -34,8 +34,6 @@ bool semi_sync_switch_on(struct run *r, struct server *s, bool lasting);
 /* Switches semi-sync off, lastingly if the server can. Commits that wait return OK then. So unless
  * that is the purpose, call semi_sync_check_no_waiting first. */
 bool semi_sync_switch_off(struct run *r, struct server *s);
-/* Appends the statement of that step, and a newline; nothing if the server has no plugin. */
-void semi_sync_put_off(const struct server *s, struct buf *sql);
 
 struct semi_sync_counters {
     uint64_t acknowledged, timed_out; /* commits */

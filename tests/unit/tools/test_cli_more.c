@@ -453,7 +453,7 @@ static void several_servers_are_ranked(void)
 
 /* An old source still has semi-sync on. As a replica it would wait forever for ACKs, and apply
  * nothing. So semi-sync must be switched off there. */
-static void an_old_source_rejoins_with_semi_sync_off(void)
+static void an_old_source_is_told_how_to_rejoin(void)
 {
     static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117},
                                                          {"SHOW CLUSTER NODES", "Id\tAddress"}};
@@ -471,10 +471,9 @@ static void an_old_source_rejoins_with_semi_sync_off(void)
     struct ran r = cli_run("", "-S", cluster.socket, "source", "check", target, "--target-user=ops",
                            "--via=node1:3307", NULL);
     unsetenv("HOLDFAST_TARGET_PASSWORD");
-    EXPECT(
-        r, 0,
-        "On it:\n  SET PERSIST rpl_semi_sync_source_enabled = OFF;\n  CHANGE REPLICATION SOURCE TO SOURCE_HOST='node1'",
-        "");
+    LOCAL_STR(advice) = mem_printf("holdfast source rejoin %s --target-user ops --via node1:3307\n",
+                                   target);
+    EXPECT(r, 0, advice, "");
     fake_node_stop(&cluster);
     fake_node_stop(&server);
 }
@@ -735,8 +734,7 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(release_names_the_replicas_that_get_nothing),
           UNIT_TEST(what_the_node_does_not_report_is_an_error),
           UNIT_TEST(numbers_decide_and_not_words), UNIT_TEST(what_a_server_lacks_is_brought),
-          UNIT_TEST(several_servers_are_ranked),
-          UNIT_TEST(an_old_source_rejoins_with_semi_sync_off),
+          UNIT_TEST(several_servers_are_ranked), UNIT_TEST(an_old_source_is_told_how_to_rejoin),
           UNIT_TEST(the_account_on_the_server_has_a_password),
           UNIT_TEST(a_history_is_put_away_under_a_name),
           UNIT_TEST(a_purge_names_a_file_and_its_era), UNIT_TEST(member_remove_names_its_replicas),
