@@ -24,8 +24,9 @@ int cli_change(struct cli *cli, const char *sql)
     if (number == ADMIN_SOURCE_RUNS_MYSQL || number == ADMIN_SOURCE_RUNS_MARIADB) {
         /* The node's message names an SQL statement; people who use this program need the command.
          */
-        return report_numbered(rv, number,
-                               "the source is being followed; run first: holdfast source stop");
+        return report_numbered(
+            rv, number,
+            "the source is being followed. Run first: holdfast source release; or holdfast source stop, if commits there may wait");
     }
     if (rv) {
         return node_report(&cli->node, rv);

@@ -194,10 +194,11 @@ int cmd_source_show(struct cli *cli)
     int rv = node_query(&cli->node, "SHOW CLUSTER STATUS LIKE 'Holdfast_%'", &status);
     rv = rv ? rv : node_query(&cli->node, "SHOW REPLICA STATUS", &replica);
     if (!rv && replica.nrows == 0) {
-        buf_str(&cli->out,
-                cli->json
-                    ? "null\n"
-                    : "No source is set (holdfast source set host=... user=... password=-)\n");
+        buf_str(
+            &cli->out,
+            cli->json
+                ? "null\n"
+                : "No source is set. To protect one: holdfast source protect HOST --target-user USER\n");
     } else if (!rv && cli->json) {
         struct json j = json_begin(&cli->out, '{');
         status_source_json(&j, &status, &replica);

@@ -34,11 +34,11 @@ const struct command COMMANDS_TABLE[] = {
     {"source check", TASK_WATCH, NULL, "[HOST[:PORT] [--target-user USER]]",
      "check the settings of the source, or whether HOST can rejoin as a replica",
      "Asks the source now, even if it is not followed yet. "
-     "Each setting is ok, warn, critical (commits are not protected) or unknown. "
+     "Each setting is ok, advice (it only limits finding and undoing a mistake), warn, critical (commits are not protected) or unknown. "
      "Below the table are the statements that correct them.\n"
      "\n"
      "With HOST, for an old source that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), and whether holdfast source rejoin can make it a replica. "
-     "Nothing is changed. Options and password are those of holdfast compensate.\n",
+     "Nothing is changed.\n",
      "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
      "", 0, 1, cmd_source_check, 0},
     {"source protect", TASK_PROTECT, "make its commits wait for ACKs, or end that",
@@ -52,8 +52,7 @@ const struct command COMMANDS_TABLE[] = {
      "Works with MySQL 5.7 and later and with MariaDB, while clients are writing. "
      "Each statement is printed. After a failure or Ctrl-C the changes are undone.\n"
      "\n"
-     "The account of --target-user must be allowed to create users and to set global variables; on MySQL also to install a plugin. "
-     "Its password is asked for, or taken from --target-password-file or HOLDFAST_TARGET_PASSWORD.\n"
+     "The account of --target-user must be allowed to create users and to set global variables; on MySQL also to install a plugin.\n"
      "\n"
      "HOST is the source as the nodes reach it. "
      "The cluster's account can be used from the networks of the nodes, or from the host given with --via.\n",
@@ -94,7 +93,7 @@ const struct command COMMANDS_TABLE[] = {
      "                   of a binlog file, or a GTID set\n"
      "\n"
      "Keys that are left out keep their values. user, password, ssl_..., get_public_key and compression may change while the source is followed: the new login is tested first, and used from the next connection on. "
-     "To follow another server, stop first (holdfast source release). "
+     "To change host, port or start, stop following first: holdfast source release lets commits go on unprotected; after holdfast source stop they wait. "
      "To start following: holdfast source start. "
      "The setting follow decides whether another one of several addresses may become the source.\n",
      "holdfast source set host=db1 port=3306 user=holdfast password=- start=oldest\n"
@@ -145,7 +144,7 @@ const struct command COMMANDS_TABLE[] = {
      "[HOST[:PORT]...] [--auto] [--priority N] [--remove] [--target-user USER] [--dry-run]",
      "check replicas that may become the source, and add them to the candidates",
      "Creates the account for failovers (holdfast source account), and installs the semi-sync plugin where it is missing. The servers and the present source are added to the candidates, from which --best and the automatic failover choose. "
-     "Of those that have caught up, the one with the highest priority is taken. --remove makes the cluster forget servers.\n"
+     "Of equally fit candidates, the one with the highest priority is taken, and then the one with the least lag. --remove makes the cluster forget servers.\n"
      "\n"
      "With --start-read-only all candidates start read-only from then on, and the leader makes the source writable after a restart.\n"
      "\n"
@@ -255,7 +254,7 @@ const struct command COMMANDS_TABLE[] = {
      "Rewinds the server if it was replaced as the source, and writes its init file. "
      "If the rewind is refused, the exit status is 1, and the server must not start.\n"
      "\n"
-     "Without a majority, only a crashed server whose binlog ends with its own transactions waits. Any other starts read-only within 30 seconds.\n"
+     "Without a majority, only a crashed server whose binlog ends with its own transactions waits. Any other starts read-only after 3 seconds, or after 20 if its binlog ends with its own transactions.\n"
      "\n"
      "With COMMAND, the gate also runs the server and the guard, does holdfast server leave at SIGTERM, and ends as the server ends. "
      "That is for containers; under systemd use holdfast server install. "
@@ -276,8 +275,7 @@ const struct command COMMANDS_TABLE[] = {
      "With several servers, the command only ranks them by what they lack, those with transactions of their own last. "
      "Nothing is changed.\n"
      "\n"
-     "The account of --target-user needs SUPER; or REPLICATION_SLAVE_ADMIN and REPLICATION CLIENT (MySQL), REPLICATION SLAVE ADMIN and REPLICA MONITOR (MariaDB). "
-     "Its password is asked for, or taken from --target-password-file or HOLDFAST_TARGET_PASSWORD.\n"
+     "The account of --target-user needs SUPER; or REPLICATION_SLAVE_ADMIN and REPLICATION CLIENT (MySQL), REPLICATION SLAVE ADMIN and REPLICA MONITOR (MariaDB).\n"
      "\n"
      "The server reaches the member at the address given with --via, or else with -h. "
      "Exit status 0: the server lacks nothing (with --dry-run: the statements are printed).\n",
@@ -395,7 +393,7 @@ const struct command COMMANDS_TABLE[] = {
      "It shows what the node holds and what may be lost, and asks for confirmation; without a terminal it needs --yes.\n"
      "\n"
      "Afterwards the node is the only voter of a new cluster, with all that it holds. "
-     "Start holdfastd on it, and add empty nodes with holdfast member add. "
+     "Start holdfastd on it, and add empty nodes with holdfast token create and holdfast join. "
      "Old members are refused if they come back. "
      "If several nodes remain, choose the one whose log ends last.\n",
      "holdfast recover --data-dir /var/lib/holdfast --force-new-cluster\n", "", 0, 0, cmd_recover, COMMAND_NO_NODE},
@@ -473,6 +471,7 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Files that a replica of any node needs stay, and so do all files after them. "
      "This includes replicas that disconnected less than replica_grace ago (a setting, one hour by default). "
+     "Files also stay while the archive lacks them, and while an account holds them. "
      "While a node cannot be asked what its replicas need, nothing is purged, until the node has been silent for replica_grace. "
      "A warning names the file and the reason. "
      "--force purges anyway, on a terminal after a question: a replica that needs such a file must be set up again.\n"
@@ -620,6 +619,7 @@ const struct command COMMANDS_TABLE[] = {
      "  replica   may replicate from the cluster (REPLICATION SLAVE); the default\n"
      "  monitor   may see the cluster's state (REPLICATION CLIENT)\n"
      "  admin     may see and change everything (CLUSTER_ADMIN)\n"
+     "  gate      is for the gate of a database server (SERVER_GATE)\n"
      "\n"
      "With --tables, the readers of the account get every GTID, but only the rows and the DDL of these tables, and no statement texts. "
      "Write each as DATABASE.TABLE; * matches any text. "
@@ -669,7 +669,7 @@ const struct command COMMANDS_TABLE[] = {
      "If the server is the source and failover is auto, the cluster makes a switchover first. "
      "A server that stays the source is made read-only. "
      "If that fails, it gets SIGKILL, because SIGTERM would answer its waiting commits with OK. "
-     "The command takes at most about ten seconds.\n",
+     "The command takes at most about twelve seconds.\n",
      "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave, COMMAND_NODE_OPTIONAL | COMMAND_INTERNAL},
     {"replica watch", TASK_OTHER, NULL, "",
      "measure the lag of the known replicas, and move those of a dead node",

@@ -245,7 +245,7 @@ static void a_followed_source_is_stopped_by_a_command(void)
         {"CHANGE",
          "ERR 3021 This operation cannot be performed with a running replica io thread; run STOP REPLICA first."});
     struct ran r = cli_run("", "-S", node.socket, "source", "set", "host=db2", NULL);
-    EXPECT(r, 1, "", "the source is being followed; run first: holdfast source stop\n");
+    EXPECT(r, 1, "", "is being followed. Run first: holdfast source release");
     fake_node_stop(&node);
 }
 
