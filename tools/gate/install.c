@@ -125,10 +125,9 @@ static void install_local_account(struct run *r, struct local_server *s, struct 
         server_change_secret(r, session, strsep(&rest, "\n"), strsep(&rest_shown, "\n"));
     }
     if (super) {
-        struct failure failure = r->failure;
-        run_recover(r, NULL);
+        struct cleanup cleanup = run_cleanup_begin(r);
         server_change(r, session, "SET GLOBAL super_read_only = ON");
-        r->failure = failure.outcome ? failure : r->failure;
+        run_cleanup_end(r, &cleanup);
     }
 }
 
@@ -214,10 +213,9 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
         start_write(r, s, (struct start){START_READABLE, false});
     }
     if (run_ok(r) && systemd_add_options(r, s, &in) && !systemd_add_units(r, s, &in)) {
-        struct failure failure = r->failure;
-        run_recover(r, NULL);
+        struct cleanup cleanup = run_cleanup_begin(r);
         systemd_remove_options(r, &in); /* without the gate, they would keep it read-only */
-        r->failure = failure;
+        run_cleanup_end(r, &cleanup);
     }
     run_change(r, "ALTER SERVER %" PRIu32 " GATE ON", s->server_id);
     install_finish(r, s, in.unit);

@@ -275,15 +275,12 @@ static void add_settle(struct run *r, struct server *s)
 static void add_clean_donor(struct run *r, const char *address)
 {
     LOCAL_SERVER(d);
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
-    r->must_finish = true;
+    struct cleanup cleanup = run_cleanup_begin(r);
     if (server_open(r, &d, address)) {
         clone_clean_up(r, &d);
     }
     run_recover(r, "the CLONE plugin may stay on a donor until the next holdfast replica add");
-    r->must_finish = false;
-    r->failure = failure;
+    run_cleanup_end(r, &cleanup);
 }
 
 static void add_clean_donors(struct run *r, const struct server *s, const char *named)
@@ -307,14 +304,11 @@ static void add_clean_donors(struct run *r, const struct server *s, const char *
  * command has installed it. The recipient stays read-only. */
 static void add_clean_recipient(struct run *r, struct server *s)
 {
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
-    r->must_finish = true;
+    struct cleanup cleanup = run_cleanup_begin(r);
     clone_end_leftover(r, s);
     clone_clean_up(r, s);
     run_recover(r, NULL);
-    r->must_finish = false;
-    r->failure = failure;
+    run_cleanup_end(r, &cleanup);
 }
 
 static void add_copy(struct copy *c, const struct known_server *k, bool has_data)
@@ -365,14 +359,15 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
         return;
     }
     bool is_final = !difference_check_own_id(r, s) || rejoin_open_server(r, s, &rejoin);
-    struct failure failure = r->failure;
-    /* This copy will never do. One that still replicates may, if a person confirms a lock. */
-    bool is_useless = run_recover(r, NULL) && server_look_at_replication(r, s) &&
+    struct cleanup cleanup = run_cleanup_begin(r);
+    /* A copy whose replication has failed must be made again. If it still replicates, the
+     * comparison may only have lacked a confirmation. */
+    bool is_useless = cleanup.before.outcome && server_look_at_replication(r, s) &&
                       (s->stop_error[0] || (is_final && !s->running));
     if (is_useless) {
         known_server_mark(r, s->server_id, UNFINISHED_COPY, UNFINISHED_PROOF);
     }
-    r->failure = failure;
+    run_cleanup_end(r, &cleanup);
     if (is_useless && !from_source) {
         run_explain(
             r,

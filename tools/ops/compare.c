@@ -233,15 +233,14 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
 static void compare_leave_replica(struct comparison *c)
 {
     struct run *r = c->r;
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
+    struct cleanup cleanup = run_cleanup_begin(r);
     if (c->differs || c->stopped) {
         replica_stop(r, c->replica);
     }
     if (!c->differs && c->stopped) {
         replica_start(r, c->replica);
     }
-    r->failure = failure;
+    run_cleanup_end(r, &cleanup);
 }
 
 bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,

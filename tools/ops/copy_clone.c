@@ -84,10 +84,9 @@ bool clone_clean_up(struct run *r, struct server *s)
         }
         known_server_mark(r, s->server_id, 0, UNFINISHED_PLUGIN);
     }
-    struct failure failure = r->failure;
-    bool failed = run_recover(r, NULL);
+    struct cleanup cleanup = run_cleanup_begin(r);
     read_only_stop_administrators(r, s);
-    r->failure = failed ? failure : r->failure;
+    run_cleanup_end(r, &cleanup);
     return run_ok(r);
 }
 

@@ -280,12 +280,9 @@ static void account_complete_on_newer(struct run *r, struct server *s, const cha
         server_ask(r, s, "SHOW GRANTS FOR %s", name);
         account_grant(r, s, name, &r->rows);
     }
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
-    r->must_finish = true; /* a signal must not leave super_read_only off */
+    struct cleanup cleanup = run_cleanup_begin(r);
     read_only_stop_administrators(r, s);
-    r->must_finish = false;
-    r->failure = failure.outcome ? failure : r->failure;
+    run_cleanup_end(r, &cleanup);
 }
 
 static bool account_store(struct run *r, const char *user, const char *password)

@@ -602,12 +602,12 @@ static void moving_change(struct moving *m)
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
     }
     revert_if_failed(r);
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
-    if (!failure.outcome || (server_look_at_replication(r, s) && s->receives && s->applies)) {
+    struct cleanup cleanup = run_cleanup_begin(r);
+    if (!cleanup.before.outcome ||
+        (server_look_at_replication(r, s) && s->receives && s->applies)) {
         known_server_mark(r, s->server_id, 0, UNFINISHED_MOVE);
     }
-    r->failure = failure.outcome ? failure : r->failure;
+    run_cleanup_end(r, &cleanup);
     r->must_finish = false;
 }
 

@@ -159,8 +159,8 @@ void move_replica_if_needed(struct run *r, struct server *s, struct nodes *nodes
             (void)source_list_set(r, s, nodes);
         }
     }
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
+    struct cleanup cleanup = run_cleanup_begin(r);
     server_release(r, s);
-    r->failure = failure;
+    run_recover(r, NULL);
+    run_cleanup_end(r, &cleanup);
 }

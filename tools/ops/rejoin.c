@@ -257,11 +257,12 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
 static void rejoin_store_refusal(struct rejoining *j)
 {
     struct run *r = j->r;
-    struct failure failure = r->failure;
-    if (j->differs && j->known.address[0] && run_recover(r, NULL)) {
-        LOCAL_STR(line) = mem_printf("%.*s", (int)strcspn(failure.text, "\n"), failure.text);
+    if (j->differs && j->known.address[0] && !run_ok(r)) {
+        struct cleanup cleanup = run_cleanup_begin(r);
+        const char *text = cleanup.before.text;
+        LOCAL_STR(line) = mem_printf("%.*s", (int)strcspn(text, "\n"), text);
         known_server_alter_text(r, j->s->server_id, "REFUSED", line);
-        r->failure = failure;
+        run_cleanup_end(r, &cleanup);
     }
 }
 

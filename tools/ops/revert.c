@@ -54,12 +54,12 @@ static void revert_on_server(struct run *r, struct server *s, const char *sql)
 void revert_if_failed(struct run *r)
 {
     LOCAL_BUF(left, RUN_TEXT_MAX);
-    struct failure failure = r->failure;
     bool unreachable = false;
-    if (!r->revert || !run_recover(r, NULL)) {
+    if (!r->revert || run_ok(r)) {
         return;
     }
-    r->must_finish = true;
+    r->must_finish = true; /* also afterwards: the procedure only ends now */
+    struct cleanup cleanup = run_cleanup_begin(r);
     run_say(r, "%s", "");
     run_say(r, "Undoing the changes:");
     for (const struct revert *u = r->revert; u; u = u->older) {
@@ -74,7 +74,7 @@ void revert_if_failed(struct run *r)
         }
     }
     revert_forget(r);
-    r->failure = failure;
+    run_cleanup_end(r, &cleanup);
     if (left.len) {
         run_explain(r, "Not everything was undone. Run these statements, in this order:%s",
                     buf_cstr(&left));

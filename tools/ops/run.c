@@ -124,6 +124,22 @@ bool run_recover(struct run *r, const char *what)
     return failed;
 }
 
+struct cleanup run_cleanup_begin(struct run *r)
+{
+    struct cleanup cleanup = {r->failure, r->must_finish};
+    run_recover(r, NULL);
+    r->must_finish = true;
+    return cleanup;
+}
+
+void run_cleanup_end(struct run *r, const struct cleanup *cleanup)
+{
+    if (cleanup->before.outcome) {
+        r->failure = cleanup->before;
+    }
+    r->must_finish = cleanup->had_to_finish;
+}
+
 bool run_fail_version(struct run *r, const char *what)
 {
     return run_fail(

@@ -110,6 +110,15 @@ void run_explain(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
  * error" as a warning. Returns true if there was a failure. */
 bool run_recover(struct run *r, const char *what);
 
+/* Steps that must run also after a failure or a signal stand between these two calls. Afterwards
+ * the run has its first failure: the one from before, or else that of the steps. */
+struct cleanup {
+    struct failure before;
+    bool had_to_finish;
+};
+struct cleanup run_cleanup_begin(struct run *r);
+void run_cleanup_end(struct run *r, const struct cleanup *cleanup);
+
 /* ---- output, and questions; nothing is printed after a failure ---- */
 
 void run_say(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* one line */

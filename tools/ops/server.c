@@ -99,8 +99,7 @@ const char *server_value(struct run *r, struct server *s, const char *fmt, ...)
 static void server_switch_logs(struct run *r, struct server *s, bool on)
 {
     LOCAL_RESULT(answer);
-    struct failure before = r->failure;
-    run_recover(r, NULL);
+    struct cleanup cleanup = run_cleanup_begin(r);
     /* Two statements, because only the second needs a privilege. */
     if (server_send(
             r, s, on ? "SET SESSION slow_query_log = DEFAULT" : "SET SESSION slow_query_log = OFF",
@@ -114,7 +113,7 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
             "%s writes the next password to its general log; an account with SUPER could prevent that",
             s->name);
     }
-    r->failure = before.outcome ? before : r->failure;
+    run_cleanup_end(r, &cleanup);
 }
 
 bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown)

@@ -337,14 +337,13 @@ void source_change_undo(struct source_change *c)
 void source_change_abandon(struct run *r)
 {
     char sql[128];
-    struct failure failure = r->failure;
     snprintf(sql, sizeof sql, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " ABANDON",
              r->change.number, r->change.runner);
     if (r->change.has_step && !r->options.dry_run) {
-        run_recover(r, NULL);
+        struct cleanup cleanup = run_cleanup_begin(r);
         run_try(r, sql);
+        run_cleanup_end(r, &cleanup);
     }
-    r->failure = failure;
     r->change.has_step = r->must_finish = false;
 }
 
@@ -387,11 +386,10 @@ void source_change_drive(struct source_change *c)
             c->to);
         return;
     }
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
+    struct cleanup cleanup = run_cleanup_begin(r);
     source_change_undo(c);
     bool undone = !run_recover(r, "cannot undo the change");
-    r->failure = failure;
+    run_cleanup_end(r, &cleanup);
     if (undone) {
         run_explain(r, "The change was undone: the cluster follows %s.", c->from);
     } else {

@@ -126,9 +126,7 @@ void channel_close(struct restore *x)
 {
     struct run *r = x->r;
     struct server *s = &x->server;
-    struct failure first = r->failure;
-    bool failed = run_recover(r, NULL);
-    r->must_finish = true;
+    struct cleanup cleanup = run_cleanup_begin(r);
     s->extra_time = SLOW_S;
     progress_clear();
     if (x->has_channel && s->conn) {
@@ -138,20 +136,18 @@ void channel_close(struct restore *x)
         x->has_channel = !(tuning_take_back(x, note_of(x->user)) &&
                            server_change(r, s, "RESET %s ALL", server_replica_word(s)));
     }
-    if (failed) {
+    if (cleanup.before.outcome) {
         run_recover(r, "cannot clean up");
-    } else {
-        first = r->failure;
-        run_recover(r, NULL);
     }
+    run_cleanup_end(r, &cleanup);
+    cleanup = run_cleanup_begin(r);
     if (x->user[0] && !x->from && !run_change(r, "DROP USER IF EXISTS '%s'", x->user)) {
         run_recover(r, "cannot remove the account of the restore");
         report_note("remove it later: holdfast user drop %s", x->user);
     }
     x->user[0] = 0;
     s->extra_time = 0;
-    r->must_finish = false;
-    r->failure = first;
+    run_cleanup_end(r, &cleanup);
     run_explain(
         r,
         x->has_channel

@@ -350,12 +350,9 @@ static bool restore_batch(struct undo *u, struct range range)
         u->is_commit_unknown = !server_ask(r, &u->source, "COMMIT") && !u->source.conn;
         return run_ok(r);
     }
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
-    r->must_finish = true;
+    struct cleanup cleanup = run_cleanup_begin(r);
     server_ask(r, &u->source, "ROLLBACK"); /* if this fails, closing the connection does it */
-    r->must_finish = false;
-    r->failure = failure.outcome ? failure : r->failure;
+    run_cleanup_end(r, &cleanup);
     return false;
 }
 
