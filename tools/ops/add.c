@@ -35,9 +35,7 @@ static void add_check_not_source(struct run *r, struct server *s)
     if (server_is_source(r, s)) {
         run_fail(r, "%s is the source, or has its server_id. The source is never replaced",
                  s->name);
-    } else if (changes_unfinished(&r->changes)) {
-        run_fail(r, "a source change is not finished; see holdfast source changes");
-    } else if (server_open(r, &source, run_status(r, STATUS_source)) &&
+    } else if (run_check_no_change(r) && server_open(r, &source, run_status(r, STATUS_source)) &&
                server_is_same(r, s, &source)) {
         run_fail(r, "%s is the source %s. The source is never replaced", s->name, source.name);
     }
@@ -46,12 +44,9 @@ static void add_check_not_source(struct run *r, struct server *s)
 static void add_check_recipient(struct run *r, struct server *s, const struct known_server *k)
 {
     LOCAL_SERVER(other);
-    const struct known_server *twin = known_server_with_same_uuid(r, s);
     add_check_not_source(r, s);
-    if (twin) {
-        run_fail(r, "%s has the same server_uuid as %s.\n%s", s->name, twin->address,
-                 CONDITION_ROWS[CONDITION_server_uuid].remedy);
-    } else if (server_has_readers(r, s)) {
+    known_server_check_uuid(r, s);
+    if (server_has_readers(r, s)) {
         run_fail(
             r,
             "%s has replicas, or readers of its binlog. Move them first: holdfast replica move HOST",

@@ -372,19 +372,12 @@ static void account_list_operator(struct run *r, const struct server *source)
     }
 }
 
-static void account_check_calm(struct run *r)
-{
-    if (changes_unfinished(&r->changes)) {
-        run_fail(r, "a source change is not finished; see holdfast source changes");
-    }
-}
-
 bool failover_account_provide(struct run *r, struct server_list named, bool renew)
 {
     LOCAL_SERVERS(all);
     LOCAL_STR(old) = mem_str(run_status(r, STATUS_failover_user));
     LOCAL_BUF(faults, RUN_TEXT_MAX);
-    account_check_calm(r);
+    run_check_no_change(r);
     servers_open(r, named, &all);
     account_list_operator(r, &all.source);
     if (is_made_by_holdfast(r, old) && !renew) {
@@ -409,7 +402,7 @@ static void account_take_existing(struct run *r)
     LOCAL_SERVERS(all);
     LOCAL_STR(old) = mem_str(run_status(r, STATUS_failover_user));
     LOCAL_BUF(faults, RUN_TEXT_MAX);
-    account_check_calm(r);
+    run_check_no_change(r);
     servers_open(r, (struct server_list){.n = 0}, &all);
     if (all.unreachable.len) {
         run_fail(r, "%s", buf_cstr(&all.unreachable));

@@ -51,9 +51,7 @@ void fill_source(struct run *r, struct server_list named)
     }
     LOCAL_GTIDS(all) = gtid_set_new(FLAVOUR_MYSQL);
     r->options.wait = r->options.wait ? r->options.wait : READ_S;
-    if (changes_unfinished(&r->changes)) {
-        run_fail(r, "a source change is not finished; see holdfast source changes");
-    }
+    run_check_no_change(r);
     if (server_open(r, &source, run_status(r, STATUS_source)) && !server_is_source(r, &source)) {
         run_fail(r, "%s is not the server that the cluster has followed", source.name);
     }

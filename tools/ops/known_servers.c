@@ -4,6 +4,7 @@
  * an error, because an empty value would mean "not replaced" or "has not crashed". */
 #include "tools/ops/known_servers.h"
 
+#include "protocol/admin/conditions.h"
 #include "protocol/base/mem.h"
 
 #include <inttypes.h>
@@ -78,6 +79,16 @@ const struct known_server *known_server_with_same_uuid(const struct run *r, cons
         }
     }
     return NULL;
+}
+
+bool known_server_check_uuid(struct run *r, const struct server *s)
+{
+    const struct known_server *twin = known_server_with_same_uuid(r, s);
+    if (twin) {
+        run_fail(r, "%s has the same server_uuid as %s.\n%s", s->name, twin->address,
+                 CONDITION_ROWS[CONDITION_server_uuid].remedy);
+    }
+    return run_ok(r);
 }
 
 bool known_server_is_filtered(struct run *r, const struct server *s)

@@ -26,6 +26,8 @@ struct known_server known_server_find(const struct run *r, uint32_t server_id);
 /* Returns another server of r->servers that has the server_uuid of `s`, as a copy of its data
  * directory does. NULL: none has. */
 const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s);
+/* Fails if there is such a server. */
+bool known_server_check_uuid(struct run *r, const struct server *s);
 /* Does the server lack rows, because it or its source has read through an account that is limited
  * to tables? Then it must be neither a candidate nor a donor, and nothing is restored to it. The
  * cluster does not see who reads from such a server, so this also stores that. */

@@ -140,18 +140,15 @@ static void moving_check_server(struct moving *m)
 {
     struct run *r = m->r;
     struct server *s = m->s;
-    const struct known_server *twin = known_server_with_same_uuid(r, s);
     bool was_stopped_by_us = moving_was_stopped_by_us(m);
     m->applies = s->applies || was_stopped_by_us;
     m->uses_list = source_list_is_in_use(r, s);
     if (server_is_source(r, s)) {
         run_fail(r, "%s is the source, or has its server_id", s->name);
-    } else if (changes_unfinished(&r->changes)) {
-        run_fail(r, "a source change is not finished; see holdfast source changes");
-    } else if (twin) {
-        run_fail(r, "%s has the same server_uuid as %s.\n%s", s->name, twin->address,
-                 CONDITION_ROWS[CONDITION_server_uuid].remedy);
-    } else if (m->known.unfinished & UNFINISHED_BUILD) {
+    }
+    run_check_no_change(r);
+    known_server_check_uuid(r, s);
+    if (m->known.unfinished & UNFINISHED_BUILD) {
         run_fail(r, "%s is not built yet. Finish that: holdfast replica add %s", s->name, s->name);
     } else if (m->known.replaced_by || m->known.refusal[0]) {
         run_fail(r, "%s may differ from the source. Check it: holdfast source rejoin %s", s->name,

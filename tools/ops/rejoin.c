@@ -136,15 +136,12 @@ struct rejoining {
 
 static void rejoin_check_cluster(struct run *r, const struct server *s)
 {
-    const struct known_server *twin = known_server_with_same_uuid(r, s);
     if (server_is_source(r, s)) {
         run_fail(r, "%s is the source%s", s->name, s->channels ? ", or has its server_id" : "");
-    } else if (changes_unfinished(&r->changes)) {
-        run_fail(r, "a source change is not finished; see holdfast source changes");
-    } else if (twin) {
-        run_fail(r, "%s has the same server_uuid as %s.\n%s", s->name, twin->address,
-                 CONDITION_ROWS[CONDITION_server_uuid].remedy);
-    } else if (s->channels > 1) {
+    }
+    run_check_no_change(r);
+    known_server_check_uuid(r, s);
+    if (s->channels > 1) {
         run_fail(r, "%s replicates over several channels; point the right one at a node by hand",
                  s->name);
     }

@@ -88,11 +88,8 @@ static void release_stop_following(struct run *r)
 static void release_check_no_other_source(struct run *r)
 {
     if (run_try(r, "SHOW SOURCE")) {
-        if (run_read_changes(r) && changes_unfinished(&r->changes)) {
-            run_fail(
-                r,
-                "nothing was changed: a source change is not finished; see holdfast source changes");
-        }
+        run_read_changes(r);
+        run_check_no_change(r);
     } else if (
         !r->options.dry_run &&
         !run_confirm(

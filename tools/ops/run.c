@@ -432,6 +432,14 @@ bool run_look(struct run *r)
     return run_look_at_status(r);
 }
 
+bool run_check_no_change(struct run *r)
+{
+    if (changes_unfinished(&r->changes)) {
+        run_fail(r, "a source change is not finished; see holdfast source changes");
+    }
+    return run_ok(r);
+}
+
 const char *run_status(struct run *r, enum status_variable variable)
 {
     const char *value = rows_find(&r->status, "", STATUS_NAMES[variable]);

@@ -176,6 +176,9 @@ bool run_look_at_status(struct run *r);
 /* Reads the changes, the servers, the settings, the status and r->held. */
 bool run_look(struct run *r);
 
+/* Fails if r->changes has a source change that is not finished. */
+bool run_check_no_change(struct run *r);
+
 /* These return what was read last. A name that the node does not report fails the run. */
 const char *run_status(struct run *r, enum status_variable variable);
 bool run_status_is_yes(struct run *r, enum status_variable variable);

@@ -20,9 +20,7 @@ enum {
 
 static void switch_check_cluster(struct run *r, const char *from)
 {
-    if (changes_unfinished(&r->changes)) {
-        run_fail(r, "another source change is not finished; see holdfast source changes");
-    } else if (run_source_phase(r) != SOURCE_STREAMING) {
+    if (run_check_no_change(r) && run_source_phase(r) != SOURCE_STREAMING) {
         run_fail(
             r,
             "the cluster does not get the binlog of %s. If that server is lost: holdfast source promote",
