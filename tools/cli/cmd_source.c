@@ -8,6 +8,7 @@
  * refuse a change, for example while the source is being followed; its message is printed. */
 #include "tools/cli/cli.h"
 
+#include "protocol/admin/checks.h"
 #include "protocol/wire/compress.h"
 
 #include <string.h>
@@ -211,6 +212,13 @@ int cmd_source_show(struct cli *cli)
 
 /* ---- check ---- */
 
+/* This reads SQL, whose form the servers fix, and no message. */
+static bool source_statement_ends_at_restart(const char *sql)
+{
+    static const char verb[] = "SET GLOBAL ";
+    return strncmp(sql, verb, sizeof verb - 1) == 0;
+}
+
 /* Prints, below the table, what is wrong and how to correct it. */
 static void source_print_advice(struct buf *b, const struct result *r)
 {
@@ -219,10 +227,10 @@ static void source_print_advice(struct buf *b, const struct result *r)
     for (size_t i = 0; i < r->nrows; i++) {
         const char *name = rows_cell(r, i, "Name"), *state = rows_cell(r, i, "State");
         const char *sql = rows_cell(r, i, "Statement"), *run = rows_cell(r, i, "Run");
-        if (strcmp(state, "ok") == 0) {
+        if (strcmp(state, check_state_text(CHECK_OK)) == 0) {
             continue;
         }
-        bool is_advice = strcmp(state, "advice") == 0;
+        bool is_advice = strcmp(state, check_state_text(CHECK_ADVICE)) == 0;
         wrong += !is_advice;
         advised += is_advice;
         out_text(b, "\n", name, "");
@@ -232,7 +240,8 @@ static void source_print_advice(struct buf *b, const struct result *r)
             out_text(b, "  ", run, sql[0] ? ":\n" : "\n");
         }
         if (sql[0]) {
-            global = global || (!strncmp(sql, "SET GLOBAL ", 11) && strcmp(name, "semi_sync") != 0);
+            global = global || (source_statement_ends_at_restart(sql) &&
+                                strcmp(name, CONDITION_ROWS[CONDITION_semi_sync].name) != 0);
             out_text(b, "  ", sql, ";\n");
         }
     }
