@@ -93,7 +93,7 @@ static void op_fatal(struct env *env, const char *line)
     sim_log_line(sim, sim_env_of(env), ENV_ERROR, text);
     CHECK(sim->unwind && sim->current && sim->current->process == p);
     if (!p->ghost) {
-        snprintf(p->host->last_words, sizeof p->host->last_words, "%.390s", line);
+        snprintf(p->host->cluster_verdicts, sizeof p->host->cluster_verdicts, "%.390s", line);
         process_die(p, SIM_KILL, sim_time(sim));
     }
     keep_stack(p);

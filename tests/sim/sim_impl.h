@@ -98,7 +98,7 @@ struct sim_host {
     struct fault faults[SIM_CALLS];
     struct sim_fault fault;
     struct sim_struck struck;
-    char last_words[LOG_LINE_BYTES];
+    char cluster_verdicts[LOG_LINE_BYTES];
     uint64_t room; /* see sim_host_room */
     uint64_t crash_in;
     enum sim_crash crash_kind;

@@ -325,12 +325,12 @@ void sim_watch(struct sim_host *host, const char *path)
 
 const char *sim_last_words(const struct sim_host *host)
 {
-    return host->last_words;
+    return host->cluster_verdicts;
 }
 
 void sim_forget_words(struct sim_host *host)
 {
-    host->last_words[0] = 0;
+    host->cluster_verdicts[0] = 0;
 }
 
 void sim_see_writes(struct sim *sim, sim_write_seen *seen, void *arg)

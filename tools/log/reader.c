@@ -262,7 +262,7 @@ static void show_progress(struct log_reader *reader)
     struct log_stream *s = &reader->stream;
     char time[LOG_TIME_SIZE];
     reader->looked_up_at = s->bytes_read;
-    if (run_show_life(s->r) && s->bytes_read < s->bytes_expected) {
+    if (run_check_interrupt(s->r) && s->bytes_read < s->bytes_expected) {
         log_time_text(reader->txn.time, time);
         progress_show(s->bytes_read, s->bytes_expected, "%s of %s  %s",
                       units_size_text(s->bytes_read).text, units_size_text(s->bytes_expected).text,

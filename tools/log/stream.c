@@ -233,11 +233,11 @@ bool log_stream_next(struct log_stream *s, struct span *event)
     while (run_ok(s->r)) {
         if (!s->next.era) {
             find_start(s, "");
-            if (!s->next.era && (!s->follows || !run_show_life(s->r) || usleep(RETRY_US))) {
+            if (!s->next.era && (!s->follows || !run_check_interrupt(s->r) || usleep(RETRY_US))) {
                 return false;
             }
         } else if (!s->node.conn) {
-            if (run_show_life(s->r)) {
+            if (run_check_interrupt(s->r)) {
                 request_dump(s);
             }
         } else {
@@ -254,7 +254,7 @@ bool log_stream_next(struct log_stream *s, struct span *event)
                 return true;
             }
             if (rv == 0) {
-                run_show_life(s->r);
+                run_check_interrupt(s->r);
             } else {
                 bool is_refusal = rv == E_PEER || rv == E_CORRUPT || rv == E_MALFORMED;
                 lose_connection(s, is_refusal && ++s->refusals > s->node.naddrs, em.text);

@@ -228,7 +228,7 @@ static void add_make_quiet(struct run *r, struct server *s, bool has_data)
 /* A copy has the donor's errant GTIDs, such as that of a FLUSH. */
 static void add_remove_errant_gtids(struct run *r, struct server *s)
 {
-    if (s->flavour != FLAVOUR_MYSQL || !server_look(r, s) || !run_look_at_status(r)) {
+    if (s->flavour != FLAVOUR_MYSQL || !server_look(r, s) || !run_read_status_and_gtids(r)) {
         return;
     }
     LOCAL_GTIDS(errant) = inspect_own_transactions(r, s);
@@ -317,7 +317,7 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
         known_server_alter_text(r, s->server_id, "REFUSED", "its rebuild is not finished");
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
     }
-    run_look(r);
+    run_read_cluster(r);
     add_check_not_source(r, s);
     add_stop_scheduler(r, s);
     clone_end_leftover(r, s);
@@ -383,11 +383,11 @@ void add_replica(struct run *r, const struct add_options *options)
     struct known_server k;
     char *named[] = {options->address, (char *)options->donor};
     server_prepare_login(r, (struct server_list){named, options->donor ? 2 : 1});
-    run_look(r);
+    run_read_cluster(r);
     server_open(r, &s, options->address);
     json_str(&r->json, "server", s.name);
     server_claim(r, &s, false);
-    if (!run_look(r) || !known_server_read(r, s.server_id, &k)) {
+    if (!run_read_cluster(r) || !known_server_read(r, s.server_id, &k)) {
         return;
     }
     add_check_recipient(r, &s, &k);

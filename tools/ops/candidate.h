@@ -1,5 +1,5 @@
 /* candidate.h: which servers may become the source, and which one is the best? Nothing here changes
- * anything. All functions need run_look. */
+ * anything. All functions need run_read_cluster. */
 #ifndef HOLDFAST_TOOLS_OPS_CANDIDATE_H
 #define HOLDFAST_TOOLS_OPS_CANDIDATE_H
 

@@ -156,7 +156,7 @@ static unsigned check_server(struct run *r, const struct known_server *k)
 void check_servers(struct run *r)
 {
     unsigned blocking = 0, checked = 0;
-    if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_look(r)) {
+    if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_cluster(r)) {
         return;
     }
     r->connect_quickly = true;

@@ -17,8 +17,9 @@ enum compare_scope {
     COMPARE_ALL /* also every row of every table, and the catalog */
 };
 
-/* Compares a server (server_open) that replicates and has caught up. Needs run_look. `tables`: a
- * line "database<TAB>table" for each table of the cut tail, or "*" for all; may be NULL.
+/* Compares a server (server_open) that replicates and has caught up. Needs run_read_cluster.
+ * `tables`: a line "database<TAB>table" for each table of the cut tail, or "*" for all; may be
+ * NULL.
  *
  * True: the server equals the source, and replicates. Otherwise the run has failed:
  * - *is_final: trying again will not help. Either the server differs and needs a rebuild; its

@@ -163,7 +163,7 @@ static void compensate_check_replica(struct run *r, const struct server *s)
 /* Compares both sides again. The source may have committed more meanwhile. */
 static void compensate_check_complete(struct run *r, struct server *s)
 {
-    if (run_look_at_status(r) && server_look(r, s)) {
+    if (run_read_status_and_gtids(r) && server_look(r, s)) {
         LOCAL_DIFFERENCE(d) = difference_of(r, s);
         if (d.n_lacking) {
             run_fail(
@@ -270,7 +270,7 @@ void compensate_servers(struct run *r, struct server_list named)
         server_look(r, &servers[n]);
     }
     /* Read the cluster's GTIDs after the servers'. Otherwise a server would seem to be ahead. */
-    run_look_at_status(r);
+    run_read_status_and_gtids(r);
     for (size_t i = 0; i < n; i++) {
         server_check_flavour(r, &servers[i]);
     }

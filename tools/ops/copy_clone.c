@@ -127,7 +127,7 @@ static void clone_run(struct copy *c, const char *sql)
     }
     conn_set_timeout(second.conn, POLL_MS);
     int rv = conn_query(second.conn, sql, &answer, &em);
-    for (double seen_at = clock_seconds(); rv == E_TIMEOUT && run_show_life(r);) {
+    for (double seen_at = clock_seconds(); rv == E_TIMEOUT && run_check_interrupt(r);) {
         seen_at = c->recipient->conn ? clock_seconds() : seen_at;
         if (clock_seconds() > seen_at + END_S) {
             run_fail(r, "%s does not answer any more", c->recipient->name);

@@ -262,7 +262,7 @@ bool dump_watch(struct dumping *g)
         }
         g->watched_at = clock_seconds();
     }
-    return run_show_life(r);
+    return run_check_interrupt(r);
 }
 
 bool dump_send(struct dumping *g, const struct buf *statements)
@@ -432,7 +432,7 @@ bool dump_copy(struct copy *c)
         c->donor->locked) { /* that ends the lock, whatever state the connection is in */
         server_close(c->donor);
     }
-    if (r->options.dry_run || !server_look(r, s) || !run_look_at_status(r)) {
+    if (r->options.dry_run || !server_look(r, s) || !run_read_status_and_gtids(r)) {
         return run_ok(r);
     }
     server_change(r, s, "FLUSH LOCAL PRIVILEGES");

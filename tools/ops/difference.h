@@ -1,5 +1,5 @@
 /* difference.h: compares the transactions of a server (server_look) with those that the cluster
- * holds (run_look_at_status). */
+ * holds (run_read_status_and_gtids). */
 #ifndef HOLDFAST_TOOLS_OPS_DIFFERENCE_H
 #define HOLDFAST_TOOLS_OPS_DIFFERENCE_H
 

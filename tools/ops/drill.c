@@ -17,7 +17,7 @@ static enum drill_state drill_state(struct run *r)
 void drill_failover(struct run *r)
 {
     bool dry = r->options.dry_run;
-    if (run_connect(r) && run_look(r) && !dry &&
+    if (run_connect(r) && run_read_cluster(r) && !dry &&
         !run_confirm(
             r,
             "A drill really changes the source, and clients cannot write for a moment. Continue?")) {

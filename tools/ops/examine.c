@@ -330,7 +330,7 @@ void examine_server(struct run *r, char *address)
     server_prepare_login(r, (struct server_list){&address, 1});
     server_connect(r, &s, address);
     server_look(r, &s);
-    run_look_at_status(r);
+    run_read_status_and_gtids(r);
     server_check_flavour(r, &s);
     server_find_plugin(r, &s);
     examine_refuse_waiting(r, &s);

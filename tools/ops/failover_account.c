@@ -452,7 +452,7 @@ void set_failover_account(struct run *r, const struct account_options *options)
 {
     if (options->remove) {
         account_remove(r);
-    } else if (server_prepare_login(r, (struct server_list){.n = 0}) && run_look(r)) {
+    } else if (server_prepare_login(r, (struct server_list){.n = 0}) && run_read_cluster(r)) {
         if (options->existing) {
             account_take_existing(r);
         } else {

@@ -1,5 +1,5 @@
 /* failover_account.h: the account with which the nodes check and change the database servers. The
- * functions need run_look. */
+ * functions need run_read_cluster. */
 #ifndef HOLDFAST_TOOLS_OPS_FAILOVER_ACCOUNT_H
 #define HOLDFAST_TOOLS_OPS_FAILOVER_ACCOUNT_H
 

@@ -39,7 +39,7 @@ void fill_source(struct run *r, struct server_list named)
 {
     LOCAL_SERVER(source);
     LOCAL_BUF(text, RUN_TEXT_MAX);
-    if (!server_prepare_login(r, named) || !run_look(r)) {
+    if (!server_prepare_login(r, named) || !run_read_cluster(r)) {
         return;
     }
     if (gtid_set_flavour(r->held) == FLAVOUR_MARIADB) {

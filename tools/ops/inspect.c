@@ -146,7 +146,7 @@ static void ask_lag(struct question *q)
         clock_nap();
     }
     if (q->in->measures_lag && q->s->running) {
-        run_look_at_status(q->r); /* the server has gone on meanwhile */
+        run_read_status_and_gtids(q->r); /* the server has gone on meanwhile */
     }
 }
 
@@ -649,7 +649,7 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
     struct question q = {.r = r, .s = s, .in = in, .known = known_server_find(r, s->server_id)};
     memset(in->found, 0, sizeof in->found);
     /* Read the cluster's GTIDs after the server's. Otherwise the server would seem to be ahead. */
-    run_look_at_status(r);
+    run_read_status_and_gtids(r);
     for (size_t id = 0; id < CONDITION_COUNT && run_ok(r); id++) {
         const struct condition *row = &CONDITION_ROWS[id];
         /* Nothing else matters for an old source until it has rejoined, unless it is a danger. */

@@ -1,5 +1,6 @@
 /* inspect.h: checks the conditions of protocol/admin/conditions.h on one server, with an
- * administrator's account. Nothing here changes a database server. All functions need run_look. */
+ * administrator's account. Nothing here changes a database server. All functions need
+ * run_read_cluster. */
 #ifndef HOLDFAST_TOOLS_OPS_INSPECT_H
 #define HOLDFAST_TOOLS_OPS_INSPECT_H
 

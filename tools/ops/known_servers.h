@@ -17,7 +17,7 @@ struct known_server {
     char refusal[400], accepted[256], uuid[UUID_TEXT_SIZE];
 };
 
-/* Reads all servers into r->servers. run_look does that, too. */
+/* Reads all servers into r->servers. run_read_cluster does that, too. */
 bool known_servers_read(struct run *r);
 /* Asks for one server, which need not be known. An account with the role `gate` may do that. */
 bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k);

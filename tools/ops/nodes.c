@@ -85,7 +85,7 @@ bool nodes_choose(struct run *r, const struct server *s, struct nodes *nodes,
     double end = clock_seconds() + KEEP_UP_MS / 1000.0;
     const struct node_place *wanted;
     while ((wanted = nodes_nth(nodes, nth, 0)) && wanted->applied < index &&
-           clock_seconds() < end && run_show_life(r) && nodes_ask(r, s, " FRESH", nodes)) {
+           clock_seconds() < end && run_check_interrupt(r) && nodes_ask(r, s, " FRESH", nodes)) {
         usleep(POLL_US);
     }
     wanted = wanted && wanted->applied >= index ? wanted : nodes_nth(nodes, nth, index);

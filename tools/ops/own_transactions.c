@@ -55,7 +55,7 @@ static bool own_is_done(const struct reading *g)
 
 static int own_check_time(struct reading *g, struct errmsg *em)
 {
-    if (!run_show_life(g->r)) {
+    if (!run_check_interrupt(g->r)) {
         return err_set(em, E_IO, "%s", g->r->failure.text);
     }
     if (clock_seconds() - g->time.began >= g->time.timeout) {

@@ -252,7 +252,7 @@ static void prepare_run(struct run *r, struct preparation *p)
 
 void prepare_candidates(struct run *r, const struct prepare_options *options)
 {
-    if (!server_prepare_login(r, options->named) || !run_look(r)) {
+    if (!server_prepare_login(r, options->named) || !run_read_cluster(r)) {
         return;
     }
     struct preparation *p = mem_new(sizeof *p);

@@ -151,11 +151,11 @@ static bool promote_attempt(struct promotion *p)
     }
     struct failure failure = r->failure;
     run_recover(r, "the next candidate is tried");
-    if (!run_show_life(r)) { /* it was a signal */
+    if (!run_check_interrupt(r)) { /* it was a signal */
         r->failure = failure;
         return false;
     }
-    run_look(r);
+    run_read_cluster(r);
     source_change_choose_number(r);
     return promote_check_source_is_gone(p);
 }
@@ -163,7 +163,7 @@ static bool promote_attempt(struct promotion *p)
 void promote_replica(struct run *r, const struct promote_options *options)
 {
     struct promotion p = {.r = r, .options = options};
-    if (!server_prepare_login(r, options->candidate.named) || !run_look(r)) {
+    if (!server_prepare_login(r, options->candidate.named) || !run_read_cluster(r)) {
         return;
     }
     snprintf(p.from, sizeof p.from, "%s", run_status(r, STATUS_source));

@@ -21,7 +21,7 @@
 #include "tools/ops/cluster_account.h"
 #include "tools/ops/direct_replicas.h"
 #include "tools/ops/known_servers.h"
-#include "tools/ops/last_word.h"
+#include "tools/ops/cluster_verdict.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 #include "tools/ops/revert.h"
@@ -237,7 +237,7 @@ static void protect_await_caught_up(struct protection *p)
             progress_show(0, 0, "%s to go", units_size_text(strtoull(lag, NULL, 10)).text);
         }
         clock_nap();
-        run_show_life(r);
+        run_check_interrupt(r);
     }
 }
 
@@ -436,7 +436,7 @@ static void protect_say_verdict(struct run *r, const struct direct_replicas *rep
 {
     LOCAL_BUF(command, RUN_TEXT_MAX);
     run_say(r, "%s", "");
-    if (last_word_say(r) >= LAST_WORD_UNPROTECTED) {
+    if (cluster_verdict_print(r) >= CLUSTER_VERDICT_UNPROTECTED) {
         run_fail(
             r,
             "commits are not protected yet. Nothing was undone, so they are as soon as the reason is removed.\n"

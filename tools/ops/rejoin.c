@@ -58,7 +58,7 @@ static struct gtid_set *rejoin_find_suspects(struct run *r, const struct differe
 static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
 {
     LOCAL_BUF(named, RUN_TEXT_MAX);
-    if (!server_look(r, s) || !run_look_at_status(r)) {
+    if (!server_look(r, s) || !run_read_status_and_gtids(r)) {
         return false;
     }
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
@@ -266,7 +266,7 @@ static void rejoin_store_refusal(struct rejoining *j)
 bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_options *options)
 {
     struct rejoining j = {.r = r, .options = options, .s = s};
-    run_look(r);
+    run_read_cluster(r);
     j.known = known_server_find(r, s->server_id);
     rejoin_check_cluster(r, s);
     if (r->options.unattended) {
@@ -306,7 +306,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
 void rejoin_server(struct run *r, const struct rejoin_options *options)
 {
     LOCAL_SERVER(s);
-    if (!server_prepare_login(r, options->named) || !run_look(r)) {
+    if (!server_prepare_login(r, options->named) || !run_read_cluster(r)) {
         return;
     }
     r->connect_quickly = r->options.unattended;

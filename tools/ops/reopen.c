@@ -67,7 +67,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
         known_server_alter(r, s->server_id, "GATE OFF");
     }
     if (waits && may_open) {
-        run_look_at_status(r);
+        run_read_status_and_gtids(r);
         source_change_open(r, s);
     } else if (s->flavour == FLAVOUR_MARIADB) {
         reopen_switch_semi_sync_on(r, s);

@@ -73,7 +73,8 @@ static bool replica_confirm_relay_log(struct run *r, struct server *s)
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->received, r->held);
     /* A direct replica of a living source is a moment ahead of the cluster. */
     for (double end = clock_seconds() + ACK_S; !cut && !gtid_set_subset(only, r->held) &&
-                                               clock_seconds() < end && run_look_at_status(r);) {
+                                               clock_seconds() < end &&
+                                               run_read_status_and_gtids(r);) {
         clock_nap();
     }
     if (!run_ok(r) || cut || gtid_set_subset(only, r->held)) {

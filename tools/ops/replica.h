@@ -46,7 +46,7 @@ void replica_put_detach(const struct server *s, struct buf *sql);
 
 /* Makes any server, also an old source, a read-only replica of a node. Creates an account for it in
  * the cluster, chooses the node (nodes.h), and gives MySQL the list of all nodes (source_list.h).
- * Needs server_open and run_look. */
+ * Needs server_open and run_read_cluster. */
 bool replica_follow_node(struct run *r, struct server *s);
 /* Waits until the server has all transactions in r->held. may_point: if the server gets nothing
  * from its present source, does replica_follow_node. */

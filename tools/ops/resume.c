@@ -36,7 +36,7 @@ static void resume_unfinished(struct run *r)
 
 void resume_change(struct run *r)
 {
-    if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_look(r)) {
+    if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_cluster(r)) {
         return;
     }
     if (changes_unfinished(&r->changes)) {

@@ -492,7 +492,7 @@ bool rewind_server(struct run *r, const struct rewind_options *options)
 {
     /* The gate's account may run no other SHOW statements than these two. The changes come first:
      * that statement waits until the node is up to date. */
-    if (!run_connect(r) || !run_read_changes(r) || !run_look_at_status(r)) {
+    if (!run_connect(r) || !run_read_changes(r) || !run_read_status_and_gtids(r)) {
         return false;
     }
     struct rewind *w = MEM_NEW(struct rewind, .r = r, .options = options, .dir = options->data_dir,

@@ -251,7 +251,7 @@ bool run_try(struct run *r, const char *sql)
 
 bool run_change_secret(struct run *r, const char *sql, const char *shown)
 {
-    run_show_life(r);
+    run_check_interrupt(r);
     run_show(r, NULL, "%s", shown);
     r->may_have_run = false;
     if (!r->options.dry_run && run_sql(r, "%s", sql)) {
@@ -290,7 +290,7 @@ bool run_record(struct run *r, enum handover_step step)
 {
     /* For tests: stop after this step, so that they can kill something at exactly that moment. */
     const char *pause = getenv("HOLDFAST_PAUSE_AFTER");
-    if (run_show_life(r) && run_send_step(r, step)) {
+    if (run_check_interrupt(r) && run_send_step(r, step)) {
         r->change.has_step = true;
         r->change.step = step;
         if (pause && !strcmp(pause, HANDOVER_STEP_NAMES[step])) {
@@ -325,7 +325,7 @@ static bool run_is_interrupted(void)
     return false;
 }
 
-bool run_show_life(struct run *r)
+bool run_check_interrupt(struct run *r)
 {
     if (!r->must_finish && run_is_interrupted()) {
         return run_fail(r, "interrupted");
@@ -355,7 +355,7 @@ bool run_wait(struct run *r, struct waiting *w, const char *what, ...)
         progress_show(0, 0, "%s", buf_cstr(&text));
     }
     usleep(waited < 1 ? SOON_US : LATER_US);
-    return run_show_life(r);
+    return run_check_interrupt(r);
 }
 
 /* ---- what the cluster knows ---- */
@@ -405,7 +405,7 @@ bool run_read_changes(struct run *r)
     return true;
 }
 
-bool run_look_at_status(struct run *r)
+bool run_read_status_and_gtids(struct run *r)
 {
     if (!run_read_status(r)) {
         return false;
@@ -421,7 +421,7 @@ bool run_look_at_status(struct run *r)
     return run_ok(r);
 }
 
-bool run_look(struct run *r)
+bool run_read_cluster(struct run *r)
 {
     /* Ask this first: it waits until the node is up to date, so the next answers are current
      * too. */
@@ -429,7 +429,7 @@ bool run_look(struct run *r)
     /* The settings before the servers: `source prepare` stores them in the opposite order. */
     run_read_settings(r);
     known_servers_read(r);
-    return run_look_at_status(r);
+    return run_read_status_and_gtids(r);
 }
 
 bool run_check_no_change(struct run *r)

@@ -56,7 +56,8 @@ struct run {
     struct changes changes;
     struct known_server *servers; /* known_servers.h */
     size_t n_servers;
-    struct gtid_set *held;   /* the transactions that the cluster holds; see run_look_at_status */
+    struct gtid_set
+        *held; /* the transactions that the cluster holds; see run_read_status_and_gtids */
     unsigned leader_timeout; /* seconds for which a statement is sent again while no node leads */
 
     /* Fields of the JSON document. A procedure adds its own, also if no JSON is printed. */
@@ -139,7 +140,7 @@ void run_hold_signals(void);
 /* Fails if a signal has arrived, unless must_finish is set. During a source change it also tells
  * the cluster, at most once a second, that this runner is alive, and fails if another runner has
  * taken over. Every step calls it. */
-bool run_show_life(struct run *r);
+bool run_check_interrupt(struct run *r);
 
 struct waiting {
     double began, timeout; /* in seconds; `began` is from clock_seconds */
@@ -172,9 +173,9 @@ bool run_read_own_status(struct run *r); /* that of the node, which needs no lea
 bool run_read_settings(struct run *r);
 bool run_read_changes(struct run *r); /* needs a majority */
 /* run_read_status, and r->held. Fails if the cluster holds no GTID. */
-bool run_look_at_status(struct run *r);
+bool run_read_status_and_gtids(struct run *r);
 /* Reads the changes, the servers, the settings, the status and r->held. */
-bool run_look(struct run *r);
+bool run_read_cluster(struct run *r);
 
 /* Fails if r->changes has a source change that is not finished. */
 bool run_check_no_change(struct run *r);

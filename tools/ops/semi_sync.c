@@ -164,7 +164,7 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
 {
     struct waiting w = run_begin_wait(r, FOLLOW_S);
     server_look(r, s);
-    while (!r->options.dry_run && run_look_at_status(r)) {
+    while (!r->options.dry_run && run_read_status_and_gtids(r)) {
         enum source_phase phase = run_source_phase(r);
         const char *error = run_status(r, STATUS_source_error);
         if (s->server_id == strtoul(run_status(r, STATUS_era_server_id), NULL, 10) &&

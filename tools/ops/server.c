@@ -47,7 +47,8 @@ static bool server_failed(struct run *r, struct server *s, int rv, const struct 
 
 static bool server_is_usable(struct run *r, const struct server *s)
 {
-    return run_show_life(r) && (s->conn || run_fail(r, "%s: the connection is lost", s->name));
+    return run_check_interrupt(r) &&
+           (s->conn || run_fail(r, "%s: the connection is lost", s->name));
 }
 
 /* Sends a statement to a usable server, and waits for the answer. */
@@ -60,7 +61,7 @@ static bool server_send(struct run *r, struct server *s, const char *sql, struct
     for (unsigned waited = 1; rv == E_TIMEOUT && waited < timeout; waited++) {
         /* Outside a source change a signal waits for the answer. Otherwise the statement could take
          * effect after the one that undoes it. */
-        if ((r->change.has_step || s->stops_at_signal) && !run_show_life(r)) {
+        if ((r->change.has_step || s->stops_at_signal) && !run_check_interrupt(r)) {
             break;
         }
         rv = conn_await(s->conn, answer, &em);
@@ -429,7 +430,7 @@ static bool server_log_in(struct run *r, struct server *s)
         .connect_ms = quickly ? QUICK_CONNECT_MS : r->node->timeout * 1000,
         .answer_ms = r->node->timeout * 1000,
     };
-    if (run_show_life(r) && conn_open(&opts, &s->conn, &refused, &em)) {
+    if (run_check_interrupt(r) && conn_open(&opts, &s->conn, &refused, &em)) {
         run_fail(
             r,
             refused
@@ -554,16 +555,16 @@ bool server_claim(struct run *r, struct server *s, bool by_force)
     unsigned long other =
         strtoul(server_value(r, s, "SELECT NULLIF(IS_USED_LOCK('holdfast_role'), CONNECTION_ID())"),
                 NULL, 10);
-    /* makes run_show_life ask the cluster at once whether the source change is still ours */
+    /* makes run_check_interrupt ask the cluster at once whether the source change is still ours */
     r->change.recorded_at = 0;
-    if (other && by_force && run_show_life(r) && !server_change(r, s, "KILL %lu", other)) {
+    if (other && by_force && run_check_interrupt(r) && !server_change(r, s, "KILL %lu", other)) {
         run_recover(r, NULL); /* that connection may have ended by itself */
     }
     if (!value_is_yes(server_value(r, s, "SELECT GET_LOCK('holdfast_role', 3)"))) {
         run_fail(r, "another holdfast command is working on %s", s->name);
     }
     r->change.recorded_at = 0;
-    return run_show_life(r);
+    return run_check_interrupt(r);
 }
 
 bool server_is_claimed(struct run *r, struct server *s)

@@ -17,7 +17,7 @@
 #include "protocol/base/mem.h"
 #include "tools/ops/events.h"
 #include "tools/ops/known_servers.h"
-#include "tools/ops/last_word.h"
+#include "tools/ops/cluster_verdict.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
@@ -108,7 +108,7 @@ static void change_complete_new(struct source_change *c)
     struct waiting w = c->planned
                            ? (struct waiting){.began = clock_seconds(), .timeout = LAST_BIT_S}
                            : run_begin_wait(r, CATCH_UP_S);
-    run_look(r);
+    run_read_cluster(r);
     run_say(r, "The binlog of %s ends at %s: no node acknowledges anything after that.", c->from,
             run_status(r, STATUS_committed_position));
     run_say(r, "Bring %s to that end, and follow it:", c->to);
@@ -190,7 +190,7 @@ static void change_demote_old(struct source_change *c)
     struct server *s = &c->old;
     run_say(r, "Make the old source a replica:");
     if (!r->options.dry_run && semi_sync_check_no_waiting(r, s) &&
-        read_only_stop_all_writes(r, s) && server_look(r, s) && run_look_at_status(r) &&
+        read_only_stop_all_writes(r, s) && server_look(r, s) && run_read_status_and_gtids(r) &&
         gtid_brings_more(r->held, s->has)) {
         run_fail(r, "it has transactions of its own: holdfast source check %s", s->name);
     }
@@ -270,7 +270,7 @@ static void change_say_result(struct source_change *c)
     }
     /* A node must be free for its next job. Its status shows the verdict. */
     c->judged = !r->options.unattended;
-    bool protected = c->judged && last_word_say(r) == LAST_WORD_PROTECTED;
+    bool protected = c->judged && cluster_verdict_print(r) == CLUSTER_VERDICT_PROTECTED;
     run_done(r, "%s is the source%s (change %" PRIu64 ").", c->to,
              protected ? ", and is protected" : "", r->change.number);
 }
@@ -312,7 +312,7 @@ void source_change_undo(struct source_change *c)
     struct run *r = c->r;
     run_say(r, "Undo the change:");
     run_record(r, HANDOVER_UNDOING);
-    run_look(r);
+    run_read_cluster(r);
     /* Open new connections, because the existing ones may be broken. Restore the old source first,
      * because clients are waiting for it. */
     source_change_free(c);
@@ -450,7 +450,8 @@ bool source_change_take(struct source_change *c)
     change_choose_runner(r);
     run_sql(r, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " TAKE", r->change.number,
             r->change.runner);
-    if (!run_look(r)) { /* the old runner may have recorded another step before it was replaced */
+    if (!run_read_cluster(
+            r)) { /* the old runner may have recorded another step before it was replaced */
         return false;
     }
     const struct change *record = change_record(r);

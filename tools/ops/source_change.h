@@ -21,8 +21,8 @@ void source_change_free(struct source_change *c);
 #define LOCAL_SOURCE_CHANGE(name) \
     __attribute__((cleanup(source_change_free))) struct source_change name
 
-/* Call it before the checks, right after run_look. If another change begins during the checks, it
- * takes this number, and the cluster refuses ours. */
+/* Call it before the checks, right after run_read_cluster. If another change begins during the
+ * checks, it takes this number, and the cluster refuses ours. */
 void source_change_choose_number(struct run *r);
 /* Begins the change from c->from to the open server c->new, and runs it to its end. If the run has
  * failed already, only says that no server was changed. force: the old source may still answer. */

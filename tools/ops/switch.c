@@ -94,7 +94,7 @@ static void switch_await_caught_up(struct run *r, struct server *s)
     }
     do {
         began = clock_seconds();
-    } while (run_look_at_status(r) && replica_catch_up(r, s, &w, false) &&
+    } while (run_read_status_and_gtids(r) && replica_catch_up(r, s, &w, false) &&
              clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s does not keep up", s->name));
     if (run_recover(r, "it does not catch up")) {
         run_fail(r, "%s lags; --wait DURATION waits longer for it", s->name);
@@ -119,7 +119,7 @@ void switch_source(struct run *r, const struct candidate_options *options)
     LOCAL_SOURCE_CHANGE(c) = {.r = r, .planned = true};
     LOCAL_CANDIDATES(candidates);
     struct env_addr node;
-    if (!server_prepare_login(r, options->named) || !run_look(r)) {
+    if (!server_prepare_login(r, options->named) || !run_read_cluster(r)) {
         return;
     }
     snprintf(c.from, sizeof c.from, "%s", run_status(r, STATUS_source));

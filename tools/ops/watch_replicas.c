@@ -1,6 +1,6 @@
 /* watch_replicas.c: `holdfast replica watch` tells its node what each known replica has applied.
  * With an account for failovers, every node runs it. On the leader it also moves replicas
- * (move_replica.h).
+ * (auto_move.h).
  *
  * Happy path: this process keeps one child for each known server but the source, so that a server
  * that hangs delays no other. Once a second, the child asks the leader what the cluster holds,
@@ -15,7 +15,7 @@
 #include "protocol/binlog/applied_lag.h"
 #include "tools/client/parent.h"
 #include "tools/ops/known_servers.h"
-#include "tools/ops/move_replica.h"
+#include "tools/ops/auto_move.h"
 #include "tools/ops/read_only.h"
 
 #include <inttypes.h>
@@ -145,7 +145,7 @@ static void watched_move(struct watched *w)
         return;
     }
     if (nodes_read(r, &w->server, &nodes)) {
-        move_replica_if_needed(r, &w->server, &nodes);
+        auto_move_if_needed(r, &w->server, &nodes);
     }
     if (!run_ok(r) && strncmp(r->failure.text, w->last_error, sizeof w->last_error - 1) != 0) {
         report_warn("cannot keep %s below a node: %s", w->known->address, r->failure.text);
@@ -173,7 +173,7 @@ static void watch_one_server(struct run *r, const struct known_server *known)
     struct watched w = {.r = r, .known = known};
     enum replication_state state = REPLICATION_UNKNOWN;
     while (state != REPLICATION_UNREACHABLE) {
-        if (run_look_at_status(r)) {
+        if (run_read_status_and_gtids(r)) {
             if (known_server_is_source(r, known)) {
                 break;
             }

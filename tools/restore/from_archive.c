@@ -103,7 +103,7 @@ static void choose_history(struct restore *x)
     uint64_t wanted = x->options->era;
     size_t begin = 0, histories = 0, chosen = 0, n = 0;
     LOCAL_BUF(eras, RUN_TEXT_MAX);
-    for (size_t end = 1; end <= f->n_names && run_show_life(x->r); end++) {
+    for (size_t end = 1; end <= f->n_names && run_check_interrupt(x->r); end++) {
         if (end == f->n_names || follows_reset(x, end)) {
             uint64_t first = f->names[begin].era, last = f->names[end - 1].era;
             buf_printf(&eras, "%s%" PRIu64 " to %" PRIu64, histories++ ? ", " : "", first, last);
@@ -127,7 +127,7 @@ static void choose_history(struct restore *x)
 
 static bool goes_on(void *r)
 {
-    return run_show_life(r);
+    return run_check_interrupt(r);
 }
 
 bool from_archive_open(struct restore *x)
@@ -179,7 +179,7 @@ static bool find_needed_files(struct restore *x)
     struct from_archive *f = x->from;
     LOCAL_GTIDS(backup) = gtid_set_copy(x->backup);
     (void)gtid_set_keep_related(backup, x->r->held);
-    while (run_show_life(x->r) && f->n_names) {
+    while (run_check_interrupt(x->r) && f->n_names) {
         const struct archive_file *oldest = f->n ? &f->files[f->n - 1] : NULL;
         if (oldest && reader_has_all_before(backup, oldest->before) &&
             (!oldest->before || !gtid_set_subset(backup, oldest->before) ||

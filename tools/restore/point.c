@@ -285,7 +285,8 @@ static void walk_note_if_current(struct walk *w)
     while (o->until == time(NULL)) {
         clock_nap();
     }
-    w->is_current = !o->from.url && run_look_at_status(r) && run_status_is_yes(r, STATUS_protected);
+    w->is_current = !o->from.url && run_read_status_and_gtids(r) &&
+                    run_status_is_yes(r, STATUS_protected);
 }
 
 bool point_find(struct restore *x)

@@ -167,7 +167,7 @@ static bool restore_ask_any_cluster(struct restore *x)
         return run_ok(r);
     }
     r->held = NULL;
-    if (run_look(r)) {
+    if (run_read_cluster(r)) {
         spare_check_unknown(x);
     } else {
         run_recover(r, "the cluster does not say which servers it knows");
@@ -187,7 +187,7 @@ static bool restore_open(struct restore *x)
         return server_prepare_login_without_node(r, named) && from_archive_open(x) &&
                restore_open_server(x) && from_archive_check_server(x) && restore_ask_any_cluster(x);
     }
-    return server_prepare_login(r, named) && run_look(r) && restore_open_server(x) &&
+    return server_prepare_login(r, named) && run_read_cluster(r) && restore_open_server(x) &&
            spare_check_unknown(x);
 }
 

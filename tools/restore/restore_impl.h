@@ -47,7 +47,7 @@ struct restore {
 bool spare_check(struct restore *x);
 /* Sets x->backup. Needs r->held. */
 bool spare_read_backup(struct restore *x);
-/* Refuses a server that has the identity of one that the cluster knows. Needs run_look. */
+/* Refuses a server that has the identity of one that the cluster knows. Needs run_read_cluster. */
 bool spare_check_unknown(struct restore *x);
 
 /* ---- point.c ---- */

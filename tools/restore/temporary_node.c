@@ -188,7 +188,7 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
     }
     r->options.via = t->via;
     for (double end = clock_seconds() + START_S;
-         run_show_life(r) && !run_try(r, "SHOW SOURCE CHANGES");) {
+         run_check_interrupt(r) && !run_try(r, "SHOW SOURCE CHANGES");) {
         if (waitpid(t->pid, NULL, WNOHANG)) {
             t->pid = 0;
             run_fail(r, "the temporary node has ended");

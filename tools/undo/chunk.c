@@ -35,7 +35,7 @@ bool chunk_continue(struct undo *u, struct chunk *chunk)
     chunk->n = chunk->longest = 0;
     chunk->any = (struct sql_any){.t = t, .other = t, .own = &t->key, .names = &t->key};
     buf_reset(&chunk->keys);
-    return run_show_life(u->r) && chunk->next > chunk->range.begin;
+    return run_check_interrupt(u->r) && chunk->next > chunk->range.begin;
 }
 
 struct row *chunk_next_row(struct undo *u, struct chunk *chunk)

@@ -345,7 +345,7 @@ static bool restore_batch(struct undo *u, struct range range)
     decide_range(u, range, true);
     bool commits = run_ok(r) && (u->n_conflicts == conflicts || u->options->skip_conflicts) &&
                    rows_to_restore(u, range) && apply_range(u, range) && judge_restored(u, range) &&
-                   check_no_source_change(u) && run_show_life(r);
+                   check_no_source_change(u) && run_check_interrupt(r);
     if (commits) {
         u->is_commit_unknown = !server_ask(r, &u->source, "COMMIT") && !u->source.conn;
         return run_ok(r);

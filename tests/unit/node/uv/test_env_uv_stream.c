@@ -644,7 +644,7 @@ static void close_sends_what_was_written(void)
 
 /* We close a connection without having read everything. That must not reset the connection before
  * the peer has read our last bytes. */
-static void last_words_survive_a_talking_peer(void)
+static void cluster_verdicts_survive_a_talking_peer(void)
 {
     struct door d = {.server = {.stop_on_closed = true, .close_in = 'e'}};
     struct side c = {.closed = false};
@@ -772,6 +772,6 @@ UNIT_MAIN("env_uv_stream", UNIT_TEST(echo_tcp), UNIT_TEST(echo_by_name), UNIT_TE
           UNIT_TEST(connect_fails_with_a_reason), UNIT_TEST(second_address_is_tried),
           UNIT_TEST(close_while_connecting), UNIT_TEST(closed_stream_stays_until_closed_by_owner),
           UNIT_TEST(message_that_failed_closes), UNIT_TEST(close_sends_what_was_written),
-          UNIT_TEST(last_words_survive_a_talking_peer), UNIT_TEST(close_waits_for_a_second_only),
-          UNIT_TEST(local_socket_file), UNIT_TEST(listen_fails_with_a_reason),
-          UNIT_TEST(accepting_rests_without_descriptors))
+          UNIT_TEST(cluster_verdicts_survive_a_talking_peer),
+          UNIT_TEST(close_waits_for_a_second_only), UNIT_TEST(local_socket_file),
+          UNIT_TEST(listen_fails_with_a_reason), UNIT_TEST(accepting_rests_without_descriptors))

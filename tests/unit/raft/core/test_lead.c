@@ -684,15 +684,15 @@ static bool one_is_gone(struct world *world)
     return !sim_host_process(world->node_hosts[world->deposed]);
 }
 
-static bool starts(size_t i, const char *last_words)
+static bool starts(size_t i, const char *cluster_verdicts)
 {
     sim_forget_words(w.node_hosts[i]);
     world_node_start(&w, i);
     w.deposed = i;
     bool gone = world_until(&w, one_is_gone, 3 * ENV_S);
     const char *said = sim_last_words(w.node_hosts[i]);
-    if (gone && !strstr(said, last_words)) {
-        UNIT_STR(said, last_words);
+    if (gone && !strstr(said, cluster_verdicts)) {
+        UNIT_STR(said, cluster_verdicts);
     }
     return !gone;
 }

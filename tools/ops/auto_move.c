@@ -1,4 +1,5 @@
-/* move_replica.c: see move_replica.h.
+/* auto_move.c: the leader moves a replica whose node is gone. A person moves replicas with
+ * move_replicas.c.
  *
  * Happy path: the replica's node is unreachable for the leader, or its disk hangs. Its receiver is
  * stopped, gets the address of another node, and is started again. Account, delay, filters and the
@@ -14,7 +15,7 @@
  *
  * Failure modes: if the change is refused, the replica is started with its old address. Signals
  * wait until it runs again. */
-#include "tools/ops/move_replica.h"
+#include "tools/ops/auto_move.h"
 
 #include "tools/ops/known_servers.h"
 #include "tools/ops/replica.h"
@@ -138,7 +139,7 @@ static void move_end_list(struct run *r, struct server *s)
     }
 }
 
-void move_replica_if_needed(struct run *r, struct server *s, struct nodes *nodes)
+void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes)
 {
     struct env_addr node;
     enum move_task task = move_choose_task(r, s, nodes);
@@ -149,7 +150,7 @@ void move_replica_if_needed(struct run *r, struct server *s, struct nodes *nodes
         return;
     }
     /* Decide again: a source change that begins from now on has to take the server from us. */
-    run_look_at_status(r);
+    run_read_status_and_gtids(r);
     if (server_look(r, s) && move_choose_task(r, s, nodes) == task) {
         if (task == MOVE_TO_OTHER_NODE) {
             move_to_node(r, s, &node);

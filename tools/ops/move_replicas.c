@@ -1,5 +1,5 @@
-/* move.c: `holdfast replica move HOST...` puts replicas below the nodes, or back below the source.
- * The place where a replica goes is its target.
+/* move_replicas.c: `holdfast replica move HOST...` puts replicas below the nodes, or back below the
+ * source. The place where a replica goes is its target.
  *
  * Happy path, for one replica after the other:
  * - Check that the target has every transaction that the replica has not applied.
@@ -24,7 +24,7 @@
 #include "protocol/base/mem.h"
 #include "tools/client/input.h"
 #include "tools/ops/known_servers.h"
-#include "tools/ops/last_word.h"
+#include "tools/ops/cluster_verdict.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/revert.h"
@@ -347,7 +347,7 @@ static void moving_check_not_ahead(struct moving *m)
     if (gtid_set_is_empty(got)) {
         run_fail(r, "%s has no transaction of the cluster's source", s->name);
     }
-    while (m->to_source ? moving_open_source(m) : run_look_at_status(r)) {
+    while (m->to_source ? moving_open_source(m) : run_read_status_and_gtids(r)) {
         const struct gtid_set *there = m->to_source ? m->source->has : r->held;
         if (!cut && gtid_set_subset(got, there)) {
             return;
@@ -514,7 +514,7 @@ static void moving_clean_source(struct moving *m)
     struct run *r = m->r;
     char user[32];
     moving_account_on_source(m, user);
-    if (moving_open_source(m) && run_look_at_status(r) &&
+    if (moving_open_source(m) && run_read_status_and_gtids(r) &&
         server_value(r, m->source, "SELECT 1 FROM mysql.user WHERE User = '%s' AND Host = '%%'",
                      user)[0]) {
         if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
@@ -662,10 +662,10 @@ static void moving_one(struct run *r, const char *address, bool to_source)
     LOCAL_SERVER(source);
     struct moving m = {
         .r = r, .s = &s, .source = &source, .to_source = to_source, .before = rows_new()};
-    run_look(r);
+    run_read_cluster(r);
     server_open(r, &s, address);
     server_claim(r, &s, false);
-    run_look(r);
+    run_read_cluster(r);
     known_server_read(r, s.server_id, &m.known);
     server_query(r, &s, s.replica_words ? "SHOW REPLICA STATUS" : "SHOW SLAVE STATUS", &m.before);
     server_look(r, &s);
@@ -700,7 +700,7 @@ void move_each_replica(struct run *r, const struct move_options *options)
 {
     LOCAL_BUF(failures, RUN_TEXT_MAX);
     json_open(&r->json, "moved", '[');
-    for (size_t i = 0; i < options->named.n && run_show_life(r); i++) {
+    for (size_t i = 0; i < options->named.n && run_check_interrupt(r); i++) {
         moving_one(r, options->named.addresses[i], options->to_source);
         if (options->named.n > 1 && run_recover(r, NULL)) {
             buf_printf(&failures, "\n%s", r->failure.text);
@@ -715,13 +715,13 @@ void move_each_replica(struct run *r, const struct move_options *options)
 
 void move_replicas(struct run *r, const struct move_options *options)
 {
-    if (!server_prepare_login(r, options->named) || !run_look(r)) {
+    if (!server_prepare_login(r, options->named) || !run_read_cluster(r)) {
         return;
     }
     run_hold_signals();
     move_each_replica(r, options);
     if (run_ok(r) && !r->options.dry_run) {
-        last_word_say(r);
+        cluster_verdict_print(r);
     } else {
         json_str(&r->json, "protected", NULL);
     }
