@@ -90,8 +90,9 @@ int cmd_gtid_missing(struct cli *cli)
         json_str(&j, "missing_there", buf_cstr(&there));
         json_end(&j, '}');
     } else {
-        buf_printf(&cli->out, "missing here:  %s\n", here.len ? buf_cstr(&here) : "nothing");
-        buf_printf(&cli->out, "missing there: %s\n", there.len ? buf_cstr(&there) : "nothing");
+        buf_printf(&cli->out, "only in the set:     %s\n", here.len ? buf_cstr(&here) : "nothing");
+        buf_printf(&cli->out, "only in the cluster: %s\n",
+                   there.len ? buf_cstr(&there) : "nothing");
     }
     return OUTCOME_OK;
 }
@@ -116,5 +117,5 @@ int cmd_gtid_wait(struct cli *cli)
             "gtid wait: the cluster does not hold the whole set after %u seconds; to see what is missing: holdfast gtid missing SET",
             cli->node.timeout);
     }
-    return cli_done(cli, rv, "The cluster holds it.");
+    return cli_done(cli, rv, "The cluster has all these GTIDs.");
 }

@@ -89,8 +89,7 @@ static int source_check_value(enum key_kind kind, const char *value)
                strcasecmp(value, "no") != 0) {
         return report_usage("source set: get_public_key=%s is neither yes nor no", value);
     } else if (kind == KEY_TEXT && !value[0]) {
-        return report_usage(
-            "source set: a value is empty; leave the key out to keep what is there");
+        return report_usage("source set: a value is empty; omit the key to keep its value");
     }
     return OUTCOME_OK;
 }
@@ -160,7 +159,7 @@ int cmd_source_set(struct cli *cli)
     bool place = values[HOST] || values[PORT] || values[START];
     return cli_done(cli, rv,
                     place ? "The source is set. To follow it: holdfast source start"
-                          : "Set. It is used from the next connection to the source on.");
+                          : "The login is changed; the next connection to the source uses it.");
 }
 
 int cmd_source_start(struct cli *cli)

@@ -85,5 +85,5 @@ int cmd_token_revoke(struct cli *cli)
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     sql_literal(&sql, "DROP TOKEN ", token_parse(cli->words[0], &token) ? token.id : cli->words[0]);
     return cli_done(cli, cli_change(cli, buf_cstr(&sql)),
-                    "The token is revoked. Those who have used it stay in the cluster.");
+                    "The token is revoked. Nodes and gates that used it are not affected.");
 }

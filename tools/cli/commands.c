@@ -28,7 +28,7 @@ const struct command COMMANDS_TABLE[] = {
      "--dsn-table and --replica-hosts are for tools that wait for replicas. They list only those servers, and none that is delayed on purpose.\n",
      "holdfast topology\nholdfast topology --dsn-table percona.dsns | mysql -h db1\nholdfast -h node1 -u monitor -p --format json topology\n", "", 0, 0,
      cmd_topology, 0},
-    {"source show", TASK_WATCH, "show the source; check it, or an old one", "",
+    {"source show", TASK_WATCH, "show the source; check its settings", "",
      "show the source, and how far the cluster has followed it", "", "holdfast source show\n", "",
      0, 0, cmd_source_show, 0},
     {"source check", TASK_WATCH, NULL, "[HOST[:PORT] [--target-user USER]]",
@@ -41,7 +41,7 @@ const struct command COMMANDS_TABLE[] = {
      "Nothing is changed.\n",
      "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
      "", 0, 1, cmd_source_check, 0},
-    {"source protect", TASK_PROTECT, "make its commits wait for ACKs, or end that",
+    {"source protect", TASK_PROTECT, "switch the protection on or off",
      "HOST[:PORT] [--give-up-after DURATION] [--target-user USER] [--dry-run] [--yes]",
      "protect a source that is in use, without stopping it",
      "Creates an account for the cluster on the source, follows the source, and waits until the cluster has caught up. "
@@ -70,7 +70,7 @@ const struct command COMMANDS_TABLE[] = {
      "HOST is the source as this machine reaches it; the default is the address that the cluster uses.\n",
      "holdfast source release\nholdfast source release --target-user root\nholdfast source release db1 --target-user root\n",
      "", 0, 1, cmd_source_release, 0},
-    {"source set", TASK_PROTECT, "only follow it, and change nothing there", "KEY=VALUE...",
+    {"source set", TASK_PROTECT, "copy its binlog without protecting it", "KEY=VALUE...",
      "set which source to follow, and how",
      "Keys:\n"
      "  host=HOST        name or address of the source. Several are possible:\n"
@@ -140,7 +140,7 @@ const struct command COMMANDS_TABLE[] = {
      "Unless the old source has the gate, do not start it before holdfast source rewind.\n",
      "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
      "", 0, 16, cmd_source_promote, 0},
-    {"source prepare", TASK_CHANGE, "candidates, automatic failover; rehearse it",
+    {"source prepare", TASK_CHANGE, "set up automatic failover, and rehearse it",
      "[HOST[:PORT]...] [--auto] [--priority N] [--remove] [--target-user USER] [--dry-run]",
      "check replicas that may become the source, and add them to the candidates",
      "Creates the account for failovers (holdfast source account), and installs the semi-sync plugin where it is missing. The servers and the present source are added to the candidates, from which --best and the automatic failover choose. "
@@ -166,7 +166,7 @@ const struct command COMMANDS_TABLE[] = {
      "--renew does that to change the password. The old account works until every candidate has the new one.\n",
      "holdfast source account --renew --target-user ops\nholdfast source account --existing --target-user failover\n",
      "", 0, 0, cmd_source_account, 0},
-    {"source changes", TASK_CHANGE, "list changes; finish an interruption", "",
+    {"source changes", TASK_CHANGE, "list source changes; finish an interrupted one", "",
      "list the switchovers and failovers",
      "For each change: how far it came, where the old source's binlog ends, and which transactions a rewind has cut.\n",
      "holdfast source changes\n", "", 0, 0, cmd_source_changes, 0},
@@ -203,14 +203,14 @@ const struct command COMMANDS_TABLE[] = {
      "If one of them has read a transaction that was cut, its replication is stopped.\n",
      "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin, 0},
     {"source fill", TASK_BRING_BACK, NULL,
-     "HOST[:PORT]... [--target-user USER] [--dry-run]", "end errant transactions of replicas that change no data",
+     "HOST[:PORT]... [--target-user USER] [--dry-run]", "commit empty transactions on the source for a replica's harmless errant GTIDs",
      "Reads the transactions that each HOST has and the source lacks. "
      "If all are FLUSH, ANALYZE TABLE or empty, it commits an empty transaction with each of their GTIDs on the source. "
      "If one changes data, or its binlog is purged, nothing is changed.\n"
      "\n"
      "Only MySQL needs this.\n",
      "holdfast source fill db2 db3 --target-user ops\n", "", 1, 16, cmd_source_fill, 0},
-    {"server list", TASK_CHANGE, "the known servers; what speaks against each", "",
+    {"server list", TASK_CHANGE, "list the servers; check them for a failover", "",
      "list the database servers that the cluster knows",
      "A server is known by its server_id, since it was protected or prepared, or since its gate has asked.\n",
      "holdfast server list\n", "", 0, 0, cmd_server_list, 0},
@@ -301,7 +301,7 @@ const struct command COMMANDS_TABLE[] = {
      "The command may be interrupted and repeated; that costs no further use of the token. "
      "Without systemd give --dir DIR.\n",
      "holdfast join 10.0.0.1:4307 8c0f5d1e6b7a49c2a3e4f60718293a4b\nholdfast join 10.0.0.1:4307 --site fra-2 <token.txt\n", "", 1, 2, cmd_join, 0},
-    {"drain", TASK_MACHINE, "maintain this machine; spread the leaders", "[--wait DURATION] [--dry-run]",
+    {"drain", TASK_MACHINE, "maintain this machine; restart its nodes", "[--wait DURATION] [--dry-run]",
      "move all leaders away from this machine, and tell whether it may go down",
      "Exit status 0 means that each cluster can do without this machine: a majority of its other voters is up, has caught up and is not drained, "
      "one of them leads, and no source change is running. Otherwise the status is 1, and the clusters that need the machine are named.\n"
@@ -327,7 +327,7 @@ const struct command COMMANDS_TABLE[] = {
     {"token list", TASK_MACHINE, NULL, "", "list the tokens, with their ids and the uses that are left", "",
      "holdfast token list\n", "", 0, 0, cmd_token_list, 0},
     {"token revoke", TASK_MACHINE, NULL, "ID", "make a token invalid",
-     "ID is from holdfast token list; the token itself will do, too. Nodes and gates that have used it stay.\n",
+     "ID is from holdfast token list; the token itself will do, too. Nodes and gates that used it are not affected.\n",
      "holdfast token revoke 5c1e07a2b9d4\n", "", 1, 1, cmd_token_revoke, 0},
     {"member list", TASK_MEMBERS, "list and change the members", "",
      "list the members of the cluster",
@@ -543,7 +543,7 @@ const struct command COMMANDS_TABLE[] = {
      "URL is s3://BUCKET/PREFIX or file:///DIRECTORY. For a service other than AWS, add "
      "?endpoint=https://HOST. The files are read by each node, on its own machine.\n"
      "\n"
-     "All members first prove that they reach the same place with the same key. Then the archive "
+     "All members first prove that they can write to URL and read from it, with the same key. Then the archive "
      "begins with the oldest local file. If there is an archive already, it goes on with the "
      "oldest file that the new place lacks.\n",
      "holdfast archive set s3://backups/binlog --credentials-file /etc/holdfast/s3\n"
@@ -683,8 +683,8 @@ const struct command COMMANDS_TABLE[] = {
      "download what the readers of a node need of the archive",
      "Every node runs this command by itself while a binlog file is only in the archive. It runs until it gets a signal.\n",
      "holdfast archive pull s3://backups/binlog --data-dir /var/lib/holdfast --cache-size 256M\n", "", 1, 1, cmd_archive_pull, COMMAND_INTERNAL},
-    {"balance", TASK_OTHER, NULL, "[--dry-run]", "give away the leads that this machine has too many of",
-     "holdfast-watch does this by itself. A lead moves only to a voter that is as fast as any other, and only if all voters have been well for ten seconds. "
+    {"balance", TASK_OTHER, NULL, "[--dry-run]", "spread the leaders evenly over the machines",
+     "holdfast-watch does this by itself. A lead moves only to a voter that is as fast as any other, and only if all voters have been up and caught up for ten seconds. "
      "It stays after holdfast member lead, and with the setting fastest_leader=off.\n",
      "holdfast balance --dry-run\n", "", 0, 0, cmd_balance, COMMAND_INTERNAL},
     {"debug", TASK_OTHER, NULL, "FILE",

@@ -138,14 +138,15 @@ static void help_put_task(struct buf *b, enum task task)
 
 void help_program(struct buf *b)
 {
-    static const char *const titles[TASKS] = {[TASK_WATCH] = "Watch the cluster",
-                                              [TASK_PROTECT] = "Protect a source (the master)",
-                                              [TASK_CHANGE] = "Switchover and failover",
-                                              [TASK_BRING_BACK] = "Bring a server back",
-                                              [TASK_MEMBERS] = "Members",
-                                              [TASK_MACHINE] = "This machine",
-                                              [TASK_BINLOG] = "Binlog files and retention",
-                                              [TASK_OTHER] = "Accounts, settings and the rest"};
+    static const char *const titles[TASKS] = {
+        [TASK_WATCH] = "Watch the cluster",
+        [TASK_PROTECT] = "Protect a source (the master); replicas",
+        [TASK_CHANGE] = "Switchover and failover",
+        [TASK_BRING_BACK] = "Bring a server back",
+        [TASK_MEMBERS] = "Members",
+        [TASK_MACHINE] = "This machine",
+        [TASK_BINLOG] = "Binlog files, undo, restore and the archive",
+        [TASK_OTHER] = "Accounts, settings and the rest"};
     buf_str(b, "usage: holdfast [-h HOST -u USER -p] [--format json] COMMAND [ARGUMENT]...\n");
     for (enum task task = 0; task < TASKS; task++) {
         buf_printf(b, "\n%s:\n", titles[task]);

@@ -72,8 +72,8 @@ static bool install_check_cluster_account(struct run *r, struct server *session,
     return run_ok(r);
 }
 
-/* A gate on a stranger would speak for the cluster's server with the same server_id. Its stop would
- * cause a switchover, and nobody would open it after a start. */
+/* A gate on another cluster's server would report as our server with the same server_id. Its stop
+ * would cause a switchover, and nobody would open it after a start. */
 static bool install_check_server(struct run *r, const struct local_server *s, struct enrolment *e,
                                  struct server *session)
 {

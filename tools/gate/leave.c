@@ -113,7 +113,7 @@ void gate_leave(struct run *r, const struct local_server *s)
         run_done(r, "The server may stop: no commit waits for an ACK.");
     } else if (run_recover(r, "cannot stop the server's commits") &&
                leave_is_harmless(s, known ? &state : NULL)) {
-        run_done(r, "The server may stop: its last transaction is not its own.");
+        run_done(r, "The server may stop: it has written nothing since it last replicated.");
     } else {
         killed = local_process_kill(r, &p);
         local_process_has_ended(&p, KILLED_MS);

@@ -1,4 +1,4 @@
-/* balance.c: `holdfast balance`: gives away the leads that this machine has too many of.
+/* balance.c: `holdfast balance`: spreads the leaders evenly over the machines.
  * holdfast-watch runs it on each machine every 20 seconds.
  *
  * A machine is known by the host in its members' addresses. Clusters whose voters are on the same
@@ -106,7 +106,8 @@ struct move {
     size_t gap; /* how many more leaders this machine has than the other; 0: no move */
 };
 
-/* The move that closes the widest gap. A gap of one would only change sides. */
+/* The move that closes the widest gap. With a difference of one, a move would only reverse the
+ * imbalance. */
 static struct move choose_move(const struct placement *all, size_t n)
 {
     struct move best = {.gap = 0};
@@ -171,7 +172,7 @@ int machine_balance(const struct maintenance *m, const struct local_clusters *li
     if (!moves) {
         maintenance_say(
             m,
-            "No lead moves: this machine has no more than its share, or its leads have to stay for now.");
+            "No leader was moved: this machine has no more than its share, or no move is safe now.");
     }
     return rv;
 }

@@ -122,7 +122,8 @@ int machine_drain(const struct maintenance *m, const struct local_clusters *list
     struct readiness *all = mem_array(list->n, sizeof *all);
     size_t needed = wait_for_clusters(m, list, all);
     bool has_replicas = false;
-    for (int state = READINESS_STATES; state-- > 0;) { /* the worst last, next to the verdict */
+    /* Print the worst clusters last, just above the result. */
+    for (int state = READINESS_STATES; state-- > 0;) {
         for (size_t i = 0; i < list->n; i++) {
             if ((int)all[i].state == state) {
                 tell_readiness(m, list->all[i].name, &all[i]);

@@ -83,7 +83,7 @@ static void readiness_judge(struct readiness *r, const struct tally *t, bool cha
     } else if (t->votes && t->fit + t->soon_fit < majority) {
         readiness_set(r, READINESS_NO_MAJORITY, "would lose its majority: %s", unfit);
     } else if (t->votes && t->fit < majority) {
-        readiness_set(r, READINESS_WAITS, "needs this node still: %s", unfit);
+        readiness_set(r, READINESS_WAITS, "still needs this node: %s", unfit);
     } else if (t->votes && !t->has_leader) {
         readiness_set(r, READINESS_WAITS, "has no leader");
     } else if (changing) {

@@ -147,7 +147,7 @@ static unsigned check_server(struct run *r, const struct known_server *k)
     }
     if (check_roles_are_unchanged(r) && s.conn) {
         check_remember(r, &s, &in);
-        run_recover(r, "the cluster was not told all about a server");
+        run_recover(r, "cannot store the result for a server");
     }
     inspect_store(r, k->server_id, &in);
     return check_say(r, k, &in);
@@ -175,5 +175,6 @@ void check_servers(struct run *r)
             "the cluster knows no server. Begin with holdfast source protect, and holdfast source prepare");
     }
     run_done(r, "%s The settings that protect commits on the source: holdfast source check",
-             blocking ? "Correct what blocks, and check again." : "Nothing blocks.");
+             blocking ? "Correct the conditions marked \"blocks\", and check again."
+                      : "No condition blocks a failover.");
 }

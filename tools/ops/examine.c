@@ -233,7 +233,7 @@ static void examine_say_cannot_rejoin(const struct run *r, bool refused)
         "Check these transactions. Repeat those that you need on the source, and rebuild this server: holdfast replica add HOST --replace");
     run_say(
         r,
-        "(A commit that returned to a client while the cluster followed this server is among them only if it returned without the cluster's ACK: holdfast alarm list.)");
+        "While the cluster protected this server, no client was told that these committed, unless holdfast alarm list shows a loss window.");
 }
 
 static void examine_say_may_rejoin(const struct run *r, const struct difference *d, bool harmless,

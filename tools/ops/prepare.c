@@ -117,7 +117,7 @@ static void prepare_confirm_start(struct run *r, struct prepared_server *e)
     if (!run_confirm(r, "Does the configuration file of %s have read_only = ON?", s->name)) {
         run_fail(
             r,
-            "%s has to start read-only, or it could take writes beside a new source.\nInstall the gate there; this command prints how if you leave out --auto and --start-read-only. Or put read_only = ON into the configuration file of every server, also the source's, and confirm it with --yes; no restart is needed",
+            "%s has to start read-only, or it could take writes beside a new source.\nRun source prepare without --auto and --start-read-only, and install the gate as it says. Or put read_only = ON into the configuration file of every server, also the source's, and confirm it with --yes; no restart is needed",
             s->name);
     }
 }

@@ -95,7 +95,7 @@ static size_t promote_find_ready(struct promotion *p)
             return i;
         }
         if (!run_ok(p->r) && p->candidates.n > 1) {
-            run_recover(p->r, "left out");
+            run_recover(p->r, "skipping a candidate");
             promote_remove(p, i, NULL);
         } else {
             i++;

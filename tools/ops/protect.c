@@ -112,7 +112,7 @@ static void protect_confirm_replica(struct run *r, struct server *s)
     if (server_look_at_replication(r, s) && s->channels &&
         !run_confirm(
             r,
-            "%s is a replica of %s. Protect the server that clients write to. Is that %s all the same?",
+            "%s is a replica of %s. Protect the server that clients write to. Do clients really write to %s?",
             s->name, s->source, s->name)) {
         replica_put_detach(s, &sql);
         run_fail(
@@ -439,7 +439,7 @@ static void protect_say_verdict(struct run *r, const struct direct_replicas *rep
     if (cluster_verdict_print(r) >= CLUSTER_VERDICT_UNPROTECTED) {
         run_fail(
             r,
-            "commits are not protected yet. Nothing was undone, so they are as soon as the reason is removed.\n"
+            "commits are not protected yet. The set-up stays; commits are protected once the cause is removed.\n"
             "holdfast source check shows the statements for that");
         if (replicas->n) {
             direct_replicas_put_command(r, replicas, &command);

@@ -96,7 +96,7 @@ static void switch_await_caught_up(struct run *r, struct server *s)
         began = clock_seconds();
     } while (run_read_status_and_gtids(r) && replica_catch_up(r, s, &w, false) &&
              clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s does not keep up", s->name));
-    if (run_recover(r, "it does not catch up")) {
+    if (run_recover(r, "the new source has not caught up")) {
         run_fail(r, "%s lags; --wait DURATION waits longer for it", s->name);
     }
 }

@@ -5,8 +5,8 @@
  * `holdfast archive push`. When all members have done a step, the next one begins. At the end the
  * leader makes the place the archive.
  *
- * Failure modes: if a member fails or is down, the notes are deleted and nothing is changed. An
- * archive that exists keeps its key and its files, unless the operator forces the change. */
+ * Failure modes: if a member fails or is down, the test objects are deleted and nothing is changed.
+ * An archive that exists keeps its key and its files, unless the operator forces the change. */
 #include "tools/upload/upload.h"
 
 #include "protocol/admin/archiving.h"

@@ -5,8 +5,8 @@
  *
  * Happy path: the node is asked for SHOW PROBLEMS every few seconds. A problem begins when it has
  * lasted for the delay of its kind, and ends when it has been absent for GONE_S. Each node has a
- * holdfast-watch, and each runs the hook for the problems that its own node reports. So it is the
- * leader's for a problem of the cluster; without a leader it is all of them, because only one may
+ * holdfast-watch, and each runs the hook for the problems that its own node reports. The leader's
+ * node runs it for a problem of the cluster. Without a leader every node does, because only one may
  * be left. The others follow these problems too, so that a new leader does not announce them again.
  * If the leader has changed when such a problem ends, both the old and the new one run the hook.
  *

@@ -189,7 +189,7 @@ static void source_set_knows_tls_and_compression(void)
     START(node, {"CHANGE", "OK"});
     struct ran r = cli_run("", "-S", node.socket, "source", "set", "ssl_ca=/ca.pem",
                            "ssl_cert=", "ssl_key=/k y.pem", "compression=zstd:9", NULL);
-    EXPECT(r, 0, "from the next connection", "");
+    EXPECT(r, 0, "the next connection to the source uses it", "");
     cli_expect_log(&node,
                    "CHANGE REPLICATION SOURCE TO SOURCE_SSL_CA='/ca.pem', SOURCE_SSL_CERT='', "
                    "SOURCE_SSL_KEY='/k y.pem', SOURCE_COMPRESSION='zstd:9'\n");
@@ -314,10 +314,10 @@ static void gtids_are_compared(void)
     START(node, {"SHOW STATUS LIKE 'Holdfast_gtid_executed'",
                  "Variable_name\tValue\nHoldfast_gtid_executed\t" UUID ":1-9"});
     struct ran r = cli_run("", "-S", node.socket, "gtid", "missing", UUID ":5-12", NULL);
-    UNIT_TRUE(cli_has(&r.out, "missing there: " UUID ":1-4\n"));
-    EXPECT(r, 0, "missing here:  " UUID ":10-12\n", "");
+    UNIT_TRUE(cli_has(&r.out, "only in the cluster: " UUID ":1-4\n"));
+    EXPECT(r, 0, "only in the set:     " UUID ":10-12\n", "");
     r = cli_run("", "-S", node.socket, "gtid", "missing", UUID ":1-9", NULL);
-    EXPECT(r, 0, "missing here:  nothing\nmissing there: nothing\n", "");
+    EXPECT(r, 0, "only in the set:     nothing\nonly in the cluster: nothing\n", "");
     r = cli_run("", "-S", node.socket, "--format=json", "gtid", "missing", UUID ":9-10", NULL);
     UNIT_TRUE(cli_has(&r.out, "\"missing_there\": \"" UUID ":1-8\""));
     EXPECT(r, 0, "\"missing_here\": \"" UUID ":10\"", "");
@@ -334,7 +334,7 @@ static void gtids_are_waited_for(void)
           {"SELECT WAIT_FOR_EXECUTED_GTID_SET('" UUID ":2', 3)", "answer\n1"},
           {"SELECT MASTER_GTID_WAIT('0-1-5', 10)", "answer\n-1"});
     struct ran r = cli_run("", "-S", node.socket, "gtid", "wait", UUID ":1", NULL);
-    EXPECT(r, 0, "The cluster holds it.", "");
+    EXPECT(r, 0, "The cluster has all these GTIDs.", "");
     r = cli_run("", "-S", node.socket, "gtid", "wait", UUID ":2", "--timeout", "3", NULL);
     EXPECT(r, 1, "", "after 3 seconds");
     r = cli_run("", "-S", node.socket, "gtid", "wait", "0-1-5", NULL);
