@@ -1,15 +1,13 @@
 """`holdfast archive list`, `verify` and `fetch`, without a node. Most archives here are made up (archive_call.c)."""
 import json
 import os
-import re
 import shutil
 import signal
-import textwrap
 import time
 
 import pytest
 
-from harness import BOTH, OLDER, SOURCES, flavours, limit, need_program, wait_for, wait_until
+from harness import BOTH, OLDER, flavours, limit, need_program, printed, wait_for, wait_until
 from harness.programs import built
 
 MIB = 1 << 20
@@ -293,11 +291,10 @@ def test_a_real_archive_is_enough_without_the_cluster(world, topology):
         (archive.dir / key).parent.mkdir(parents=True, exist_ok=True)
         (archive.dir / key).write_bytes(s3.read(key))
     [folder] = archive.dir.iterdir()
-    section = (SOURCES / "docs/archive.md").read_text().split("### Read it by hand")[1].split("\n#")[0]
-    recipe = textwrap.dedent("".join(re.findall(r"^    .*\n", section, re.M)))
-    printed = world.run("bash", "-e", "-o", "pipefail", "-c", f"cd {folder}\n{recipe}", quiet=True,
-                        env={"PATH": f"{first.bin}:{os.environ['PATH']}"}).out
-    assert "previous: 1/mysql-bin.000001" in printed and "blobs" in printed
+    recipe = "\n".join(line for _, line in printed("archive.md", "### Read it by hand"))
+    output = world.run("bash", "-e", "-o", "pipefail", "-c", f"cd {folder}\n{recipe}", quiet=True,
+                       env={"PATH": f"{first.bin}:{os.environ['PATH']}"}).out
+    assert "previous: 1/mysql-bin.000001" in output and "blobs" in output
     for file in cluster.leader().binlogs()[1:]:
         assert (folder / file.name).read_bytes() == file.read_bytes()
 

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, OLDER, SOURCES, Uploads, flavours, holds_for, now, wait_for, wait_until
+from harness import (BOTH, MARIADB, MYSQL, OLDER, Reader, Uploads, flavours, holds_for, now, printed, wait_for,
+                     wait_until)
 
 
 def commit(source, filler=""):
@@ -328,18 +329,19 @@ def test_many_small_files_need_few_log_entries(world):
 
 
 @flavours(full=MYSQL)
-def test_the_commands_at_the_top_of_the_page_work(world):
+def test_the_commands_of_the_page_work(world):
     s3, cluster = world.s3(), world.cluster()
     source = world.protected_source(cluster)
-    page = (SOURCES / "docs/archive.md").read_text()
-    commands = re.search(r"\n\n((?:    .*\n)+)", page)[1]
-    for printed, real in {"s3://backups/binlog": f"'{s3.url}'", "/etc/holdfast/s3": s3.credentials,
-                          re.search(r"[0-9a-f-]{36}:1-\d+", commands)[0]: source.gtids()}.items():
-        commands = commands.replace(printed, str(real))
-    world.run("sh", "-ec", f'holdfast() {{ {" ".join(map(str, cluster[1].command()))} "$@"; }}\n{commands}')
+    reader = Reader(cluster[1], {"s3://backups/binlog": f"'{s3.url}'", "/etc/holdfast/s3": s3.credentials,
+                                 "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120": source.gtids(), "/srv/binlog": "fetched"})
+    reader.follow(printed("archive.md", "# The archive", "## Reading from the archive"))
     uploads = Uploads(world, cluster, s3)
     uploads.check()
     assert uploads.show()["backups"]
+
+    world.env.update((name.upper(), value) for name, value in re.findall(r"(aws_\w+) *= *(\S+)", s3.credentials.read_text()))
+    reader.follow(printed("archive.md", "## Without the cluster"))
+    assert list(world.dir.glob("fetched/*/mysql-bin.000001"))
 
 
 def begin_archive(world, s3=None):

@@ -1,13 +1,28 @@
-"""The documents: their links lead somewhere, the index is complete, and the prose is wrapped."""
+"""The documents: their links lead somewhere, tests run their commands, and the prose is wrapped."""
+import ast
 import re
 
 import pytest
 
-from harness import SOURCES
+from harness import SOURCES, printed
+from harness.pages import commands_in
 
 pytestmark = pytest.mark.quick
 
 PAGES = [*SOURCES.glob("*.md"), *SOURCES.glob("docs/**/*.md")]
+FOLDERS = ("debian", "docs", "node", "packaging", "protocol", "raft", "storage", "tests", "tools")
+
+# Paths that only look like files of the tree: a program that the build makes, and files of other projects.
+NOT_IN_TREE = ("tests/sim/mutant", "docs/TIGER_STYLE.md", "docs/internals/DYNBUF.md", "docs/internals/testing.md")
+
+# The beginnings of the commands that no test takes from their page, and why.
+NOT_TAKEN = {
+    ("tools/quickstart", "tools/check"): "they install packages; tests/fresh-root runs them in a fresh Debian",
+    ("tools/dev/deps install build &&",): "it installs packages; tests/package runs it in a fresh Debian",
+    ("mkdir b", "../configure", "make "): "they build what the tests run, and install it; tests/package does both",
+    ("pytest-3 ",): "they are tests",
+    ("mysql --defaults-file=/etc/holdfast/proxysql-admin.cnf",): "Debian has no ProxySQL; the page says that it is untested",
+}
 
 
 def prose(page):
@@ -30,6 +45,44 @@ def links(page):
 def test_every_link_has_its_target():
     assert [f"{page.name}: {target.name}#{anchor}" for page in PAGES for target, anchor in links(page)
             if not target.exists() or anchor and anchor not in anchors(target)] == []
+
+
+def test_every_path_in_a_page_exists():
+    """A path in backticks is one in the tree if it begins with one of its folders. A program counts by its source."""
+    assert [f"{page.name}: {path}" for page in PAGES
+            for path in re.findall(rf"`((?:{'|'.join(FOLDERS)})/[\w./*-]*)(?=[` ])", page.read_text())
+            if path not in NOT_IN_TREE and not [*SOURCES.glob(path.rstrip("/")), *SOURCES.glob(f"{path}.c")]] == []
+
+
+def test_every_page_that_the_code_or_a_manual_page_names_exists():
+    files = [file for folder in FOLDERS for file in (SOURCES / folder).rglob("*") if file.is_file() and file not in PAGES]
+    assert [f"{file.name}: {path}#{anchor}" for file in files
+            for path, anchor in re.findall(r"\b(docs/[\w./-]+\.(?:md|\d))\b#?([\w-]*)", file.read_text(errors="replace"))
+            if path not in NOT_IN_TREE
+            and (not (SOURCES / path).exists() or anchor and anchor not in anchors(SOURCES / path))] == []
+
+
+def test_every_section_that_a_manual_page_names_exists():
+    manuals = {file.name: file.read_text() for file in SOURCES.glob("docs/man/*")}
+    assert [f"{name}: {title}" for name, text in manuals.items() for title in re.findall(r"(?m)^\.Sx (.*?)(?: [.,;:)])*$", text)
+            if not re.search(rf"(?m)^\.S[hs] {re.escape(title)}$", text)] == []
+
+
+def commands_that_tests_take():
+    calls = [node for file in SOURCES.glob("tests/e2e/test_*.py") if file.name != "test_docs.py"
+             for node in ast.walk(ast.parse(file.read_text()))
+             if isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("printed", "printed_line")
+             and isinstance(node.args[0], ast.Constant)]
+    return {line for call in calls for _, line in printed(*map(ast.literal_eval, call.args))}
+
+
+def test_a_test_takes_every_command_from_its_page():
+    """harness/pages.py says how. A command that several pages print has to be taken from one of them."""
+    taken, excused = commands_that_tests_take(), sum(NOT_TAKEN, ())
+    others = [(page.name, line) for page in [SOURCES / "README.md", *SOURCES.glob("docs/*.md")]
+              for _, line in commands_in(page.read_text()) if line not in taken]
+    assert [f"{name}: {line}" for name, line in others if not line.startswith(excused)] == []
+    assert [unused for unused in excused if not any(line.startswith(unused) for _, line in others)] == []
 
 
 def test_the_index_lists_every_page():

@@ -5,11 +5,12 @@ No commit that returned is lost. The old source comes back with errant transacti
 import random
 import re
 import time
+from types import SimpleNamespace
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, flavours, holds_for, rounds, wait_for,
-                     wait_until)
+from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, Reader, flavours, holds_for,
+                     printed, rounds, substitute, wait_for, wait_until)
 from harness.binlog import check_copy
 from harness.ledger import ids_in_files
 
@@ -199,32 +200,29 @@ def test_a_failover_by_hand_loses_no_commit(world):
 
 
 @flavours(full=BOTH, soak=ALL)
-def test_the_commands_that_compensate_prints_make_a_protected_source(world):
-    """These are the steps of the page, in its order."""
+def test_the_steps_of_the_page_make_a_protected_source(world):
     site = Site(world)
     node, old, heir = site.cluster[2], site.source, site.new_server("source2")
+    site.cluster.add_user("admin", "admin")
+    elsewhere = SimpleNamespace(world=world, command=lambda: [BUILD / "holdfast", "-h", node.address, "-u", "admin", "-p"])
+    reader = Reader(elsewhere, {"db1:3306": old, "db2": heir, "db2:3306": heir, "db3:3306": site.second})
     lose_the_source(site, heir, rotate=False)
-    heir.sql("SET GLOBAL read_only = ON")
-    assert node.holdfast("status").out.startswith("protected: no")
-    site.compensate(heir, site.second)
-    printed = site.compensate(heir)
-
-    def commands_below(heading):
-        return re.findall(r"  (.*)", re.search(rf"^{heading}.*\n((?:  .*\n)+)", printed, re.M)[1])
-
-    heir.sql("".join(commands_below("To make it the source")))
-    stop, protect = commands_below("then:")
-    assert [stop, protect] == ["holdfast source stop", f"holdfast source protect {heir.address} --target-user ops"]
-    node.holdfast(*stop.split()[1:])
-    node.holdfast(*protect.split()[1:], "--yes")
+    advice = reader.follow(printed("failover-by-hand.md", "## 0. Keep the old source out", "## 1. Look", "## 2. Compensate"))
+    steps = printed("failover-by-hand.md", "## 3. Promote", "## 4. Protect", "## 5. Let the clients in")
+    steps = [step for step in steps if not (heir.is_mariadb and "super_read_only" in step.line)]
+    for _, line in steps:  # `compensate` prints the same steps
+        assert heir.translate(substitute(line, reader.values)).removesuffix(" --yes") in advice
+    reader.follow(steps[:-1])
     assert heir.read_only
-    heir.sql("".join(commands_below("and when it is protected")))
-    assert not heir.read_only
+    reader.follow(steps[-1:])
 
     site.source = heir
     site.cluster.wait_protected()
     site.commit_some(200)
     check_all_hold_all(site)
+    old.start()
+    assert "lacks" in reader.follow(printed("failover-by-hand.md", "## 6. The old source comes back"))
+    old.kill()
     old_source_is_refused(site, old)
 
 

@@ -1,26 +1,22 @@
-"""The commands of docs/getting-started.md as they are printed, on machines that boot a real systemd.
+"""The commands of the documents as they are printed, from docs/getting-started.md on, on machines that boot a real systemd.
 
 At first db1 and db2 run Debian's MariaDB, as a source and its replica. The other machines are empty.
 """
-import contextlib
 import json
-import os
-import pty
 import re
 import subprocess
 
 import pytest
 
-from harness import PASSWORD, SOURCES, wait_for, wait_until
+from harness import PASSWORD, SOURCES, printed, printed_file, printed_line, substitute, wait_for, wait_until
 from harness.machine import PATH, Machine
+from harness.pages import type_at_terminal
 from harness.sql import SqlEndpoint
 
 ADDRESSES = {"node1": "10.0.0.1", "node2": "10.0.0.2", "node3": "10.0.0.3", "db1": "10.0.0.11", "db2": "10.0.0.12"}
-ANSWERS = {r"(?i)password[^\n]*: \Z": "secret", r"\[y/N\] \Z": "y"}
-
-
-def section(page, title):
-    return re.search(rf"^## {title}\n(.*?)^## ", (SOURCES / "docs" / page).read_text(), re.M | re.S)[1]
+NODES = ["node1", "node2", "node3"]
+APP = {"user": "app", "password": PASSWORD}
+PAGED = "/var/lib/holdfast.watch/paged"
 
 
 class Server(SqlEndpoint):
@@ -42,30 +38,27 @@ class Person:
         self.world, self.machines, self.token = world, machines, None
 
     def type(self, name, line):
+        machine = self.machines[name]
         self.world.note(f"{name}# {line}")
-        terminal, other_end = pty.openpty()
-        process = self.world.start("nsenter", f"--target={self.machines[name].first}", "--all", "env", "-i", PATH, "sh",
-                                   "-c", f"cd /root; exec >&0 2>&0; {line.replace('TOKEN', self.token or '')}",
-                                   log="terminal.log", stdin=other_end)
-        os.close(other_end)
-        screen = ""
-        with open(terminal, "r+b", buffering=0) as keys, contextlib.suppress(OSError):  # the command has ended
-            while data := keys.read(65536):
-                screen += data.decode(errors="replace").replace("\r", "")
-                for question, answer in ANSWERS.items():
-                    if re.search(question, screen[-200:]):
-                        keys.write(f"{answer}\n".encode())
-        print(screen)
-        assert process.wait() == 0, f"{line}\n{screen}\n{self.machines[name].journal()}"
-        if printed := re.search(r"holdfast (?:join \S+|server install) ([0-9a-f]{32}\S*)", screen):
-            self.token = printed[1]
+        if line == "reboot":
+            return machine.reboot()
+        status, screen = type_at_terminal(self.world, "nsenter", f"--target={machine.first}", "--all", "env", "-i", PATH,
+                                          "sh", line=f"cd /root; {line.replace('TOKEN', self.token or '')}")
+        assert status == 0, f"{line}\n{screen}\n{machine.journal()}"
+        if token := re.search(r"holdfast (?:join \S+|server install) ([0-9a-f]{32}\S*)", screen):
+            self.token = token[1]
         return screen
 
-    def follow(self, text):
-        """Runs the lines that begin with a prompt. Returns the output of the last one."""
-        lines = re.findall(r"^    (\w+)# (.*)$", text, re.M)
-        return [self.type(name, line) for prompt, line in lines
-                for name in (self.machines if prompt == "all" else [prompt])][-1]
+    def follow(self, commands, at="node1", values=None):
+        """Types each command on the machine that its prompt names, or else on `at`. Returns the last output."""
+        for prompt, line in commands:
+            prompt, line = substitute(prompt[:-1], values or {}) or at, substitute(line, values or {})
+            for name in self.machines if prompt == "all" else [prompt]:
+                screen = self.type(name, line)
+        return screen
+
+    def wait_status(self, pattern):
+        wait_until(lambda: re.search(pattern, self.machines["node1"].run("holdfast", "status", quiet=True).out))
 
 
 def wire(world, machines):
@@ -115,6 +108,80 @@ def check_services(machine):
                                                r"printf 'GET /clusters.json HTTP/1.0\r\n\r\n' >&8; cat <&8", quiet=True).out)
 
 
+def watch(person):
+    """The alarm hook notes its arguments on each machine."""
+    for name in NODES:
+        machine = person.machines[name]
+        machine.write("/usr/local/bin/page-me", f'#!/bin/sh\necho "$# $1 $2 $9" >>{PAGED}\n', 0o755)
+        machine.write("/etc/holdfast/watch.ini", printed_file("problems.md", "[alarm]"))
+        person.follow(printed("problems.md", "## The alarm hook"), name)
+    person.follow(printed("conditions.md", "# Conditions for the database servers", "## Accounts that ignore read_only"))
+    assert "db2:3306" in person.follow(printed("replicas.md", "## The tree"))
+    wait_until(lambda: person.follow(printed("replicas.md", "## A health check for readers")).startswith("yes"))
+    throttle = re.search(r"'http:.*'", printed_line("tools.md", "gh-ost"))[0]
+    person.type("node1", f"curl --fail {throttle}")
+    add, check = printed("operations.md", "## Watching")
+    person.follow([add])
+    person.type("node2", f"HOLDFAST_PASSWORD={PASSWORD} {check.line}")
+
+
+def maintain(person):
+    person.follow(printed("many-clusters.md", "## Choose a cluster", "## See all clusters"))
+    *drain, undrain = printed("many-clusters.md", "## Take a machine down")
+    person.follow(drain)
+    person.wait_status("member_drained")
+    person.follow([undrain])
+    person.follow(printed("operations.md", "## Upgrades, restarts, certificates", "### When the disk fills"))
+    person.follow(printed("operations.md", "## Replacing a node"))
+
+
+def switch_and_switch_back(person):
+    person.wait_status("failover: +ready")
+    person.follow(printed("switchover.md", "# Switchover: a planned change of the source"))
+    person.wait_status("failover: +ready")
+    person.follow(printed("automatic-failover.md", "## Switch it on"))
+
+
+def fail_over_without_the_gate(person, db1, db2):
+    """db2 is the source by now, so the names of the page change places."""
+    names = {"db1": "db2", "db2 db3": "db1", "gate_7": "gate_2", "gate-7": "gate-2"}
+    person.type("node1", "holdfast setting set failover=off")
+    person.follow(printed("gate.md", "## Remove it"), "db2")
+    person.follow(printed("gate.md", "### A new machine, or a new password"), values=names)
+    promote, rewind, rejoin, add_admin = printed("failover.md", "# Failover: the source is lost")
+    person.type("db2", "systemctl mask mariadb; systemctl kill --signal KILL mariadb")
+    person.wait_status("source_unreachable")
+    options = person.follow([add_admin, promote, rewind], values=names)
+    start = printed("failover.md", "## 2. Rewind")
+    assert set(re.findall(r"--[\w-]+=[\w-]+", start[1].line)) == set(re.findall(r"--[\w-]+=[\w-]+", options))
+    person.follow([*start, rejoin], values=names)
+    db1.sql("INSERT INTO shop.orders VALUES (3)", **APP)
+    wait_for(lambda: db2.value("SELECT COUNT(*) FROM shop.orders", **APP), 3)
+
+    person.type("node1", "holdfast token create --for gate")
+    install, gate = printed("gate.md", "## Without systemd")
+    person.follow([install], "db2")
+    person.type("db2", "systemctl stop mariadb")
+    person.world.background(person.follow, [gate], "db2", names)
+    db1.sql("INSERT INTO shop.orders VALUES (4)", **APP)
+    wait_for(lambda: db2.value("SELECT COUNT(*) FROM shop.orders", **APP), 4)
+
+
+def lose_the_nodes(person, db1):
+    node1 = person.machines["node1"]
+    person.follow(printed("operations.md", "holdfast log purge"))
+    for name in ("node2", "node3"):
+        person.machines[name].cut_power()
+    wait_until(lambda: "9 begins no_leader shop" in node1.path(PAGED).read_text())
+    person.follow(printed("operations.md", "systemctl stop", "holdfast recover", "systemctl start"), values={"node2": "node1"})
+    db1.sql("INSERT INTO shop.orders VALUES (5)", **APP)
+
+    node1.cut_power()
+    person.type("db1", "systemctl stop mariadb")
+    person.follow(printed("gate.md", "## If the rewind is refused", "## If no node answers"), "db1")
+    db1.sql("INSERT INTO shop.orders VALUES (6)", **APP)
+
+
 @pytest.mark.full
 @pytest.mark.timeout(900)
 def test_from_the_package_to_automatic_failover_without_an_editor(world):
@@ -122,29 +189,60 @@ def test_from_the_package_to_automatic_failover_without_an_editor(world):
     wire(world, machines)
     db1, db2 = start_servers(machines)
     person, node1, node2 = Person(world, machines), machines["node1"], machines["node2"]
-    app = {"user": "app", "password": PASSWORD}
 
-    screen = person.follow(section("getting-started.md", "From the package to automatic failover"))
+    screen = person.follow(printed("getting-started.md", "## From the package to automatic failover"))
     assert screen.startswith("protected: yes\n") and re.search(r"failover: +ready", screen)
-    for name in ("node1", "node2", "node3"):
+    for name in NODES:
         check_services(machines[name])
     assert [machines[name].property(unit, "NRestarts") for name, unit in
             [("node1", "holdfast@shop"), ("db1", "mariadb"), ("db2", "mariadb")]] == ["0"] * 3
 
-    person.follow(section("operations.md", "Replacing a node"))
+    watch(person)
+    maintain(person)
+    switch_and_switch_back(person)
     node1.cut_power()
     node1.boot()
     wait_for(lambda: sorted(row["id"] for row in status(node1)["members"]
                             if row["role"] == "voter" and row["state"] != "unreachable"), [1, 2, 3])
     wait_until(lambda: re.search(r"failover: +ready", node2.run("holdfast", "status", quiet=True).out))
 
-    db1.sql("INSERT INTO shop.orders VALUES (1)", **app)
+    db1.sql("INSERT INTO shop.orders VALUES (1)", **APP)
     db1.machine.cut_power()
-    wait_until(lambda: db2.sql("INSERT INTO shop.orders VALUES (2)", **app) or True)
+    wait_until(lambda: db2.sql("INSERT INTO shop.orders VALUES (2)", **APP) or True)
     db1.machine.boot()
-    wait_for(lambda: db1.value("SELECT COUNT(*) FROM shop.orders", **app), 2, 120)
+    wait_for(lambda: db1.value("SELECT COUNT(*) FROM shop.orders", **APP), 2, 120)
     assert db1.value("SELECT @@read_only") == 1
     wait_until(lambda: status(node2)["protected"])
+
+    fail_over_without_the_gate(person, db1, db2)
+    lose_the_nodes(person, db1)
+
+
+@pytest.mark.full
+def test_configuration_files_by_hand(world):
+    machines = {name: Machine(world, name) for name in NODES}
+    wire(world, machines)
+    person, (make_secret, *start) = Person(world, machines), printed("getting-started.md", "## Configuration files by hand")
+    for machine in machines.values():
+        machine.install_holdfast()
+        machine.boot()
+    person.follow([make_secret])
+    for number, (name, machine) in enumerate(machines.items(), 1):
+        machine.write("/root/secret", machines["node1"].path("/root/secret").read_text())
+        machine.write("/etc/holdfast/shop.conf", substitute(printed_file("getting-started.md", "[node]"), {
+            "id = 1": f"id = {number}", "listen = 10.0.0.1": f"listen = {ADDRESSES[name]}"}))
+        person.follow(start, name)
+    wait_for(lambda: [row["state"] for row in status(machines["node1"])["members"]].count("follower"), 2)
+
+    # The page and the metrics, for other machines.
+    node1, login = machines["node1"], "eye:" + "x" * 16
+    for name, text in zip(("cert.pem", "key.pem", "logins"), [*(path.read_text() for path in world.certificate("node1")), login]):
+        node1.write(f"/etc/holdfast/watch-{name}", text)
+    node1.write("/etc/holdfast/watch.ini", printed_file("operations.md", "[http]"))
+    person.type("node1", "systemctl restart holdfast-watch")
+    for path in re.findall(r"`(/(?:metrics|cluster/shop/(?:livez|readyz|status.json)|clusters.json))`",
+                           (SOURCES / "docs/operations.md").read_text()):
+        wait_until(lambda: person.type("node2", f"curl -sSfk -o /dev/null -u {login} https://node1:8307{path}") == "", 20)
 
 
 @pytest.mark.full
@@ -163,6 +261,5 @@ def test_one_machine_with_and_without_systemd(world):
     assert "127.0.0.1:4308" in person.type("one", "holdfast init --name shop --address 127.0.0.1")
     person.type("one", "systemctl stop holdfast@shop")
 
-    for line in re.findall(r"^    (holdfast .*)$", section("getting-started.md", "Without systemd"), re.M):
-        screen = person.type("one", line)
+    screen = person.follow(printed("getting-started.md", "## Without systemd"), "one")
     assert len(re.findall(r"127.0.0.1:430[789] +voter", screen)) == 3

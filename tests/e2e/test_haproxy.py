@@ -1,11 +1,10 @@
 """Applications behind packaging/monitoring/haproxy.cfg, with TLS, while nodes die, hang or are cut off."""
-import re
 import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, SOURCES, Clients, Haproxy, SqlError, Topology, flavours, holds_for,
-                     need_program, wait_for, wait_until)
+from harness import (BOTH, Clients, Haproxy, MARIADB, MYSQL, SqlError, Topology, flavours, holds_for, need_program,
+                     printed_line, wait_for, wait_until)
 from harness.process import children_of
 
 
@@ -102,7 +101,7 @@ def test_readers_get_the_replicas_that_are_current_or_else_the_source(world, top
 
 def name_the_source_by_hand(world, haproxy, server):
     """Runs the command of the runbook, which names db1."""
-    command = re.search(r".*\| socat .*", (SOURCES / "docs/operations.md").read_text())[0]
+    command = printed_line("operations.md", "echo 'experimental-mode")
     world.run("sh", "-c", haproxy.adapt(command.replace("db1", str(server))))
 
 

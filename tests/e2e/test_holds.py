@@ -2,8 +2,8 @@
 import re
 import shlex
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SOURCES, SmallDisk, Uploads, flavours, holds_for, need, wait_for,
-                     wait_until)
+from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Reader, SmallDisk, Uploads, flavours, holds_for, need, printed,
+                     printed_line, wait_for, wait_until)
 
 
 class Site:
@@ -55,16 +55,15 @@ def number(file):
     return int(file.rsplit(".", 1)[1])
 
 
-def recipe(beginning):
-    [line] = re.findall(rf"(?m)^    \$ holdfast ({beginning}.*)", (SOURCES / "docs/change-data-capture.md").read_text())
-    return shlex.split(line)
+def words(line):
+    return shlex.split(line)[1:]
 
 
 @flavours(full=MARIADB, soak=MYSQL)
 def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     cluster = world.cluster()
     site = Site(world, cluster, "--hold", "1h")
-    cluster.holdfast(*recipe("user set cdc --hold"))
+    Reader(cluster.any()).follow(printed("change-data-capture.md", "holdfast user set cdc --hold", "holdfast user holds"))
     site.write(2)
     wait_for(site.places, {None: ("no reader yet", 1)})  # as during a first snapshot
     holds_for(lambda: site.purge() or site.oldest() == 1, 3)
@@ -77,7 +76,7 @@ def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     holds_for(lambda: site.places()[5401] == ("connected", 1) and site.places()[5402][1] <= 2, 14)
     site.set("replica_grace=1")
     wait_for(site.places, {5401: ("connected", left_at), 5402: ("connected", left_at)})
-    cluster.refused("is connected", *recipe("user release"))
+    cluster.refused("is connected", *words(printed_line("change-data-capture.md", "holdfast user release")))
 
     slow.kill()
     fast.kill()
@@ -101,7 +100,7 @@ def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     wait_for(lambda: site.places()[5402], ("connected", left_at + 1))
     fast.kill()
     site.set("replica_grace=1")
-    cluster.holdfast(*recipe("user release"))
+    cluster.holdfast(*words(printed_line("change-data-capture.md", "holdfast user release")))
     wait_for(site.oldest, left_at + 1)
     assert list(site.places()) == [5402]
     cluster.holdfast("user", "set", "cdc", "--hold", "off")

@@ -7,8 +7,7 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, SOURCES, Topology, flavours, wait_for,
-                     wait_until)
+from harness import ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, Topology, flavours, wait_for, wait_until
 
 SHOP = """CREATE DATABASE shop; USE shop;
     CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), note LONGTEXT);
@@ -95,12 +94,6 @@ def test_each_filter_finds_its_transactions(world):
     assert not text.err
     nothing = cluster.holdfast("log", "find", "--table", "shop.nothing")
     assert not nothing.out and re.search(r"nothing found in \d+ transactions from .* to .* UTC", nothing.err)
-
-    # the commands of the documents, as they are printed
-    recipes = [line for page in ("undo.md", "point-in-time-recovery.md")
-               for line in re.findall(r"\$ holdfast (log find [^|>\n]*)$", (SOURCES / "docs" / page).read_text(), re.M)]
-    outputs = {line: cluster.holdfast(*shlex.split(line), quiet=True).out for line in recipes}
-    assert [line for line, out in outputs.items() if "invoices" in line and "DROP TABLE" in out]
 
     # rows are for those who may read the binlog
     node = cluster.any()

@@ -14,8 +14,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import (MARIADB, MYSQL, PASSWORD, SOURCES, Browser, Haproxy, SickDisk, Topology, check_times, flavours,
-                     holds_for, limit, need, now, wait_for, wait_until)
+from harness import (Browser, Haproxy, MARIADB, MYSQL, PASSWORD, SickDisk, Topology, check_times, flavours, holds_for,
+                     limit, need, now, printed_file, wait_for, wait_until)
 from harness.fleet import Fleet
 from harness.machine import Machine
 from harness.node import Answer
@@ -237,13 +237,11 @@ def test_the_machine_has_one_login_and_one_hook_for_all_clusters(world):
 
 
 class HaproxyOfMachines(Haproxy):
-    """The recipe with the two lines that docs/many-clusters.md changes."""
+    """The recipe with the two lines that name the cluster."""
 
     def adapt(self, text):
-        lines = re.findall("^    (?:option httpchk|http-request) .*\n",
-                           (SOURCES / "docs/many-clusters.md").read_text(), re.M)
-        assert len(lines) == 2
-        return super().adapt(text.replace("    option httpchk GET /livez\n", "".join(lines)))
+        lines = printed_file("automatic-failover.md", "option httpchk GET /cluster/shop/livez")
+        return super().adapt(text.replace("    option httpchk GET /livez\n", lines))
 
 
 @flavours(full=MARIADB)

@@ -3,8 +3,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Pair, flavours,
-                     holds_for, rounds, wait_for, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Pair, Reader, flavours,
+                     holds_for, printed, rounds, wait_for, wait_until)
 from harness.events import Events
 from harness.tiers import tier_marks
 from harness.workload import write_workload
@@ -167,7 +167,6 @@ def test_every_kind_of_event_arrives_although_each_of_the_three_restarts(world, 
 
 @flavours(full=[*BOTH, MYSQL_5_7, MYSQL_8_4], soak=ALL)
 def test_a_replica_needs_only_another_host_and_port(world):
-    """The walk-through of docs/getting-started.md."""
     source = world.server("source")
     for user in ("repl", "follower"):
         source.add_user(user, logged=False)
@@ -179,14 +178,13 @@ def test_a_replica_needs_only_another_host_and_port(world):
     cluster = world.cluster(1, {"log": {"level": "debug"}})
     node = cluster[1]
     cluster.follow(source, "start=oldest")
-    cluster.add_user("repl")
 
     replica.sql("STOP REPLICA")
     had = replica.gtids()
     source.sql("INSERT INTO shop.orders VALUES (3, 'lantern'), (4, 'rope'), (5, 'compass')")
     node.wait_files_equal(source)
     assert replica.value("SELECT COUNT(*) FROM shop.orders") == 2
-    replica.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{node.host}', SOURCE_PORT = {node.port}; START REPLICA")
+    Reader(node, {"node1": node.host, "3307": node.port}).follow(printed("replicas.md", "### A replica by hand"), replica)
     replica.catch_up(source)
     assert replica.value("SELECT COUNT(*) FROM shop.orders") == 5 and replica.content() == source.content()
 

@@ -1,13 +1,12 @@
 """A source that is in use is protected and released without being stopped. No commit may hang meanwhile."""
 import re
-import shlex
 import signal
 import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SOURCES, SqlError,
-                     flavours, holds_for, limit, now, wait_for, wait_until, with_slack)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Reader, SqlError, flavours, holds_for,
+                     limit, now, printed, printed_line, wait_for, wait_until, with_slack)
 
 ENDLESS = 2**64 - 1  # MariaDB's longest timeout
 
@@ -487,27 +486,6 @@ def test_status_names_the_way_out_after_a_reset_of_the_binlog(world):
 # ---- the commands of docs/protect-a-source.md
 
 
-def run_section(site, title):
-    """Runs the commands of one section of the page for this flavour, in their order."""
-    page = (SOURCES / "docs/protect-a-source.md").read_text()
-    section = re.search(rf"^## {title}\n(.*?)(?=^## |\Z)", page, re.M | re.S)[1]
-    section = (section.replace("10.0.0.%", "127.0.0.1").replace(" db1 ", f" {site.source.address} ")
-               .replace("db1 port=3306", f"127.0.0.1 port={site.source.port}"))
-    prompt = "mariadb> " if site.source.is_mariadb else "mysql> "
-    commands = re.findall(rf"^    ({prompt}|holdfast )(.*)", section, re.M)
-    assert commands, f"the page has no commands under '{title}'"
-    for program, text in commands:
-        if program == prompt:
-            site.world.note(prompt + text)
-            site.source.sql(text, timeout=20)
-        elif text != "setting set protect=on" or site.source.is_mariadb:
-            site.node.holdfast(*shlex.split(text), input=PASSWORD)
-        if text == "source start":
-            site.wait_streaming()
-        if text.endswith("_enabled = ON;"):
-            site.commit()
-
-
 def lock_out_and_kill(site, user):
     """While CREATE USER waits for its ACK, nobody can log in to MySQL. The node stays paused."""
     def login_hangs():
@@ -526,8 +504,10 @@ def lock_out_and_kill(site, user):
 def test_the_commands_of_the_manual_work(world):
     site = Site(world, admin=False)
     source, node = site.source, site.node
-    run_section(site, "An account for the commands")
-    run_section(site, "By hand")
+    reader = Reader(node, {"10.0.0.%": "127.0.0.1", "db1": source})
+    protect = printed("protect-a-source.md", "## Switch it on")
+    reader.follow(printed("protect-a-source.md", "## An account for the commands") + protect, source)
+    reader.follow(printed("protect-a-source.md", "GRANT SYSTEM_VARIABLES_ADMIN ON"), source)
     site.commit()
     site.check_acknowledged()
     wait_for(lambda: source.semi_sync()["clients"], 1, 10)
@@ -541,16 +521,18 @@ def test_the_commands_of_the_manual_work(world):
         wait_for(lambda: source.semi_sync()["clients"], 1, 30)
 
         lock_out_and_kill(site, "second")
-        source.start("--persisted-globals-load=OFF")
+        source.start(*printed_line("protect-a-source.md", "mysqld").split()[1:])
         site.commit()
         node.resume()
         source.restart()
         wait_for(lambda: source.semi_sync()["clients"], 1, 30)
 
-    run_section(site, "Commits hang")
-    site.check_released()
-    for way_out in ("Stopping", "Leaving Holdfast"):
-        run_section(site, "With one command")
-        run_section(site, way_out)
+    for way_out in printed("protect-a-source.md", "holdfast source release"):
+        reader.follow([way_out])
         site.check_released()
+        reader.follow(protect)
+    reader.follow(printed("protect-a-source.md", "SET "), source)
+    assert source.semi_sync()["status"] == "OFF"
+    reader.follow(protect + printed("protect-a-source.md", "## Leaving Holdfast"), source)
+    site.check_released()
     node.stop()

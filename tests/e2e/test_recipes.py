@@ -1,64 +1,47 @@
-"""The steps by hand of docs/new-replica.md, docs/point-in-time-recovery.md and docs/switchover.md, as printed."""
+"""The recipes of the documents that need no systemd, as they are printed. test_getting_started.py has the others."""
 import re
-import shlex
+import time
 
 import pytest
 
-from harness import MARIADB, NEWEST, PASSWORD, SOURCES, flavours, limit, wait_for, wait_until
+from harness import MARIADB, NEWEST, PASSWORD, Reader, flavours, printed, wait_for, wait_until
+from harness.spare import utc
+from harness.sql import Session
 
 pytestmark = flavours(full=MARIADB, soak=NEWEST)
 
 
-def section(page, start, end):
-    """The text after the line that begins with `start`, up to the next line that begins with `end`."""
-    text = (SOURCES / "docs" / page).read_text()
-    return re.search(rf"^{re.escape(start)}[^\n]*\n(.*?)(^{re.escape(end)}|\Z)", text, re.M | re.S)[1]
-
-
 class Site:
-    """A node protects db1, which has purged its first binlog. The pages call the other server db2 or db4."""
+    """A node protects db1, which has the table shop.orders."""
 
     def __init__(self, world):
-        self.world, self.other = world, world.server("other", wait=False)
+        self.world, self.node = world, world.cluster(1)[1]
         self.source = source = world.server("db1")
-        self.family = "MariaDB" if source.is_mariadb else "MySQL"
+        self.reader = Reader(self.node, {"db1": source, "10.0.0.%": "127.0.0.1"})
         source.use_dump_programs()
-        account = section("protect-a-source.md", "## An account for the commands", "## ")
-        source.sql("".join(re.findall(rf"^    {self.family.lower()}> (.*)", account, re.M)).replace("10.0.0.%", "%"))
-        world.ledger.prepare(source)
-        source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY, item VARCHAR(20));"
-                   "INSERT INTO shop.orders VALUES (1, 'umbrella'), (2, 'boots'); FLUSH LOGS")
-        wait_until(lambda: source.sql("PURGE BINARY LOGS TO 'mysql-bin.000002'") or len(source.binlogs()) == 1)
-        source.sql("INSERT INTO shop.orders VALUES (3, 'lantern')")
-        cluster = world.cluster(1)
-        self.node = cluster[1]
-        cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
-        cluster.add_user("repl")
-        self.other.wait_up()
+        self.follow(printed("protect-a-source.md", "## An account for the commands"))
+        source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY, status VARCHAR(20));"
+                   "INSERT INTO shop.orders VALUES (1, 'new'), (2, 'new')")
+        self.follow(printed("protect-a-source.md", "## Switch it on"))
 
-    def run(self, page, start, end, gtid=None):
-        """Runs the commands of a section. Returns the output of the last `holdfast` among them."""
-        servers = {"db1": self.source, "db2": self.other, "db4": self.other}
-        values = {"node1:3307": self.node.address, "GTID": gtid, **{name: at.address for name, at in servers.items()}}
-        commands, output = re.findall(r"^    (\$|db\d>) (.*)", section(page, start, end), re.M), None
-        assert commands
-        for prompt, line in commands:
-            if line.startswith("holdfast "):
-                output = self.node.holdfast(*(values.get(word, word) for word in shlex.split(line)[1:])).out
-            elif prompt == "$":
-                line = re.sub(r"-h (db\d)", lambda host: f"--no-defaults -u root -S {servers[host[1]].socket}", line)
-                self.world.run("env", "-C", self.world.dir, "bash", "-o", "pipefail", "-c", line)
-            elif line == "RESTART;":
-                servers[prompt[:-1]].restart()
-            elif not (line.endswith("-- MySQL only") and self.source.is_mariadb):
-                servers[prompt[:-1]].sql(line.partition("--")[0])
-        return output
+    def follow(self, commands, **values):
+        __tracebackhide__ = True
+        return self.reader.follow(commands, self.source, **values)
 
-    def make_replica(self):
-        self.run("new-replica.md", f"### {self.family}", "##")
-        self.source.sql("INSERT INTO shop.orders VALUES (4, 'rope')")
-        self.other.catch_up(self.source)
-        assert self.other.content() == self.source.content()
+    def server(self, name, **options):
+        self.reader.values[name] = self.world.server(name, **options)
+        return self.reader.values[name]
+
+    def backup_steps(self):
+        """They load a backup of db1 into db4. The last one makes it a replica."""
+        return printed("new-replica.md", "### MariaDB") if self.source.is_mariadb else printed("new-replica.md", "### MySQL")
+
+    def check_replicates(self, *replicas):
+        self.source.sql("INSERT INTO shop.orders SELECT MAX(id) + 1, 'new' FROM shop.orders")
+        for replica in replicas:
+            replica.catch_up(self.source)
+            assert replica.content() == self.source.content()
+            assert replica.replica_status()["Source_Port"] == self.node.port
 
 
 @pytest.fixture
@@ -67,33 +50,92 @@ def site(world):
 
 
 def test_a_dropped_table_comes_back_from_a_backup_and_the_log(site):
-    page, source = "point-in-time-recovery.md", site.source
-    site.run("new-replica.md", f"### {site.family}", "**3. ")
-    source.sql("INSERT INTO shop.orders VALUES (4, 'compass')")
+    source, spare = site.source, site.server("db4")
+    site.follow(site.backup_steps()[:-1])
+    source.sql("INSERT INTO shop.orders VALUES (3, 'new')")
     orders = source.sql("SELECT * FROM shop.orders")
     source.sql("FLUSH LOCAL BINARY LOGS; DROP TABLE shop.orders")
-    wait_for(lambda: site.node.gtids(source), source.gtids())
 
-    [mistake] = [line for line in site.run(page, "**2. ", "**3. ").splitlines() if "DROP TABLE" in line]
-    site.run(page, "**3. ", "**4. ", gtid=mistake.split()[2])
-    assert site.other.sql("SELECT * FROM shop.orders") == orders
-    site.run(page, f"With {site.family}", "## " if source.is_mariadb else "With MariaDB")
+    find, restore, copy_mysql, copy_mariadb = printed("point-in-time-recovery.md", "## A dropped table")
+    [mistake] = [line for line in site.follow([find]).splitlines() if "DROP TABLE" in line]
+    site.follow([restore], GTID=mistake.split()[2])
+    assert spare.sql("SELECT * FROM shop.orders") == orders
+    site.follow([copy_mariadb if source.is_mariadb else copy_mysql])
     assert source.sql("SELECT * FROM shop.orders") == orders
 
 
-def test_a_replica_is_made_from_a_backup_and_changes_places_with_the_source(world, site):
-    old, new, ledger = site.source, site.other, world.ledger
-    site.make_replica()
-    new.sql("SET GLOBAL read_only = ON")
-    with world.load(old, new, clients=1, pause=0.05, timeout=60):
-        site.run("switchover.md", "**1. ", "**6. ")
-        ledger.wait_commits(5)
-    assert ledger.turns() == [old, new]
-    assert max(each.ended - each.began for each in ledger.tries) < limit(5), "a client hung"
-    ledger.check(new)
-    assert new.semi_sync()["yes_tx"] > 0 and new.semi_sync()["no_tx"] == 0
+def test_a_replica_is_made_from_a_backup(site):
+    replica = site.server("db4")
+    site.follow(site.backup_steps())
+    site.check_replicates(replica)
 
-    statements = "".join(re.findall(r"^  (.*;)$", site.run("switchover.md", "**6. ", "## "), re.M))
-    old.sql(statements.replace("_USER='...'", "_USER='repl'").replace("_PASSWORD='...'", f"_PASSWORD='{PASSWORD}'"))
-    old.catch_up(new)
-    assert old.content() == new.content()
+
+def test_replicas_are_moved_built_and_rebuilt(site):
+    site.source.add_user("repl")
+    db2, db3, db4 = (site.server(name) for name in ("db2", "db3", "db4"))
+    for replica in (db2, db3):
+        replica.replicate_from(site.source)
+        replica.catch_up(site.source)
+    site.follow(printed("replicas.md", "## Move replicas below the nodes"))
+    if not db4.is_mariadb:  # CLONE shuts the new server down; test_replica_add.py starts it again
+        return site.check_replicates(db2, db3)
+    site.follow(printed("new-replica.md", "## The new server", "# Building a new replica"))
+    db3.locally("DELETE FROM shop.orders")
+    site.follow(printed("new-replica.md", "## Rebuild a server"), db1=db3)
+    site.check_replicates(db2, db3, db4)
+
+
+def test_a_wrong_update_is_found_shown_and_undone(site):
+    source = site.source
+    source.sql("SET GLOBAL binlog_row_metadata = FULL" + ("" if source.is_mariadb else ", binlog_rows_query_log_events = ON"))
+    source.sql("USE shop; CREATE TABLE invoices (id INT); DROP TABLE invoices;"
+               "CREATE TABLE items (shop INT, code VARCHAR(9)); INSERT INTO items VALUES (3, 'a,b');"
+               f"INSERT INTO orders VALUES {','.join(f'({n}, NULL)' for n in range(3, 1001))}")
+    before, began = source.content(), time.time() - 1
+    source.sql("USE shop; UPDATE orders SET status='x'")
+
+    find, show, undo = printed("undo.md", "# Find and undo a wrong statement")
+    gtid = site.follow([find]).splitlines()[-1].split()[2]
+    values = {"0-1-9041": gtid, "14:00": utc(began), "14:05": utc(time.time() + 60)}
+    assert "'new' -> 'x'" in site.follow([show], **values)
+    searches = printed("undo.md", "## Find", "### The history of a row", "## Undo")
+    expected = [gtid, "DROP TABLE", gtid, gtid, gtid, "shop.items", "1000 rows"]
+    assert len(searches) == len(expected)
+    for search, text in zip(searches, expected):
+        assert text in site.follow([search], **values)
+    site.follow([undo], **values)
+    assert source.content() == before
+
+
+def test_accounts_are_made_for_readers(site):
+    node = site.node
+    for add in [*printed("../README.md", "holdfast user add"), *printed("change-data-capture.md", "holdfast user add")]:
+        site.follow([add, *printed("change-data-capture.md", "GRANT", "## Compressed events")])
+        assert node.sql("SHOW TABLES FROM shop", user="cdc", password=PASSWORD) == [("orders",)]
+        node.holdfast("sql", "DROP USER cdc")
+
+
+def test_a_cluster_is_set_up_securely(world, site):
+    source, (certificate, key) = site.source, world.certificate("db1", "-addext", "subjectAltName=IP:127.0.0.1")
+    source.options += [f"--ssl-cert={certificate}", f"--ssl-key={key}"]
+    source.restart()
+    site.follow(printed("security.md", "## Set it up"), **{"/etc/holdfast/source-ca.pem": certificate})
+    assert "BEGIN CERTIFICATE" in (world.dir / "holdfast-ca.pem").read_text()
+    site.node.stop()
+    site.node.start()
+    source.sql("INSERT INTO shop.orders VALUES (3, 'new')")
+    wait_for(lambda: site.node.gtids(source), source.gtids())
+
+
+def test_binlog_files_are_copied_and_a_client_is_tapped(world, site):
+    node, port = site.node, world.port()
+    node.holdfast("user", "add", "repl", "--role", "replica", input=PASSWORD)
+    world.env["PATH"] = f"{site.source.bin}:{world.env['PATH']}"
+    site.reader.values.update({"node1:3307": node, "node1": node.host, "3307": node.port, "3310": port})
+    for endless in printed("clients.md", "## Copies of binlog files", "## When a client does not work"):
+        world.background(site.follow, [endless])
+
+    wait_until((world.dir / "1.mysql-bin.000001").exists)
+    with wait_until(lambda: Session(host="127.0.0.1", port=port, user="repl", password=PASSWORD)) as session:
+        session.sql("SELECT 4711")
+    wait_until(lambda: re.search("SELECT 4711", (world.dir / "node.txt").read_text()))

@@ -6,7 +6,8 @@ import time
 
 import pytest
 
-from harness import ALL, BOTH, BUILD, MARIADB, NEWEST, SOURCES, SqlError, Uploads, flavours, holds_for, wait_for, wait_until
+from harness import (ALL, BOTH, BUILD, MARIADB, NEWEST, SqlError, Uploads, flavours, holds_for, printed, wait_for,
+                     wait_until)
 from harness.spare import Held, Shop, Spare, orders, utc
 
 
@@ -33,8 +34,8 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     settings = spare.settings()
 
     # the commands at the top of the page, as they are printed
-    page = (SOURCES / "docs/point-in-time-recovery.md").read_text().replace("14:03:10", utc(second))
-    dry_run, real = [line.replace("--target-user ops", "").split() for line in re.findall(r"restore db4 (--until .*)", page)]
+    dry_run, real = [line.replace("14:03:10", utc(second)).replace("--target-user ops", "").split()[3:]
+                     for _, line in printed("point-in-time-recovery.md", "holdfast restore db4 --until")]
     shown = spare.restore(*dry_run).out.split("---- the point")
     assert "DROP TABLE" in shown[1] and "DROP TABLE" not in shown[0] and fifth not in shown[1]
     assert orders(spare) == 2

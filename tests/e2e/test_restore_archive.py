@@ -13,7 +13,7 @@ from collections import namedtuple
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL_8_4, NEWEST, SOURCES, Topology, flavours, now, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL_8_4, NEWEST, Topology, flavours, now, printed_line, wait_for, wait_until
 from harness.ledger import ids_on
 from harness.spare import Held, Shop, Spare, last_gtid, orders, utc
 
@@ -185,9 +185,8 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
     wait_until(lambda: new.server.replica_status()["Replica_IO_Running"] != "Yes")
 
     # the commands at the top of the page, as they are printed
-    page = (SOURCES / "docs/point-in-time-recovery.md").read_text()
-    line, = re.findall(r"\$ holdfast restore db4 (--from .*) --target-user ops", page)
-    new.restore(*shlex.split(line.replace("s3://backups/shop", url)))
+    line = printed_line("point-in-time-recovery.md", "holdfast restore db4 --from")
+    new.restore(*shlex.split(line.replace("s3://backups/shop", url).replace("--target-user ops", ""))[3:])
     assert (orders(new), new.settings(), new.server.replica_status()) == (9, settings, {})
 
 

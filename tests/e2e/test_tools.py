@@ -6,8 +6,8 @@ import shlex
 import pymysql
 import pytest
 
-from harness import (MARIADB, MYSQL, MYSQL_8_0, PASSWORD, SOURCES, SqlError, flavours, holds_for, need,
-                     need_program, wait_for, wait_until)
+from harness import (MARIADB, MYSQL, MYSQL_8_0, PASSWORD, SqlError, flavours, holds_for, need,
+                     need_program, printed_line, wait_for, wait_until)
 
 OLD_WORDS = [MYSQL_8_0, MARIADB]  # the servers that know SHOW SLAVE STATUS
 CRASH = r"panic|goroutine|Segmentation|uninitialized value|Can't (call|use)"
@@ -42,7 +42,7 @@ class Desk:
             line = re.sub(rf"(-h|--host) {name}", rf"\1 {server.host} --port {server.port}", line)
             line = line.replace(f"h={name}", f"h={server.host},P={server.port}")
             line = line.replace(name, f"{server.host}:{server.port}")
-        line = line.replace("127.0.0.1:8307", self.node.http_address)
+        line = line.replace("127.0.0.1:8307/cluster/shop", self.node.http_address)
         return ["bash", "-o", "pipefail", "-c", f"""
             export HOME={self.world.dir}/desk; cd
             holdfast() {{ {shlex.join(map(str, self.node.command()))} "$@"; }}
@@ -62,12 +62,6 @@ class Desk:
         assert [replica.gtids() for replica in replicas] == before
         self.topology.cluster.wait_protected()
         return result.text
-
-
-def recipe(beginning):
-    page = (SOURCES / "docs/tools.md").read_text().replace("\\\n", "")
-    [line] = re.findall(rf"(?m)^    \$ ({beginning}.*)", page)
-    return line
 
 
 def throttle(node, query="?lag=5"):
@@ -131,11 +125,11 @@ def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topol
     need_program("pt-table-checksum")
     desk, source, third = Desk(topology), topology.source, topology.third
     for _ in range(2):
-        desk.run(recipe("holdfast topology --dsn-table"))
+        desk.run(printed_line("tools.md", "holdfast topology --dsn-table"))
     assert source.value("SELECT COUNT(*) FROM percona.dsns") == 2
-    desk.run(recipe("pt-table-checksum"))
+    desk.run(printed_line("tools.md", "pt-table-checksum"))
     third.locally("UPDATE shop.orders SET amount = -1 WHERE id = 7")
-    assert desk.run(recipe("pt-table-checksum"), check=False).status == 16  # its bit for a difference
+    assert desk.run(printed_line("tools.md", "pt-table-checksum"), check=False).status == 16  # its bit for a difference
     assert third.value("SELECT COUNT(*) FROM percona.checksums WHERE this_crc <> master_crc") == 1
 
     # With the statistics of the empty table, the tool would copy all rows as one chunk.
@@ -144,7 +138,8 @@ def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topol
     with third.connect() as report:
         # The tool waits for its new table to appear on the replicas, so the lag has to begin after that.
         report.sql("LOCK TABLES shop.slow READ")
-        change = world.start(*desk.shell(recipe("pt-online-schema-change") + " --chunk-size 100 --sleep 0.3"
+        line = printed_line("tools.md", "pt-online-schema-change")
+        change = world.start(*desk.shell(line + " --chunk-size 100 --sleep 0.3"
                                          " --progress time,1"), log="change.log")
         wait_until(lambda: "Copying approximately" in change.output)
         source.sql("INSERT INTO shop.slow VALUES (1)")
@@ -160,16 +155,16 @@ def test_percona_toolkit_never_takes_a_node_for_the_source(world, topology):
     need_program("pt-heartbeat")
     need_program("jq")
     desk, node, heir = Desk(topology), topology.cluster[2], topology.heir
-    desk.run(recipe("holdfast topology --dsn-table"))
+    desk.run(printed_line("tools.md", "holdfast topology --dsn-table"))
     desk.run("pt-heartbeat h=db1 -D percona --update --create-table --run-time 1")
     heir.locally("UPDATE shop.orders SET amount = -1 WHERE id = 7")  # now only read_only protects the replica
     assert "--master-server-id" in desk.ends_cleanly("pt-heartbeat h=db2 -D percona --check")
-    assert float(desk.run(recipe("pt-heartbeat")).out) < 100
+    assert float(desk.run(printed_line("tools.md", "pt-heartbeat")).out) < 100
 
     assert "Holdfast node" in desk.ends_cleanly("pt-table-sync --execute --sync-to-master h=db2 --databases shop")
     desk.ends_cleanly("pt-table-sync --execute --no-check-slave h=db1,D=shop,t=orders h=db2", db1=node)
     desk.ends_cleanly("pt-heartbeat h=db1 -D percona --update --run-time 1", db1=node)
-    desk.ends_cleanly(recipe("pt-table-checksum"), db1=node)
+    desk.ends_cleanly(printed_line("tools.md", "pt-table-checksum"), db1=node)
     desk.ends_cleanly("pt-table-checksum h=db1 --no-check-binlog-format", db1=node)
     desk.ends_cleanly("pt-online-schema-change h=db1,D=shop,t=orders --alter 'ADD a INT' --execute", db1=node)
     assert heir.value("SELECT COUNT(*) FROM shop.orders") == 3000
@@ -182,10 +177,10 @@ def test_percona_toolkit_never_takes_a_node_for_the_source(world, topology):
 def test_mydumper_dumps_a_replica_and_fails_at_a_node(world, topology):
     need_program("mydumper")
     desk = Desk(topology)
-    desk.run(recipe("mydumper"))
+    desk.run(printed_line("tools.md", "mydumper"))
     assert "(2999,2999)" in (world.dir / "desk/dump/shop.orders.sql").read_text()
     assert topology.source.gtids() in (world.dir / "desk/dump/metadata").read_text()
-    desk.ends_cleanly(recipe("mydumper") + "2", db2=desk.node)
+    desk.ends_cleanly(printed_line("tools.md", "mydumper") + "2", db2=desk.node)
     desk.ends_cleanly("mydumper --host db2 --no-locks --outputdir dump3", db2=desk.node)
 
 
@@ -243,7 +238,8 @@ def test_gh_ost_migrates_on_the_source_and_obeys_the_throttle(world, topology):
     need_program("gh-ost")
     desk, source, third = Desk(topology, role="monitor"), topology.source, topology.third
     # The test servers run without performance_schema.
-    line = recipe("gh-ost") + f" --serve-socket-file {world.dir}/gh-ost.sock --skip-metadata-lock-check"
+    line = printed_line("tools.md", "gh-ost")
+    line += f" --serve-socket-file {world.dir}/gh-ost.sock --skip-metadata-lock-check"
     desk.run(line)
     assert has_column(source, "remark")
 
@@ -272,7 +268,7 @@ def test_orchestrator_draws_one_cluster(world, topology):
     topology.source.sql(f"CREATE USER orchestrator IDENTIFIED WITH mysql_native_password BY '{PASSWORD}';"
                         "GRANT SUPER, PROCESS, REPLICATION SLAVE, RELOAD, SELECT ON *.* TO orchestrator")
     desk.catch_up()
-    desk.run(recipe("holdfast user add orchestrator"), input=PASSWORD)
+    desk.run(printed_line("tools.md", "holdfast user add orchestrator"), input=PASSWORD)
     config = world.file("orchestrator.json", json.dumps({
         "MySQLTopologyUser": "orchestrator", "MySQLTopologyPassword": PASSWORD, "MySQLOrchestratorHost": backend.host,
         "MySQLOrchestratorPort": backend.port, "MySQLOrchestratorDatabase": "orchestrator",

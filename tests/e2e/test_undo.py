@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SOURCES, SqlError,
-                     flavours, limit, now, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, flavours,
+                     limit, now, printed, wait_until)
 from undo.site import Site
 
 APPLY = ["--apply", "--yes"]
@@ -778,8 +778,8 @@ def test_an_undo_that_fails_half_way_leaves_nothing_behind(world):
 
 def printed_grants(shop):
     """The GRANTs of docs/undo.md for this server."""
-    heading = "MariaDB" if shop.is_mariadb else "MySQL 8.0.18 and later"
-    text = re.search(rf"-- {heading}\n((?: +GRANT .*\n)+)", (SOURCES / "docs/undo.md").read_text())[1]
+    grants = [line for _, line in printed("undo.md", "## Accounts and settings")]
+    text = "".join(grants[2:] if shop.is_mariadb else grants[:2])
     return text.replace("REPLICATION_APPLIER", "SUPER") if shop.flavour == MYSQL_5_7 else text
 
 

@@ -4,6 +4,7 @@ from .busy_source import BusySource
 from .disk import SickDisk, SmallDisk
 from .fleet import Fleet
 from .haproxy import Clients, Haproxy
+from .pages import Reader, printed, printed_file, printed_line, substitute
 from .pair import Pair
 from .process import CommandFailed
 from .programs import BUILD, SOURCES, need, need_program
@@ -19,8 +20,9 @@ from .world import World
 
 __all__ = [
     "ALL", "BOTH", "BUILD", "Browser", "BusySource", "Clients", "CommandFailed", "Fleet", "Haproxy", "MARIADB", "MARIADB_11",
-    "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "Pair", "SOURCES", "SickDisk",
-    "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
+    "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "Pair", "Reader", "SOURCES",
+    "SickDisk", "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
     "check_times", "flavours", "holds_for",
-    "limit", "need", "need_program", "now", "rounds", "wait_for", "wait_until", "with_slack",
+    "limit", "need", "need_program", "now", "printed", "printed_file", "printed_line", "rounds", "substitute",
+    "wait_for", "wait_until", "with_slack",
 ]

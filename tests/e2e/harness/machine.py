@@ -160,6 +160,11 @@ class Machine:
         children = Path(f"/proc/{self.init.pid}/task/{self.init.pid}/children").read_text().split()
         return next((pid for pid in children if Path(f"/proc/{pid}/comm").read_text() == "systemd\n"), None)
 
+    def reboot(self):
+        self.run("reboot", check=False)  # the command itself may be ended
+        self.init.wait()
+        self.boot()
+
     def cut_power(self):
         self.world.note(f"{self.name} loses its power")
         self.init.kill()

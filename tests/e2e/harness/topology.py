@@ -8,8 +8,7 @@ import re
 import shlex
 
 from .network import LOOPBACK
-from .programs import SOURCES
-from .server import PASSWORD
+from .pages import printed
 from .timing import wait_for, wait_until
 
 
@@ -58,9 +57,8 @@ class Topology:
             self.source.add_admin("ops")
             return
         # `ops` gets exactly the privileges that the documentation names.
-        grants = [grant for page in (SOURCES / "docs").glob("protect-a-*.md")
-                  for grant in re.findall(r"mysql> (GRANT .* TO )'ops'@'[^']*'(.*)", page.read_text())]
-        self.source.sql(f"CREATE USER ops IDENTIFIED BY '{PASSWORD}';" + "".join(map("ops".join, grants)))
+        self.source.sql("".join(line.replace("10.0.0.%", "%") for prompt, line in
+                                printed("protect-a-source.md", "## An account for the commands") if prompt == "mysql>"))
 
     # ---- commands
 

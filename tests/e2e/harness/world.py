@@ -146,12 +146,12 @@ class World:
         """Makes a program for an operator's hook, which notes its arguments."""
         return Hook(self, name)
 
-    def certificate(self, name):
-        """Returns the paths of a self-signed certificate and of its key."""
+    def certificate(self, name, *options):
+        """Returns the paths of a self-signed certificate and of its key. The options are those of `openssl req`."""
         certificate, key = self.dir / f"{name}.pem", self.dir / f"{name}.key"
         if not key.exists():
             self.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                     "-subj", f"/CN={name}", "-keyout", key, "-out", certificate, quiet=True)
+                     "-subj", f"/CN={name}", "-keyout", key, "-out", certificate, *options, quiet=True)
         return certificate, key
 
     # ---- processes and threads
