@@ -158,6 +158,11 @@ def check_lists(contract, source):
     contract.check("user passwd", "somebody", input=PASSWORD)
     contract.check("user drop", "somebody")
     contract.check("setting set", "failover_pause=0")
+    for text in "archive_expire=30d", "disk_budget=2T", "administrators=":
+        contract.check("setting set", text)
+    values = {row["name"]: row["value"] for row in contract.check("setting list")}
+    assert [values[name] for name in ("archive_expire", "disk_budget")] == [str(30 * 86400), str(2 << 40)]
+    contract.check("failure", "setting", "set", "disk_budget=100 ", status=1)
     token = contract.check("token create")
     assert contract.check("token list")
     contract.check("token revoke", token["token_id"])
@@ -208,9 +213,9 @@ def check_source_changes(contract, topology):
     assert contract.ops("source prepare", "--auto", heir, third, "--yes")["candidates"] == [
         server.address for server in topology.servers]
     assert [server["role"] for server in contract.check("server list")] == ["source", "replica", "replica"]
-    third.sql("SET GLOBAL binlog_format = STATEMENT")
+    third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = STATEMENT; START REPLICA SQL_THREAD")
     assert contract.ops("server check")["servers"][2]["conditions"][0]["name"] == "binlog_format"
-    third.sql("SET GLOBAL binlog_format = ROW")
+    third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = ROW; START REPLICA SQL_THREAD")
     assert not contract.ops("source reopen")["reopened"]
     topology.wait_failover_ready()
     assert contract.check("source drill", "--dry-run")["source"] == source.address
@@ -290,5 +295,5 @@ def test_every_command_prints_what_the_page_promises(world, topology):
     check_members(contract, world, topology.cluster)
 
     parts = {kind for rows in PAGE.values() for _, kind, _ in rows}
-    assert set(PAGE) - parts - contract.seen == {"failure", "status --all"} | ELSEWHERE
+    assert set(PAGE) - parts - contract.seen == {"status --all"} | ELSEWHERE
     assert commands(topology.cluster[1]) - contract.seen == ONLY_TEXT | ELSEWHERE - INTERNAL
