@@ -51,7 +51,7 @@ static void ask_source(struct sql_call *call, enum monitor_question question)
     } else if (!state->has_source || !state->source.host[0]) {
         sql_error(
             call, 1200, "HY000",
-            "no source is set; set one first: holdfast source set host=... user=... password=-");
+            "no source is set. To protect one: holdfast source protect HOST --target-user USER");
     } else {
         call->later = true;
         monitor_ask(control->monitor, question, source_answered, call->request);
