@@ -518,12 +518,11 @@ def test_a_cluster_beyond_its_budget_on_shared_disks_that_are_nearly_full(world,
     cluster = outputs.new_cluster(start=False)
     disks = [SmallDisk(world, node) for node in cluster]
     cluster.start()
-    for node, disk in zip(cluster, disks):
-        node.stop()
-        disk.share()
-        node.start()  # now it counts its neighbours
     source = world.protected_source(cluster)
     cluster.holdfast("setting", "set", "disk_budget=1")
+    cluster.holdfast("member", "lead", 1, check=False)  # with a full disk it counts its neighbours at once
+    for disk in disks:
+        disk.share()
     with world.load(source, pause=0.1):
         disks[0].fill(0.02)
         holds_for(lambda: not outputs.listed("out_of_room"), 5)  # the other two are a majority
