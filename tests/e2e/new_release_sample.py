@@ -1,0 +1,65 @@
+"""Makes the samples of this version for test_releases.py. Run it once, for a release:
+
+    pytest-3 ../tests/e2e/new_release_sample.py
+"""
+import itertools
+import os
+import shutil
+import time
+
+from harness import BOTH, PASSWORD, SOURCES, Topology, flavours, wait_until
+from harness.programs import built
+from harness.uploads import Uploads
+
+
+@flavours(soak=BOTH)
+def test_make_a_sample(world):
+    # A node of the sample calls its servers. No test has these ports.
+    world.port = itertools.count(13301).__next__
+    sample = world.dir / "sample"
+    sample.mkdir()
+    topology = Topology(world, http=False).prepare()
+    cluster, node = topology.cluster, topology.cluster[1]
+    key = world.file("sample/key", os.urandom(32).hex() + "\n")
+    uploads = Uploads(world, cluster, options=["--key-file", key]).set()
+    cluster.holdfast("setting", "set", "replica_grace=5")
+    cluster.holdfast("token", "create", "--uses", 3, "--expires", "30d")
+
+    topology.source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); FLUSH BINARY LOGS")
+    topology.source.sql("INSERT INTO shop.orders VALUES (1), (2)")
+    topology.source.sql("FLUSH BINARY LOGS")
+    topology.ops("switch", topology.heir)
+    topology.update_roles()
+    topology.source.sql("INSERT INTO shop.orders VALUES (3), (4), (5)")
+    uploads.wait_caught_up()
+    shutil.copytree(node.dir / "data/binlog/1", sample / "binlog/1")
+    cluster.holdfast("log", "purge", "--to", "1/mysql-bin.000002")
+    cluster.holdfast("user", "add", "cdc", "--tables", "shop.*", "--hold", "7d", input=PASSWORD)
+
+    # A single voter can start at any address.
+    cluster.holdfast("member", "lead", 1, check=False)
+    for other in (3, 2):
+        cluster.holdfast("member", "remove", other)
+        cluster[other].wait_exit()
+
+    # A node takes a snapshot when it becomes quiet after a megabyte. What follows is only in the Raft log.
+    cluster.holdfast("setting", "set", "log_compression=off")
+    topology.source.sql("CREATE TABLE shop.filler (id INT PRIMARY KEY, text LONGTEXT); "
+                        "INSERT INTO shop.filler VALUES (1, REPEAT('x', 2000000))")
+    snapshot = node.dir / "data/raft/snapshot"
+    began = time.time()
+    wait_until(lambda: snapshot.exists() and snapshot.stat().st_mtime > began, 120)
+    topology.source.sql("INSERT INTO shop.orders VALUES (6), (7), (8), (9)")
+    cluster.holdfast("setting", "set", "failover_after=7")
+    uploads.wait_caught_up()
+    node.kill()
+
+    shutil.copytree(node.dir / "data/binlog/2", sample / "binlog/2")
+    shutil.copytree(node.dir / "data", sample / "data", ignore=shutil.ignore_patterns("*.pem", "cache"))
+    shutil.copytree(uploads.dir, sample / "archive")
+    shutil.copy(node.config["raft"]["secret_file"], sample / "secret")
+    version = world.run(built("holdfastd"), "--version").out.split()[1]
+    target = SOURCES / f"tests/samples/release-{version}/{world.flavour}.tar.xz"
+    assert not target.exists(), "the samples of a release never change"
+    target.parent.mkdir(exist_ok=True)
+    world.run("tar", "--owner=0", "--group=0", "--numeric-owner", "--sort=name", "-C", world.dir, "-cJf", target, "sample")
