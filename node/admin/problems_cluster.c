@@ -134,7 +134,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                             "%s cannot log in to the source: commits stop if it has to lead",
                             node.text),
                 "Check the firewall. If the source has no account for this node's address, create it",
-                "HOST", cluster_state(control->cluster));
+                "HOST");
         }
     }
     if (hung && voters - missing - hung <= voters / 2) {

@@ -3,8 +3,8 @@
 #include "node/monitor/verdict.h"
 
 #include "node/monitor/monitor.h"
-#include "raft/state/settings.h"
 
+#include "protocol/base/units.h"
 #include "protocol/wire/packet.h"
 
 #include <inttypes.h>
@@ -17,16 +17,9 @@ enum {
         10 /* results of the checks are void if the monitor has had no answer for this long */
 };
 
-/* Without its option the command would remove a semi-sync timeout that the operator has chosen. */
-void verdict_advise_protect(struct problem *p, const char *action, const char *address,
-                            const struct state *state)
+void verdict_advise_protect(struct problem *p, const char *action, const char *address)
 {
-    char option[48] = "";
-    uint64_t seconds = setting_number(state, SETTING_ID_give_up_after);
-    if (seconds) {
-        snprintf(option, sizeof option, " --give-up-after %" PRIu64 "s", seconds);
-    }
-    problem_advise(p, action, "holdfast source protect %s --target-user USER%s", address, option);
+    problem_advise(p, action, "holdfast source protect %s --target-user USER", address);
 }
 
 static void advise_password(struct problem *p)
@@ -44,13 +37,12 @@ static void find_catching_up(struct problem_list *list, const struct source_stat
     if (report && report->catch_up_s) {
         snprintf(estimate, sizeof estimate, ", about %" PRIu64 " s", report->catch_up_s);
     }
-    problem_add(list, PROBLEM_catching_up, link->address,
-                "catching up: the lag is %" PRIu64 " bytes%s", link->behind, estimate)
+    problem_add(list, PROBLEM_catching_up, link->address, "catching up: the lag is %s%s",
+                units_size_text(link->behind).text, estimate)
         ->action = "Wait until the cluster has caught up";
 }
 
-static void find_semi_sync_off(struct problem_list *list, const struct state *state,
-                               const struct source_status *link,
+static void find_semi_sync_off(struct problem_list *list, const struct source_status *link,
                                const struct monitor_report *report)
 {
     /* The link learns that the source waits only when the source asks for an ACK. The source's own
@@ -69,8 +61,7 @@ static void find_semi_sync_off(struct problem_list *list, const struct state *st
         verdict_advise_protect(
             problem_add(list, PROBLEM_semi_sync_off, link->address,
                         "the source %s does not wait for ACKs (semi-sync is off)", link->address),
-            "Its newest commits are lost if it dies. Switch the protection on", link->address,
-            state);
+            "Its newest commits are lost if it dies. Switch the protection on", link->address);
     } else if (!link->registered) {
         problem_add(list, PROBLEM_source_disconnected, link->address,
                     "the source %s waits for ACKs, and the cluster has not registered for them yet",
@@ -153,8 +144,7 @@ static void find_broken_link(struct problem_list *list, const struct source_stat
     }
 }
 
-static void find_link_problems(struct problem_list *list, const struct state *state,
-                               const struct source_status *link,
+static void find_link_problems(struct problem_list *list, const struct source_status *link,
                                const struct monitor_report *report)
 {
     if (link->phase != SOURCE_STREAMING) {
@@ -164,7 +154,7 @@ static void find_link_problems(struct problem_list *list, const struct state *st
     if (link->catching_up) {
         find_catching_up(list, link, report);
     }
-    find_semi_sync_off(list, state, link, report);
+    find_semi_sync_off(list, link, report);
     if (report) {
         find_unsafe_settings(list, link, report);
     }
@@ -237,7 +227,7 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
         find_no_leader(list, facts);
     } else if (!state->has_source || !state->source.host[0]) {
         verdict_advise_protect(problem_add(list, PROBLEM_no_source, "cluster", "no source is set"),
-                               "Name the server to protect", "HOST", state);
+                               "Name the server to protect", "HOST");
     } else if (!state->source.running && handover_owns_source(state)) {
         problem_advise(
             problem_add(list, PROBLEM_source_changing, "cluster", "the source is being changed"),
@@ -245,9 +235,9 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
     } else if (!state->source.running) {
         verdict_advise_protect(
             problem_add(list, PROBLEM_source_stopped, address, "following %s is stopped", address),
-            "Follow it again with holdfast source start, or follow and protect it", address, state);
+            "Follow it again with holdfast source start, or follow and protect it", address);
     } else if (facts->leader == facts->self) {
-        find_link_problems(list, state, facts->source, facts->report);
+        find_link_problems(list, facts->source, facts->report);
     }
     find_waiting_commits(list, facts);
 }

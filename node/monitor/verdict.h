@@ -30,8 +30,7 @@ struct verdict_facts {
 void verdict_find_problems(const struct verdict_facts *facts, struct problem_list *list);
 
 /* Gives the problem this action, and `holdfast source protect` as its command. */
-void verdict_advise_protect(struct problem *p, const char *action, const char *address,
-                            const struct state *state);
+void verdict_advise_protect(struct problem *p, const char *action, const char *address);
 
 /* True: protected. False: `reason` has everything that is missing, separated by "; ". */
 bool verdict(const struct verdict_facts *facts, char *reason, size_t size);

@@ -248,7 +248,7 @@ def test_a_protection_that_is_weakened(world, outputs):
     outputs.expect("unsafe_setting", "other_clients")
 
     cluster.holdfast("source", "stop", "--yes")
-    assert wait_until(lambda: outputs.listed("source_stopped"))["command"].endswith("--give-up-after 5s")
+    assert wait_until(lambda: outputs.listed("source_stopped"))["command"].startswith("holdfast source protect")
     # The source's settings are unknown now, so its problems are not over.
     wait_until(lambda: not outputs.listed("unsafe_setting"))
     holds_for(lambda: "ends" not in [call[0] for call in outputs.hook.calls() if call[1] == "unsafe_setting"], 10)
