@@ -1,57 +1,14 @@
-"""A large transaction takes little longer than with a native semi-sync replica, and needs little memory."""
-import statistics
+"""A large transaction needs little memory, and does not start over. bench_alternatives.py measures its time."""
 import time
 
 import pytest
 
-from harness import MYSQL, SickDisk, flavours, limit, now, rounds, wait_until
+from harness import MYSQL, SickDisk, flavours, wait_until
 
 NUMBERS = ("CREATE DATABASE big; CREATE TABLE big.rows_ (id INT, bytes BLOB) ENGINE=BLACKHOLE; "
            "CREATE TABLE big.numbers (n INT PRIMARY KEY); SET SESSION cte_max_recursion_depth = 100000; "
            "INSERT INTO big.numbers WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 100000) "
            "SELECT n FROM s")
-
-
-def natively_protected_source(world):
-    """Its semi-sync replica only receives, and does not sync its relay log."""
-    source = world.server("native-source")
-    source.add_user("repl")
-    source.enable_semi_sync()
-    replica = world.server("native-replica", options=["--sync-relay-log=0"])
-    replica.enable_semi_sync_replica()
-    replica.replicate_from(source)
-    replica.sql("STOP REPLICA SQL_THREAD")
-    wait_until(lambda: source.semi_sync()["clients"] == 1)
-    return source
-
-
-def time_of_100_mb(world, source):
-    world.run("sync", quiet=True)  # what the last run has left in the page cache
-    with source.connect() as session:
-        began = now()
-        session.sql("INSERT INTO big.rows_ SELECT n, RANDOM_BYTES(1000) FROM big.numbers")
-        return now() - began
-
-
-@pytest.mark.alone
-@pytest.mark.timeout(900)
-@flavours(soak=MYSQL)
-def test_100_mb_take_little_longer_than_with_a_native_replica(world):
-    cluster = world.cluster()
-    sources = {"nobody": world.server("lone-source"), "a native replica": natively_protected_source(world),
-               "three nodes": world.protected_source(cluster)}
-    times = {name: [] for name in sources}
-    for source in sources.values():
-        source.sql(NUMBERS)
-    for _ in rounds(5):
-        for name, source in sources.items():
-            times[name].append(time_of_100_mb(world, source))
-    for name in sources:
-        print(f"{name}: median {statistics.median(times[name]):.3f} s of", *(f"{took:.2f}" for took in times[name]))
-        assert name == "nobody" or sources[name].semi_sync()["no_tx"] == 0
-    ratio = statistics.median(times["three nodes"]) / statistics.median(times["a native replica"])
-    print(f"three nodes take {ratio:.2f} times as long as a native replica")
-    assert ratio <= limit(1.3)
 
 
 @flavours(full=MYSQL)

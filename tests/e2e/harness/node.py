@@ -104,8 +104,10 @@ class Node(Cli, SqlEndpoint):
     def awake(self):
         return self.should_run and self.process.running and not self.process.paused
 
-    def peak_memory(self):
-        """In bytes."""
+    def peak_memory(self, reset=False):
+        """In bytes. With `reset`, the peak begins again at the present memory."""
+        if reset:
+            Path(f"/proc/{self.process.pid}/clear_refs").write_text("5")
         return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[1]) << 10
 
     def log_text(self):

@@ -14,17 +14,18 @@ from .timing import wait_for, wait_until
 
 class Topology:
     def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
-                 http=True):
+                 http=True, options=()):
         """With `cables`, nodes and commands reach each server through its cable: cables[server].
 
         With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
-        of its own. `config` is more lines for the my.cnf of all servers. With http="tls", the nodes answer HTTPS.
+        of its own. `config` and `options` are those of Server, for all servers. With http="tls", the nodes answer
+        HTTPS.
         """
         def place():
             return network.place() if network else LOOPBACK
 
-        def start_servers(**options):
-            return [world.server(f"db{n}", flavour, wait=False, place=place(), **options)
+        def start_servers(**more):
+            return [world.server(f"db{n}", flavour, wait=False, place=place(), options=options, **more)
                     for n, flavour in enumerate(flavours, 1)]
 
         self.world, self.ledger = world, world.ledger
