@@ -468,8 +468,7 @@ static int args_find_addresses(struct cli *cli)
 
 static bool args_needs_node(const struct cli *cli)
 {
-    bool from_archive = cli->options.archive.access.url; /* restore --from */
-    return !cli->help && !cli->version && !(cli->command->flags & COMMAND_NO_NODE) && !from_archive;
+    return !cli->help && !cli->version && !(cli->command->flags & COMMAND_NO_NODE);
 }
 
 int args_parse(struct cli *cli, int argc, char **argv)
