@@ -1,15 +1,17 @@
 """The documents: their links lead somewhere, tests run their commands, and the prose is wrapped."""
 import ast
+import functools
 import re
 
 import pytest
 
-from harness import SOURCES, printed
+from harness import BUILD, SOURCES, printed
 from harness.pages import commands_in
 
 pytestmark = pytest.mark.quick
 
 PAGES = [*SOURCES.glob("*.md"), *SOURCES.glob("docs/**/*.md")]
+USER_PAGES = [SOURCES / "README.md", *SOURCES.glob("docs/*.md")]
 FOLDERS = ("debian", "docs", "node", "packaging", "protocol", "raft", "storage", "tests", "tools")
 
 # Paths that only look like files of the tree: a program that the build makes, and files of other projects.
@@ -79,10 +81,26 @@ def commands_that_tests_take():
 def test_a_test_takes_every_command_from_its_page():
     """harness/pages.py says how. A command that several pages print has to be taken from one of them."""
     taken, excused = commands_that_tests_take(), sum(NOT_TAKEN, ())
-    others = [(page.name, line) for page in [SOURCES / "README.md", *SOURCES.glob("docs/*.md")]
-              for _, line in commands_in(page.read_text()) if line not in taken]
+    others = [(page.name, line) for page in USER_PAGES for _, line in commands_in(page.read_text()) if line not in taken]
     assert [f"{name}: {line}" for name, line in others if not line.startswith(excused)] == []
     assert [unused for unused in excused if not any(line.startswith(unused) for _, line in others)] == []
+
+
+def test_every_command_in_a_sentence_has_its_words_and_options(world):
+    """Most of them have placeholders, so they cannot be run."""
+    @functools.cache
+    def help_of(*words):
+        result = world.run(BUILD / "holdfast", "help", *words, check=False, quiet=True)
+        return "" if result.status else result.out
+
+    def exists(line):
+        words = re.match(r"(?:-C \S+ |--format json )?([a-z]*)(?: ([a-z]+)(?![\w=]))?", line).groups("")
+        text = help_of(*words) if words[1] else help_of(words[0])
+        return text and all(option in text + help_of() for option in re.findall(r"--[a-z-]+", line))
+
+    assert [f"{page.name}: {line}" for page in USER_PAGES
+            for line in re.findall(r"`holdfast ((?:[a-z]|-C|--format)[^`]*)`", " ".join(page.read_text().split()))
+            if not exists(line)] == []
 
 
 def test_the_index_lists_every_page():

@@ -159,8 +159,9 @@ def fail_over_without_the_gate(person, db1, db2):
     wait_for(lambda: db2.value("SELECT COUNT(*) FROM shop.orders", **APP), 3)
 
     person.type("node1", "holdfast token create --for gate")
-    install, gate = printed("gate.md", "## Without systemd")
-    person.follow([install], "db2")
+    *install, gate = printed("gate.md", "## Without systemd")
+    person.follow(install, "db2")
+    assert db2.machine.path(substitute(gate.line, names).split()[2]).exists()  # the server would also start without it
     person.type("db2", "systemctl stop mariadb")
     person.world.background(person.follow, [gate], "db2", names)
     db1.sql("INSERT INTO shop.orders VALUES (4)", **APP)

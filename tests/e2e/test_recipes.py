@@ -4,11 +4,9 @@ import time
 
 import pytest
 
-from harness import MARIADB, NEWEST, PASSWORD, Reader, flavours, printed, wait_for, wait_until
+from harness import BOTH, MARIADB, NEWEST, PASSWORD, Reader, flavours, printed, wait_for, wait_until
 from harness.spare import utc
 from harness.sql import Session
-
-pytestmark = flavours(full=MARIADB, soak=NEWEST)
 
 
 class Site:
@@ -49,6 +47,7 @@ def site(world):
     return Site(world)
 
 
+@flavours(full=BOTH, soak=NEWEST)
 def test_a_dropped_table_comes_back_from_a_backup_and_the_log(site):
     source, spare = site.source, site.server("db4")
     site.follow(site.backup_steps()[:-1])
@@ -64,12 +63,14 @@ def test_a_dropped_table_comes_back_from_a_backup_and_the_log(site):
     assert source.sql("SELECT * FROM shop.orders") == orders
 
 
+@flavours(full=BOTH, soak=NEWEST)
 def test_a_replica_is_made_from_a_backup(site):
     replica = site.server("db4")
     site.follow(site.backup_steps())
     site.check_replicates(replica)
 
 
+@flavours(full=MARIADB)  # after CLONE, somebody has to start MySQL again: see test_replica_add.py
 def test_replicas_are_moved_built_and_rebuilt(site):
     site.source.add_user("repl")
     db2, db3, db4 = (site.server(name) for name in ("db2", "db3", "db4"))
@@ -77,17 +78,16 @@ def test_replicas_are_moved_built_and_rebuilt(site):
         replica.replicate_from(site.source)
         replica.catch_up(site.source)
     site.follow(printed("replicas.md", "## Move replicas below the nodes"))
-    if not db4.is_mariadb:  # CLONE shuts the new server down; test_replica_add.py starts it again
-        return site.check_replicates(db2, db3)
     site.follow(printed("new-replica.md", "## The new server", "# Building a new replica"))
     db3.locally("DELETE FROM shop.orders")
     site.follow(printed("new-replica.md", "## Rebuild a server"), db1=db3)
     site.check_replicates(db2, db3, db4)
 
 
+@flavours(full=MARIADB)
 def test_a_wrong_update_is_found_shown_and_undone(site):
     source = site.source
-    source.sql("SET GLOBAL binlog_row_metadata = FULL" + ("" if source.is_mariadb else ", binlog_rows_query_log_events = ON"))
+    source.sql("SET GLOBAL binlog_row_metadata = FULL")
     source.sql("USE shop; CREATE TABLE invoices (id INT); DROP TABLE invoices;"
                "CREATE TABLE items (shop INT, code VARCHAR(9)); INSERT INTO items VALUES (3, 'a,b');"
                f"INSERT INTO orders VALUES {','.join(f'({n}, NULL)' for n in range(3, 1001))}")
@@ -107,6 +107,7 @@ def test_a_wrong_update_is_found_shown_and_undone(site):
     assert source.content() == before
 
 
+@flavours(full=MARIADB)
 def test_accounts_are_made_for_readers(site):
     node = site.node
     for add in [*printed("../README.md", "holdfast user add"), *printed("change-data-capture.md", "holdfast user add")]:
@@ -115,6 +116,7 @@ def test_accounts_are_made_for_readers(site):
         node.holdfast("sql", "DROP USER cdc")
 
 
+@flavours(full=MARIADB)
 def test_a_cluster_is_set_up_securely(world, site):
     source, (certificate, key) = site.source, world.certificate("db1", "-addext", "subjectAltName=IP:127.0.0.1")
     source.options += [f"--ssl-cert={certificate}", f"--ssl-key={key}"]
@@ -127,6 +129,7 @@ def test_a_cluster_is_set_up_securely(world, site):
     wait_for(lambda: site.node.gtids(source), source.gtids())
 
 
+@flavours(full=MARIADB)
 def test_binlog_files_are_copied_and_a_client_is_tapped(world, site):
     node, port = site.node, world.port()
     node.holdfast("user", "add", "repl", "--role", "replica", input=PASSWORD)
