@@ -23,9 +23,9 @@
 enum { CATCH_UP_S = 3600 };
 
 /* These engines keep no rows of their own, or lose them at each start: a rebuild would not help. */
-#define USER_TABLES \
-    "FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA" IS_USER_SCHEMA \
-    " AND IFNULL(ENGINE, '') NOT IN ('MEMORY', 'BLACKHOLE', 'FEDERATED', 'MRG_MyISAM', 'SPIDER', 'CONNECT', 'S3')"
+#define IS_COMPARED \
+    "TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND IFNULL(ENGINE, '') NOT IN ('MEMORY', 'BLACKHOLE', 'FEDERATED', 'MRG_MyISAM', 'SPIDER', 'CONNECT', 'S3')"
+#define USER_TABLES "FROM information_schema.TABLES WHERE " IS_USER_TABLE " AND " IS_COMPARED
 #define IS_UNSAFE "IFNULL(ENGINE, '') <> 'InnoDB'"
 
 enum compare_scope compare_scope_after(const struct change *replaced)
@@ -49,6 +49,12 @@ void compare_fail_different(struct comparison *c, const char *fmt, ...)
             "%s.\nKeep clients away from %s, and rebuild it: holdfast replica add %s --replace",
             buf_cstr(&text), c->replica->name, c->replica->name);
     }
+}
+
+void compare_say_left_out(struct comparison *c, const char *what, const char *why)
+{
+    run_say(c->r, "  not compared: %s (%s)", what, why);
+    buf_str_nul(&c->left_out, what);
 }
 
 bool compare_await(struct comparison *c, const struct gtid_set *gtids)
@@ -171,6 +177,19 @@ static void compare_check_tables(struct comparison *c, size_t n)
     }
 }
 
+static void compare_say_other_tables(struct comparison *c)
+{
+    const struct result *rows = &c->r->rows;
+    server_ask(
+        c->r, &c->source,
+        "SELECT CONCAT('the rows of ', TABLE_SCHEMA, '.', TABLE_NAME) AS what, IF(TABLE_TYPE = 'SEQUENCE', 'a sequence', CONCAT('ENGINE=', ENGINE)) AS why "
+        "FROM information_schema.TABLES WHERE TABLE_TYPE <> 'VIEW' AND TABLE_TYPE <> 'TEMPORARY' AND " IS_USER_TABLE
+        " AND NOT (" IS_COMPARED ")");
+    for (size_t i = 0; i < rows->nrows; i++) {
+        compare_say_left_out(c, rows_cell(rows, i, "what"), rows_cell(rows, i, "why"));
+    }
+}
+
 static void compare_open_source(struct comparison *c)
 {
     struct run *r = c->r;
@@ -224,9 +243,12 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
         compare_prepared_xa(c);
     }
     if (catalog) {
-        compare_catalog(c);
+        compare_catalog(c, scope == COMPARE_ALL);
     }
     compare_rows(c);
+    if (all_rows) {
+        compare_say_other_tables(c);
+    }
 }
 
 /* After a failure: a server that differs must not go on as if it were well. Any other goes on. */
@@ -246,7 +268,7 @@ static void compare_leave_replica(struct comparison *c)
 bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
                          const char *tables, bool *is_final)
 {
-    struct comparison c = {.r = r, .replica = s};
+    struct comparison c = {.r = r, .replica = s, .left_out.max = RUN_TEXT_MAX};
     unsigned extra_time = s->extra_time;
     json_open(&r->json, "equal_tables", '[');
     if (run_ok(r) && scope != COMPARE_NOTHING) {
@@ -255,6 +277,13 @@ bool compare_with_source(struct run *r, struct server *s, enum compare_scope sco
         s->extra_time = extra_time;
     }
     json_close(&r->json, ']');
+    json_open(&r->json, "not_compared", '[');
+    for (size_t at = 0; !c.left_out.err && at < c.left_out.len;
+         at += strlen((char *)c.left_out.data + at) + 1) {
+        json_str(&r->json, NULL, (char *)c.left_out.data + at);
+    }
+    json_close(&r->json, ']');
+    buf_free(&c.left_out);
     if (!run_ok(r)) {
         compare_leave_replica(&c);
     }

@@ -26,7 +26,8 @@ enum compare_scope {
  *   replication is stopped then. Or a person has to confirm that a large table is locked.
  * - not *is_final: nothing is known, and a later try may succeed.
  *
- * Adds the list `equal_tables` to r->json. Leaves sql_log_bin off in the server's session. */
+ * Adds the lists `equal_tables` and `not_compared` to r->json. Leaves sql_log_bin off in the
+ * server's session. */
 bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
                          const char *tables, bool *is_final);
 

@@ -23,6 +23,7 @@ struct comparison {
     struct server *replica, source;
     struct table_part *parts;
     size_t n_parts;
+    struct buf left_out; /* texts of compare_say_left_out, each with a NUL */
     bool differs, needs_person;
     bool stopped; /* the comparison has stopped the replication, or has given it an end */
 };
@@ -31,6 +32,8 @@ struct comparison {
 
 /* Fails the run, with the verdict that the replica needs a rebuild. */
 void compare_fail_different(struct comparison *c, const char *fmt, ...) PRINTF_LIKE(2);
+/* Tells the operator of something that is not compared. */
+void compare_say_left_out(struct comparison *c, const char *what, const char *why);
 /* Waits until the replica has applied these GTIDs. */
 bool compare_await(struct comparison *c, const struct gtid_set *gtids);
 /* Waits until the replica has applied all that the source has now. */
@@ -39,7 +42,9 @@ bool compare_await_source(struct comparison *c);
 /* ---- compare_lists.c ---- */
 
 void compare_prepared_xa(struct comparison *c);
-void compare_catalog(struct comparison *c);
+/* `thoroughly`: also what the catalog does not show (unprinted.h). That needs temporary tables,
+ * which the account for failovers may not make. */
+void compare_catalog(struct comparison *c, bool thoroughly);
 
 /* ---- compare_rows.c ---- */
 

@@ -9,6 +9,7 @@
 #include "tools/ops/compare_impl.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/unprinted.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -29,26 +30,35 @@ static const struct catalog_list {
     {"the schema", "SCHEMA_NAME", "''", "DEFAULT_COLLATION_NAME",
      "information_schema.SCHEMATA WHERE SCHEMA_NAME NOT LIKE '#mysql50#%' AND SCHEMA_NAME" IS_USER_SCHEMA},
     {"the table", "TABLE_SCHEMA, TABLE_NAME", "TABLE_TYPE, ENGINE", "TABLE_COLLATION",
-     "information_schema.TABLES WHERE TABLE_TYPE <> 'TEMPORARY' AND TABLE_SCHEMA" IS_USER_SCHEMA},
+     "information_schema.TABLES WHERE TABLE_TYPE <> 'TEMPORARY' AND " IS_USER_TABLE},
     {"the column", "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME",
      "ORDINAL_POSITION, DATA_TYPE, IS_NULLABLE, CHARACTER_MAXIMUM_LENGTH, NUMERIC_SCALE, COLUMN_TYPE LIKE '%unsigned%'",
      "COLUMN_TYPE, COLUMN_DEFAULT, COLLATION_NAME, EXTRA, GENERATION_EXPRESSION",
-     "information_schema.COLUMNS WHERE (TABLE_SCHEMA, TABLE_NAME) NOT IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE = 'VIEW' AND TABLE_SCHEMA" IS_USER_SCHEMA
-     ") AND TABLE_SCHEMA" IS_USER_SCHEMA},
+     "information_schema.COLUMNS WHERE " IS_COLUMN_OF_USER_TABLE},
     {"the index", "TABLE_SCHEMA, TABLE_NAME, INDEX_NAME", "SEQ_IN_INDEX, COLUMN_NAME, NON_UNIQUE",
      "SUB_PART", "information_schema.STATISTICS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
     {"the foreign key of", "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME",
      "REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, REFERENCED_COLUMN_NAME", "''",
      "information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_TABLE_NAME IS NOT NULL AND TABLE_SCHEMA" IS_USER_SCHEMA},
+    /* RESTRICT and NO ACTION mean the same, and a dump may turn one into the other. */
+    {"a foreign key of", "CONSTRAINT_SCHEMA, TABLE_NAME",
+     "REFERENCED_TABLE_NAME, REPLACE(UPDATE_RULE, 'NO ACTION', 'RESTRICT'), REPLACE(DELETE_RULE, 'NO ACTION', 'RESTRICT')",
+     "CONSTRAINT_NAME",
+     "information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA" IS_USER_SCHEMA},
     {"the partition", "TABLE_SCHEMA, TABLE_NAME, PARTITION_NAME, SUBPARTITION_NAME",
      "PARTITION_METHOD", "PARTITION_EXPRESSION, PARTITION_DESCRIPTION",
      "information_schema.PARTITIONS WHERE PARTITION_NAME IS NOT NULL AND TABLE_SCHEMA" IS_USER_SCHEMA},
-    {"the view", "TABLE_SCHEMA, TABLE_NAME", "SECURITY_TYPE", "VIEW_DEFINITION",
-     "information_schema.VIEWS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
-    {"the routine", "ROUTINE_SCHEMA, ROUTINE_NAME", "ROUTINE_TYPE", "ROUTINE_DEFINITION",
+    {"the view", "TABLE_SCHEMA, TABLE_NAME", "SECURITY_TYPE, CHECK_OPTION",
+     "VIEW_DEFINITION, DEFINER", "information_schema.VIEWS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the routine", "ROUTINE_SCHEMA, ROUTINE_NAME", "ROUTINE_TYPE, SECURITY_TYPE",
+     "ROUTINE_DEFINITION, DEFINER",
      "information_schema.ROUTINES WHERE ROUTINE_SCHEMA" IS_USER_SCHEMA},
+    {"a parameter of", "SPECIFIC_SCHEMA, SPECIFIC_NAME",
+     "ORDINAL_POSITION, PARAMETER_MODE, DATA_TYPE", "PARAMETER_NAME, DTD_IDENTIFIER",
+     "information_schema.PARAMETERS WHERE SPECIFIC_SCHEMA" IS_USER_SCHEMA},
     {"the trigger", "TRIGGER_SCHEMA, TRIGGER_NAME",
-     "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING", "ACTION_STATEMENT",
+     "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING",
+     "ACTION_STATEMENT, ACTION_ORDER, DEFINER",
      "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA" IS_USER_SCHEMA},
     /* An event that runs only once is dropped by the server that has run it. */
     {"the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
@@ -70,17 +80,35 @@ static const struct catalog_list {
      "mysql.procs_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
 };
 
-/* Each flavour has tables of its own for roles. MySQL 5.7 has no roles. */
-static const struct catalog_list ROLES[][2] = {
-    [FLAVOUR_MYSQL] = {{"the role", "FROM_USER, FROM_HOST, TO_USER, TO_HOST", "WITH_ADMIN_OPTION",
-                        "''", "mysql.role_edges WHERE " IS_REMOTE_ACCOUNT("TO_USER", "TO_HOST")},
-                       {"the default role of", "USER, HOST", "DEFAULT_ROLE_USER, DEFAULT_ROLE_HOST",
-                        "''", "mysql.default_roles WHERE " IS_REMOTE_ACCOUNT("USER", "HOST")}},
-    [FLAVOUR_MARIADB] = {{"the role", "Role, User, Host", "Admin_option", "''",
-                          "mysql.roles_mapping WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
-                         {"the default role of", "User, Host", "default_role", "''",
-                          "mysql.user WHERE default_role <> '' AND " IS_REMOTE_ACCOUNT("User",
-                                                                                       "Host")}},
+/* Each flavour has tables of its own for these. A list counts if both servers are new enough. */
+static const struct {
+    unsigned since;
+    struct catalog_list list;
+} OF_FLAVOUR[][3] = {
+    [FLAVOUR_MYSQL] =
+        {
+            {80016,
+             {"a CHECK of", "TABLE_SCHEMA, TABLE_NAME", "ENFORCED", "CHECK_CLAUSE",
+              "information_schema.CHECK_CONSTRAINTS JOIN information_schema.TABLE_CONSTRAINTS USING (CONSTRAINT_SCHEMA, CONSTRAINT_NAME) WHERE CONSTRAINT_TYPE = 'CHECK' AND TABLE_SCHEMA" IS_USER_SCHEMA}},
+            {80000,
+             {"the role", "FROM_USER, FROM_HOST, TO_USER, TO_HOST", "WITH_ADMIN_OPTION", "''",
+              "mysql.role_edges WHERE " IS_REMOTE_ACCOUNT("TO_USER", "TO_HOST")}},
+            {80000,
+             {"the default role of", "USER, HOST", "DEFAULT_ROLE_USER, DEFAULT_ROLE_HOST", "''",
+              "mysql.default_roles WHERE " IS_REMOTE_ACCOUNT("USER", "HOST")}},
+        },
+    [FLAVOUR_MARIADB] =
+        {
+            {100310,
+             {"a CHECK of", "CONSTRAINT_SCHEMA, TABLE_NAME", "''", "CHECK_CLAUSE",
+              "information_schema.CHECK_CONSTRAINTS WHERE CONSTRAINT_SCHEMA" IS_USER_SCHEMA}},
+            {0,
+             {"the role", "Role, User, Host", "Admin_option", "''",
+              "mysql.roles_mapping WHERE " IS_REMOTE_ACCOUNT("User", "Host")}},
+            {0,
+             {"the default role of", "User, Host", "default_role", "''",
+              "mysql.user WHERE default_role <> '' AND " IS_REMOTE_ACCOUNT("User", "Host")}},
+        },
 };
 
 /* ---- sorted lines ---- */
@@ -172,20 +200,34 @@ static struct lines compare_read_xa(struct comparison *c, struct server *s)
     return l;
 }
 
+static bool compare_has_one_version(const struct comparison *c)
+{
+    return c->replica->version / 100 == c->source.version / 100;
+}
+
+static void compare_read_list(struct comparison *c, struct server *s,
+                              const struct catalog_list *list, char order, struct lines *l)
+{
+    server_ask(
+        c->r, s,
+        "SELECT CONCAT_WS('.', %s), CRC32(CONCAT_WS(',', CAST('' AS BINARY), %s, %s)) FROM %s",
+        list->name, list->facts, compare_has_one_version(c) ? list->version_facts : "''",
+        list->from);
+    lines_add(l, order, list->what, &c->r->rows, 0);
+}
+
 static struct lines compare_read_catalog(struct comparison *c, struct server *s)
 {
-    bool same_version = c->replica->version / 100 == c->source.version / 100;
     struct lines l = {0};
-    enum { N_COMMON = sizeof CATALOG / sizeof *CATALOG, N_ROLES = sizeof *ROLES / sizeof **ROLES };
-    bool have_roles = c->replica->version >= 80000 && c->source.version >= 80000;
-    for (size_t i = 0; i < (have_roles ? N_COMMON + N_ROLES : N_COMMON); i++) {
-        const struct catalog_list *list = i < N_COMMON ? &CATALOG[i]
-                                                       : &ROLES[s->flavour][i - N_COMMON];
-        server_ask(
-            c->r, s,
-            "SELECT CONCAT_WS('.', %s), CRC32(CONCAT_WS(',', CAST('' AS BINARY), %s, %s)) FROM %s",
-            list->name, list->facts, same_version ? list->version_facts : "''", list->from);
-        lines_add(&l, (char)('a' + i), list->what, &c->r->rows, 0);
+    char order = 'A';
+    for (size_t i = 0; i < sizeof CATALOG / sizeof *CATALOG; i++) {
+        compare_read_list(c, s, &CATALOG[i], order++, &l);
+    }
+    for (size_t i = 0; i < sizeof *OF_FLAVOUR / sizeof **OF_FLAVOUR; i++) {
+        unsigned since = OF_FLAVOUR[s->flavour][i].since;
+        if (c->replica->version >= since && c->source.version >= since) {
+            compare_read_list(c, s, &OF_FLAVOUR[s->flavour][i].list, order++, &l);
+        }
     }
     return l;
 }
@@ -235,8 +277,42 @@ void compare_prepared_xa(struct comparison *c)
     }
 }
 
-void compare_catalog(struct comparison *c)
+static void compare_unprinted(struct comparison *c, const struct result *columns, size_t i)
 {
+    const char *what = rows_cell(columns, i, "what");
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        LOCAL_BUF(wanted, RUN_TEXT_MAX);
+        LOCAL_BUF(found, RUN_TEXT_MAX);
+        if (!unprinted_read(c->r, &c->source, columns, i, &wanted) ||
+            (round && !compare_await_source(c)) ||
+            !unprinted_read(c->r, c->replica, columns, i, &found)) {
+            compare_say_left_out(c, what, "known only as SHOW CREATE TABLE prints it");
+            return;
+        }
+        if (wanted.len == found.len && !memcmp(wanted.data, found.data, found.len)) {
+            return;
+        }
+    }
+    compare_fail_different(
+        c, "%s and the source differ in %s, although SHOW CREATE TABLE prints the same",
+        c->replica->name, what);
+}
+
+void compare_catalog(struct comparison *c, bool thoroughly)
+{
+    LOCAL_RESULT(columns);
     compare_lines(c, compare_read_catalog);
-    run_say(c->r, "  the definitions of tables, routines and accounts are equal");
+    if (!compare_has_one_version(c)) {
+        compare_say_left_out(
+            c,
+            "defaults, the bodies of views, routines and triggers, passwords and single privileges",
+            "the servers have different versions");
+    } else if (thoroughly) {
+        unprinted_list(c->r, &c->source, &columns);
+    }
+    for (size_t i = 0; i < columns.nrows && run_ok(c->r); i++) {
+        compare_unprinted(c, &columns, i);
+    }
+    run_say(c->r, "  the definitions of tables, routines and accounts are equal%s",
+            c->left_out.len ? " otherwise" : "");
 }

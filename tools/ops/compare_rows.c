@@ -80,8 +80,8 @@ static void rows_put_value(const struct comparison *c, const struct exact_column
     const char *name = column->name;
     if (column->kind == EXACT_REAL) { /* the 8 bytes of the number; any text of it may be rounded */
         buf_printf(sql, "ST_AsBinary(POINT(%s, 0))", name);
-    } else if (column->kind == EXACT_NUMBER) {
-        buf_printf(sql, "CAST(%s AS UNSIGNED)", name);
+    } else if (column->kind == EXACT_NUMBER) { /* the same number may stand for another text */
+        buf_printf(sql, "CONCAT(CAST(%s AS UNSIGNED), ' ', CRC32(%s))", name, name);
     } else if (column->kind == EXACT_ROW_END) { /* "for ever" is another time since MariaDB 11.5 */
         buf_printf(sql, "NULLIF(NULLIF(UNIX_TIMESTAMP(%s), 2147483647.999999), 4294967295.999999)",
                    name);
@@ -274,7 +274,7 @@ static bool rows_compare_exactly(struct comparison *c, const struct table_part *
     }
     bool equal = true;
     if (!at) {
-        run_say(r, "  %s is not on the source, and is not compared", part->quoted);
+        compare_say_left_out(c, part->quoted, "the source has no such table");
     } else {
         gtid_set_print_position(at, &until);
         run_show(r, s->name, "START %s UNTIL ..., the moment at which the source was read",

@@ -24,6 +24,7 @@
 #include "tools/ops/exact.h"
 #include "tools/ops/inspect.h"
 #include "tools/ops/read_only.h"
+#include "tools/ops/unprinted.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -104,6 +105,35 @@ static char *dump_find_program(struct copy *c, bool client)
     return path;
 }
 
+/* Fails if the dump program would leave out a table, or change its definition. */
+static void dump_check_definitions(struct run *r, struct server *d)
+{
+    LOCAL_RESULT(columns);
+    const char *table = server_value(
+        r, d, "SELECT TABLE_NAME FROM information_schema.TABLES WHERE " IS_USER_TABLE_IN_SYS);
+    if (table[0]) {
+        run_fail(
+            r,
+            "a dump leaves out the schema sys, and so the table sys.%s of %s. Move that table to another database",
+            table, d->name);
+    }
+    unprinted_list(r, d, &columns);
+    for (size_t i = 0; i < columns.nrows && run_ok(r); i++) {
+        LOCAL_BUF(values, RUN_TEXT_MAX);
+        const char *what = rows_cell(&columns, i, "what"),
+                   *printed = rows_cell(&columns, i, "printed");
+        bool is_known = unprinted_read(r, d, &columns, i, &values);
+        if (is_known && unprinted_is_lost(d, &columns, i, &values)) {
+            run_fail(
+                r, "no dump can copy %s exactly: the server prints %s. Build the replica with %s",
+                what, printed, d->flavour == FLAVOUR_MARIADB ? "mariadb-backup" : "XtraBackup");
+        } else if (!is_known && run_ok(r)) {
+            report_warn("the copy gets %s as the server prints it, which may not be exact: %s",
+                        what, printed);
+        }
+    }
+}
+
 bool dump_check(struct copy *c)
 {
     static const char *const for_the_load[] = {"CREATE",        "DROP",        "ALTER",
@@ -118,6 +148,7 @@ bool dump_check(struct copy *c)
     }
     LOCAL_STR(dump) = dump_find_program(c, false);
     LOCAL_STR(client) = dump_find_program(c, true);
+    dump_check_definitions(c->r, c->donor);
     return dump_check_history(c);
 }
 

@@ -5,7 +5,7 @@
  *
  * CLONE leaves tables empty that are not InnoDB, so a donor that has any is dumped. No snapshot
  * covers such tables either. So that donor must not write during the dump, and only a replica can
- * do that. */
+ * do that. MEMORY tables do not prevent CLONE: they are empty after its restart, as after any. */
 #include "tools/ops/copy.h"
 
 #include "protocol/base/mem.h"
@@ -18,6 +18,9 @@ enum {
     FIRST_CLONE_OF_SERIES = 80037 /* before this version, both servers need the same one */
 };
 
+#define MEMORY_TABLES \
+    "FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA
+
 static const enum condition_id DONOR_CONDITIONS[] = {CONDITION_rejoined,    CONDITION_filtered,
                                                      CONDITION_replication, CONDITION_replicates,
                                                      CONDITION_errant,      CONDITION_restart};
@@ -28,10 +31,7 @@ static void donor_open_memory_tables(struct run *r, struct server *d)
 {
     LOCAL_RESULT(tables);
     server_ask(r, d, "SET SESSION sql_log_bin = OFF");
-    server_query(
-        r, d,
-        "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA,
-        &tables);
+    server_query(r, d, "SELECT TABLE_SCHEMA, TABLE_NAME " MEMORY_TABLES, &tables);
     for (size_t i = 0; i < tables.nrows; i++) {
         const char *database = rows_cell(&tables, i, "TABLE_SCHEMA"),
                    *table = rows_cell(&tables, i, "TABLE_NAME");
@@ -61,6 +61,9 @@ static bool donor_objects(struct copy *c)
     c->from_source = server_is_source(r, d);
     c->has_unsafe_tables = compare_has_unsafe_tables(r, d);
     c->clones = d->flavour == FLAVOUR_MYSQL && d->version >= FIRST_CLONE && !c->has_unsafe_tables;
+    if (!c->clones && !c->has_unsafe_tables) {
+        c->has_unsafe_tables = server_value(r, d, "SELECT 1 " MEMORY_TABLES " LIMIT 1")[0];
+    }
     bool exact = c->clones &&
                  (d->version < FIRST_CLONE_OF_SERIES || s->version < FIRST_CLONE_OF_SERIES);
     if (d->server_id == s->server_id) {

@@ -298,7 +298,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         run_done(r, "%s was checked after a restart or an interrupted source change.", s->name);
     } else {
         run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s->name,
-                 s->source, j.scope >= COMPARE_OLD_SOURCE ? " and its data" : "");
+                 s->source, j.scope >= COMPARE_OLD_SOURCE ? " and the data that was compared" : "");
     }
     return false;
 }

@@ -140,8 +140,17 @@ bool server_has_readers(struct run *r, struct server *s); /* does anybody read i
 /* Fails unless the server has the flavour of the cluster's GTIDs. */
 bool server_check_flavour(struct run *r, const struct server *s);
 
-/* Follows the name of a column, and leaves out the server's own schemas. */
-#define IS_USER_SCHEMA " NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+/* Follows the name of a column, and leaves out the server's own schemas. `Sys` is a user's. */
+#define IS_USER_SCHEMA \
+    " NOT IN (CAST('mysql' AS BINARY), CAST('sys' AS BINARY), 'information_schema', 'performance_schema')"
+/* Conditions for information_schema.TABLES. The server's only table in `sys` is sys_config. */
+#define IS_USER_TABLE_IN_SYS \
+    "(TABLE_SCHEMA = CAST('sys' AS BINARY) AND TABLE_TYPE <> 'VIEW' AND TABLE_NAME <> 'sys_config')"
+#define IS_USER_TABLE "(TABLE_SCHEMA" IS_USER_SCHEMA " OR " IS_USER_TABLE_IN_SYS ")"
+/* A condition for information_schema.COLUMNS, which also lists the columns of views. */
+#define IS_COLUMN_OF_USER_TABLE \
+    "(TABLE_SCHEMA, TABLE_NAME) NOT IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE = 'VIEW' AND TABLE_SCHEMA" IS_USER_SCHEMA \
+    ") AND TABLE_SCHEMA" IS_USER_SCHEMA
 
 const char *server_replica_word(const struct server *s);  /* REPLICA or SLAVE */
 const char *server_lasting_scope(const struct server *s); /* PERSIST if it has that, else GLOBAL */
