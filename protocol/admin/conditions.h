@@ -74,6 +74,7 @@ enum {
     C(server_uuid, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "two servers would give the same GTID to different transactions, and replicas would skip one of them", "Stop the server, delete auto.cnf in its data directory, and start it") \
     C(waiting_commits, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "their clients would hear OK for transactions that no other server has", "End the server with SIGKILL, and run holdfast source rewind on its machine") \
     C(replication, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "a candidate must apply everything, at once, over one channel", "Correct its replication, or remove it with holdfast source prepare --remove HOST") \
+    C(skips, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "it may skip or alter a change without an error, and still has its GTID", "Remove that setting, also from its configuration. It may differ already, so rebuild it with holdfast replica add --replace HOST") \
     C(filtered, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "it has every GTID, but lacks the rows of other tables", "Rebuild it with holdfast replica add --replace HOST") \
     C(replicates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Start its replication, or run holdfast source rejoin HOST") \
     C(lag, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "See in SHOW PROCESSLIST there what holds up its replication") \

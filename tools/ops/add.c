@@ -68,7 +68,7 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
                  "%s needs log_slave_updates = ON. Set that in its configuration, and restart it",
                  s->name);
     }
-    server_check_skips_nothing(r, s);
+    server_check_skips_nothing(r, s, false);
     if (run_ok(r) && k->address[0] && strcmp(k->address, s->name) != 0) {
         if (!server_open(r, &other, k->address)) {
             run_recover(r, NULL); /* the recipient takes the place of a server that is gone */

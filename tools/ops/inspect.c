@@ -117,6 +117,16 @@ static void ask_replication(struct question *q)
     }
 }
 
+/* ask_replication has reported the filters, which are among these settings. */
+static void ask_skips(struct question *q)
+{
+    LOCAL_BUF(settings, RUN_TEXT_MAX);
+    if (!q->in->found[CONDITION_replication][0] &&
+        server_put_skipping(q->r, q->s, false, &settings)) {
+        found(q, "it may skip or alter changes without an error: %s", buf_cstr(&settings));
+    }
+}
+
 static void ask_filtered(struct question *q)
 {
     if (known_server_is_filtered(q->r, q->s)) {

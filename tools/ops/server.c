@@ -333,33 +333,52 @@ bool server_is_same(struct run *r, struct server *a, struct server *b)
     return same;
 }
 
-bool server_check_skips_nothing(struct run *r, struct server *s)
+bool server_put_skipping(struct run *r, struct server *s, bool is_tuned, struct buf *settings)
 {
-    /* a variable that a version lacks is not in the answer */
+    /* A variable that a version lacks is not in the answer. `harmful` NULL: all but `harmless`. */
     static const struct {
-        const char *name, *harmless;
-    } variables[] = {{"slave_skip_errors", "OFF"},
-                     {"replica_skip_errors", "OFF"},
-                     {"sql_slave_skip_counter", "0"},
-                     {"replicate_events_marked_for_skip", "REPLICATE"},
-                     {"replicate_do_db", ""},
-                     {"replicate_do_table", ""},
-                     {"replicate_ignore_db", ""},
-                     {"replicate_ignore_table", ""},
-                     {"replicate_rewrite_db", ""},
-                     {"replicate_wild_do_table", ""},
-                     {"replicate_wild_ignore_table", ""}};
+        const char *name, *harmless, *harmful;
+        bool is_tuned;
+    } variables[] = {{.name = "slave_skip_errors", .harmless = "OFF"},
+                     {.name = "replica_skip_errors", .harmless = "OFF"},
+                     {.name = "sql_slave_skip_counter", .harmless = "0"},
+                     {.name = "sql_replica_skip_counter", .harmless = "0"},
+                     {.name = "slave_exec_mode", .harmless = "STRICT", .is_tuned = true},
+                     {.name = "replica_exec_mode", .harmless = "STRICT", .is_tuned = true},
+                     {.name = "slave_run_triggers_for_rbr", .harmless = "NO", .is_tuned = true},
+                     {.name = "slave_type_conversions", .harmful = "ALL_LOSSY"},
+                     {.name = "replica_type_conversions", .harmful = "ALL_LOSSY"},
+                     {.name = "replicate_events_marked_for_skip", .harmless = "REPLICATE"},
+                     {.name = "replicate_do_db", .harmless = ""},
+                     {.name = "replicate_do_table", .harmless = ""},
+                     {.name = "replicate_ignore_db", .harmless = ""},
+                     {.name = "replicate_ignore_table", .harmless = ""},
+                     {.name = "replicate_rewrite_db", .harmless = ""},
+                     {.name = "replicate_wild_do_table", .harmless = ""},
+                     {.name = "replicate_wild_ignore_table", .harmless = ""}};
     server_ask(
         r, s,
-        "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE '%%skip%%' OR Variable_name LIKE 'replicate%%'");
+        "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE '%%slave%%' OR Variable_name LIKE '%%replica%%'");
     for (size_t i = 0; run_ok(r) && i < sizeof variables / sizeof *variables; i++) {
-        const char *value = rows_find(&r->rows, "", variables[i].name);
-        if (value && value[0] && strcmp(value, variables[i].harmless) != 0) {
-            run_fail(
-                r,
-                "%s would leave out changes without an error: its %s is %s. Start it without that setting",
-                s->name, variables[i].name, value);
+        const char *value = rows_find(&r->rows, "", variables[i].name),
+                   *harmful = variables[i].harmful;
+        if (value && value[0] && !(is_tuned && variables[i].is_tuned) &&
+            (harmful ? strstr(value, harmful) != NULL
+                     : strcmp(value, variables[i].harmless) != 0)) {
+            buf_printf(settings, "%sits %s is %.40s", settings->len ? ", " : "", variables[i].name,
+                       value);
         }
+    }
+    return settings->len;
+}
+
+bool server_check_skips_nothing(struct run *r, struct server *s, bool is_tuned)
+{
+    LOCAL_BUF(settings, RUN_TEXT_MAX);
+    if (server_put_skipping(r, s, is_tuned, &settings)) {
+        run_fail(r,
+                 "%s would leave out changes without an error: %s. Start it without that setting",
+                 s->name, buf_cstr(&settings));
     }
     return run_ok(r);
 }

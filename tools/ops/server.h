@@ -134,8 +134,12 @@ bool server_has_passed_gate(struct run *r, struct server *s);
 bool server_is_source(struct run *r, const struct server *s);
 /* Are these two connections to one server? Neither the addresses nor the server_id can tell. */
 bool server_is_same(struct run *r, struct server *a, struct server *b);
-/* Fails if a setting makes the server leave out changes that it replicates. */
-bool server_check_skips_nothing(struct run *r, struct server *s);
+/* Appends the settings with which the server would skip or alter changes that it replicates,
+ * without an error. False: there are none. `is_tuned`: the caller sets the exec_mode and
+ * slave_run_triggers_for_rbr itself. */
+bool server_put_skipping(struct run *r, struct server *s, bool is_tuned, struct buf *settings);
+/* Fails if there is such a setting. */
+bool server_check_skips_nothing(struct run *r, struct server *s, bool is_tuned);
 bool server_has_readers(struct run *r, struct server *s); /* does anybody read its binlog? */
 /* Fails unless the server has the flavour of the cluster's GTIDs. */
 bool server_check_flavour(struct run *r, const struct server *s);

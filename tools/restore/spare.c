@@ -64,7 +64,7 @@ static void spare_check_unused(struct restore *x)
 bool spare_check(struct restore *x)
 {
     spare_check_unused(x);
-    server_check_skips_nothing(x->r, &x->server);
+    server_check_skips_nothing(x->r, &x->server, true);
     return run_ok(x->r);
 }
 
