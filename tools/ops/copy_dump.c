@@ -3,7 +3,8 @@
  *
  * Happy path:
  * - Our connection begins a snapshot, whose GTIDs have to be known. A MariaDB source tells them.
- *   Any other donor is locked for that moment. The lock ends with this process.
+ *   A MySQL source does so in a pause between its commits. Without such a pause it is locked for
+ * that moment, and so is a replica. The lock ends with this process.
  * - The server's dump program prints the accounts and the definitions, into memory. No snapshot
  *   covers them, so a replica stays locked until then. If it has tables that are not InnoDB, it
  *   stays locked until all rows are read.
@@ -42,8 +43,9 @@ enum {
     DEFINITIONS_MAX = 1 << 30, /* bytes */
     SOURCE_IDLE_S = 2,         /* a locked donor ends our connection if it is idle for so long */
     REPLICA_IDLE_S = 120,
-    DROP_S = 3600, /* timeout of DROP DATABASE */
-    OPTIONS_FD = 3 /* where a program finds its options */
+    LONG_STATEMENT_WAIT_S = 10, /* for long statements on the donor to end */
+    DROP_S = 3600,              /* timeout of DROP DATABASE */
+    OPTIONS_FD = 3              /* where a program finds its options */
 };
 
 /* These tables of the schema mysql describe one server, or are dumped as CREATE statements. */
@@ -105,6 +107,20 @@ static char *dump_find_program(struct copy *c, bool client)
     return path;
 }
 
+/* MySQL's FLUSH TABLES waits for each running statement, and the other clients of its tables then
+ * wait for that statement too. Cancelling the FLUSH does not release them. */
+static bool dump_await_no_long_statement(struct run *r, struct server *d)
+{
+    struct waiting w = run_begin_wait(r, LONG_STATEMENT_WAIT_S);
+    LOCAL_BUF(statements, RUN_TEXT_MAX);
+    while (d->flavour == FLAVOUR_MYSQL && server_put_long_statements(r, d, 1, &statements)) {
+        run_wait(r, &w, "%s cannot be locked without holding up its clients: %s", d->name,
+                 buf_cstr(&statements));
+        buf_reset(&statements);
+    }
+    return run_ok(r);
+}
+
 /* Fails if the dump program would leave out a table, or change its definition. */
 static void dump_check_definitions(struct run *r, struct server *d)
 {
@@ -149,7 +165,8 @@ bool dump_check(struct copy *c)
     LOCAL_STR(dump) = dump_find_program(c, false);
     LOCAL_STR(client) = dump_find_program(c, true);
     dump_check_definitions(c->r, c->donor);
-    return dump_check_history(c);
+    dump_check_history(c);
+    return c->r->options.dry_run ? run_ok(c->r) : dump_await_no_long_statement(c->r, c->donor);
 }
 
 static void dump_put_option(struct buf *file, const char *name, const char *value)
@@ -385,10 +402,18 @@ static void dump_lock_donor(struct copy *c)
     if (!c->from_source) {
         server_claim(c->r, c->donor, false);
     }
+    if (!c->r->options.dry_run && !dump_await_no_long_statement(c->r, c->donor)) {
+        return;
+    }
     /* If this program hangs, the server ends the connection, and so the lock. */
     server_ask(c->r, c->donor, "SET SESSION wait_timeout = %d",
                c->from_source ? SOURCE_IDLE_S : REPLICA_IDLE_S);
     c->donor->locked = server_lock_quickly(c->r, c->donor, "FLUSH TABLES WITH READ LOCK");
+    if (c->donor->flavour == FLAVOUR_MYSQL) {
+        run_explain(
+            c->r,
+            "If clients there are in \"Waiting for table flush\", KILL QUERY of the oldest statement releases them.");
+    }
 }
 
 static void dump_unlock_donor(struct copy *c)
@@ -408,6 +433,14 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
     dump_open_reader(c, reader);
     if (c->from_source && d->flavour == FLAVOUR_MARIADB) {
         return exact_begin_unlocked_snapshot(r, reader);
+    }
+    if (c->from_source && run_ok(r) && !r->options.dry_run) {
+        struct gtid_set *gtids = exact_begin_unlocked_snapshot(r, reader);
+        if (run_ok(r)) {
+            return gtids;
+        }
+        gtid_set_free(gtids);
+        run_recover(r, NULL); /* its commits never pause */
     }
     dump_lock_donor(c);
     server_ask(r, reader, "START TRANSACTION WITH CONSISTENT SNAPSHOT");

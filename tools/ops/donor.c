@@ -97,7 +97,8 @@ static void donor_confirm_source(struct copy *c)
     struct server *d = c->donor;
     const char *harm = NULL;
     if (!c->clones && d->flavour == FLAVOUR_MYSQL) {
-        harm = "Its commits wait for up to a second while the dump begins";
+        harm =
+            "Its commits wait for up to a second while the dump begins, or until a long statement ends that starts just then";
     } else if (c->clones &&
                (d->version < FIRST_CLONE_WITH_DDL ||
                 value_is_yes(server_value(

@@ -391,6 +391,21 @@ bool server_has_readers(struct run *r, struct server *s)
         [0];
 }
 
+bool server_put_long_statements(struct run *r, struct server *s, unsigned seconds, struct buf *text)
+{
+    server_ask(
+        r, s,
+        "SELECT ID, TIME, LEFT(INFO, 60) AS Info FROM information_schema.PROCESSLIST "
+        "WHERE INFO IS NOT NULL AND TIME >= %u AND USER <> 'system user' ORDER BY TIME DESC LIMIT 3",
+        seconds);
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        buf_printf(text, "%sa statement has been running for %s s (id %s: %s)",
+                   text->len ? "; " : "", rows_cell(&r->rows, i, "TIME"),
+                   rows_cell(&r->rows, i, "ID"), rows_cell(&r->rows, i, "Info"));
+    }
+    return r->rows.nrows;
+}
+
 bool server_check_flavour(struct run *r, const struct server *s)
 {
     if (run_ok(r) && s->flavour != gtid_set_flavour(r->held)) {

@@ -68,15 +68,7 @@ static void switch_check_old(struct run *r, struct server *s)
     if (s->read_only || s->channels) {
         switch_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
     }
-    server_ask(r, s,
-               "SELECT ID, TIME, LEFT(INFO, 60) AS Info FROM information_schema.PROCESSLIST "
-               "WHERE INFO IS NOT NULL AND TIME >= %d ORDER BY TIME DESC LIMIT 3",
-               LONG_STATEMENT_S);
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        switch_object(&against, "a statement has been running");
-        buf_printf(&against, " for %s s (id %s: %s)", rows_cell(&r->rows, i, "TIME"),
-                   rows_cell(&r->rows, i, "ID"), rows_cell(&r->rows, i, "Info"));
-    }
+    server_put_long_statements(r, s, LONG_STATEMENT_S, &against);
     if (against.len) {
         run_fail(r, "%s is not ready for a switchover: %s", s->name, buf_cstr(&against));
     }
