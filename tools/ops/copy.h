@@ -39,6 +39,8 @@ bool clone_clean_up(struct run *r, struct server *s);
 bool dump_check(struct copy *c);
 /* Afterwards the recipient has the donor's data and GTIDs, and an empty binlog. */
 bool dump_copy(struct copy *c);
+/* Ends each dump that another process makes of this server. A failure of that is only a warning. */
+bool dump_end_all(struct run *r, struct server *donor);
 
 /* For copy_rows.c. dump_watch has to be called often, and fails if the dump has to end. */
 struct dumping;

@@ -16,7 +16,8 @@
  * - DDL on the source waits for the snapshot, and clients queue up behind it: the dump is ended.
  * - DDL on the source comes between the snapshot and the definitions: the copy has it too early,
  *   and fails at its replication or at the proof.
- * - A source change needs the donor: it ends our connection, and so the lock and the dump. */
+ * - A failover needs the donor: it ends our connection (dump_end_all), and so the locks and the
+ * dump. */
 #include "tools/ops/copy.h"
 
 #include "protocol/base/mem.h"
@@ -47,6 +48,9 @@ enum {
     DROP_S = 3600,              /* timeout of DROP DATABASE */
     OPTIONS_FD = 3              /* where a program finds its options */
 };
+
+/* The dump's connection to the donor holds a lock with this name and its own id. */
+#define DUMP_LOCK "holdfast_dump_"
 
 /* These tables of the schema mysql describe one server, or are dumped as CREATE statements. */
 static const char *const LEFT_OUT[] = {"plugin",
@@ -431,6 +435,7 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
     struct run *r = c->r;
     struct server *d = c->donor;
     dump_open_reader(c, reader);
+    server_ask(r, d, "DO GET_LOCK(CONCAT('" DUMP_LOCK "', CONNECTION_ID()), 0)");
     if (c->from_source && d->flavour == FLAVOUR_MARIADB) {
         return exact_begin_unlocked_snapshot(r, reader);
     }
@@ -501,4 +506,23 @@ bool dump_copy(struct copy *c)
     }
     server_change(r, s, "FLUSH LOCAL PRIVILEGES");
     return copy_set_gtids(r, s, gtids);
+}
+
+bool dump_end_all(struct run *r, struct server *donor)
+{
+    LOCAL_RESULT(dumps);
+    if (!run_ok(r)) {
+        return false;
+    }
+    server_query(
+        r, donor,
+        "SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('" DUMP_LOCK
+        "', ID)) IS NOT NULL",
+        &dumps);
+    for (size_t i = 0; i < dumps.nrows; i++) {
+        run_say(r, "End the dump of holdfast replica add, which may hold up %s:", donor->name);
+        server_change(r, donor, "KILL %s", rows_cell(&dumps, i, "ID"));
+    }
+    run_recover(r, "a dump may go on");
+    return true;
 }

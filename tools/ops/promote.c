@@ -10,6 +10,7 @@
 
 #include "tools/client/input.h"
 #include "tools/ops/candidate.h"
+#include "tools/ops/copy.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/source_change.h"
 
@@ -19,6 +20,7 @@
 
 enum {
     CATCH_UP_S = 600, /* for a candidate to apply all that it lacks */
+    DUMP_S = 1,       /* if no candidate has caught up by then, their dumps are ended */
     PREFERRED_S = 1   /* a candidate that has caught up waits this long for a better one */
 };
 
@@ -29,6 +31,7 @@ struct promotion {
     struct catch_up progress[SERVERS_MAX]; /* in the order of `candidates` */
     char from[SERVER_NAME_SIZE];
     bool fenced; /* the cluster has every commit that has returned */
+    bool has_ended_dumps;
 };
 
 /* Asks unless the old source is known to be unable to commit without the cluster. */
@@ -113,6 +116,15 @@ static bool promote_may_take(const struct promotion *p, size_t i, double ready_s
            (clock_seconds() - ready_since >= PREFERRED_S && (p->fenced || c->extra >= best->extra));
 }
 
+/* The locks of a dump can keep its donor from catching up. */
+static void promote_end_dumps(struct promotion *p)
+{
+    for (size_t i = 0; i < p->candidates.n; i++) {
+        dump_end_all(p->r, &p->candidates.all[i].server);
+    }
+    p->has_ended_dumps = true;
+}
+
 /* Waits until a candidate has caught up, and moves it to *chosen. */
 static bool promote_await_candidate(struct promotion *p, struct server *chosen)
 {
@@ -127,6 +139,9 @@ static bool promote_await_candidate(struct promotion *p, struct server *chosen)
                 promote_remove(p, i, chosen);
                 return true;
             }
+        }
+        if (i == p->candidates.n && !p->has_ended_dumps && clock_seconds() - w.began >= DUMP_S) {
+            promote_end_dumps(p);
         }
         const struct server *best = &p->candidates.all[0].server;
         run_wait(r, &w, "%s lacks %" PRIu64 " transactions%s%s", best->name, p->progress[0].lacks,
