@@ -13,7 +13,8 @@
  * - A long or prepared transaction prevents the lock. For InnoDB, a snapshot without a lock is
  *   tried then.
  * - Reading a table without snapshots, such as MyISAM, makes its writers wait. If it is large, a
- *   person has to confirm that. Any other read that writers wait for ends after HOLD_MS. */
+ *   person has to confirm that. Any other read that writers wait for ends after HOLD_MS.
+ * - DDL waits for the read of a snapshot, and clients queue up behind it: the comparison ends. */
 #include "tools/ops/compare_impl.h"
 
 #include "protocol/base/mem.h"
@@ -240,9 +241,11 @@ static char *rows_sum_source_exactly(struct comparison *c, const struct table_pa
     } else {
         return NULL;
     }
-    char *sum = rows_run_sum(r, &c->source, &sql, false);
+    LOCAL_BUF(sum, RUN_TEXT_MAX);
+    server_scan(r, &c->source, buf_cstr(&sql), part->quoted, "the comparison", &sum);
+    bool is_absent = rows_recover_absent(r);
     server_ask(r, &c->source, "COMMIT");
-    return sum;
+    return mem_str(is_absent ? ABSENT : buf_cstr(&sum));
 }
 
 /* ---- the comparison ---- */

@@ -284,22 +284,6 @@ static void dump_start(struct run *r, struct program *p, const struct server *s,
 
 /* ---- the stream ---- */
 
-/* Reads the locked table as a client would. If a statement is waiting for our lock, this read
- * queues up behind it, until the connection's lock_wait_timeout of one second. */
-static void dump_check_clients_go_on(struct copy *c)
-{
-    enum { LOCK_WAIT_TIMEOUT = 1205 };
-    struct run *r = c->r;
-    if (!server_ask(r, c->donor, "SELECT NOW() FROM %s LIMIT 0", c->locked_table) &&
-        r->failure.number == LOCK_WAIT_TIMEOUT) {
-        run_recover(r, NULL);
-        run_fail(
-            r,
-            "the dump was ended, because a statement on the source waits for it, and so do all clients of %s",
-            c->locked_table);
-    }
-}
-
 bool dump_watch(struct dumping *g)
 {
     struct copy *c = g->c;
@@ -308,7 +292,7 @@ bool dump_watch(struct dumping *g)
         copy_show_progress(g->bytes, g->total);
         server_ask(r, c->recipient, "DO 1");
         if (c->from_source && c->locked_table && run_ok(r)) {
-            dump_check_clients_go_on(c);
+            server_check_clients_go_on(r, c->donor, c->locked_table, "the dump");
         } else {
             server_ask(r, c->donor, "DO 1");
         }

@@ -579,6 +579,54 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
         s->name, sql, LOCK_MS, LOCK_TRIES);
 }
 
+/* Reads the table as a client would. If a statement is waiting for our lock, this read queues up
+ * behind it, until the connection's lock_wait_timeout of one second. */
+bool server_check_clients_go_on(struct run *r, struct server *s, const char *table,
+                                const char *work)
+{
+    enum { LOCK_WAIT_TIMEOUT = 1205 };
+    if (run_ok(r) && !server_ask(r, s, "SELECT NOW() FROM %s LIMIT 0", table) &&
+        r->failure.number == LOCK_WAIT_TIMEOUT) {
+        run_recover(r, NULL);
+        run_fail(
+            r,
+            "%s was ended, because a statement on the source waits for it, and so do all clients of %s",
+            work, table);
+    }
+    return run_ok(r);
+}
+
+bool server_scan(struct run *r, struct server *s, const char *sql, const char *table,
+                 const char *work, struct buf *value)
+{
+    LOCAL_SERVER(second);
+    struct errmsg em;
+    unsigned long id = strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), NULL, 10);
+    LOCAL_RESULT(answer);
+    if (!server_connect(r, &second, s->name) || !server_limit_lock_waits(r, &second, 1)) {
+        return false;
+    }
+    double end = clock_seconds() + r->node->timeout + s->extra_time;
+    conn_set_timeout(s->conn, LOCK_MS);
+    int rv = conn_query(s->conn, sql, &answer, &em);
+    while (rv == E_TIMEOUT && clock_seconds() < end &&
+           server_check_clients_go_on(r, &second, table, work)) {
+        rv = conn_await(s->conn, &answer, &em);
+    }
+    conn_set_timeout(s->conn, r->node->timeout * 1000);
+    if (rv == E_TIMEOUT) { /* the server would go on reading for a closed connection */
+        struct cleanup cleanup = run_cleanup_begin(r);
+        server_ask(r, &second, "KILL %lu", id);
+        run_cleanup_end(r, &cleanup);
+    }
+    if (rv) {
+        return server_failed(r, s, rv, &answer, &em);
+    }
+    const char *text = result_value(&answer, 0, 0, NULL);
+    buf_str(value, text ? text : "");
+    return true;
+}
+
 /* A runner that was only suspended must not continue after another one has taken over. Each runner
  * holds a named lock on the server, so its successor can find and kill its connection. */
 bool server_claim(struct run *r, struct server *s, bool by_force)

@@ -109,6 +109,15 @@ bool server_change_secret(struct run *r, struct server *s, const char *sql, cons
 /* Runs a statement that makes the server's clients wait until it gets its lock. It is cancelled
  * after 200 ms, and tried a few times. */
 bool server_lock_quickly(struct run *r, struct server *s, const char *sql);
+/* While another connection of ours reads a table, DDL on it waits, and all its clients behind the
+ * DDL. Fails if they have waited for a second. `table` is quoted; `work` names the read in the
+ * message. */
+bool server_check_clients_go_on(struct run *r, struct server *s, const char *table,
+                                const char *work);
+/* Runs a long SELECT on a table, and appends its first value. Kills the connection if that check
+ * fails meanwhile. */
+bool server_scan(struct run *r, struct server *s, const char *sql, const char *table,
+                 const char *work, struct buf *value);
 /* Takes a named lock on the server, so that no other holdfast process changes the server's role.
  * by_force: if another process holds the lock, kills its connection. */
 bool server_claim(struct run *r, struct server *s, bool by_force);
