@@ -90,6 +90,27 @@ def test_status_does_not_promise_a_rewind_of_statements(topology):
     assert topology.cluster.variable("source_rewindable") == "no"
 
 
+@flavours(full=BOTH, soak=ALL)
+def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
+    heir = topology.heir
+    word = "slave" if heir.has_old_words else "replica"
+    settings = [(f"{word}_exec_mode", "IDEMPOTENT"), (f"{word}_type_conversions", "ALL_NON_LOSSY,ALL_LOSSY")]
+    for name, value in settings + [("slave_run_triggers_for_rbr", "YES")] * heir.is_mariadb:
+        heir.sql(f"SET GLOBAL {name} = '{value}'")
+        topology.refused(f"its {name} is", "switch", heir, "--yes")
+        heir.sql(f"SET GLOBAL {name} = DEFAULT")
+
+    topology.third.sql(f"SET GLOBAL {word}_type_conversions = 'ALL_NON_LOSSY'")
+    topology.ops("prepare", heir, "--priority", "10")
+    heir.options.append(f"--{word}-skip-errors=all")
+    heir.restart()
+    wait_for(lambda: topology.conditions(heir), ["skips"])
+    other = topology.third
+    topology.source.kill()
+    topology.promote("--best")
+    assert topology.source is other
+
+
 # ---- an old source that could commit
 
 @flavours(full=[MARIADB, MYSQL_5_7], soak=MARIADB_11)

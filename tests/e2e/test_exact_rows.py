@@ -126,3 +126,59 @@ def test_a_history_that_cannot_be_loaded_is_refused_before_anything_is_destroyed
                     "PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING")
     site.cluster.refused("shop.exact is versioned by transaction ids", *words(new, "--replace", "--yes"))
     assert new.sql("SHOW TABLES FROM mine")
+
+
+@flavours(full=[MARIADB, MYSQL_5_7], soak=MARIADB_11)
+def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_destroyed(world):
+    site = Site(world)
+    source, new = site.source, site.empty_server("db2")
+    new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
+    for table, rest, reason in [
+            ("shop.t", "(c ENUM('?', '👍 yes')) CHARSET utf8mb4", "the members of shop.t.c"),
+            ("shop.t", "(c SET('new', '🔥') NOT NULL) CHARSET utf8mb4", "the members of shop.t.c"),
+            ("shop.t", "(c VARCHAR(8) NOT NULL DEFAULT '📦') CHARSET utf8mb4", "the default of shop.t.c"),
+            ("shop.t", "(c FLOAT DEFAULT 1234567.5)", "the default of shop.t.c"),
+            ("shop.t", "(c FLOAT NOT NULL DEFAULT 1234567.5); INSERT INTO shop.t VALUES (1)", "the default of shop.t.c"),
+            ("shop.t", "(c INT) ENGINE=MEMORY", "not InnoDB"),
+            ("sys.mine", "(c INT)", "the table sys.mine")]:
+        source.sql(f"CREATE TABLE {table} {rest}")
+        site.cluster.refused(reason, *words(new, "--replace", "--yes"))
+        source.sql(f"DROP TABLE {table}")
+    assert new.sql("SHOW TABLES FROM mine")
+
+    source.sql("CREATE DATABASE Sys; CREATE TABLE Sys.t (e ENUM('?', 'a'',''b'), s SET('why?', 'x'), "
+               "c CHAR(4) DEFAULT 'ü?', f FLOAT DEFAULT 0.1, CHECK (f > 0)) CHARSET utf8mb4; INSERT INTO Sys.t VALUES (); "
+               "CREATE TABLE shop.child (o INT, FOREIGN KEY (o) REFERENCES orders (id) ON DELETE RESTRICT); "
+               "CREATE TABLE shop.unused (f FLOAT NOT NULL DEFAULT 1.5); SET GLOBAL event_scheduler = OFF")
+    gtids = source.gtids()
+    said = site.cluster.json(*words(new, "--replace", "--yes"))
+    assert said["not_compared"] == ["the default of shop.unused.f"]
+    assert new.sql("SELECT * FROM Sys.t") == source.sql("SELECT * FROM Sys.t")
+    assert source.gtids() == gtids
+
+
+@flavours(full=[MYSQL, MARIADB], soak=ALL)
+@pytest.mark.timeout(600)
+def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves_out(world):
+    site = Site(world)
+    source = site.source
+    source.sql("CREATE TABLE shop.cache (id INT) ENGINE=MEMORY")
+    replica = site.replica("db2")
+    rejoin = "source", "rejoin", replica.address, "--target-user", "ops"
+    compare_all = f"ALTER SERVER {replica.port} SET unfinished = 4"  # as after a copy
+    key = "(c INT, FOREIGN KEY (c) REFERENCES shop.orders (id) ON DELETE {})"
+    cases = [("shop.t", "(c ENUM('{}')) CHARSET utf8mb4", "👍", "?", "the members of shop.t.c"),
+             ("shop.t", "(c CHAR(1) DEFAULT '{}') CHARSET utf8mb4", "📦", "?", "the default of shop.t.c"),
+             ("shop.t", "(c FLOAT DEFAULT {})", "1234567.5", "1234570", "the default of shop.t.c"),
+             ("shop.t", key, "CASCADE", "SET NULL", "foreign key of shop.t differs"),
+             ("shop.t", "(c INT{})", ", CHECK (c > 0)", "", "CHECK of shop.t differs"),
+             ("sys.t", "(c INT); INSERT INTO sys.t VALUES ({})", "1", "2", "`sys`.`t` differs")]
+    for table, rest, right, wrong, reason in cases[:-2] + cases[-1:] if world.flavour == MYSQL_5_7 else cases:
+        source.sql(f"CREATE TABLE {table} {rest.format(right)}")
+        replica.catch_up(source)
+        replica.locally(f"DROP TABLE {table}; CREATE TABLE {table} {rest.format(wrong)}")
+        site.cluster.any().sql(compare_all)
+        site.cluster.refused(reason, *rejoin)
+        source.sql(f"DROP TABLE {table}")
+        replica.sql("START REPLICA")
+    assert site.cluster.json(*rejoin)["not_compared"] == ["the rows of shop.cache"]

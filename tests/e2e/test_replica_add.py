@@ -278,15 +278,20 @@ def test_tables_that_are_not_innodb_are_copied_only_from_a_replica(world):
     wait_for(donor.gtids, source.gtids())
 
 
+def slow_down_dump(world, server):
+    """Makes a dump to this server stall for a minute. Returns a function: has it stalled?"""
+    client = Path(world.env["PATH"].split(":")[0]) / ("mariadb" if server.is_mariadb else "mysql")
+    hold = world.file("hold", "")
+    client.write_text(client.read_text().replace(
+        "exec", f'[ ! -e {hold} ] || {{ head -c 4000000 | {server.bin}/mysql "$@" 2>/dev/null; '
+        f'touch {hold}.reached; exec sleep 60; }}\nexec'))
+    return lambda: Path(f"{hold}.reached").exists() and not Path(f"{hold}.reached").unlink()
+
+
 def slow_down(world, server):
     """Makes a dump or a CLONE to this server last some seconds. Returns a function: is it under way?"""
     if server.has_old_words:
-        client = Path(world.env["PATH"].split(":")[0]) / ("mariadb" if server.is_mariadb else "mysql")
-        hold = world.file("hold", "")
-        client.write_text(client.read_text().replace(
-            "exec", f'[ ! -e {hold} ] || {{ head -c 4000000 | {server.bin}/mysql "$@" 2>/dev/null; '
-            f'touch {hold}.reached; exec sleep 60; }}\nexec'))
-        return lambda: Path(f"{hold}.reached").exists() and not Path(f"{hold}.reached").unlink()
+        return slow_down_dump(world, server)
     return lambda: server.sql(
         "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK('holdfast_clone') AND TIME > 1")
 
@@ -454,3 +459,59 @@ def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_cli
     wait_until(lambda: old.semi_sync()["wait_sessions"])
     add(cluster, old, "--replace", "--yes")
     check_is_copy(old, topology.source)
+
+
+@flavours(full=[MYSQL_5_7])
+def test_a_dump_does_not_make_writers_wait_for_a_report(world):
+    site = Site(world)
+    source, new = site.source, site.empty_server("db2")
+    report = "SELECT SLEEP(60) FROM shop.orders WHERE id = 1"
+    world.background(source.sql, report)
+    wait_until(lambda: source.sql(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = '{report}' AND TIME"))
+    site.cluster.refused("a statement has been running", *words(new, "--yes", "--wait", "1"))
+    source.sql("INSERT INTO shop.orders (id) VALUES (3)", timeout=limit(5))
+    assert not new.read_only
+
+    source.kill_sessions(f"INFO = '{report}'")
+    flushes = source.sql("SHOW GLOBAL STATUS LIKE 'Com_flush'")
+    add(site.cluster, new, "--yes")
+    assert source.sql("SHOW GLOBAL STATUS LIKE 'Com_flush'") == flushes  # its commits pause, so it is not locked
+
+
+@flavours(full=[MARIADB], soak=ALL)
+def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
+    topology = Topology(world).prepare()
+    source, donor, new = topology.source, topology.heir, topology.third
+    source.use_dump_programs()
+    source.sql("CREATE TABLE hf_load.plain (t LONGTEXT) ENGINE=MyISAM; "
+               + "INSERT INTO hf_load.plain VALUES (REPEAT('x', 1000000));" * 8)
+    donor.catch_up(source)
+    topology.ops("prepare", "--remove", new)
+    topology.ops("prepare", "--auto", donor, "--yes")
+    topology.wait_failover_ready()
+    is_copying = slow_down_dump(world, new)
+    command = start_add(topology.cluster, new, "--from", donor, "--replace", "--yes")
+    wait_until(is_copying)
+    source.sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")
+    source.kill()
+
+    wait_until(lambda: not donor.read_only, limit(20))
+    assert donor.value("SELECT COUNT(*) FROM hf_load.commits") == 1
+    assert command.wait() == 1
+
+
+@flavours(full=[MARIADB], soak=MYSQL)
+def test_the_checksum_of_a_large_table_gives_way_to_ddl_on_the_source(world):
+    site = Site(world)
+    source = site.source
+    source.sql("CREATE TABLE shop.wide (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO shop.wide VALUES ();"
+               + "INSERT INTO shop.wide SELECT NULL FROM shop.wide;" * 18 + "ALTER TABLE shop.wide "
+               + ", ".join(f"ADD c{i} DOUBLE DEFAULT 1" for i in range(800)) + "; ANALYZE TABLE shop.wide")
+    replica = site.replica("db2")
+    site.cluster.any().sql(f"ALTER SERVER {replica.port} SET unfinished = 4")  # the copy is complete
+    command = start_add(site.cluster, replica)
+    wait_until(lambda: source.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE '%rows, checksum%c0%' "
+                                  "AND TIME > 1"))
+    source.sql("ALTER TABLE shop.wide COMMENT 'waits'", timeout=limit(4))
+    assert command.wait() == 1 and "clients of `shop`.`wide`" in command.output
+    wait_until(replica.replicates)
