@@ -133,6 +133,7 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
     site = Site(world)
     source, new = site.source, site.empty_server("db2")
     new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
+    source.sql("CREATE DATABASE IF NOT EXISTS sys")
     for table, rest, reason in [
             ("shop.t", "(c ENUM('?', '👍 yes')) CHARSET utf8mb4", "the members of shop.t.c"),
             ("shop.t", "(c SET('new', '🔥') NOT NULL) CHARSET utf8mb4", "the members of shop.t.c"),
@@ -144,16 +145,21 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
         source.sql(f"CREATE TABLE {table} {rest}")
         site.cluster.refused(reason, *words(new, "--replace", "--yes"))
         source.sql(f"DROP TABLE {table}")
+    source.sql("CREATE DATABASE Sys")
+    table = "Sys.t" if source.is_mariadb else "shop.t"
+    if not source.is_mariadb:
+        site.cluster.refused("confuses the two", *words(new, "--replace", "--yes"))
+        source.sql("DROP DATABASE Sys")
     assert new.sql("SHOW TABLES FROM mine")
 
-    source.sql("CREATE DATABASE Sys; CREATE TABLE Sys.t (e ENUM('?', 'a'',''b'), s SET('why?', 'x'), "
-               "c CHAR(4) DEFAULT 'ü?', f FLOAT DEFAULT 0.1, CHECK (f > 0)) CHARSET utf8mb4; INSERT INTO Sys.t VALUES (); "
+    source.sql(f"CREATE TABLE {table} (e ENUM('?', 'a'',''b'), s SET('why?', 'x'), c CHAR(4) DEFAULT 'ü?', "
+               f"f FLOAT DEFAULT 0.1, CHECK (f > 0)) CHARSET utf8mb4; INSERT INTO {table} VALUES (); "
                "CREATE TABLE shop.child (o INT, FOREIGN KEY (o) REFERENCES orders (id) ON DELETE RESTRICT); "
                "CREATE TABLE shop.unused (f FLOAT NOT NULL DEFAULT 1.5); SET GLOBAL event_scheduler = OFF")
     gtids = source.gtids()
     said = site.cluster.json(*words(new, "--replace", "--yes"))
     assert said["not_compared"] == ["the default of shop.unused.f"]
-    assert new.sql("SELECT * FROM Sys.t") == source.sql("SELECT * FROM Sys.t")
+    assert new.sql(f"SELECT * FROM {table}") == source.sql(f"SELECT * FROM {table}")
     assert source.gtids() == gtids
 
 
@@ -162,7 +168,7 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
 def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves_out(world):
     site = Site(world)
     source = site.source
-    source.sql("CREATE TABLE shop.cache (id INT) ENGINE=MEMORY")
+    source.sql("CREATE TABLE shop.cache (id INT) ENGINE=MEMORY; CREATE DATABASE IF NOT EXISTS sys")
     replica = site.replica("db2")
     rejoin = "source", "rejoin", replica.address, "--target-user", "ops"
     compare_all = f"ALTER SERVER {replica.port} SET unfinished = 4"  # as after a copy

@@ -137,6 +137,16 @@ static void dump_check_definitions(struct run *r, struct server *d)
             "a dump leaves out the schema sys, and so the table sys.%s of %s. Move that table to another database",
             table, d->name);
     }
+    if (d->version < 80000 &&
+        server_value(
+            r, d,
+            "SELECT 1 FROM information_schema.SCHEMATA WHERE LOWER(SCHEMA_NAME) = 'sys' AND SCHEMA_NAME" IS_USER_SCHEMA)
+            [0]) {
+        run_fail(
+            r,
+            "%s has a database whose name is sys with a capital letter, and mysqldump 5.7 confuses the two. Build the replica with XtraBackup",
+            d->name);
+    }
     unprinted_list(r, d, &columns);
     for (size_t i = 0; i < columns.nrows && run_ok(r); i++) {
         LOCAL_BUF(values, RUN_TEXT_MAX);
