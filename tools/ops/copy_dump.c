@@ -4,7 +4,7 @@
  * Happy path:
  * - Our connection begins a snapshot, whose GTIDs have to be known. A MariaDB source tells them.
  *   A MySQL source does so in a pause between its commits. Without such a pause it is locked for
- * that moment, and so is a replica. The lock ends with this process.
+ *   that moment, and so is a replica. The lock ends with this process.
  * - The server's dump program prints the accounts and the definitions, into memory. No snapshot
  *   covers them, so a replica stays locked until then. If it has tables that are not InnoDB, it
  *   stays locked until all rows are read.
@@ -17,7 +17,7 @@
  * - DDL on the source comes between the snapshot and the definitions: the copy has it too early,
  *   and fails at its replication or at the proof.
  * - A failover needs the donor: it ends our connection (dump_end_all), and so the locks and the
- * dump. */
+ *   dump. */
 #include "tools/ops/copy.h"
 
 #include "protocol/base/mem.h"

@@ -150,8 +150,7 @@ bool server_put_skipping(struct run *r, struct server *s, bool is_tuned, struct 
 /* Fails if there is such a setting. */
 bool server_check_skips_nothing(struct run *r, struct server *s, bool is_tuned);
 bool server_has_readers(struct run *r, struct server *s); /* does anybody read its binlog? */
-/* Describes a few statements of clients that have run for at least so long. False: there is none.
- */
+/* Describes a few clients' statements that have run for so long. False: there is none. */
 bool server_put_long_statements(struct run *r, struct server *s, unsigned seconds,
                                 struct buf *text);
 /* Fails unless the server has the flavour of the cluster's GTIDs. */
