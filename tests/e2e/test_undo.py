@@ -919,3 +919,10 @@ def test_the_undo_of_a_million_rows_needs_little_memory_and_time(world):
     assert report_of(process)["ok"]
     assert shop.sql("SELECT status, COUNT(*) FROM big GROUP BY 1") == [("new", 1_000_000)]
     assert 0 < megabytes < 256 and seconds <= limit(5 * mistake_seconds)
+
+
+@flavours(full=MARIADB)
+def test_many_rows_with_the_same_keys_in_two_tables_are_undone(world):
+    shop = Shop(world, orders=900)
+    shop.sql("CREATE TABLE copies LIKE orders; INSERT INTO copies SELECT * FROM orders")
+    shop.check_undone("BEGIN; UPDATE orders SET a = 7; UPDATE copies SET a = 8; COMMIT")

@@ -48,7 +48,10 @@ bool value_equal(const struct value *a, const struct value *b)
 
 uint64_t value_hash(uint64_t hash, const struct value *value)
 {
-    return XXH3_64bits_withSeed(value->text.data, value->text.len, hash + value->is_null);
+    /* The seed is hashed first. XXH3 only XORs it with a value of a few bytes, so small seeds, such
+     * as the numbers of two tables, would give equal hashes for different keys. */
+    uint64_t seed[] = {hash, value->is_null};
+    return XXH3_64bits_withSeed(value->text.data, value->text.len, XXH3_64bits(seed, sizeof seed));
 }
 
 uint64_t value_hash_cells(struct undo *u, const struct table *t, const struct table_map *map,
