@@ -60,8 +60,7 @@ static struct gtid_set *gtids_between(const char *from, const struct gtid_set *t
     return between;
 }
 
-void loss_text(char *text, size_t size, const char *from, const struct gtid_set *to, uint64_t lost,
-               bool counted)
+void loss_text(char *text, size_t size, const char *from, const struct gtid_set *to, uint64_t lost)
 {
     enum { NAMED_MAX = 300 };
     struct gtid_set *before, *between = gtids_between(from, to, &before);
@@ -70,13 +69,9 @@ void loss_text(char *text, size_t size, const char *from, const struct gtid_set 
     if (n) {
         gtid_lacking_print(between, before, NAMED_MAX, &gtids);
     }
-    if (n && counted && lost < n) {
-        snprintf(text, size,
-                 "%" PRIu64 " of these %" PRIu64 " transactions committed without protection: %s",
-                 lost, n, buf_cstr(&gtids));
-    } else if (n) {
+    if (n) {
         snprintf(text, size, "%s%" PRIu64 " transaction%s committed without protection: %s",
-                 counted ? "" : "up to ", n, n == 1 ? "" : "s", buf_cstr(&gtids));
+                 lost < n ? "up to " : "", n, n == 1 ? "" : "s", buf_cstr(&gtids));
     } else if (lost) {
         snprintf(text, size, "%" PRIu64 " transaction%s committed without protection", lost,
                  lost == 1 ? "" : "s");

@@ -49,10 +49,9 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s);
 /* The text of an alarm about transactions that committed without protection.
  *   from     the GTIDs that the cluster held when the protection ended
  *   to       the GTIDs that the source had when it began again; NULL: not known
- *   lost     how many such transactions the source counted
- *   counted  false: the source's counters do not cover the whole time, so the text says "up to" */
-void loss_text(char *text, size_t size, const char *from, const struct gtid_set *to, uint64_t lost,
-               bool counted);
+ *   lost     how many such transactions the source counted. It counts none while its semi-sync is
+ *            switched off, so a smaller number proves nothing, and the text says "up to". */
+void loss_text(char *text, size_t size, const char *from, const struct gtid_set *to, uint64_t lost);
 
 /* The counters of `source` (host:port), as the record that is replicated for the next leader. */
 struct record loss_record(const struct loss *loss, const char *source);

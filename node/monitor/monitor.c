@@ -337,7 +337,7 @@ static void monitor_begin_anew(struct monitor *m)
     m->checked_wall = m->check_at = m->retry_at = m->link_since = 0;
     m->error[0] = 0;
     m->others_for = m->alone_for = 0;
-    m->off_seen = m->counted = m->moving_in = false;
+    m->off_seen = m->moving_in = false;
     monitor_forget_window_target(m);
     m->loss = (struct loss){0};
     m->address[0] = 0; /* so the counters in `loss` are read again from the replicated state */

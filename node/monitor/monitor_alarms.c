@@ -83,7 +83,6 @@ static void begin_loss_window(struct monitor *m)
 {
     const struct gtid_set *before = gtids_before_window(m);
     struct alarm a = {.kind = ALARM_LOSS_WINDOW};
-    m->counted = m->loss.lost && m->counters.on;
     if (m->loss.lost) {
         snprintf(a.text, sizeof a.text,
                  "transactions committed without protection: %" PRIu64 " so far", m->loss.lost);
@@ -100,7 +99,7 @@ static void end_loss_window(struct monitor *m, const struct alarm *open)
     struct alarm a = *open;
     const struct gtid_set *end = m->window_target ? m->window_target
                                                   : cluster_state(m->cluster)->executed;
-    loss_text(a.text, sizeof a.text, a.from, end, m->loss.lost, m->counted);
+    loss_text(a.text, sizeof a.text, a.from, end, m->loss.lost);
     monitor_propose_alarm(m, ALARM_END, &a, end);
 }
 
@@ -226,7 +225,6 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     uint64_t lost = m->loss.lost;
     enum loss_step step = loss_take(&m->loss, &s);
     bool guarded = m->counters.known && m->counters.on && s.streaming && (caught_up || s.unguarded);
-    m->counted = m->counted && m->counters.on;
     if (!m->counters.on || m->loss.lost != lost) {
         /* the source may have committed more without our ACK: ask for its GTIDs again */
         monitor_forget_window_target(m);

@@ -45,8 +45,6 @@ struct monitor {
     /* The GTIDs that the source had when it waited for ACKs again. The loss window ends when we
      * hold them. NULL: not asked yet. */
     struct gtid_set *window_target;
-    /* The source has counted every transaction that it committed without us in this window. */
-    bool counted;
     bool stopped_here; /* an operator has stopped the link since `held` was recorded */
     bool off_seen;     /* semi-sync was off at the last sample */
     /* Commits wait, and none has got its ACK since stuck_since (ns), when the source's counter was

@@ -479,12 +479,12 @@ static void what_came_while_semi_sync_was_off_is_a_window(void)
 }
 
 static void expect_loss_text(const char *from, const char *to, enum flavour flavour, uint64_t lost,
-                             bool counted, const char *expected)
+                             const char *expected)
 {
     char text[512];
     struct gtid_set *set = gtid_set_new(flavour);
     UNIT_INT(gtid_set_parse(set, to, strlen(to), NULL), 0);
-    loss_text(text, sizeof text, from, set, lost, counted);
+    loss_text(text, sizeof text, from, set, lost);
     UNIT_STR(text, expected);
     gtid_set_free(set);
 }
@@ -494,17 +494,17 @@ static void expect_loss_text(const char *from, const char *to, enum flavour flav
 static void an_alarm_names_what_was_not_protected(void)
 {
     char text[512];
-    expect_loss_text(UUID ":1-7", UUID ":1-10", FLAVOUR_MYSQL, 0, false,
+    expect_loss_text(UUID ":1-7", UUID ":1-10", FLAVOUR_MYSQL, 0,
                      "up to 3 transactions committed without protection: " UUID ":8-10");
-    expect_loss_text(UUID ":1-7", UUID ":1-10", FLAVOUR_MYSQL, 1, true,
-                     "1 of these 3 transactions committed without protection: " UUID ":8-10");
-    expect_loss_text(UUID ":1-7", UUID ":1-10", FLAVOUR_MYSQL, 3, true,
+    expect_loss_text(UUID ":1-7", UUID ":1-10", FLAVOUR_MYSQL, 1,
+                     "up to 3 transactions committed without protection: " UUID ":8-10");
+    expect_loss_text(UUID ":1-7", UUID ":1-10", FLAVOUR_MYSQL, 3,
                      "3 transactions committed without protection: " UUID ":8-10");
-    expect_loss_text("0-1-7", "0-1-9", FLAVOUR_MARIADB, 0, false,
+    expect_loss_text("0-1-7", "0-1-9", FLAVOUR_MARIADB, 0,
                      "up to 2 transactions committed without protection: 0-1-8 to 0-1-9");
-    expect_loss_text("0-1-7", "0-1-7", FLAVOUR_MARIADB, 0, false,
+    expect_loss_text("0-1-7", "0-1-7", FLAVOUR_MARIADB, 0,
                      "semi-sync was off; no transaction committed meanwhile");
-    loss_text(text, sizeof text, "bin.1:44", NULL, 2, true);
+    loss_text(text, sizeof text, "bin.1:44", NULL, 2);
     UNIT_STR(text, "2 transactions committed without protection");
 }
 
