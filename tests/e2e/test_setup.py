@@ -122,7 +122,7 @@ def extensions_of(server_hello):
 
 
 def request(kind=0, uses=False, address=b""):
-    body = struct.pack("<B?16sB", kind, uses, os.urandom(16), len(address)) + address + struct.pack("<I", 0)
+    body = struct.pack("<B?16sB", kind, uses, os.urandom(16), len(address)) + address + struct.pack("<IB", 0, 0)
     return struct.pack("<H", len(body)) + body
 
 
