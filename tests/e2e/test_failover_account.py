@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES,
-                     SqlError, Topology, flavours, need, wait_for, wait_until)
+                     SqlError, Topology, flavours, wait_for, wait_until)
 from harness.network import Place
 from harness.node import Node
 from harness.sql import Session
@@ -49,15 +49,6 @@ def drill(topology):
     assert topology.source is not old
 
 
-def validate_passwords(server):
-    if server.is_mariadb:
-        plugins = need(f"plugins-{server.flavour}") / "root/usr/lib/mysql/plugin"
-        server.options += [f"--plugin-dir={plugins}", "--plugin-load-add=simple_password_check"]
-        server.restart()
-    else:
-        server.locally("INSTALL PLUGIN validate_password SONAME 'validate_password.so'")
-
-
 @flavours(full=[MYSQL_8_4, MARIADB_11], soak=ALL)
 def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     cluster = world.cluster(config={"log": {"level": "debug"}})
@@ -66,8 +57,8 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     source.add_user("repl")
     replica.replicate_from(source, tls=False)
     replica.catch_up(source)
-    validate_passwords(source)
-    validate_passwords(replica)
+    source.validate_passwords()
+    replica.validate_passwords()
     ops = ["--target-user", "ops"]
     cluster.holdfast("source", "protect", source.address, *ops)
     prepare = ["source", "prepare", replica.address, *ops]

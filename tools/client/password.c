@@ -155,16 +155,19 @@ int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg 
 
 int password_make(char password[64])
 {
-    static const char letters[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    unsigned char random[32];
+    /* The kinds take turns. So each occurs eight times, and no word of a dictionary can occur. */
+    static const char *const kinds[] = {"ABCDEFGHIJKLMNOPQRSTUVWXYZ", "0123456789",
+                                        "abcdefghijklmnopqrstuvwxyz", "-_.+"};
+    enum { LENGTH = 32 }; /* the longest password that CHANGE MASTER takes; 117 random bits */
+    uint32_t random[LENGTH];
     if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
         return E_IO;
     }
-    for (size_t i = 0; i < sizeof random; i++) {
-        password[i] = letters[random[i] % 64];
+    for (size_t i = 0; i < LENGTH; i++) {
+        const char *kind = kinds[i % (sizeof kinds / sizeof *kinds)];
+        password[i] = kind[random[i] % strlen(kind)];
     }
-    memcpy(password + sizeof random, "-Aa1", 5);
+    password[LENGTH] = 0;
     explicit_bzero(random, sizeof random);
     return 0;
 }

@@ -4,6 +4,8 @@
 
 #include "protocol/base/err.h"
 
+#include <stdbool.h>
+
 enum { PASSWORD_SIZE = 1024 }; /* bytes, with the NUL */
 
 /* On a terminal (input_open_terminal): prints "prompt: " and reads a line that is not echoed.
@@ -15,8 +17,16 @@ int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em)
 /* Asks for a new password, which must not be empty. On a terminal it has to be typed twice. */
 int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
 
-/* Makes a long password that contains every kind of character that the server's rules may
- * require. E_IO: no random numbers are available. */
+/* Makes a password that passes the password policies of MySQL and MariaDB, fits into CHANGE MASTER,
+ * and needs no escaping. E_IO: no random numbers are available. */
 int password_make(char password[64]);
+
+/* The last option of CREATE USER for each account that Holdfast makes on a database server. Nobody
+ * knows such a password, so nobody could renew it. Passwords do not expire before MariaDB 10.4.3.
+ */
+static inline const char *password_never_expires(bool mariadb)
+{
+    return mariadb ? " /*M!100403 PASSWORD EXPIRE NEVER */" : " PASSWORD EXPIRE NEVER";
+}
 
 #endif

@@ -181,6 +181,15 @@ class Server(SqlEndpoint):
             self.sql("SET GLOBAL super_read_only = OFF")
         self.sql(f"SET sql_log_bin = 0; {text}")
 
+    def validate_passwords(self):
+        """Switches the server's password policy on. MariaDB is restarted for that."""
+        if self.is_mariadb:
+            plugins = need(f"plugins-{self.flavour}") / "root/usr/lib/mysql/plugin"
+            self.options += [f"--plugin-dir={plugins}", "--plugin-load-add=simple_password_check"]
+            self.restart()
+        else:
+            self.locally("INSTALL PLUGIN validate_password SONAME 'validate_password.so'")
+
     def lock_failover_account(self, word="LOCK"):
         """The nodes cannot log in to this server any more, except to read its binlog. "UNLOCK" ends that."""
         accounts = self.sql("SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_failover%'")
