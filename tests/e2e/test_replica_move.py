@@ -332,3 +332,34 @@ def test_a_failed_move_does_not_cost_a_relay_log_that_the_source_has_purged(worl
     shop.move(replica, "--yes")
     change(replica, "SOURCE_DELAY=0")
     shop.check_replicates(replica)
+
+
+@flavours(full=MYSQL_8_0)
+def test_a_moved_replica_restarts_with_semi_sync_in_its_configuration(world):
+    shop = Shop(world)
+    [replica] = shop.replicas
+    make_semi_sync(shop.source, replica)
+    replica.config.write_text(f"{replica.config.read_text()}loose_{ack_variable(replica)} = ON\n")
+    shop.protect(check=False)
+    shop.move(replica)
+    # Whether a persisted OFF stops the receiver is a race in MySQL, so look at the cause too.
+    assert not replica.sql("SELECT * FROM performance_schema.persisted_variables "
+                           "WHERE VARIABLE_NAME REGEXP 'semi_sync_(replica|slave)'")
+    replica.restart()
+    replica.sql("START REPLICA")
+    shop.check_replicates(replica)
+    assert shop.is_below_a_node(replica) and replica.value(f"SELECT @@{ack_variable(replica)} + 0")
+
+
+@flavours(full=MYSQL_8_0, soak=MARIADB_11)
+def test_the_account_for_the_way_back_passes_a_strict_password_policy_and_does_not_expire(world):
+    shop = Shop(world)
+    source, [replica] = shop.source, shop.replicas
+    source.validate_passwords()
+    source.sql("SET GLOBAL simple_password_check_other_characters = 5" if source.is_mariadb else
+               "SET GLOBAL validate_password_policy = STRONG, GLOBAL validate_password_special_char_count = 5")
+    shop.protect()
+    shop.move(replica)
+    shop.move(replica, "--to-source")
+    shop.check_replicates(replica)
+    assert "EXPIRE NEVER" in source.value(f"SHOW CREATE USER holdfast_replica_{replica.port}")

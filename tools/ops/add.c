@@ -209,7 +209,7 @@ static void add_make_quiet(struct run *r, struct server *s, bool has_data)
 {
     add_end_semi_sync(r, s);
     if (s->acknowledges) {
-        server_change(r, s, "SET %s %s = OFF", server_lasting_scope(s), s->acknowledges);
+        semi_sync_stop_acks(r, s);
     }
     add_forget_replication(r, s);
     if (s->persists) {

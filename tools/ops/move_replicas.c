@@ -424,7 +424,7 @@ static void moving_stop_acks(struct moving *m)
     struct run *r = m->r;
     struct server *s = m->s;
     const char *word = server_replica_word(s);
-    server_change(r, s, "SET %s %s = OFF", server_lasting_scope(s), s->acknowledges);
+    semi_sync_stop_acks(r, s);
     revert_add(r, s, "SET %s %s = ON", server_lasting_scope(s), s->acknowledges);
     /* An idle MySQL source counts the ended connection for up to a minute, and the verdict would
      * stay "no". A new connection of the same replica ends the old one at once. */
@@ -646,8 +646,9 @@ static void moving_report(struct moving *m)
     if (!m->applies) {
         report_warn("the applier of %s was stopped, and stays so", s->name);
     }
-    if (s->acknowledges && !s->persists) {
-        report_warn("remove %s from the configuration file of %s", s->acknowledges, s->name);
+    if (s->acknowledges) {
+        report_warn("remove %s from the configuration file of %s, if it is there", s->acknowledges,
+                    s->name);
     }
     if (m->keeps_relay_log) {
         report_warn(

@@ -173,11 +173,9 @@ void replica_put_detach(const struct server *s, struct buf *sql)
 
 bool replica_make_password(struct run *r, char password[64])
 {
-    enum { PASSWORD_MAX = 32 }; /* longest password that a MySQL replica can store */
     if (password_make(password)) {
         return run_fail(r, "cannot make a password: no random numbers are available");
     }
-    password[PASSWORD_MAX] = 0;
     return run_ok(r);
 }
 
@@ -192,8 +190,9 @@ bool replica_make_account(struct run *r, struct server *on, const char *user, co
         buf_printf(&sql, "%s '%s'", statements[i], user);
         buf_str(&shown, buf_cstr(&sql));
         if (i < WITH_PASSWORD) {
-            buf_printf(&sql, " IDENTIFIED BY '%s'", password);
-            buf_str(&shown, " IDENTIFIED BY '...'");
+            const char *expiry = on ? password_never_expires(on->flavour == FLAVOUR_MARIADB) : "";
+            buf_printf(&sql, " IDENTIFIED BY '%s'%s", password, expiry);
+            buf_printf(&shown, " IDENTIFIED BY '...'%s", expiry);
         }
         if (on) {
             server_change_secret(r, on, buf_cstr(&sql), buf_cstr(&shown));
@@ -237,7 +236,7 @@ bool replica_follow_node(struct run *r, struct server *s)
     semi_sync_check_no_waiting(r, s);
     semi_sync_switch_off(r, s);
     if (s->acknowledges) { /* nodes need no ACKs, and an old source must not get any */
-        server_change(r, s, "SET %s %s = OFF", server_lasting_scope(s), s->acknowledges);
+        semi_sync_stop_acks(r, s);
     }
     read_only_unlock(r, s);
     if (s->persists) {

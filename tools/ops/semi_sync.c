@@ -184,3 +184,14 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
     }
     return run_ok(r);
 }
+
+/* OFF must not be persisted. MySQL starts the receiver with the ON of its configuration file, and
+ * applies persisted values a moment later. The receiver then expects semi-sync packets, does not
+ * ask for them, and stops with "Missing magic number". */
+bool semi_sync_stop_acks(struct run *r, struct server *s)
+{
+    if (s->persists) {
+        server_change(r, s, "RESET PERSIST IF EXISTS %s", s->acknowledges);
+    }
+    return server_change(r, s, "SET GLOBAL %s = OFF", s->acknowledges);
+}

@@ -50,5 +50,8 @@ uint64_t semi_sync_acks_wanted(struct run *r, struct server *s);
 bool semi_sync_check_no_waiting(struct run *r, struct server *s);
 /* Waits until the cluster acknowledges this server's commits. */
 bool semi_sync_await_cluster(struct run *r, struct server *s);
+/* Switches off the replica's side, s->acknowledges. If the configuration file has it, it is on
+ * again after a restart, which does no harm below a node. */
+bool semi_sync_stop_acks(struct run *r, struct server *s);
 
 #endif
