@@ -17,6 +17,7 @@
 #include "tools/ops/read_only.h"
 #include "tools/ops/semi_sync.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -69,9 +70,28 @@ static void release_open_source(struct run *r, struct server *s)
     }
 }
 
+/* A gate outlives the release. It lets a server start as configured only while the nodes say so. */
+static void release_name_gates(struct run *r)
+{
+    LOCAL_BUF(names, RUN_TEXT_MAX);
+    for (size_t i = 0; i < r->n_servers; i++) {
+        const struct known_server *k = &r->servers[i];
+        if (k->gate) {
+            buf_printf(&names, "%s%s%sserver_id %" PRIu32, names.len ? ", " : "", k->address,
+                       k->address[0] ? " with " : "", k->server_id);
+        }
+    }
+    if (run_ok(r) && names.len) {
+        report_warn(
+            "these servers still start through the gate: %s. Without the nodes they start read-only, or after a crash not at all.\nBefore you stop the nodes for good, run on each of these machines: holdfast server uninstall\nWithout systemd, take holdfast server gate out of the command that starts the server",
+            buf_cstr(&names));
+    }
+}
+
 static void release_stop_following(struct run *r)
 {
     release_name_replicas(r);
+    release_name_gates(r);
     run_set(r, "protect", "off");
     run_change(r, "STOP REPLICA");
     json_bool(&r->json, "still_followed", false);
