@@ -119,13 +119,21 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
 
 /* ---- the link ---- */
 
+/* A server either refuses the login with an expired password, or each statement after it. */
+static bool is_password_expired(uint16_t code)
+{
+    enum { ER_MUST_CHANGE_PASSWORD = 1820, ER_MUST_CHANGE_PASSWORD_LOGIN = 1862 };
+    return code == ER_MUST_CHANGE_PASSWORD || code == ER_MUST_CHANGE_PASSWORD_LOGIN;
+}
+
 static void find_broken_link(struct problem_list *list, const struct source_status *link)
 {
     uint16_t code = link->error[0] ? link->error_code : 0;
     enum problem_kind kind = link->phase == SOURCE_REFUSED ? PROBLEM_source_rejected
                              : code == CANNOT_CONNECT      ? PROBLEM_source_unreachable
-                             : code == ER_ACCESS_DENIED    ? PROBLEM_source_login_refused
-                                                           : PROBLEM_source_disconnected;
+                             : code == ER_ACCESS_DENIED || is_password_expired(code)
+                                 ? PROBLEM_source_login_refused
+                                 : PROBLEM_source_disconnected;
     struct problem *p = problem_add(list, kind, link->address, "not following %s (%s%s%s)",
                                     link->address, SOURCE_PHASE_NAMES[link->phase],
                                     link->error[0] ? ": " : "", link->error);
@@ -134,6 +142,11 @@ static void find_broken_link(struct problem_list *list, const struct source_stat
                        "Start the source again if its data is intact. If it is lost for good, "
                        "promote a replica",
                        "holdfast source promote HOST --target-user USER");
+    } else if (is_password_expired(code)) {
+        verdict_advise_protect(
+            p,
+            "The password of the cluster's account has expired. If you have made that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For the account holdfast",
+            link->address);
     } else if (kind == PROBLEM_source_login_refused) {
         advise_password(p);
     } else if (kind == PROBLEM_source_rejected) {

@@ -11,6 +11,7 @@
 #include "protocol/base/err.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,7 +36,8 @@ struct check_row {
 };
 
 static const char ON_SOURCE[] = "on the source";
-static const char ON_REPLICA[] = "on that other replica";
+static const char ON_REPLICA[] =
+    "on that other replica, and remove that setting from its configuration file";
 
 static bool is_on(const char *v)
 {
@@ -197,13 +199,14 @@ static void judge_filters(struct checks *c, const struct check_row *row, const s
     }
 }
 
-/* Copies the account from "GRANT ... TO `u`@`h` IDENTIFIED ...", with its quotes. */
-static void account_in_grant(const char *grant, char *account, size_t size)
+/* Copies the account that follows `before`, with its quotes: "GRANT ... TO `u`@`h` IDENTIFIED". */
+static void account_after(const char *statement, const char *before, char *account, size_t size)
 {
-    const char *to = strstr(grant, " TO ");
+    const char *to = strstr(statement, before);
     size_t n = 0;
     char quote = 0;
-    for (to = to ? to + 4 : ""; to[n] && (quote || to[n] != ' ') && n + 1 < size; n++) {
+    for (to = to ? to + strlen(before) : ""; to[n] && (quote || to[n] != ' ') && n + 1 < size;
+         n++) {
         if (quote ? to[n] == quote : to[n] == '`' || to[n] == '\'') {
             quote = quote ? 0 : to[n];
         }
@@ -222,7 +225,7 @@ static void judge_grants(struct checks *c, const struct check_row *row, const st
             continue;
         }
         if (!account[0]) {
-            account_in_grant(grant, account, sizeof account);
+            account_after(grant, " TO ", account, sizeof account);
         }
         const char *on = strstr(grant, " ON *.*");
         size_t n = on ? (size_t)(on - grant) : 0;
@@ -256,6 +259,52 @@ static void judge_grants(struct checks *c, const struct check_row *row, const st
         }
         snprintf(out->statement + n, sizeof out->statement - n, " ON *.* TO %s", account);
     }
+}
+
+unsigned long checks_password_days(const char *create_user, unsigned long by_default)
+{
+    static const char interval[] = " PASSWORD EXPIRE INTERVAL ";
+    const char *own = strstr(create_user, interval);
+    return own ? strtoul(own + strlen(interval), NULL, 10)
+           : strstr(create_user, " PASSWORD EXPIRE NEVER") ? 0
+                                                           : by_default;
+}
+
+static void judge_password_days(struct checks *c, const struct check_row *row, unsigned long days,
+                                struct check_result *out)
+{
+    out->state = days ? state_if_wrong(row) : CHECK_OK;
+    if (!days) {
+        snprintf(out->value, sizeof out->value, "never");
+        return;
+    }
+    snprintf(out->value, sizeof out->value, "%lu days after the password was set", days);
+    snprintf(out->statement, sizeof out->statement, "ALTER USER IF EXISTS %s PASSWORD EXPIRE NEVER",
+             c->account);
+}
+
+/* Judges the answer of SHOW CREATE USER. If the account has no lifetime of its own, this row is
+ * left out, and the next one asks for the server's default. */
+static void judge_own_lifetime(struct checks *c, const struct check_row *row,
+                               const struct result *r, struct check_result *out)
+{
+    const char *text = result_value(r, 0, 0, NULL);
+    unsigned long days = checks_password_days(text ? text : "", ULONG_MAX);
+    account_after(text ? text : "", "CREATE USER ", c->account, sizeof c->account);
+    if (days == ULONG_MAX) {
+        *out = (struct check_result){.where = ""};
+        c->skipped = true;
+        c->n--;
+    } else {
+        judge_password_days(c, row, days, out);
+    }
+}
+
+static void judge_default_lifetime(struct checks *c, const struct check_row *row,
+                                   const struct result *r, struct check_result *out)
+{
+    (void)r;
+    judge_password_days(c, row, strtoul(out->value, NULL, 10), out);
 }
 
 /* ---- the table ---- */
@@ -367,6 +416,17 @@ static const struct check_row check_rows[] = {
      .query = ALL_DIALECTS("SHOW GRANTS FOR CURRENT_USER"),
      .judge = judge_grants,
      .wanted = "REPLICATION SLAVE, REPLICATION CLIENT; MariaDB: REPLICATION MASTER ADMIN"},
+    {.id = CONDITION_password_expiry,
+     .query = ALL_DIALECTS("SHOW CREATE USER CURRENT_USER"),
+     .judge = judge_own_lifetime,
+     .wanted = "never",
+     .optional = true},
+    {.id = CONDITION_password_expiry,
+     .variable = ALL_DIALECTS("default_password_lifetime"),
+     .judge = judge_default_lifetime,
+     .wanted = "never",
+     .optional = true,
+     .instead = true},
     {.id = CONDITION_filters,
      .query = {"SHOW BINARY LOG STATUS", NULL, NULL},
      .judge = judge_filters,

@@ -78,6 +78,7 @@ struct checks {
      * variable. */
     bool tried_both, no_plugin, skipped;
     uint64_t acks_wanted; /* the source's wait_for_replica_count */
+    char account[256];    /* the cluster's, as 'user'@'host' */
     char query[256];
 };
 
@@ -94,6 +95,8 @@ bool check_is_missing(const struct check_result *result, unsigned dangers);
 size_t checks_count(const struct checks *c, enum check_state state);
 /* The source's semi-sync timeout. False: it is unknown. */
 bool checks_timeout(const struct checks *c, uint64_t *seconds);
+/* The lifetime of a password in days, from the text of SHOW CREATE USER. 0: it never expires. */
+unsigned long checks_password_days(const char *create_user, unsigned long by_default);
 
 #define COUNTERS_QUERY "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%'"
 void counters_read(struct source_counters *counters, const struct result *result);

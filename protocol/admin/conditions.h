@@ -68,6 +68,7 @@ enum {
     C(persisted_globals_load, SETTING, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "otherwise the server starts writable and without semi-sync, unless it has the gate", "") \
     C(retention, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "binlog files that the source purges before the cluster has copied them are lost to the cluster", "") \
     C(grants, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the cluster's account needs them to read the binlog, to check the source, and to switch semi-sync on after a restart of MariaDB", "") \
+    C(password_expiry, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "once the password of the cluster's account has expired, the next leader cannot log in, and commits hang", "") \
     C(filters, SETTING, OF_BOTH, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "filtered changes are not in the binlog, and so not in the cluster", "") \
     C(reachable, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the server must answer at its address, and let the account in", "Start the server, or correct the account. If it is gone for good, remove it with holdfast source prepare --remove HOST") \
     C(rejoined, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "an old source may differ from the new one", "Run holdfast source rejoin HOST; a server with the gate needs no person for that") \

@@ -500,6 +500,82 @@ def lock_out_and_kill(site, user):
     site.source.kill()
 
 
+def leave(site):
+    """Follows "Leaving Holdfast". Returns what the release has printed."""
+    release, *others = printed("protect-a-source.md", "## Leaving Holdfast")
+    reader = Reader(site.node)
+    said = reader.follow([release])
+    [(drop,)] = reader.follow(others, site.source)
+    site.source.sql(drop)
+    assert not site.source.sql("SELECT User FROM mysql.user WHERE User LIKE 'holdfast%'")
+    return said
+
+
+@flavours(full=MARIADB)
+def test_a_source_with_a_gate_leaves_holdfast(world):
+    site = Site(world)
+    source = site.source
+    site.protect()
+    site.node.holdfast("source", "prepare", source.address, "--target-user", "ops")
+    source.use_gate(site.cluster)
+    source.restart()
+    wait_until(lambda: not source.read_only())
+
+    assert re.search(rf"(?s)through the gate: {source.address}.*holdfast server uninstall", leave(site))
+    source.gate_file = None
+    site.node.stop()
+    source.restart()
+    assert not source.read_only()
+    site.commit()
+
+
+def age_password(server, user):
+    if server.is_mariadb:
+        server.locally("UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '$.password_last_changed', "
+                       f"UNIX_TIMESTAMP() - 91 * 86400) WHERE User = '{user}'; FLUSH PRIVILEGES")
+    else:
+        server.locally("UPDATE mysql.user SET password_last_changed = NOW() - INTERVAL 91 DAY "
+                       f"WHERE User = '{user}'; FLUSH PRIVILEGES")
+
+
+@flavours(full=BOTH)  # MySQL refuses the login, MariaDB the statements after it
+def test_the_password_of_the_clusters_account_does_not_expire(world):
+    site = Site(world)
+    source, account = site.source, "holdfast@'127.0.0.1'"
+    source.sql("SET GLOBAL default_password_lifetime = 90")
+    site.protect()
+    age_password(source, "holdfast")
+    site.node.stop()
+    site.node.start()
+    site.commit(30)
+    site.check_settings()
+
+    # From here on the account is like one that was made by hand.
+    source.sql("SET GLOBAL default_password_lifetime = 100")
+    for lifetime in ("INTERVAL 200 DAY", "DEFAULT"):
+        source.locally(f"ALTER USER {account} PASSWORD EXPIRE {lifetime}")
+        [check] = [row for row in site.node.rows("CHECK REPLICATION SOURCE") if row["Name"] == "password_expiry"]
+        assert re.fullmatch("ALTER USER IF EXISTS .holdfast.@.127.0.0.1. PASSWORD EXPIRE NEVER", check["Statement"])
+    wait_until(lambda: "password_expiry" in str(site.problem("risky_setting")), 30)
+
+    source.sql("SET GLOBAL default_password_lifetime = 90")
+    site.node.stop()
+    site.node.start()
+    waiting_commit = world.background(lambda: site.commit(90))
+    problem = wait_until(lambda: site.problem("source_login_refused"), 30)
+    site.node.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
+    waiting_commit.result(10)
+    site.check_settings()
+    assert "ALTER USER" in str(source.sql(f"SHOW BINLOG EVENTS IN '{source.position()[0]}'"))  # for the replicas
+
+
+@flavours(full=MARIADB)
+def test_protect_names_both_relaxed_settings(world):
+    site = Site(world)
+    site.source.sql("SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = 2")
+    assert "sync_binlog is 0 and innodb_flush_log_at_trx_commit is 2" in site.protect("--dry-run").err
+
+
 @flavours(full=BOTH, soak=MYSQL_8_0)  # MySQL 5.7 has no SET PERSIST
 def test_the_commands_of_the_manual_work(world):
     site = Site(world, admin=False)
@@ -533,6 +609,7 @@ def test_the_commands_of_the_manual_work(world):
         reader.follow(protect)
     reader.follow(printed("protect-a-source.md", "SET "), source)
     assert source.semi_sync()["status"] == "OFF"
-    reader.follow(protect + printed("protect-a-source.md", "## Leaving Holdfast"), source)
+    reader.follow(protect)
+    leave(site)
     site.check_released()
     node.stop()

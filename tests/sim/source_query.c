@@ -226,9 +226,13 @@ static bool query_answer_settings(struct session *s, const char *sql)
 {
     const struct source_sim_options *o = &s->run->source->options;
     const char *const values[][2] = {
-        {"_wait_point", "AFTER_SYNC"}, {"_timeout", o->timeout_ms},
-        {"_wait_no_replica", "1"},     {"sync_binlog", "1"},
-        {"_trx_commit", "1"},          {"show grants", "GRANT ALL PRIVILEGES ON *.* TO repl"}};
+        {"_wait_point", "AFTER_SYNC"},
+        {"_timeout", o->timeout_ms},
+        {"_wait_no_replica", "1"},
+        {"sync_binlog", "1"},
+        {"_trx_commit", "1"},
+        {"show grants", "GRANT ALL PRIVILEGES ON *.* TO repl"},
+        {"show create user", "CREATE USER repl PASSWORD EXPIRE NEVER"}};
     for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
         if (strstr(sql, values[i][0]) && !strchr(sql, ',')) {
             answer_row(s, "value", values[i][1]);

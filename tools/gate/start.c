@@ -7,6 +7,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/client/input.h"
+#include "tools/client/password.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -60,12 +61,9 @@ void start_put_account(const struct local_server *s, const char *password, struc
         [LOCAL_MYSQL_5] = "SUPER, PROCESS",
         [LOCAL_MYSQL_8] = "PROCESS, CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN"};
     buf_printf(lines,
-               "DROP USER IF EXISTS " ACCOUNT "\nCREATE USER " ACCOUNT " IDENTIFIED BY '%s' %s\n"
+               "DROP USER IF EXISTS " ACCOUNT "\nCREATE USER " ACCOUNT " IDENTIFIED BY '%s'%s\n"
                "GRANT %s ON *.* TO " ACCOUNT "\n",
-               password,
-               s->kind == LOCAL_MARIADB ? "/*M!100403 PASSWORD EXPIRE NEVER */"
-                                        : "PASSWORD EXPIRE NEVER",
-               rights[s->kind]);
+               password, password_never_expires(s->kind == LOCAL_MARIADB), rights[s->kind]);
 }
 
 /* ---- the init file ---- */

@@ -5,6 +5,7 @@
  * cluster. So accounts are created only while semi-sync is off, or when it works. */
 #include "tools/ops/cluster_account.h"
 
+#include "protocol/admin/checks.h"
 #include "protocol/base/mem.h"
 #include "tools/ops/semi_sync.h"
 #include "tools/ops/revert.h"
@@ -12,7 +13,10 @@
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#define OWN_USER "holdfast"
 
 static bool account_exists(struct run *r, struct server *s, const char *user)
 {
@@ -29,7 +33,7 @@ bool cluster_account_choose(struct run *r, struct server *s, const char *used,
     if (!a->is_new) {
         return true;
     }
-    snprintf(a->user, sizeof a->user, "holdfast");
+    snprintf(a->user, sizeof a->user, OWN_USER);
     if (account_exists(r, s, a->user)) {
         run_fail(
             r,
@@ -143,8 +147,10 @@ void cluster_account_create_user(struct run *r, struct server *s, const char *ve
     if (mariadb && password_make(first)) {
         run_fail(r, "cannot make a password: no random numbers are available");
     }
-    LOCAL_STR(shown) = mem_printf("%s %s IDENTIFIED BY '...'%s", verb, name, options);
-    buf_printf(&sql, "%s %s IDENTIFIED BY '%s'%s", verb, name, mariadb ? first : password, options);
+    const char *expiry = password_never_expires(mariadb);
+    LOCAL_STR(shown) = mem_printf("%s %s IDENTIFIED BY '...'%s%s", verb, name, options, expiry);
+    buf_printf(&sql, "%s %s IDENTIFIED BY '%s'%s%s", verb, name, mariadb ? first : password,
+               options, expiry);
     server_change_secret(r, s, buf_cstr(&sql), shown);
     revert_add(r, s, "DROP USER IF EXISTS %s", name);
     if (mariadb) {
@@ -275,4 +281,52 @@ bool cluster_account_complete_grants(struct run *r, struct server *s,
         server_change(r, s, "SET sql_log_bin = 1");
     }
     return run_ok(r);
+}
+
+/* ---- a password that expires ---- */
+
+static void account_find_expiring(struct run *r, struct server *s, struct account_hosts *expiring)
+{
+    struct account_hosts all = {.n = 0};
+    server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'default\\_password\\_lifetime'");
+    unsigned long lifetime = strtoul(rows_cell(&r->rows, 0, "Value"), NULL, 10);
+    server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = '" OWN_USER "'");
+    for (; all.n < r->rows.nrows && all.n < ACCOUNT_HOSTS_MAX; all.n++) {
+        snprintf(all.patterns[all.n], ACCOUNT_HOST_SIZE, "%s", rows_cell(&r->rows, all.n, "Host"));
+    }
+    for (size_t i = 0; i < all.n; i++) {
+        LOCAL_SECRET(options, RUN_TEXT_MAX);
+        account_put_options(r, s, OWN_USER, all.patterns[i], &options);
+        if (checks_password_days(buf_cstr(&options), lifetime)) {
+            memcpy(expiring->patterns[expiring->n++], all.patterns[i], ACCOUNT_HOST_SIZE);
+        }
+    }
+}
+
+void cluster_account_end_expiry(struct run *r, struct server *s, const struct account_hosts *hosts)
+{
+    for (size_t i = 0; i < hosts->n; i++) {
+        LOCAL_BUF(name, RUN_TEXT_MAX);
+        sql_literal(&name, "'" OWN_USER "'@", hosts->patterns[i]);
+        server_change(r, s, "ALTER USER IF EXISTS %s%s", buf_cstr(&name),
+                      password_never_expires(s->flavour == FLAVOUR_MARIADB));
+    }
+}
+
+void cluster_account_end_expiry_here(struct run *r, struct server *s,
+                                     const struct cluster_account *a, struct account_hosts *hosts)
+{
+    if (!run_ok(r) || a->is_new || strcmp(a->user, OWN_USER) != 0) {
+        return;
+    }
+    account_find_expiring(r, s, hosts);
+    if (hosts->n) {
+        run_say(r, "Keep the password of the cluster's account from expiring:");
+    }
+    if (hosts->n && server_change(r, s, "SET sql_log_bin = 0")) {
+        cluster_account_end_expiry(r, s, hosts);
+        struct cleanup cleanup = run_cleanup_begin(r);
+        server_change(r, s, "SET sql_log_bin = 1");
+        run_cleanup_end(r, &cleanup);
+    }
 }

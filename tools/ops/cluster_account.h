@@ -48,4 +48,13 @@ void cluster_account_create_user(struct run *r, struct server *s, const char *ve
 /* Fails if CREATE USER would wait for an ACK that nobody sends. Needs server_find_plugin. */
 bool cluster_account_check_commits_return(struct run *r, struct server *s);
 
+/* ---- only for an account with Holdfast's own name, whose password expires ---- */
+
+/* Ends the expiry without a trace in the binlog: an expired account cannot send the ACK for that
+ * statement. `hosts` gets the hosts for which it was ended. */
+void cluster_account_end_expiry_here(struct run *r, struct server *s,
+                                     const struct cluster_account *a, struct account_hosts *hosts);
+/* Does the same through the binlog, for the replicas. Commits must be acknowledged by now. */
+void cluster_account_end_expiry(struct run *r, struct server *s, const struct account_hosts *hosts);
+
 #endif

@@ -237,8 +237,7 @@ static void account_grant(struct run *r, struct server *s, const char *name,
     }
 }
 
-/* The account demands TLS if the old one or the cluster's own does. Its password must not expire:
- * nobody would notice before the leader is locked out. */
+/* The account demands TLS if the old one or the cluster's own does. */
 static char *account_options(struct run *r, struct server *s, const char *old)
 {
     LOCAL_STR(cluster_user) = cluster_user_literal(r);
@@ -249,8 +248,7 @@ static char *account_options(struct run *r, struct server *s, const char *old)
         "SELECT IF(ssl_type = 'ANY', ' REQUIRE SSL', ' REQUIRE X509') AS r FROM mysql.user "
         "WHERE User IN (%s, %s) AND User <> '' AND ssl_type <> '' ORDER BY r DESC",
         cluster_user, buf_cstr(&old_user));
-    bool expires = s->flavour == FLAVOUR_MYSQL || s->version >= 100403;
-    return mem_printf("%s%s", tls, expires ? " PASSWORD EXPIRE NEVER" : "");
+    return mem_str(tls);
 }
 
 static void account_await(struct run *r, struct server *s, const struct server *source,

@@ -158,21 +158,26 @@ static void protect_warn_of_other_replicas(struct protection *p)
 /* These settings make the server slower, so ask first. */
 static void protect_ask_durable(struct protection *p)
 {
+    LOCAL_BUF(relaxed, RUN_TEXT_MAX);
+    const char *them = "it";
     for (size_t i = 0; i < N_DURABILITY; i++) {
         const char *value = protect_variable(p, DURABILITY[i]);
-        if (!value[0] || !strcmp(value, "1")) {
-            continue;
+        if (value[0] && strcmp(value, "1") != 0) {
+            them = relaxed.len ? "both" : "it";
+            buf_printf(&relaxed, "%s%s is %s", relaxed.len ? " and " : "", DURABILITY[i], value);
         }
-        p->durable = run_confirm(
-            p->r,
-            "%s is %s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\n1 is safe, but costs a sync to disk for each group of commits. Set it to 1?",
-            DURABILITY[i], value, p->s->name);
-        if (!p->durable) {
-            report_warn(
-                "%s stays %s at %s, so commits are not protected: if that server crashes, it may lose its last transactions. --yes sets it to 1",
-                DURABILITY[i], value, p->s->name);
-        }
+    }
+    if (!relaxed.len) {
         return;
+    }
+    p->durable = run_confirm(
+        p->r,
+        "%s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\n1 is safe, but costs a sync to disk for each group of commits. Set %s to 1?",
+        buf_cstr(&relaxed), p->s->name, them);
+    if (!p->durable) {
+        report_warn(
+            "%s at %s, so commits are not protected: if that server crashes, it may lose its last transactions. --yes sets %s to 1",
+            buf_cstr(&relaxed), p->s->name, them);
     }
 }
 
@@ -457,6 +462,8 @@ static void protect_run_steps(struct protection *p)
 {
     struct run *r = p->r;
     struct server *s = p->s;
+    struct account_hosts expiring = {.n = 0};
+    cluster_account_end_expiry_here(r, s, &p->account, &expiring);
     cluster_account_create(r, s, &p->account);
     if (!s->plugin) {
         run_say(r, "Install the semi-sync plugin, still switched off:");
@@ -469,6 +476,7 @@ static void protect_run_steps(struct protection *p)
     cluster_account_complete_grants(r, s, &p->account);
     protect_switch_on(p);
     protect_watch_acks(p);
+    cluster_account_end_expiry(r, s, &expiring);
     struct semi_sync_settings final = semi_sync_protecting(s, p->give_up_after);
     protect_raise_timeout(p, &final);
     json_open(&r->json, "configuration", '{');

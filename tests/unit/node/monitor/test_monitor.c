@@ -178,7 +178,8 @@ static void a_good_mysql_is_ok(void)
     expect_check(
         &c, "other_clients", CHECK_CRITICAL,
         "STOP REPLICA IO_THREAD; SET PERSIST rpl_semi_sync_replica_enabled = OFF; START REPLICA IO_THREAD");
-    UNIT_STR(find_check(&c, "other_clients")->where, "on that other replica");
+    UNIT_STR(find_check(&c, "other_clients")->where,
+             "on that other replica, and remove that setting from its configuration file");
 }
 
 static void everything_wrong_is_seen(void)
