@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, NEWEST, PASSWORD, Reader, flavours, printed, wait_for, wait_until
+from harness import BOTH, MARIADB, MARIADB_11, NEWEST, PASSWORD, Reader, flavours, printed, wait_for, wait_until
 from harness.spare import utc
 from harness.sql import Session
 
@@ -142,3 +142,11 @@ def test_binlog_files_are_copied_and_a_client_is_tapped(world, site):
     with wait_until(lambda: Session(host="127.0.0.1", port=port, user="repl", password=PASSWORD)) as session:
         session.sql("SELECT 4711")
     wait_until(lambda: re.search("SELECT 4711", (world.dir / "node.txt").read_text()))
+
+
+@flavours(full=MARIADB_11)
+def test_the_backup_loads_with_gtid_strict_mode(site):
+    new = site.server("db4", options=["--gtid-strict-mode=ON"])
+    new.sql("CREATE DATABASE own; DROP DATABASE own")
+    site.follow(site.backup_steps())
+    site.check_replicates(new)
