@@ -161,15 +161,23 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
         run_fail(r, NOT_RUNNING, s->dir);
         return;
     }
-    if (!realpath(dir, absolute)) {
-        run_fail(r, "cannot find %s: %s", dir, strerror(errno));
+    bool is_missing = r->options.dry_run && access(dir, F_OK);
+    if (!r->options.dry_run) {
+        LOCAL_STR(inside) = mem_printf("%s/gate", dir);
+        systemd_make_directory_of(inside);
+    }
+    if (is_missing) {
+        snprintf(absolute, sizeof absolute, "%s", dir);
+    } else if (!realpath(dir, absolute)) {
+        run_fail(r, "cannot create %s: %s", dir, strerror(errno));
         return;
     }
     e.token = *token;
     snprintf(e.dir, sizeof e.dir, "%.4000s/gate-%" PRIu32, absolute, s->server_id);
     snprintf(e.credentials, sizeof e.credentials, "%.4050s/gate.cnf", e.dir);
     memcpy(s->credentials, e.credentials, sizeof s->credentials);
-    if (install_check_server(r, s, &e, &session) && install_check_access(r, s, absolute, X_OK)) {
+    if (install_check_server(r, s, &e, &session) &&
+        (is_missing || install_check_access(r, s, absolute, X_OK))) {
         enrol_finish(r, s, &e);
     }
     install_finish(r, s, NULL);
