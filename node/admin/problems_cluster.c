@@ -100,6 +100,12 @@ static void find_member_problems(const struct control *control, struct problem_l
         struct node_subject node = problem_node(m->id);
         if (quorum_is_missing(m)) {
             add_unreachable_member(control, m, margin, list);
+        } else if (m->role == CLUSTER_INVITED) {
+            problem_advise(
+                problem_add(list, PROBLEM_member_awaited, node.text,
+                            "%s is awaited at %s, and has not joined", node.text, m->address),
+                "Start its node at that address, or run holdfast join there. If it will not come",
+                "holdfast member remove %" PRIu64, m->id);
         } else if (m->up && m->reported && m->fetch_waits_for_room) {
             problem_advise(
                 problem_add(list, PROBLEM_member_fetching, node.text,

@@ -23,6 +23,7 @@
 #include <openssl/sha.h>
 
 #include <stdio.h>
+#include <string.h>
 
 enum { REDEEMING_MAX = 16 /* holders that wait for the leader at the same time */ };
 
@@ -64,6 +65,11 @@ static void redeem_describe(const struct control *control, struct token_answer *
     for (size_t i = 0; i < n; i++) {
         length += (size_t)snprintf(answer->members + length, sizeof answer->members - length, "%s ",
                                    infos[i].address);
+        if (infos[i].role == CLUSTER_INVITED) {
+            size_t used = strlen(answer->awaited);
+            snprintf(answer->awaited + used, sizeof answer->awaited - used, "%s ",
+                     infos[i].address);
+        }
         if (infos[i].self && !env_addr_parse(infos[i].address, 0, &own, NULL)) {
             answer->member_port = own.port;
         }

@@ -86,6 +86,7 @@ enum problem_scope {
     K(replica_waits_for_archive, OTHER, NODE, 0, "a replica has been waiting for ten seconds for a binlog file that only the archive has; its own status shows no error") \
     K(archive_unreachable, OTHER, CLUSTER, 15, "a member cannot read the archive, so it can neither upload nor serve files that are only there") \
     K(member_fetching, OTHER, CLUSTER, 15, "a member was away for long, and copies binlog files from the others") \
+    K(member_awaited, OTHER, CLUSTER, 60, "a member was added or is being replaced, and its node has not joined") \
     K(member_drained, OTHER, CLUSTER, 15, "a member's machine is drained for maintenance, so no other machine may go down") \
     K(disk_almost_full, OTHER, NODE, 0, "less than a tenth of a node's disk is free, and less than 20 GB") \
     K(certificate_expiring, OTHER, NODE, 0, "a node's certificate expires within two weeks") \

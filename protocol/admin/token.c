@@ -43,7 +43,7 @@ static const struct field request_fields[] = {F(u8, kind), F(flag, uses), F(byte
 #define F(type, name) FIELD(type, struct token_answer, name)
 static const struct field answer_fields[] = {
     F(u8, verdict), F(text, why), F(text, cluster_id), F(text, name),
-    F(u16, client_port), F(u16, member_port), F(text, members),
+    F(u16, client_port), F(u16, member_port), F(text, members), F(text, awaited),
     F(text, client_address), F(text, certificate), F(text, source_user), F(flag, has_gate_account), F(flag, is_used_up),
     F(u64, node_id), F(u16, secret_length), F(bytes, secret)};
 #undef F

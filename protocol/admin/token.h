@@ -78,6 +78,7 @@ struct token_answer {
     char name[64];                     /* on the machine of the member that answers */
     uint16_t client_port, member_port; /* of that member; 0: unknown */
     char members[5000];                /* the members' addresses, each followed by a blank */
+    char awaited[1000]; /* likewise, of those that have not joined; cut off if they do not fit */
 
     /* for a gate */
     char client_address[TOKEN_ADDRESS_SIZE]; /* of the member that answers */

@@ -181,6 +181,15 @@ def test_nodes_that_are_down(world, outputs):
     outputs.expect_end("no_leader")
 
 
+@pytest.mark.full
+@raises("member_awaited")
+def test_a_member_that_does_not_come(world, outputs):
+    cluster = outputs.new_cluster()
+    cluster[3].kill()
+    wait_until(lambda: cluster[1].holdfast("member", "replace", "3", "--no-wait", check=False).status == 0)
+    outputs.expect("member_awaited", "node 3", "holdfast member remove 3")
+
+
 @flavours(full=MARIADB)
 @raises("member_cannot_reach_source")
 def test_a_voter_that_cannot_log_in(world, outputs):

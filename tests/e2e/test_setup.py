@@ -483,3 +483,27 @@ def test_members_with_certificates_refuse_tokens_for_nodes(world):
     door = (world, gate["join_address"], f"guest-{gate['token_id']}", key_of(gate), request(kind=1))
     assert b"holdfast" in speak_tls(*door, "-ciphersuites", "TLS_AES_128_GCM_SHA256")
     assert speak_tls(*door, "-tls1_2", "-cipher", "PSK-AES128-GCM-SHA256") == b""  # it has no key exchange
+
+
+@pytest.mark.full
+def test_a_replaced_node_keeps_its_id_although_the_nodes_share_an_address(world):
+    hosts = [world.host(number) for number in (1, 2, 3, 4)]
+    first, second, third, new = hosts
+    for host in hosts:
+        host.address = first.address
+    invitation = first.init("shop")
+    second.join(invitation)
+    third.join(invitation)
+    first.kill()
+    wait_until(lambda: second.holdfast("member", "replace", "1", "--no-wait", check=False).status == 0)
+    address = next(member["address"] for member in second.json("member", "list") if member["id"] == 2)
+    new.join({**second.json("token", "create"), "join_address": address})
+    assert roles(new) == {1: "voter", 2: "voter", 3: "voter"}
+
+
+@pytest.mark.full
+def test_a_repeated_init_without_a_majority_says_to_start_the_other_nodes(world):
+    first, *_ = hosts = three_nodes(world)
+    for host in hosts:
+        host.kill()
+    first.refused("Start the other nodes", "init", "--name", "shop", "--address", first.address, "--wait", "6")

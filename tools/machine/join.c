@@ -51,6 +51,20 @@ static const struct local_cluster *join_find_member(const struct new_node *n,
     return NULL;
 }
 
+/* A node gets the id of an awaited member only if it has that member's address. So it prefers the
+ * port that is awaited on its host, and else the port of the member that has answered. */
+static uint16_t join_prefer_port(const struct token_answer *answer, const char *host)
+{
+    LOCAL_STR(awaited) = mem_str(answer->awaited);
+    struct env_addr addr;
+    for (char *rest = awaited; rest;) {
+        if (!env_addr_parse(strsep(&rest, " "), 0, &addr, NULL) && !strcmp(addr.host, host)) {
+            return addr.port;
+        }
+    }
+    return answer->member_port;
+}
+
 static int join_use_token(struct new_node *n, struct joining *j)
 {
     struct token_request request = {.kind = TOKEN_FOR_NODE, .uses = true};
@@ -94,7 +108,7 @@ static int join_write_files(struct new_node *n, struct joining *j)
     if (env_host_is_loopback(n->address.host) && !env_host_is_loopback(own.host)) {
         return report_usage("--address: the other members cannot reach %s", n->address.host);
     }
-    rv = new_node_reserve(n, j->answer.client_port, j->answer.member_port);
+    rv = new_node_reserve(n, j->answer.client_port, join_prefer_port(&j->answer, n->address.host));
     rv = rv ? rv : join_use_token(n, j);
     rv = rv ? rv
             : new_node_write_secret(n, (struct span){j->answer.secret, j->answer.secret_length});

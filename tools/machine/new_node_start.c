@@ -13,6 +13,7 @@
 #include "tools/client/clock.h"
 #include "tools/client/file.h"
 #include "tools/client/progress.h"
+#include "tools/client/status.h"
 #include "tools/machine/free_ports.h"
 
 #include <errno.h>
@@ -114,14 +115,30 @@ static bool is_up_to_date(struct node *node, char state[STATE_SIZE])
     return true;
 }
 
+static bool lacks_leader(const struct new_node *n, struct node *node)
+{
+    LOCAL_RESULT(r);
+    return n->result->voters > 1 && !node_try(node, "SHOW STATUS LIKE 'Holdfast_leader_id'", &r) &&
+           !strcmp(status_shown(&r, STATUS_leader_id), "0");
+}
+
 static int wait_for_role(const struct new_node *n, struct node *node)
 {
     LOCAL_STR(log) = service_log_command(&n->result->service);
     char state[STATE_SIZE], before[STATE_SIZE] = "";
     double begin = clock_seconds(), changed = begin;
+    enum { ELECTION_S = 3 }; /* with a majority, there is a leader after this time */
+    bool has_advised = false;
     while (!read_own_role(node, n->result, state) || !is_up_to_date(node, state) ||
            !read_own_role(node, n->result, state)) {
         double now = clock_seconds();
+        if (!has_advised && now - begin > ELECTION_S && n->result->existed &&
+            lacks_leader(n, node)) {
+            has_advised = true;
+            report_warn(
+                "the node runs, but %s has no leader without a majority of its %u voters. Start the other nodes too: repeat their holdfast init or holdfast join",
+                n->cluster->name, (unsigned)n->result->voters);
+        }
         if (!node->conn && !service_runs(&n->result->service)) {
             return report_error("the node of %s has ended; for the reason see: %s",
                                 n->cluster->name, log);
@@ -133,8 +150,9 @@ static int wait_for_role(const struct new_node *n, struct node *node)
         progress_show(0, 0, "%s", state);
         if (n->options->wait ? now - begin > n->options->wait : now - changed > STALLED_S) {
             return report_error(
-                "the node of %s is not ready yet (%s). It continues by itself; repeat this command to wait for it.\nDoes a firewall let the members reach port %u here? See: %s",
-                n->cluster->name, state, (unsigned)n->cluster->raft.port, log);
+                "the node of %s is not ready yet (%s). It continues by itself; repeat this command to wait for it.\n%sDoes a firewall let the members reach port %u here? See: %s",
+                n->cluster->name, state, has_advised ? "Do the other nodes run? " : "",
+                (unsigned)n->cluster->raft.port, log);
         }
         usleep(LOOK_US);
     }
