@@ -215,11 +215,12 @@ def test_the_stop_of_a_copy_of_the_sources_machine_causes_no_switchover(world):
 @flavours(full=MARIADB)
 def test_install_creates_its_directory_and_prepare_asks_for_the_restart(world):
     site = Site(world)
-    site.ops("prepare", site.source.address)
+    replica = site.add_replica(7)
+    site.ops("prepare", replica.address)
     site.dir, token = world.dir / "not-there-yet", site.token()
     site.install(token, "--dry-run")
     assert not site.dir.exists()
     site.install(token)
     assert site.credentials().exists()
-    site.cluster.refused("has not started through its gate yet", "source", "prepare", site.source.address, "--auto",
+    site.cluster.refused("has not started through its gate yet", "source", "prepare", replica.address, "--auto",
                          "--target-user", "ops")

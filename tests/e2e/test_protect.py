@@ -519,13 +519,13 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
     site.node.holdfast("source", "prepare", source.address, "--target-user", "ops")
     source.use_gate(site.cluster)
     source.restart()
-    wait_until(lambda: not source.read_only())
+    wait_until(lambda: not source.read_only)
 
     assert re.search(rf"(?s)through the gate: {source.address}.*holdfast server uninstall", leave(site))
     source.gate_file = None
     site.node.stop()
     source.restart()
-    assert not source.read_only()
+    assert not source.read_only
     site.commit()
 
 
@@ -542,20 +542,23 @@ def age_password(server, user):
 def test_the_password_of_the_clusters_account_does_not_expire(world):
     site = Site(world)
     source, account = site.source, "holdfast@'127.0.0.1'"
-    source.sql("SET GLOBAL default_password_lifetime = 90")
+
+    def check():
+        return next(row for row in site.node.rows("CHECK REPLICATION SOURCE") if row["Name"] == "password_expiry")
+
+    source.sql("ALTER USER CURRENT_USER PASSWORD EXPIRE NEVER; SET GLOBAL default_password_lifetime = 90")
     site.protect()
     age_password(source, "holdfast")
     site.node.stop()
     site.node.start()
     site.commit(30)
-    site.check_settings()
+    wait_until(lambda: check()["State"] == "ok")
 
     # From here on the account is like one that was made by hand.
     source.sql("SET GLOBAL default_password_lifetime = 100")
     for lifetime in ("INTERVAL 200 DAY", "DEFAULT"):
         source.locally(f"ALTER USER {account} PASSWORD EXPIRE {lifetime}")
-        [check] = [row for row in site.node.rows("CHECK REPLICATION SOURCE") if row["Name"] == "password_expiry"]
-        assert re.fullmatch("ALTER USER IF EXISTS .holdfast.@.127.0.0.1. PASSWORD EXPIRE NEVER", check["Statement"])
+        assert re.fullmatch("ALTER USER IF EXISTS .holdfast.@.127.0.0.1. PASSWORD EXPIRE NEVER", check()["Statement"])
     wait_until(lambda: "password_expiry" in str(site.problem("risky_setting")), 30)
 
     source.sql("SET GLOBAL default_password_lifetime = 90")
@@ -565,7 +568,7 @@ def test_the_password_of_the_clusters_account_does_not_expire(world):
     problem = wait_until(lambda: site.problem("source_login_refused"), 30)
     site.node.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
     waiting_commit.result(10)
-    site.check_settings()
+    wait_until(lambda: check()["State"] == "ok")
     assert "ALTER USER" in str(source.sql(f"SHOW BINLOG EVENTS IN '{source.position()[0]}'"))  # for the replicas
 
 
