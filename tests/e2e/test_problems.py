@@ -187,7 +187,7 @@ def test_a_member_that_does_not_come(world, outputs):
     cluster = outputs.new_cluster()
     cluster[3].kill()
     wait_until(lambda: cluster[1].holdfast("member", "replace", "3", "--no-wait", check=False).status == 0)
-    outputs.expect("member_awaited", "node 3", "holdfast member remove 3")
+    outputs.expect("member_awaited", "node 3", "holdfast member remove 3", seconds=120)  # the hook waits for 60
 
 
 @flavours(full=MARIADB)
