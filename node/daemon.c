@@ -163,12 +163,20 @@ static void apply_changes(struct env_msg *msg)
 
 /* Admits clients from the network ADMIT_AFTER_S after the start. If the cluster has a leader, this
  * node has normally received the newest state from it by now. Without a leader nothing newer can
- * arrive, so this node serves what it has. */
+ * arrive, so this node serves what it has.
+ *
+ * A node that has no state yet knows no account. Its "Access denied" would stop a replica for good,
+ * while a timeout lets the replica try the next node. */
 static void admission_timer_fired(struct env_timer *timer)
 {
     struct daemon *d = CONTAINER_OF(timer, struct daemon, admit_timer);
-    if (d->serve && !d->stopping) {
+    if (!d->serve || d->stopping) {
+        return;
+    }
+    if (cluster_state(d->cluster)->index) {
         serve_admit(d->serve);
+    } else {
+        env_timer_start(timer, ADMIT_AFTER_S * ENV_S);
     }
 }
 

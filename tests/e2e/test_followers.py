@@ -3,7 +3,7 @@ import shutil
 
 import pytest
 
-from harness import BOTH, MARIADB, NEWEST, PASSWORD, flavours, rounds, wait_for, wait_until
+from harness import BOTH, MARIADB, NEWEST, PASSWORD, flavours, holds_for, rounds, wait_for, wait_until
 from harness.sql import Session
 
 
@@ -155,3 +155,15 @@ def test_a_standby_that_is_replaced_stays_a_standby(world):
     cluster[3].join_through(cluster[1])
     cluster[3].start()
     wait_for(lambda: [(m["role"], m["goal"]) for m in cluster[1].json("member", "list")][2:], [("standby", "")])
+
+
+@pytest.mark.full
+def test_a_node_without_state_does_not_deny_a_login(world):
+    cluster = world.cluster()
+    cluster.add_user("repl")
+    node = cluster.new_node(4, cluster[1])
+    login = world.background(Session, host=node.host, port=node.port, user="repl", password=PASSWORD)
+    holds_for(lambda: not login.done(), 8)
+    cluster.holdfast("member", "add", 4, node.raft_address)
+    with login.result(30) as session:
+        assert session.sql("SELECT 1")
