@@ -332,6 +332,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
     ops(cluster, "prepare", candidate.address)
+    cluster.holdfast("source", "account", "--remove")  # or the leader would end the change by itself
 
     def switch_and_die():
         runner = world.start(*cluster[1].command("source", "switch", candidate.address, "--target-user", "ops",
