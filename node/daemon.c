@@ -166,7 +166,7 @@ static void apply_changes(struct env_msg *msg)
  * arrive, so this node serves what it has.
  *
  * A node that has no state yet knows no account. Its "Access denied" would stop a replica for good,
- * while a timeout lets the replica try the next node. */
+ * while a closed connection lets the replica try the next node. */
 static void admission_timer_fired(struct env_timer *timer)
 {
     struct daemon *d = CONTAINER_OF(timer, struct daemon, admit_timer);
@@ -176,6 +176,7 @@ static void admission_timer_fired(struct env_timer *timer)
     if (cluster_state(d->cluster)->index) {
         serve_admit(d->serve);
     } else {
+        serve_turn_away(d->serve);
         env_timer_start(timer, ADMIT_AFTER_S * ENV_S);
     }
 }

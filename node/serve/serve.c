@@ -105,6 +105,7 @@ struct serve {
     bool held;                  /* see serve_hold */
     struct parked_connection *parked, **last_parked;
     size_t n_parked;
+    bool turns_away;  /* while connections are held, they are closed instead of parked */
     unsigned closing; /* number of workers that have not closed yet */
     void (*closed)(void *arg);
     void *closed_arg;
@@ -227,7 +228,7 @@ static void log_refused(struct serve *serve, const char *peer)
 
 static void park_connection(struct serve *serve, struct env_socket *socket)
 {
-    if (serve->n_parked == PARKED_MAX) {
+    if (serve->n_parked == PARKED_MAX || serve->turns_away) {
         env_socket_close(socket);
         return;
     }
@@ -283,6 +284,12 @@ static void close_parked_socket(void *serve, struct env_socket *socket)
 {
     (void)serve;
     env_socket_close(socket);
+}
+
+void serve_turn_away(struct serve *serve)
+{
+    serve->turns_away = true;
+    for_each_parked(serve, close_parked_socket);
 }
 
 void serve_admit(struct serve *serve)

@@ -3,7 +3,7 @@ import shutil
 
 import pytest
 
-from harness import BOTH, MARIADB, NEWEST, PASSWORD, flavours, holds_for, rounds, wait_for, wait_until
+from harness import BOTH, MARIADB, NEWEST, PASSWORD, SqlError, flavours, rounds, wait_for, wait_until
 from harness.sql import Session
 
 
@@ -162,8 +162,13 @@ def test_a_node_without_state_does_not_deny_a_login(world):
     cluster = world.cluster()
     cluster.add_user("repl")
     node = cluster.new_node(4, cluster[1])
-    login = world.background(Session, host=node.host, port=node.port, user="repl", password=PASSWORD)
-    holds_for(lambda: not login.done(), 8)
+
+    def log_in():
+        with Session(host=node.host, port=node.port, user="repl", password=PASSWORD) as session:
+            return session.sql("SELECT 1")
+
+    for _ in range(2):  # while it starts, and afterwards
+        with pytest.raises(SqlError, match="2013"):
+            log_in()
     cluster.holdfast("member", "add", 4, node.raft_address)
-    with login.result(30) as session:
-        assert session.sql("SELECT 1")
+    wait_until(log_in, 10)
