@@ -600,7 +600,7 @@ static void it_says_what_may_be_lost_and_asks(void)
     UNIT_INT(run_on(dir, true, text), 2);
     says(text, "is in use by another holdfastd");
     close(lock);
-    UNIT_INT(run_on(dir, false, text), 2);
+    UNIT_INT(run_on(dir, false, text), 1);
     says(text, "Node 3 of cluster " OLD_CLUSTER);
     says(text, "1  10.0.0.1:4307  voter\n");
     says(text, "3  10.0.0.3:4307  voter, this node\n");
