@@ -149,14 +149,14 @@ def test_holdfast_and_its_alternatives(world):
     rival = galera if world.flavour.startswith("mariadb") else group_replication
     set_ups = [holdfast(world), rival(world), semi_sync(world, "semi-sync, relay log synced", 1),
                semi_sync(world, "semi-sync, as usual", 10000), asynchronous(world)]
-    results = Results()
+    results = Results("commits/s: 1 client", "16", "64")
     for clients in (1, 16, 64):
         for set_up in turns(set_ups):
             commits, p99 = set_up.sysbench.run(clients)
             lag = set_up.lag()
             results.add(set_up.title, "commits/s: 1 client" if clients == 1 else str(clients), commits)
             if clients != 16:
-                results.add(set_up.title, "99th percentile, ms: 1 client" if clients == 1 else "64 ", p99)
+                results.add(set_up.title, f"99th percentile with {clients}, ms", p99)
             if clients == 64:
                 results.add(set_up.title, "lag after that, s", lag)
     for set_up in turns(set_ups):

@@ -46,7 +46,8 @@ class Sysbench:
 class Results:
     """A table of medians."""
 
-    def __init__(self):
+    def __init__(self, *first_columns):
+        self.first_columns = first_columns
         self.rows = defaultdict(lambda: defaultdict(list))
 
     def add(self, row, column, value):
@@ -63,7 +64,7 @@ class Results:
 
     def print(self):
         """As Markdown, for docs/speed.md."""
-        columns = list(dict.fromkeys(column for row in self.rows.values() for column in row))
+        columns = list(dict.fromkeys([*self.first_columns, *(column for row in self.rows.values() for column in row)]))
         lines = [["", *columns], *([row, *(self.cell(row, column) for column in columns)] for row in self.rows)]
         lines = [f"| {' | '.join(cells)} |" for cells in lines]
         print("", lines[0], "|---" * (len(columns) + 1) + "|", *lines[1:], sep="\n")
