@@ -545,7 +545,8 @@ static void check_disks(struct env_timer *timer)
 {
     struct retention *r = CONTAINER_OF(timer, struct retention, disk_timer);
     struct disk_need need = r->leading ? disk_cluster_need(r->control) : (struct disk_need){0};
-    /* A source change has to read the binlog, and little is written while it lasts. */
+    /* During a switchover or a failover the source is read even if the disks are nearly full.
+     * Otherwise the change could not finish. Clients write little meanwhile. */
     source_wait_for_room(r->control->source,
                          need.is_out_of_room && !handover_unfinished(state_of(r)));
     if (need.keep && !r->is_hurried && !r->busy) {

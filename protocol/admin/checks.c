@@ -283,8 +283,8 @@ static void judge_password_days(struct checks *c, const struct check_row *row, u
              c->account);
 }
 
-/* Judges the answer of SHOW CREATE USER. If the account has no lifetime of its own, this row is
- * left out, and the next one asks for the server's default. */
+/* Checks whether the password of the cluster's account expires, by the result of SHOW CREATE USER.
+ * If that names no lifetime, this check is skipped, and default_password_lifetime decides. */
 static void judge_own_lifetime(struct checks *c, const struct check_row *row,
                                const struct result *r, struct check_result *out)
 {

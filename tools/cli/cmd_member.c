@@ -1,8 +1,7 @@
 /* cmd_member.c: `holdfast member …`: lists and changes the members, and transfers the leadership.
  *
- * Happy path of a change: one statement says what is wanted. The cluster then does it by itself,
- * and this program only watches. Meanwhile it shows the member's role, and what the member waits
- * for.
+ * Happy path of a change: the command sends one ALTER CLUSTER statement, and the leader carries the
+ * change out. Until it is complete, the command prints the member's role and progress.
  *
  * Failure modes: the node refuses: its message is printed. The time of --wait is over: the command
  * ends with an error, but the cluster continues with the change. */

@@ -597,7 +597,7 @@ const struct command COMMANDS_TABLE[] = {
      SETTINGS(OFFER_SETTING), 1, 1, cmd_setting_set, 0},
     {"alarm list", TASK_WATCH, "list and acknowledge alarms", "", "list alarms",
      "For example loss windows: commits on the source returned without the cluster's ACK. "
-     "For each alarm: when it began and ended, whom it concerns, and which transactions. "
+     "Shows when each alarm began and ended, and its server and transactions. "
      "The cluster keeps the newest 64.\n",
      "holdfast alarm list\n", "", 0, 0, cmd_alarm_list, 0},
     {"alarm ack", TASK_WATCH, NULL, "ID", "acknowledge an alarm (hides it from status)",

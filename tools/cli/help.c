@@ -85,7 +85,8 @@ static size_t help_argument_length(const char *args)
     return n;
 }
 
-/* Appends `before`, the name of the command and its arguments, wrapped between two arguments. */
+/* Appends a usage line: the text `before`, the command's name, and its arguments. A long line is
+ * broken only between two arguments. */
 static void help_put_synopsis(struct buf *b, const char *before, const struct command *c)
 {
     size_t indent = strlen(before) + strlen(c->name), column = indent;

@@ -365,8 +365,8 @@ void json_cell(struct json *j, const char *key, const struct result *r, size_t r
     }
 }
 
-/* The columns keep the names that MySQL has given them, or short ones for a table. In JSON a fact
- * has the same name in every command, and a number has its unit. */
+/* Returns the JSON name of a result column. Columns have MySQL's names or short ones (log_name,
+ * lag). In JSON all commands use the same names, which include the unit (file, lag_entries). */
 static const char *json_field_of_column(const char *column)
 {
     static const char *const names[][2] = {{"log_name", "file"},

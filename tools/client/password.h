@@ -8,9 +8,9 @@
 
 enum { PASSWORD_SIZE = 1024 }; /* bytes, with the NUL */
 
-/* On a terminal (input_open_terminal): prints "prompt: " and reads a line that is not echoed.
- * Otherwise: reads the next line of standard input, without a prompt, unless that is reserved.
- * Errors: E_INVALID (no line,
+/* Reads a password. If there is a terminal, it prints "prompt: " there, and does not echo the
+ * input. Otherwise it reads the next line of standard input, unless the command needs that for
+ * other data. Errors: E_INVALID (no line,
  * too long, contains a NUL), E_CANCELED (interrupted), E_IO. */
 int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
 

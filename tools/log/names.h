@@ -1,9 +1,9 @@
 /* names.h: the transactions that a user has named.
  *
  * A name is a GTID, a MySQL GTID set (uuid:5-9:12), a range of MariaDB (0-1-5..9), or FILE:POSITION
- * for a transaction without a GTID; FILE may have its era in front (2/mysql-bin.000007). Several
- * are separated by commas or blanks. The name "-" stands for the output of `holdfast log find` on
- * standard input, in either format. */
+ * for a transaction without a GTID; FILE may have its era in front (2/mysql-bin.000007). Commas
+ * or blanks separate several names. With "-", the names are read from standard input, which has the
+ * output of `holdfast log find` as text or JSON. */
 #ifndef HOLDFAST_TOOLS_LOG_NAMES_H
 #define HOLDFAST_TOOLS_LOG_NAMES_H
 

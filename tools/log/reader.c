@@ -24,7 +24,7 @@
 enum {
     TABLE_BUCKETS = 1024,
     TABLES_BYTES = 16 << 20, /* above this, the tables are forgotten between two statements */
-    LOOK_UP_BYTES = 1 << 20  /* after so many, the reader shows progress and looks for signals */
+    LOOK_UP_BYTES = 1 << 20  /* bytes between two checks for progress output and for signals */
 };
 
 struct kept_table {

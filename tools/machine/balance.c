@@ -1,5 +1,5 @@
 /* balance.c: `holdfast balance`: spreads the leaders evenly over the machines.
- * holdfast-watch runs it on each machine every 20 seconds.
+ * On each machine, holdfast-watch runs this command every 20 seconds.
  *
  * A machine is known by the host in its members' addresses. Clusters whose voters are on the same
  * machines form a group, and each group is balanced by itself. So all machines of a group count the

@@ -237,7 +237,8 @@ static void account_grant(struct run *r, struct server *s, const char *name,
     }
 }
 
-/* The account demands TLS if the old one or the cluster's own does. */
+/* Returns the options for CREATE USER. The new account for failovers requires TLS if the previous
+ * one did, or if the account with which the cluster reads the binlog does. */
 static char *account_options(struct run *r, struct server *s, const char *old)
 {
     LOCAL_STR(cluster_user) = cluster_user_literal(r);
