@@ -1,8 +1,10 @@
 """One holdfastd, and the ways to ask it: the command line tool, SQL and HTTP."""
+import functools
 import http.client
 import os
 import re
 import ssl
+import subprocess
 from collections import namedtuple
 from pathlib import Path
 
@@ -16,6 +18,12 @@ from .timing import wait_until
 Answer = namedtuple("Answer", "status text headers")
 
 FAULT = re.compile(r".*(?:Sanitizer|runtime error|internal check failed).*")
+
+
+@functools.cache
+def shared_rsa_key():
+    """Making a key for each node would take a quarter of the tests' processor time. Hosts still make their own."""
+    return subprocess.run(["openssl", "genrsa", "2048"], check=True, capture_output=True, text=True).stdout
 
 
 class Node(Cli, SqlEndpoint):
@@ -58,6 +66,9 @@ class Node(Cli, SqlEndpoint):
     def start(self, wait=True):
         assert not self.should_run, f"{self} was started already"
         self.world.note(f"{self} starts")
+        if not self.process and not (self.dir / "data").exists():
+            (self.dir / "data").mkdir(0o700)
+            self.world.file(f"{self.dir.name}/data/rsa-key.pem", shared_rsa_key())
         path = self.dir / "holdfast.conf"
         path.write_text("".join(f"[{section}]\n" + "".join(f"{key} = {value}\n" for key, value in keys.items())
                                 for section, keys in self.config.items()))
