@@ -170,6 +170,14 @@ static void find_stalled_commits(const struct control *control, const struct sou
     monitor_get_report(control->monitor, &report);
     uint64_t stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
     uint64_t seconds = stalled_s > report.waiting_s ? stalled_s : report.waiting_s;
+    if (report.disk_hangs_s) {
+        problem_add(list, PROBLEM_source_disk_hangs, link->address,
+                    "the disk of the source %s has not answered for %" PRIu64
+                    " s, so its commits wait",
+                    link->address, report.disk_hangs_s)
+            ->action =
+            "Check the storage of that machine. The source still answers, so it is not replaced; for a failover, switch its machine off";
+    }
     if (link->waits_for_room && link->phase == SOURCE_STREAMING) {
         const struct state_file *file = state_file(cluster_state(control->cluster));
         char newest[FILE_NAME_SIZE];

@@ -29,7 +29,8 @@ enum {
     RETRY_S = 5,           /* seconds until a failed connection is opened again */
     /* seconds after which waiting commits are reported; shorter waits are normal while the link
      * reconnects */
-    HANGING_S = 3
+    HANGING_S = 3,
+    DISK_HANGS_S = 5 /* seconds after which a sync of the source's redo log is overdue */
 };
 
 struct source_status monitor_link(const struct monitor *m)
@@ -269,6 +270,11 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
     if (m->counters.waiting && m->stuck_since && m->answered_at > m->stuck_since) {
         report->waiting_s = (m->answered_at - m->stuck_since) / ENV_S;
     }
+    /* Changes that nobody commits are synced only once in each interval. */
+    if (monitor_link_streams(m) && m->redo_wait_s >= DISK_HANGS_S &&
+        m->redo_wait_s - DISK_HANGS_S >= m->redo_interval_s) {
+        report->disk_hangs_s = m->redo_wait_s;
+    }
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);
     report->error_code = m->error_code;
@@ -335,6 +341,7 @@ static void monitor_begin_anew(struct monitor *m)
     m->checking = false;
     m->last = m->running = (struct checks){0};
     m->checked_wall = m->check_at = m->retry_at = m->link_since = 0;
+    m->redo_since = m->redo_wait_s = 0;
     m->error[0] = 0;
     m->others_for = m->alone_for = 0;
     m->off_seen = m->moving_in = false;

@@ -29,9 +29,10 @@ struct monitor_report {
     /* Seconds for which commits have been waiting at the source while no semi-sync replica is
      * registered. 0: no commit waits, or the wait has only just begun. */
     uint64_t hanging_s;
-    uint64_t waiting_s;  /* seconds for which commits have been seen to wait, without any ACK */
-    char error[512];     /* why the monitor is not connected to the source; "": no error */
-    uint16_t error_code; /* MySQL's number of that error */
+    uint64_t waiting_s;    /* seconds for which commits have been seen to wait, without any ACK */
+    uint64_t disk_hangs_s; /* seconds for which the source's disk has hung; 0: it does not */
+    char error[512];       /* why the monitor is not connected to the source; "": no error */
+    uint16_t error_code;   /* MySQL's number of that error */
 };
 
 /* `serve` is the address at which replicas reach this node. The source shows it in SHOW

@@ -53,6 +53,11 @@ struct monitor {
     uint64_t renewed_at; /* when the link was last told to reconnect because of that */
     /* Since when commits have waited while no replica is registered, ns. 0: none waits. */
     uint64_t hanging_since;
+    /* The source's redo log has waited for its disk since redo_since (ns; 0: it does not wait),
+     * when its counter was redo_synced. */
+    uint64_t redo_since, redo_synced;
+    uint64_t redo_wait_s;     /* the length of that wait at the last sample */
+    uint64_t redo_interval_s; /* innodb_flush_log_at_timeout */
     /* number of samples in a row with other semi-sync clients, and without */
     unsigned others_for, alone_for;
     /* The cluster has met its first source, and has not been its only semi-sync client yet. */

@@ -37,6 +37,11 @@ static void variables_answered(void *owner, int status, const struct result *r)
     struct monitor *m = owner;
     struct record change;
     size_t at = 0;
+    const char *interval = status ? NULL
+                                  : source_variables_answered(r, "innodb_flush_log_at_timeout");
+    if (interval) {
+        m->redo_interval_s = strtoull(interval, NULL, 10);
+    }
     if (!status && checksum_of_values(r) != m->variables_crc) {
         m->variables_crc = checksum_of_values(r);
         m->check_at = 0;
@@ -128,6 +133,16 @@ static void renew_stuck_link(struct monitor *m)
     }
 }
 
+static void watch_redo_log(struct monitor *m)
+{
+    const struct source_counters *c = &m->counters;
+    if (!c->redo_unsynced || !m->redo_since || c->redo_synced != m->redo_synced) {
+        m->redo_since = c->redo_unsynced ? m->answered_at : 0;
+        m->redo_synced = c->redo_synced;
+    }
+    m->redo_wait_s = m->redo_since ? (m->answered_at - m->redo_since) / ENV_S : 0;
+}
+
 static void counters_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
@@ -137,6 +152,7 @@ static void counters_answered(void *owner, int status, const struct result *r)
     } else {
         counters_read(&m->counters, r);
         m->answered_at = env_now(m->loop);
+        watch_redo_log(m);
     }
     if (m->counters.known) {
         source_register_semi_sync(m->source);

@@ -8,10 +8,10 @@
 
 #define NAME_IN_LIST(name) ", '" #name "'"
 /* The query also asks for the settings that protect commits, so that the monitor notices a change
- * of them within a second. */
+ * of them within a second, and for the interval at which the redo log is synced. */
 const char SOURCE_VARIABLES_QUERY[] =
     "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync%' OR Variable_name IN ("
-    "'read_only', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'binlog_error_action'" SOURCE_VARIABLES(
+    "'read_only', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'binlog_error_action', 'innodb_flush_log_at_timeout'" SOURCE_VARIABLES(
         NAME_IN_LIST) ")";
 
 static const char *const variable_names[] = {
@@ -42,7 +42,7 @@ bool source_variables_known(const struct records *records)
     return source_variable(records, SOURCE_VARIABLE_binlog_format) != NULL;
 }
 
-static const char *answered_value(const struct result *answer, const char *name)
+const char *source_variables_answered(const struct result *answer, const char *name)
 {
     for (size_t row = 0; row < answer->nrows; row++) {
         const char *column = result_value(answer, row, 0, NULL);
@@ -59,7 +59,7 @@ bool source_variables_changed(const struct records *records, const struct result
     while (*at < SOURCE_VARIABLE_COUNT) {
         enum source_variable id = (enum source_variable)(*at)++;
         const char *stored = source_variable(records, id);
-        *change = variable_record(id, answered_value(answer, variable_names[id]));
+        *change = variable_record(id, source_variables_answered(answer, variable_names[id]));
         if (change->variable.exists != (stored != NULL) ||
             (stored && strcmp(change->variable.value, stored) != 0)) {
             return true;

@@ -5,7 +5,7 @@
  * source for them every second, and replicates each change as a record. So every
  * node can answer, also when the source is gone.
  *
- * Pure functions. The returned values belong to the records that were passed. */
+ * Pure functions. The returned values belong to the records or the answer that were passed. */
 #ifndef HOLDFAST_NODE_MONITOR_SOURCE_VARIABLES_H
 #define HOLDFAST_NODE_MONITOR_SOURCE_VARIABLES_H
 
@@ -44,6 +44,9 @@ enum source_variable {
 };
 
 extern const char SOURCE_VARIABLES_QUERY[];
+
+/* A value from the answer to that query. NULL: the source has no such variable. */
+const char *source_variables_answered(const struct result *answer, const char *name);
 
 /* Finds the next variable, from *at on, whose value at the source differs from the replicated one.
  * False: there is none. */

@@ -603,9 +603,35 @@ size_t checks_count(const struct checks *c, enum check_state state)
 
 /* ---- counters ---- */
 
+/* 0: the server does not have this counter. */
+static uint64_t counter_value(const struct result *r, const char *wanted)
+{
+    for (size_t i = 0; i < r->nrows; i++) {
+        const char *name = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);
+        if (name && value && !strcasecmp(name, wanted)) {
+            return strtoull(value, NULL, 10);
+        }
+    }
+    return 0;
+}
+
+/* MariaDB and MySQL 8.0.30 or later show the positions in their redo log, under different names.
+ * An older MySQL only counts its syncs. */
+static void counters_read_redo(struct source_counters *counters, const struct result *r)
+{
+    uint64_t end = counter_value(r, "Innodb_lsn_current") +
+                   counter_value(r, "Innodb_redo_log_current_lsn");
+    uint64_t synced = counter_value(r, "Innodb_lsn_flushed") +
+                      counter_value(r, "Innodb_redo_log_flushed_to_disk_lsn");
+    counters->redo_unsynced = synced ? end > synced
+                                     : counter_value(r, "Innodb_os_log_pending_fsyncs") > 0;
+    counters->redo_synced = synced ? synced : counter_value(r, "Innodb_os_log_fsyncs");
+}
+
 void counters_read(struct source_counters *counters, const struct result *r)
 {
     *counters = (struct source_counters){0};
+    counters_read_redo(counters, r);
     for (size_t i = 0; i < r->nrows; i++) {
         const char *name = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);
         if (!name || !value ||

@@ -38,7 +38,7 @@ struct check_result {
  * (MASTER), MariaDB. */
 enum check_dialect { DIALECT_SOURCE, DIALECT_MASTER, DIALECT_MARIADB, DIALECTS };
 
-/* The source's own semi-sync counters (SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%'). */
+/* The source's own counters, of semi-sync and of its redo log: the answer to COUNTERS_QUERY. */
 struct source_counters {
     bool known; /* the server has semi-sync */
     bool on;    /* commits wait for ACKs */
@@ -46,6 +46,8 @@ struct source_counters {
     bool master;
     uint64_t clients, yes_tx, no_tx; /* yes_tx, no_tx: commits with and without an ACK */
     uint64_t waiting;                /* sessions whose commit waits for an ACK */
+    bool redo_unsynced;              /* a part of InnoDB's redo log is not on disk yet */
+    uint64_t redo_synced;            /* changes whenever more of it is on disk */
 };
 
 enum { CHECKS_MAX = 28 };
@@ -98,7 +100,8 @@ bool checks_timeout(const struct checks *c, uint64_t *seconds);
 /* The lifetime of a password in days, from the text of SHOW CREATE USER. 0: it never expires. */
 unsigned long checks_password_days(const char *create_user, unsigned long by_default);
 
-#define COUNTERS_QUERY "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%'"
+#define COUNTERS_QUERY \
+    "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'Rpl_semi_sync%' OR Variable_name LIKE 'Innodb%lsn%' OR Variable_name LIKE 'Innodb_os_log%fsyncs'"
 void counters_read(struct source_counters *counters, const struct result *result);
 
 #endif

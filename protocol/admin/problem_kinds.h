@@ -54,6 +54,7 @@ enum problem_scope {
     K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits wait for an ACK, and no semi-sync replica is registered at the source") \
     K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
     K(commits_stalled, URGENT, CLUSTER, 0, "commits have been waiting for an ACK for three seconds or more, although the cluster reads the binlog") \
+    K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has not synced its redo log for six seconds or more; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can go on") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \

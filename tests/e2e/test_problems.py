@@ -8,7 +8,7 @@ import secrets
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
+from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
                      flavours, holds_for, wait_for, wait_until)
 
 raises = pytest.mark.raises_problems
@@ -222,6 +222,31 @@ def test_a_member_that_fetches_files(world, outputs):
 
 
 # ---- the source
+
+@flavours(full=[*BOTH, MYSQL_5_7], soak=ALL)
+@raises("source_disk_hangs")
+def test_the_disk_of_the_source_hangs(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.server("source", config="innodb_flush_log_at_timeout = 12")
+    source.stop()
+    disk = SickDisk(world, source)
+    source.start()
+    source.add_admin("ops")
+    ops(cluster, "protect", source.address)
+    source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY)")
+    with source.connect() as session:  # a healthy server may keep changes in memory until their commit
+        session.sql("BEGIN; INSERT INTO shop.t VALUES (1)")
+        holds_for(lambda: not outputs.listed("source_disk_hangs"), 14)
+
+    source.sql("SET GLOBAL innodb_flush_log_at_timeout = 1")
+    disk.hang()
+    waiting = world.background(source.sql, "INSERT INTO shop.t VALUES (2)")
+    outputs.expect("source_disk_hangs", source.address)
+    assert cluster.holdfast("status", "--check", check=False).status == 2 and not waiting.done()
+    disk.heal()
+    waiting.result(30)
+    outputs.expect_end("source_disk_hangs")
+
 
 @flavours(full=MARIADB, soak=BOTH)
 @raises("semi_sync_off", "unsafe_setting", "risky_setting", "loss_window")

@@ -9,7 +9,7 @@ from .programs import built
 
 
 class SickDisk:
-    """A preloaded library delays the node's writes. Make it before the node starts."""
+    """A preloaded library delays the writes of a node or a server, from its next start on."""
 
     def __init__(self, world, node):
         self.world, self.node = world, node

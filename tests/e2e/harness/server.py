@@ -43,6 +43,7 @@ class Server(SqlEndpoint):
             f"[mysqld]\ndatadir = {self.dir}/data\nlog-bin = {self.dir}/binlog/mysql-bin\n{config}\n")
         self.command = world.run(E2E / "servers/server", flavour, self.dir, self.port, quiet=True).out.splitlines()
         self.options = [f"--bind-address={self.host}", *options]
+        self.wrapper = []  # a command that starts the server, such as env
         self.process = None
         self.gate_file = None  # the nodes and the gate's account; see use_gate
         self.dies_with_gate = True  # so that no server is left if pytest is killed
@@ -64,7 +65,8 @@ class Server(SqlEndpoint):
             before = self.place.enter
             if self.gate_file:
                 before = [*self.gate_command("gate"), "--", *["setpriv", "--pdeathsig", "KILL"] * self.dies_with_gate]
-            self.process = self.world.start(*before, *self.command, *self.options, *options, log=self.log)
+            self.process = self.world.start(*before, *self.wrapper, *self.command, *self.options, *options,
+                                            log=self.log)
         if wait:
             self.wait_up()
 
