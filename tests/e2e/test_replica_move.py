@@ -5,7 +5,7 @@ import re
 import signal
 
 import pytest
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, flavours, limit, now,
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, PASSWORD, flavours, limit, now,
                      holds_for, wait_for, wait_until)
 
 
@@ -204,6 +204,35 @@ def test_a_replica_by_position_is_moved_only_if_its_gtids_are_complete(world):
         shop.move(replica)
         world.ledger.wait_commits()
     assert shop.is_below_a_node(replica)
+    shop.check_replicates(replica)
+
+
+@flavours(full=MYSQL, soak=OLDER)
+def test_the_gtids_of_a_replica_by_position_are_judged_alike_whatever_the_cluster_holds(world):
+    shop = Shop(world)
+    source, (replica,) = shop.source, shop.replicas
+    shop.protect()
+    replica.catch_up(source)
+    (file, position), gtids = source.position(), source.gtids()
+    change(replica, f"SOURCE_LOG_FILE='{file}', SOURCE_LOG_POS={position}, SOURCE_AUTO_POSITION=0, SOURCE_DELAY=600")
+
+    def set_gtids(text):
+        replica.sql(f"STOP REPLICA; RESET BINARY LOGS AND GTIDS; SET GLOBAL gtid_purged = '{text}'; START REPLICA")
+        wait_until(replica.replicates)
+
+    # The cluster holds the old transactions that the replica lacks, but not the newest one.
+    set_gtids(gtids.rsplit("-", 1)[0] + "-2")
+    source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
+    shop.cluster.holdfast("source", "stop", "--yes")
+    shop.commit()
+    shop.refused("twice", replica)
+
+    # The replica only lags, and the cluster holds all that it lacks.
+    shop.cluster.holdfast("source", "start")
+    wait_for(lambda: shop.cluster.any().gtids(source), source.gtids())
+    set_gtids(gtids)
+    shop.move(replica)
+    replica.sql("STOP REPLICA SQL_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_DELAY=0; START REPLICA")
     shop.check_replicates(replica)
 
 

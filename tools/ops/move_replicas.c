@@ -229,13 +229,18 @@ static void moving_check_position(struct moving *m)
     if (gtid_set_is_empty(lacking)) {
         return;
     }
-    (void)own_transactions_read(r, m->source, lacking, NULL, moving_note_place, &first, &em);
+    (void)own_transactions_read(r, m->source, lacking, s->has, moving_note_place, &first, &em);
     int order = strverscmp(first.file, file);
-    if (order < 0 || (order == 0 && first.end <= position)) {
+    if (!first.file[0]) {
         run_fail(
             r,
-            "the gtid_executed of %s lacks transactions from before its position, so it would apply them twice.%s%s\nAdd them to its gtid_purged",
-            s->name, em.text[0] ? " The source says: " : "", em.text);
+            "the gtid_executed of %s lacks transactions that cannot be read on the source: %s\nIf they are from before its position, it would apply them twice. Then add them to its gtid_purged",
+            s->name, em.text);
+    } else if (order < 0 || (order == 0 && first.end <= position)) {
+        run_fail(
+            r,
+            "the gtid_executed of %s lacks transactions from before its position, so it would apply them twice.\nAdd them to its gtid_purged",
+            s->name);
     }
 }
 

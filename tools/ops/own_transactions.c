@@ -34,7 +34,8 @@ struct reading {
     struct server *s;
     /* MariaDB: a state has every lower number of a server too. So a transaction is wanted only if
      * `wanted` has it and `known` does not. */
-    struct gtid_set *wanted, *known, *seen;
+    const struct gtid_set *wanted, *known;
+    struct gtid_set *seen;
     own_visit *visit;
     void *arg;
     struct waiting time;
@@ -206,13 +207,12 @@ static int own_read_files(struct reading *g, struct errmsg *em)
 }
 
 int own_transactions_read(struct run *r, struct server *s, const struct gtid_set *own,
-                          const struct gtid_set *accepted, own_visit *visit, void *arg,
+                          const struct gtid_set *known, own_visit *visit, void *arg,
                           struct errmsg *em)
 {
     if (!run_ok(r)) {
         return err_set(em, E_IO, "%s", r->failure.text);
     }
-    LOCAL_GTIDS(known) = gtid_set_copy(r->held);
     LOCAL_GTIDS(wanted) = gtid_set_copy(own);
     LOCAL_GTIDS(seen) = gtid_set_new(s->flavour);
     struct reading g = {.r = r,
@@ -223,8 +223,7 @@ int own_transactions_read(struct run *r, struct server *s, const struct gtid_set
                         .visit = visit,
                         .arg = arg,
                         .time = run_begin_wait(r, READ_S)};
-    int rv = accepted ? gtid_set_union(known, accepted) : 0;
-    rv = rv ? rv : gtid_set_subtract(wanted, known);
+    int rv = gtid_set_subtract(wanted, known);
     if (rv) {
         return err_set(em, rv, "its GTIDs cannot be compared: %s", err_text(rv));
     }
@@ -321,7 +320,10 @@ enum own_kind own_transactions_classify(struct run *r, struct server *s, const s
 {
     struct errmsg em = {""};
     struct judgement j = {.why = why};
-    int rv = own_transactions_read(r, s, own, accepted, own_judge_event, &j, &em);
+    LOCAL_GTIDS(known) = run_ok(r) ? gtid_set_copy(r->held) : NULL;
+    int rv = known && accepted ? gtid_set_union(known, accepted) : 0;
+    rv = rv ? err_set(&em, rv, "its GTIDs cannot be compared: %s", err_text(rv))
+            : own_transactions_read(r, s, own, known, own_judge_event, &j, &em);
     if (j.changes_data) {
         return OWN_CHANGES_DATA;
     }

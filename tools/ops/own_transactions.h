@@ -36,10 +36,10 @@ struct own_event {
 /* Returns false if it wants no more events. */
 typedef bool own_visit(void *arg, const struct own_event *event);
 
-/* Calls `visit` for the events of the transactions that own_transactions_classify would read, in
- * their order. An error means that some of them could not be read. */
+/* Calls `visit` for the events of the transactions that are in `own` and not in `known`, in their
+ * order. An error means that some of them could not be read. */
 int own_transactions_read(struct run *r, struct server *s, const struct gtid_set *own,
-                          const struct gtid_set *accepted, own_visit *visit, void *arg,
+                          const struct gtid_set *known, own_visit *visit, void *arg,
                           struct errmsg *em);
 
 #endif
