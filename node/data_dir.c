@@ -8,6 +8,7 @@
  * program knows. */
 #include "node/data_dir.h"
 
+#include "protocol/admin/node_id.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/crc.h"
 
@@ -84,7 +85,7 @@ static int make_identity(struct env *env, const char *data_dir, struct identity 
     env_random(env, &id->incarnation, sizeof id->incarnation);
     id->incarnation >>= 16; /* 48 random bits: see struct identity */
     id->incarnation += !id->incarnation;
-    id->server_id = 0x10000000u + number % 0x60000000u;
+    id->server_id = NODE_SERVER_ID_FIRST + number % NODE_SERVER_IDS;
     LOCAL_BUF(b, IDENTITY_MAX);
     buf_printf(&b,
                "format=%d\nid=%" PRIu64 "\nincarnation=%016" PRIx64

@@ -54,8 +54,8 @@ struct record_server {
     bool starts_read_only;     /* its configuration or its persisted variables say so */
     /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
     char accepted[256];
-    /* It has read through an account that is limited to tables, so it has GTIDs without their rows.
-     * That stays true until all its tables have been compared. */
+    /* It may have GTIDs without their rows: see tools/ops/missed.h. That stays true until all its
+     * tables have been compared, or it is rebuilt. */
     bool filtered;
 
     /* When the server had started that a procedure last opened or checked, in seconds since 1970

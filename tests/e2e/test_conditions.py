@@ -100,15 +100,50 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
         topology.refused(f"its {name} is", "switch", heir, "--yes")
         heir.sql(f"SET GLOBAL {name} = DEFAULT")
 
+    topology.refused("may lack changes.*source rejoin", "switch", heir, "--yes")
+    topology.ops("rejoin", heir)
+
     topology.third.sql(f"SET GLOBAL {word}_type_conversions = 'ALL_NON_LOSSY'")
     topology.ops("prepare", heir, "--priority", "10")
     heir.options.append(f"--{word}-skip-errors=all")
     heir.restart()
-    wait_for(lambda: topology.conditions(heir), ["skips"])
+    wait_for(lambda: topology.conditions(heir), ["filtered", "skips"])
     other = topology.third
     topology.source.kill()
     topology.promote("--best")
     assert topology.source is other
+
+
+@flavours(full=MYSQL_8_4, soak=MARIADB)
+def test_a_filter_counts_after_its_removal_and_for_the_servers_below(topology):
+    source, middle, leaf = topology.source, topology.heir, topology.third
+
+    def set_filter(tables):
+        middle.sql("STOP REPLICA; " + (f"SET GLOBAL replicate_ignore_table = '{tables}'" if middle.is_mariadb else
+                                       f"CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = ({tables})") + "; START REPLICA")
+
+    leaf.replicate_from(middle, tls=False)
+    wait_until(leaf.replicates)
+    topology.cluster.holdfast("source", "prepare", "--remove", middle.address)
+    topology.ops("prepare", leaf)  # a plain chain, through a server that the cluster does not know
+    middle.locally("ALTER USER ops ACCOUNT LOCK")
+    topology.refused("cannot be checked for filters", "prepare", leaf)
+    middle.locally("ALTER USER ops ACCOUNT UNLOCK")
+    topology.ops("prepare", leaf)
+
+    set_filter("hf_load.commits")
+    insert(source, 1)
+    wait_until(lambda: "filtered" in topology.conditions(leaf), 30)
+    topology.ops("rejoin", middle)  # it is meant to differ, so it is neither compared nor stopped
+    topology.cluster.holdfast("replica", "move", middle.address, "--target-user", "ops")
+    middle.catch_up(source)
+    set_filter("")
+    for server in leaf, middle:
+        topology.refused("may lack changes", "prepare", server)
+        topology.refused("commits. differs", "rejoin", server)
+    leaf.locally("INSERT INTO hf_load.commits VALUES (1, 0, '')")
+    topology.ops("rejoin", leaf)
+    topology.ops("prepare", leaf)
 
 
 # ---- an old source that could commit

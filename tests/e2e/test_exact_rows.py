@@ -8,6 +8,7 @@ from test_log_show import draw
 from test_replica_add import Site, add, words
 
 LOOSE = "SET sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00'"
+ZONED = "(v DATETIME AS (ts + INTERVAL 1 HOUR) VIRTUAL, d DATE AS (DATE(v)) VIRTUAL, ts TIMESTAMP NULL, KEY (d))"
 
 
 def make_all_types(source, with_json=True):
@@ -133,13 +134,15 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
     site = Site(world)
     source, new = site.source, site.empty_server("db2")
     new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
-    source.sql("CREATE DATABASE IF NOT EXISTS sys")
+    source.sql("CREATE DATABASE IF NOT EXISTS sys; SET GLOBAL time_zone = '+09:00'")
     for table, rest, reason in [
             ("shop.t", "(c ENUM('?', '👍 yes')) CHARSET utf8mb4", "the members of shop.t.c"),
             ("shop.t", "(c SET('new', '🔥') NOT NULL) CHARSET utf8mb4", "the members of shop.t.c"),
             ("shop.t", "(c VARCHAR(8) NOT NULL DEFAULT '📦') CHARSET utf8mb4", "the default of shop.t.c"),
             ("shop.t", "(c FLOAT DEFAULT 1234567.5)", "the default of shop.t.c"),
             ("shop.t", "(c FLOAT NOT NULL DEFAULT 1234567.5); INSERT INTO shop.t VALUES (1)", "the default of shop.t.c"),
+            ("shop.t", ZONED, "the index on shop.t.d exactly"),
+            ("shop.t", "(ts TIMESTAMP NULL, d DATE AS (DATE(ts)) STORED)", "the column shop.t.d exactly"),
             ("shop.t", "(c INT) ENGINE=MEMORY", "not InnoDB"),
             ("sys.mine", "(c INT)", "the table sys.mine")]:
         source.sql(f"CREATE TABLE {table} {rest}")
@@ -187,4 +190,32 @@ def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves
         site.cluster.refused(reason, *rejoin)
         source.sql(f"DROP TABLE {table}")
         replica.sql("START REPLICA")
-    assert site.cluster.json(*rejoin)["not_compared"] == ["the rows of shop.cache"]
+
+    soon = "CREATE EVENT shop.once ON SCHEDULE AT '2037-01-0{}' DISABLE DO DO 1"
+    for statement in (f"CREATE TABLE shop.days {ZONED}", soon.format(1),  # MySQL would store a semicolon with an event
+                      "CREATE EVENT shop.night ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DISABLE DO DO 1"):
+        source.sql(statement)
+    replica.catch_up(source)
+    cases = [("ALTER USER clerk ACCOUNT LOCK", "ALTER USER clerk ACCOUNT UNLOCK", "account clerk.% differs"),
+             ("ALTER USER clerk REQUIRE SSL", "ALTER USER clerk REQUIRE NONE", "account clerk.% differs"),
+             ("GRANT SELECT ON shop.orders TO clerk WITH GRANT OPTION", "REVOKE GRANT OPTION ON shop.orders FROM clerk",
+              "privilege of 'clerk'"),
+             ("DROP EVENT shop.once", soon.format(1), "event shop.once differs"),
+             (*(f"ALTER EVENT shop.night ON SCHEDULE EVERY 1 DAY STARTS '2037-01-0{day}'" for day in (2, 1)),
+              "event shop.night differs")]
+    if not source.has_old_words:
+        for server in source, replica:
+            server.sql("SET GLOBAL partial_revokes = ON")
+        source.sql("GRANT INSERT ON *.* TO clerk")
+        replica.catch_up(source)
+        cases += [("REVOKE INSERT ON shop.* FROM clerk", "GRANT INSERT ON shop.* TO clerk", "partial revoke of clerk"),
+                  ("REVOKE SELECT ON shop.* FROM ops", "GRANT SELECT ON shop.* TO ops", "SELECT for a database")]
+    for change, back, reason in cases:
+        replica.locally(change)
+        site.cluster.refused(reason, *rejoin)
+        replica.locally(back)
+    for server in source, replica:  # an account that sees nothing finds no difference
+        server.locally("REVOKE SELECT ON *.* FROM ops; GRANT SELECT ON mysql.* TO ops")
+        site.cluster.refused(f"lacks the privilege SELECT on {server.address}", *rejoin)
+        server.locally("REVOKE SELECT ON mysql.* FROM ops; GRANT SELECT ON *.* TO ops")
+    assert site.cluster.json(*rejoin)["not_compared"] == ["the rows of shop.cache", "the index on shop.days.d"]

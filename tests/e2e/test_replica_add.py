@@ -176,12 +176,16 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
     privilege = "CREATE VIEW" if source.has_old_words else "CLONE_ADMIN"
     new.sql(f"REVOKE {privilege} ON *.* FROM ops")
     cluster.refused(f"lacks the privilege {privilege}", *words(new))
-    new.sql(f"GRANT {privilege} ON *.* TO ops")
+    new.sql(f"GRANT {privilege} ON *.* TO ops; REVOKE SELECT ON *.* FROM ops")
+    cluster.refused("lacks the privilege SELECT", *words(new))  # it would seem to be empty
+    new.sql("GRANT SELECT ON *.* TO ops")
 
     if source.has_old_words:  # the new server gets this account
         donor.locally("REVOKE CREATE VIEW ON *.* FROM ops")
         cluster.refused(f"lacks the privilege CREATE VIEW on {donor.address}", *words(new))
-        donor.locally("GRANT CREATE VIEW ON *.* TO ops")
+        donor.locally("GRANT CREATE VIEW ON *.* TO ops; REVOKE TRIGGER ON *.* FROM ops")
+        cluster.refused(f"lacks the privilege TRIGGER on {donor.address}", *words(new))
+        donor.locally("GRANT TRIGGER ON *.* TO ops")
 
     def check_no_donor(reason):
         cluster.refused(reason, *words(new, "--from", donor))
@@ -191,6 +195,9 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
     set_filter(donor, "shop.ticks")
     check_no_donor("with filters")
     set_filter(donor, "")
+    check_no_donor("may lack changes")
+    cluster.holdfast("source", "rejoin", donor.address, "--target-user", "ops")
+    donor.sql("STOP REPLICA")
     check_no_donor("does not replicate")
     donor.sql("CHANGE REPLICATION SOURCE TO SOURCE_DELAY=60; START REPLICA")
     check_no_donor("with a delay")

@@ -18,6 +18,7 @@
 #include "tools/ops/difference.h"
 #include "tools/ops/events.h"
 #include "tools/ops/inspect.h"
+#include "tools/ops/privileges.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
@@ -46,6 +47,7 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
     LOCAL_SERVER(other);
     add_check_not_source(r, s);
     known_server_check_uuid(r, s);
+    privileges_need_to_see(r, s, true); /* otherwise it may only seem to be empty */
     if (server_has_readers(r, s)) {
         run_fail(
             r,
@@ -342,6 +344,11 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
         report_warn(
             "the copy has replaced the account of the gate on %s. Restart that server when this command has ended",
             s->name);
+    }
+    if (!c->clones && !r->options.dry_run && run_ok(r)) { /* our account is now the donor's */
+        LOCAL_STR(name) = mem_str(s->name);
+        server_open(r, s, name);
+        server_claim(r, s, false);
     }
     run_explain(r, "%s is not complete. Run this command again to go on.", s->name);
 }

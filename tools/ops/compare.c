@@ -15,7 +15,9 @@
 #include "tools/ops/compare_impl.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/privileges.h"
 #include "tools/ops/replica.h"
+#include "tools/ops/zoned.h"
 
 #include <string.h>
 #include <strings.h>
@@ -35,7 +37,14 @@ enum compare_scope compare_scope_after(const struct change *replaced)
 
 bool compare_has_unsafe_tables(struct run *r, struct server *s)
 {
-    return server_value(r, s, "SELECT 1 " USER_TABLES " AND " IS_UNSAFE " LIMIT 1")[0];
+    return privileges_need_to_see(r, s, false) &&
+           server_value(r, s, "SELECT 1 " USER_TABLES " AND " IS_UNSAFE " LIMIT 1")[0];
+}
+
+bool compare_check_privileges(struct run *r, struct server *s, enum compare_scope scope)
+{
+    return scope == COMPARE_NOTHING ? run_ok(r)
+                                    : privileges_need_to_see(r, s, scope >= COMPARE_OLD_SOURCE);
 }
 
 void compare_fail_different(struct comparison *c, const char *fmt, ...)
@@ -190,6 +199,16 @@ static void compare_say_other_tables(struct comparison *c)
     }
 }
 
+static void compare_say_zoned_indexes(struct comparison *c)
+{
+    LOCAL_BUF(names, RUN_TEXT_MAX);
+    zoned_put_names(c->r, &c->source, false, &names);
+    for (size_t at = 0; !names.err && at < names.len; at += strlen((char *)names.data + at) + 1) {
+        compare_say_left_out(c, (char *)names.data + at,
+                             "its entries depend on the time zone of the session that wrote them");
+    }
+}
+
 static void compare_open_source(struct comparison *c)
 {
     struct run *r = c->r;
@@ -217,6 +236,7 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
     /* When a MEMORY table is first opened after a start, the server logs that it is empty now. That
      * would be an errant transaction. */
     server_ask(c->r, s, "SET SESSION sql_log_bin = OFF");
+    compare_check_privileges(c->r, s, scope);
     compare_add_tables(c, IS_UNSAFE);
     size_t n_unsafe = c->n_parts;
     /* A replica with a delay or with filters is meant to differ from the source. */
@@ -234,6 +254,7 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
         compare_add_first_rows(c);
     }
     compare_open_source(c);
+    compare_check_privileges(c->r, &c->source, scope);
     /* Each session is idle while the other server reads a table. */
     server_ask(c->r, s, "SET SESSION wait_timeout = %d", COMPARE_SCAN_S);
     server_ask(c->r, &c->source, "SET SESSION wait_timeout = %d", COMPARE_SCAN_S);
@@ -248,6 +269,7 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
     compare_rows(c);
     if (all_rows) {
         compare_say_other_tables(c);
+        compare_say_zoned_indexes(c);
     }
 }
 

@@ -31,8 +31,12 @@ enum compare_scope {
 bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
                          const char *tables, bool *is_final);
 
-/* Does COMPARE_AFTER_CRASH have anything to do on this server? Opens no table. */
+/* Does COMPARE_AFTER_CRASH have anything to do on this server? Opens no table. Fails if our
+ * account does not see all tables. */
 bool compare_has_unsafe_tables(struct run *r, struct server *s);
+/* Fails unless our account sees all that this scope compares. compare_with_source checks that too.
+ */
+bool compare_check_privileges(struct run *r, struct server *s, enum compare_scope scope);
 
 /* The scope for a server that comes back. `replaced`: see changes_that_replaced; may be NULL. */
 enum compare_scope compare_scope_after(const struct change *replaced);

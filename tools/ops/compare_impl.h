@@ -23,7 +23,8 @@ struct comparison {
     struct server *replica, source;
     struct table_part *parts;
     size_t n_parts;
-    struct buf left_out; /* texts of compare_say_left_out, each with a NUL */
+    struct buf left_out;  /* texts of compare_say_left_out, each with a NUL */
+    char source_time[24]; /* YYYYMMDDhhmmss in UTC, when the source's events were last read */
     bool differs, needs_person;
     bool stopped; /* the comparison has stopped the replication, or has given it an end */
 };

@@ -10,7 +10,9 @@
 
 #include "protocol/base/mem.h"
 #include "tools/ops/unprinted.h"
+#include "tools/ops/zoned.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -60,31 +62,35 @@ static const struct catalog_list {
      "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING",
      "ACTION_STATEMENT, ACTION_ORDER, DEFINER",
      "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA" IS_USER_SCHEMA},
-    /* An event that runs only once is dropped by the server that has run it. */
+    /* compare_read_schedules has the times, and the events that run only once. */
     {"the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
      "information_schema.EVENTS WHERE EVENT_TYPE = 'RECURRING'"},
     /* Each server has its own accounts for its own machine. MariaDB's installer may also grant to
      * PUBLIC, and make root and an anonymous account for the machine's own name and addresses. */
-    {"the account", "User, Host", "''", "plugin, authentication_string",
+    {"the account", "User, Host", "Grant_priv, ssl_type",
+     "plugin, authentication_string, password_expired, ssl_cipher, x509_issuer, x509_subject, max_questions, max_updates, max_connections, max_user_connections",
      "mysql.user WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
     /* A new version has more global privileges, and gives them to its administrators. */
-    {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE",
+    {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
      "information_schema.USER_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
-    {"a privilege of", "GRANTEE, TABLE_SCHEMA", "''", "PRIVILEGE_TYPE",
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
      "information_schema.SCHEMA_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
-    {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME", "''", "PRIVILEGE_TYPE",
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
      "information_schema.TABLE_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
-    {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME", "''", "PRIVILEGE_TYPE",
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME", "''",
+     "PRIVILEGE_TYPE, IS_GRANTABLE",
      "information_schema.COLUMN_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
     {"a privilege of", "User, Host, Db, LOWER(Routine_name)", "''", "Proc_priv",
      "mysql.procs_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
+    {"a PROXY privilege of", "User, Host", "Proxied_user, Proxied_host, With_grant", "''",
+     "mysql.proxies_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
 };
 
 /* Each flavour has tables of its own for these. A list counts if both servers are new enough. */
 static const struct {
     unsigned since;
     struct catalog_list list;
-} OF_FLAVOUR[][3] = {
+} OF_FLAVOUR[][5] = {
     [FLAVOUR_MYSQL] =
         {
             {80016,
@@ -96,6 +102,14 @@ static const struct {
             {80000,
              {"the default role of", "USER, HOST", "DEFAULT_ROLE_USER, DEFAULT_ROLE_HOST", "''",
               "mysql.default_roles WHERE " IS_REMOTE_ACCOUNT("USER", "HOST")}},
+            {0,
+             {"the lock or expiry of the account", "User, Host", "account_locked",
+              "password_lifetime", "mysql.user WHERE " IS_REMOTE_ACCOUNT("User", "Host")}},
+            {80016,
+             {"a partial revoke of", "User, Host", "db, privilege", "''",
+              "mysql.user, JSON_TABLE(User_attributes, '$.Restrictions[*]' COLUMNS (db VARCHAR(64) CHARSET utf8mb4 PATH '$.Database', "
+              "NESTED PATH '$.Privileges[*]' COLUMNS (privilege VARCHAR(64) PATH '$'))) revokes WHERE " IS_REMOTE_ACCOUNT(
+                  "User", "Host")}},
         },
     [FLAVOUR_MARIADB] =
         {
@@ -108,6 +122,11 @@ static const struct {
             {0,
              {"the default role of", "User, Host", "default_role", "''",
               "mysql.user WHERE default_role <> '' AND " IS_REMOTE_ACCOUNT("User", "Host")}},
+            {100400,
+             {"the lock or expiry of the account", "User, Host",
+              "IFNULL(JSON_VALUE(Priv, '$.account_locked'), '') IN ('1', 'true')",
+              "IFNULL(JSON_VALUE(Priv, '$.password_lifetime'), -1)",
+              "mysql.global_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")}},
         },
 };
 
@@ -225,10 +244,34 @@ static struct lines compare_read_catalog(struct comparison *c, struct server *s)
     }
     for (size_t i = 0; i < sizeof *OF_FLAVOUR / sizeof **OF_FLAVOUR; i++) {
         unsigned since = OF_FLAVOUR[s->flavour][i].since;
-        if (c->replica->version >= since && c->source.version >= since) {
+        if (OF_FLAVOUR[s->flavour][i].list.what && c->replica->version >= since &&
+            c->source.version >= since) {
             compare_read_list(c, s, &OF_FLAVOUR[s->flavour][i].list, order++, &l);
         }
     }
+    return l;
+}
+
+#define IN_UTC(column) "CONVERT_TZ(" column ", TIME_ZONE, '+00:00')"
+
+/* An event that is over may be dropped only by the server that has run it. So only the others
+ * count, by the clock of the source, which is read first. */
+static struct lines compare_read_schedules(struct comparison *c, struct server *s)
+{
+    struct lines l = {0};
+    if (s == &c->source) {
+        snprintf(c->source_time, sizeof c->source_time, "%llu",
+                 strtoull(server_value(c->r, s, "SELECT UTC_TIMESTAMP() + 0"), NULL, 10));
+    }
+    LOCAL_STR(from) = mem_printf("information_schema.EVENTS WHERE IFNULL(" IN_UTC(
+                                     "IFNULL(EXECUTE_AT, ENDS)") " > CAST(%s AS DATETIME), 1)",
+                                 c->source_time);
+    struct catalog_list list = {
+        "the event", "EVENT_SCHEMA, EVENT_NAME",
+        "EVENT_TYPE, TO_SECONDS(" IN_UTC("IFNULL(EXECUTE_AT, STARTS)") "), TO_SECONDS(" IN_UTC(
+            "ENDS") ")",
+        "EVENT_DEFINITION", from};
+    compare_read_list(c, s, &list, 'A', &l);
     return l;
 }
 
@@ -302,6 +345,12 @@ void compare_catalog(struct comparison *c, bool thoroughly)
 {
     LOCAL_RESULT(columns);
     compare_lines(c, compare_read_catalog);
+    if (zoned_systems_agree(c->r, &c->source, c->replica)) {
+        compare_lines(c, compare_read_schedules);
+    } else if (server_value(c->r, &c->source, "SELECT 1 FROM information_schema.EVENTS")[0]) {
+        compare_say_left_out(c, "the times of events, and events that run only once",
+                             "the machines have different time zones");
+    }
     if (!compare_has_one_version(c)) {
         compare_say_left_out(
             c,

@@ -13,7 +13,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/client/progress.h"
-#include "tools/ops/inspect.h"
+#include "tools/ops/privileges.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/read_only.h"
 
@@ -168,8 +168,8 @@ bool clone_await_restart(struct copy *c, uint64_t started)
 
 bool clone_check(struct copy *c)
 {
-    inspect_need_privileges(c->r, c->donor, (const char *[]){"BACKUP_ADMIN", NULL});
-    return inspect_need_privileges(c->r, c->recipient, (const char *[]){"CLONE_ADMIN", NULL});
+    privileges_need(c->r, c->donor, (const char *[]){"BACKUP_ADMIN", NULL});
+    return privileges_need(c->r, c->recipient, (const char *[]){"CLONE_ADMIN", NULL});
 }
 
 bool clone_copy(struct copy *c)

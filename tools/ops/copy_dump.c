@@ -24,9 +24,10 @@
 #include "tools/client/parent.h"
 #include "tools/client/progress.h"
 #include "tools/ops/exact.h"
-#include "tools/ops/inspect.h"
+#include "tools/ops/privileges.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/unprinted.h"
+#include "tools/ops/zoned.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -164,21 +165,42 @@ static void dump_check_definitions(struct run *r, struct server *d)
     }
 }
 
+/* The load runs in UTC, because a local time is ambiguous when the clocks go back. Nobody knows in
+ * which zone each row was written, so the default zones of the donor and the source have to do. */
+static void dump_check_time_zone(struct copy *c)
+{
+    struct run *r = c->r;
+    LOCAL_BUF(names, RUN_TEXT_MAX);
+    LOCAL_SERVER(source);
+    zoned_put_names(r, c->donor, true, &names);
+    if (!names.len || !server_open(r, &source, run_status(r, STATUS_source))) {
+        return;
+    }
+    if (!zoned_is_utc(r, &source) || !zoned_is_utc(r, c->donor)) {
+        run_fail(
+            r,
+            "no dump can copy %s exactly: it depends on the time zone, which is not UTC on the source or the donor. Build the replica with %s",
+            buf_cstr(&names), source.flavour == FLAVOUR_MARIADB ? "mariadb-backup" : "XtraBackup");
+    }
+}
+
 bool dump_check(struct copy *c)
 {
     static const char *const for_the_load[] = {"CREATE",        "DROP",        "ALTER",
                                                "INSERT",        "CREATE VIEW", "CREATE ROUTINE",
                                                "ALTER ROUTINE", "REFERENCES",  NULL};
-    inspect_need_privileges(c->r, c->recipient, for_the_load);
+    privileges_need(c->r, c->recipient, for_the_load);
     run_explain(c->r, "To load a dump it needs all privileges there.");
-    if (run_ok(c->r) && !inspect_need_privileges(c->r, c->donor, for_the_load)) {
+    if (run_ok(c->r) && !privileges_need(c->r, c->donor, for_the_load)) {
         run_explain(
             c->r,
             "The copy gets the donor's accounts, so an interrupted copy could not be repeated. Grant all privileges to that account on the source.");
     }
     LOCAL_STR(dump) = dump_find_program(c, false);
     LOCAL_STR(client) = dump_find_program(c, true);
+    privileges_need_to_see(c->r, c->donor, true);
     dump_check_definitions(c->r, c->donor);
+    dump_check_time_zone(c);
     dump_check_history(c);
     return c->r->options.dry_run ? run_ok(c->r) : dump_await_no_long_statement(c->r, c->donor);
 }

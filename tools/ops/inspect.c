@@ -11,6 +11,7 @@
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/failover_account.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/privileges.h"
 #include "tools/ops/read_only.h"
@@ -33,6 +34,7 @@ struct question {
     struct server *s;
     struct inspection *in;
     struct known_server known;
+    enum missed missed;
     char *finding;
 };
 
@@ -129,8 +131,13 @@ static void ask_skips(struct question *q)
 
 static void ask_filtered(struct question *q)
 {
-    if (known_server_is_filtered(q->r, q->s)) {
-        found(q, KNOWN_SERVER_FILTERED);
+    if (q->missed == MISSED_MARKED) {
+        found(q, KNOWN_SERVER_FILTERED " (holdfast source rejoin %s compares it)", q->s->name);
+    } else if (q->missed == MISSED_UNKNOWN) {
+        found(
+            q,
+            "it replicates from %s, and that server or one above it cannot be checked for filters (holdfast source rejoin %s compares it)",
+            q->s->source, q->s->name);
     }
 }
 
@@ -342,18 +349,6 @@ static void ask_semi_sync_clients(struct question *q)
             buf_cstr(&ours))[0]) {
         found(q, "it has a semi-sync replica");
     }
-}
-
-bool inspect_need_privileges(struct run *r, struct server *s, const char *const *names)
-{
-    server_ask(r, s, "SHOW GRANTS");
-    for (; *names; names++) {
-        if (!privileges_have(&r->rows, *names)) {
-            return run_fail(r, "the account of --target-user lacks the privilege %s on %s", *names,
-                            s->name);
-        }
-    }
-    return run_ok(r);
 }
 
 static void ask_privileges(struct question *q)
@@ -660,6 +655,8 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
     memset(in->found, 0, sizeof in->found);
     /* Read the cluster's GTIDs after the server's. Otherwise the server would seem to be ahead. */
     run_read_status_and_gtids(r);
+    /* Also for a replica that is no candidate: it may become one when the cause is gone. */
+    q.missed = in->as == OF_SOURCE ? MISSED_NOTHING : missed_check(r, s);
     for (size_t id = 0; id < CONDITION_COUNT && run_ok(r); id++) {
         const struct condition *row = &CONDITION_ROWS[id];
         /* Nothing else matters for an old source until it has rejoined, unless it is a danger. */

@@ -38,8 +38,6 @@ bool inspect_load(struct run *r, uint32_t server_id, struct inspection *in);
 /* Returns the transactions that this server has and the cluster lacks, except those that came from
  * the source; the caller frees them. */
 struct gtid_set *inspect_own_transactions(struct run *r, const struct server *s);
-/* Fails unless our account has these global privileges. The list ends with NULL. */
-bool inspect_need_privileges(struct run *r, struct server *s, const char *const *names);
 /* Has it replication filters that would apply to a new channel? */
 bool inspect_has_global_filters(struct run *r, struct server *s);
 /* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.

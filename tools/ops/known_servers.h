@@ -28,12 +28,12 @@ struct known_server known_server_find(const struct run *r, uint32_t server_id);
 const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s);
 /* Fails if there is such a server. */
 bool known_server_check_uuid(struct run *r, const struct server *s);
-/* Does the server lack rows, because it or its source has read through an account that is limited
- * to tables? Then it must be neither a candidate nor a donor, and nothing is restored to it. The
- * cluster does not see who reads from such a server, so this also stores that. */
+/* Has the server, or its source, the mark of missed.h? Then it must be neither a candidate nor a
+ * donor, and nothing is restored to it. The cluster does not see who reads from such a server, so
+ * this also stores that. */
 bool known_server_is_filtered(struct run *r, const struct server *s);
 #define KNOWN_SERVER_FILTERED \
-    "it has read only some tables, through an account that is limited to them"
+    "it may lack changes, because it or a server above it has replicated only some tables, or was set to skip changes"
 /* Needs the status. The role does not tell this during a source change, or without protection. */
 bool known_server_is_source(struct run *r, const struct known_server *k);
 

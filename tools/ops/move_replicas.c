@@ -25,6 +25,7 @@
 #include "tools/client/input.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/cluster_verdict.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/revert.h"
@@ -101,14 +102,15 @@ static struct gtid_set *moving_gtids_at(struct moving *m, const char *file, uint
 
 /* ---- may it be moved? ---- */
 
-static bool moving_account_is_limited(struct moving *m)
+static bool moving_account_is_limited(struct moving *m, bool is_marked)
 {
     const struct result *users = &m->r->rows;
     char user[32];
     replica_account_name(m->s, user);
     run_sql(m->r, "SHOW USERS");
     for (size_t i = 0; i < users->nrows; i++) {
-        if (!strcmp(rows_cell(users, i, "User"), user) &&
+        const char *name = rows_cell(users, i, "User");
+        if ((!strcmp(name, user) || (is_marked && !strcmp(name, m->s->source_user))) &&
             strcmp(rows_cell(users, i, "Tables"), "all") != 0) {
             return true;
         }
@@ -148,12 +150,15 @@ static void moving_check_server(struct moving *m)
     }
     run_check_no_change(r);
     known_server_check_uuid(r, s);
+    bool is_marked = missed_check_before_move(r, s);
     if (m->known.unfinished & UNFINISHED_BUILD) {
         run_fail(r, "%s is not built yet. Finish that: holdfast replica add %s", s->name, s->name);
     } else if (m->known.replaced_by || m->known.refusal[0]) {
         run_fail(r, "%s may differ from the source. Check it: holdfast source rejoin %s", s->name,
                  s->name);
-    } else if (known_server_is_filtered(r, s) || moving_account_is_limited(m)) {
+    } else if (s->channels && known_server_find(r, s->source_id).filtered) {
+        run_fail(r, "%s replicates from a server that may lack tables; point it by hand", s->name);
+    } else if (moving_account_is_limited(m, is_marked)) {
         run_fail(r, "%s reads through an account that is limited to tables; point it by hand",
                  s->name);
     } else if (!s->channels) {

@@ -46,17 +46,17 @@ static const struct privilege {
     {"DROP", "`mysql`.`holdfast_commits_something`", NEVER, 0, NEEDED_TO_PROMOTE},
 };
 
-/* A line of SHOW GRANTS is "GRANT NAME, NAME ON OBJECT TO ...". */
-static bool grants_have_on(const struct result *grants, const char *name, const char *object)
+/* Is there a line "VERB NAME, NAME" with this privilege, which goes on with `on`? */
+static bool grants_have_line(const struct result *grants, const char *verb, const char *name,
+                             const char *on)
 {
-    LOCAL_STR(on) = mem_printf(" ON %s TO ", object);
     for (size_t i = 0; grants && i < grants->nrows; i++) {
         const char *line = result_value(grants, i, 0, NULL), *end = line ? strstr(line, on) : NULL;
-        if (!end || strncmp(line, "GRANT ", strlen("GRANT ")) != 0) {
+        if (!end || strncmp(line, verb, strlen(verb)) != 0) {
             continue;
         }
         LOCAL_STR(names) = mem_printf("%.*s", (int)(end - line), line);
-        for (char *rest = names + strlen("GRANT"), *item; (item = strsep(&rest, ","));) {
+        for (char *rest = names + strlen(verb), *item; (item = strsep(&rest, ","));) {
             item += strspn(item, " ");
             if (!strcmp(item, name) || !strcmp(item, "ALL PRIVILEGES")) {
                 return true;
@@ -66,9 +66,46 @@ static bool grants_have_on(const struct result *grants, const char *name, const 
     return false;
 }
 
+static bool grants_have_on(const struct result *grants, const char *name, const char *object)
+{
+    LOCAL_STR(on) = mem_printf(" ON %s TO ", object);
+    return grants_have_line(grants, "GRANT", name, on);
+}
+
 bool privileges_have(const struct result *grants, const char *name)
 {
     return grants_have_on(grants, name, EVERYTHING);
+}
+
+bool privileges_need(struct run *r, struct server *s, const char *const *names)
+{
+    server_ask(r, s, "SHOW GRANTS"); /* it includes the roles that are active, and no others */
+    for (; *names; names++) {
+        if (!privileges_have(&r->rows, *names)) {
+            return run_fail(r, "the account of --target-user lacks the privilege %s on %s", *names,
+                            s->name);
+        }
+        if (grants_have_line(&r->rows, "REVOKE", *names, " ON ")) {
+            return run_fail(
+                r,
+                "the account of --target-user lacks the privilege %s for a database on %s: SHOW GRANTS has a REVOKE",
+                *names, s->name);
+        }
+    }
+    return run_ok(r);
+}
+
+bool privileges_need_to_see(struct run *r, struct server *s, bool definitions)
+{
+    static const char *const for_tables[] = {"SELECT", NULL}, *const for_all[] = {
+                                                                  "SELECT", "SHOW VIEW", "TRIGGER",
+                                                                  "EVENT", NULL};
+    if (run_ok(r) && !privileges_need(r, s, definitions ? for_all : for_tables)) {
+        run_explain(r, "To see all %s, it needs %s ON *.*",
+                    definitions ? "tables and definitions" : "tables",
+                    definitions ? "SELECT, SHOW VIEW, TRIGGER, EVENT" : "SELECT");
+    }
+    return run_ok(r);
 }
 
 static bool privilege_is_granted(const struct result *grants, const struct privilege *p)

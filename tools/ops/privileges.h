@@ -8,6 +8,14 @@
 /* Does this answer to SHOW GRANTS have the global privilege, by its name or through ALL? */
 bool privileges_have(const struct result *grants, const char *name);
 
+/* Fails unless our account has these privileges globally, and without a partial revoke. The list
+ * ends with NULL. */
+bool privileges_need(struct run *r, struct server *s, const char *const *names);
+/* information_schema leaves out what an account may not see, without an error. This fails unless
+ * our account sees all tables; with `definitions`, also all views, routines, triggers and events.
+ */
+bool privileges_need_to_see(struct run *r, struct server *s, bool definitions);
+
 enum privilege_need {
     NEEDED_TO_PROMOTE,
     NEEDED_TO_SWITCH,

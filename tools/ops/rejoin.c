@@ -18,6 +18,7 @@
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/events.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
@@ -130,8 +131,8 @@ struct rejoining {
     struct server *s;
     struct known_server known;
     enum compare_scope scope;
-    bool is_filtered;
-    bool differs; /* the run has failed, and trying again will not help */
+    bool is_filtered; /* it has that mark, and this run is to remove it */
+    bool differs;     /* the run has failed, and trying again will not help */
 };
 
 static void rejoin_check_cluster(struct run *r, const struct server *s)
@@ -160,7 +161,15 @@ static void rejoin_choose_scope(struct rejoining *j)
 {
     struct run *r = j->r;
     const struct change *change = changes_that_replaced(&r->changes, j->s->server_id);
-    j->is_filtered = known_server_is_filtered(r, j->s);
+    j->is_filtered = r->options.unattended ? missed_check(r, j->s) == MISSED_MARKED
+                                           : missed_check_before_move(r, j->s);
+    /* It may be meant to differ, and a comparison would stop its replication. */
+    if (j->is_filtered && missed_has_cause(r, j->s)) {
+        report_warn(
+            "%s has a replication filter, or a setting that skips changes. It cannot become a candidate until you remove that, and run this command again",
+            j->s->name);
+        j->is_filtered = false;
+    }
     if (j->options->no_checksum && j->is_filtered) {
         run_fail(r, "%s has to be compared: " KNOWN_SERVER_FILTERED, j->s->name);
     } else if (j->options->no_checksum) {
@@ -178,6 +187,8 @@ static void rejoin_choose_scope(struct rejoining *j)
         (may_have_crashed || j->known.refusal[0]) && compare_has_unsafe_tables(r, j->s)) {
         j->scope = COMPARE_AFTER_CRASH;
     }
+    /* Now, because a privilege that arrives by replication does not count for this session. */
+    compare_check_privileges(r, j->s, j->scope);
     if (j->scope == COMPARE_ALL && r->options.unattended) {
         j->differs = run_ok(r);
         run_fail(

@@ -226,7 +226,9 @@ static void server_read_replica(struct server *s, const struct result *r)
     s->filters = false;
     for (size_t i = 0; i < r->ncols; i++) {
         const char *name = result_column_name(r, i);
-        s->filters = s->filters || (!strncmp(name, "Replicate_", 10) && rows_cell(r, 0, name)[0]);
+        for (size_t row = 0; row < r->nrows && !strncmp(name, "Replicate_", 10); row++) {
+            s->filters = s->filters || rows_cell(r, row, name)[0];
+        }
     }
 }
 

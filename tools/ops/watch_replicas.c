@@ -16,6 +16,7 @@
 #include "tools/client/parent.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/auto_move.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/read_only.h"
 
 #include <inttypes.h>
@@ -47,8 +48,9 @@ struct watched {
     double connected_at;  /* when it was last seen connected (clock_seconds); 0: never */
     double complete_at;   /* when the cluster last had all commits of the source */
     bool had_threads;     /* both ran at the last look */
-    uint32_t upstream_id; /* server_id of its source at the last check of that */
-    double upstream_checked_at;
+    uint32_t upstream_id; /* server_id of its source at the last missed_check */
+    bool had_filters;     /* at that time */
+    double missed_checked_at;
     double next_move_at;
     char last_error[512]; /* of a move; it is logged once */
 };
@@ -154,17 +156,19 @@ static void watched_move(struct watched *w)
     snprintf(w->last_error, sizeof w->last_error, "%.511s", run_ok(r) ? "" : r->failure.text);
 }
 
-/* Its source may lack rows. That has to be stored while the replica still reads from there. */
-static void watched_check_upstream(struct watched *w)
+/* It may miss changes. That has to be stored while the cause can still be seen. */
+static void watched_check_missed(struct watched *w)
 {
     enum { CHECK_S = 10 };
-    const struct server *s = &w->server;
-    if (s->source_id != w->upstream_id || clock_seconds() > w->upstream_checked_at + CHECK_S) {
+    struct server *s = &w->server;
+    if (s->source_id != w->upstream_id || s->filters != w->had_filters ||
+        clock_seconds() > w->missed_checked_at + CHECK_S) {
         if (known_servers_read(w->r)) {
-            (void)known_server_is_filtered(w->r, s);
+            (void)missed_check(w->r, s);
         }
         w->upstream_id = s->source_id;
-        w->upstream_checked_at = clock_seconds();
+        w->had_filters = s->filters;
+        w->missed_checked_at = clock_seconds();
     }
 }
 
@@ -186,7 +190,7 @@ static void watch_one_server(struct run *r, const struct known_server *known)
         if (run_ok(r) && state != REPLICATION_UNREACHABLE) {
             watched_move(&w);
             run_recover(r, NULL);
-            watched_check_upstream(&w);
+            watched_check_missed(&w);
         }
         run_recover(r, NULL);
         buf_reset(&r->statements);

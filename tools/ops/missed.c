@@ -1,0 +1,110 @@
+/* missed.c: see missed.h.
+ *
+ * Happy path: the server has no such setting, and reads from a node or from the source.
+ *
+ * Failure mode: a server above it does not answer. If the cluster knows that server, its stored
+ * mark counts, so that its death does not prevent a failover. Otherwise the answer is unknown. That
+ * is not stored, because the server may only be restarting. */
+#include "tools/ops/missed.h"
+
+#include "protocol/admin/node_id.h"
+#include "tools/ops/nodes.h"
+
+#include <string.h>
+
+enum { CHAIN_MAX = 8 }; /* a longer chain is probably a ring */
+
+static enum missed missed_check_chain(struct run *r, struct server *s, unsigned depth);
+
+bool missed_has_cause(struct run *r, struct server *s)
+{
+    LOCAL_BUF(settings, RUN_TEXT_MAX);
+    return s->filters || server_put_skipping(r, s, false, &settings);
+}
+
+static bool missed_filters_binlog(struct run *r, struct server *s)
+{
+    bool newer = s->flavour == FLAVOUR_MYSQL && s->version >= 80200;
+    return server_ask(r, s, "SHOW %s STATUS", newer ? "BINARY LOG" : "MASTER") &&
+           (rows_cell(&r->rows, 0, "Binlog_Do_DB")[0] ||
+            rows_cell(&r->rows, 0, "Binlog_Ignore_DB")[0]);
+}
+
+/* The replica may reach a node by another name, or through a proxy, and that node may be down. Then
+ * the server_id and the account have to tell. */
+static bool missed_reads_from_node(struct run *r, const struct server *s)
+{
+    struct nodes nodes;
+    if (s->source_id - NODE_SERVER_ID_FIRST >= NODE_SERVER_IDS || !nodes_read(r, s, &nodes)) {
+        return false;
+    }
+    bool found = nodes_find(&nodes, s->source);
+    if (!found && run_try(r, "SHOW USERS")) {
+        for (size_t i = 0; i < r->rows.nrows; i++) {
+            found = found || !strcmp(rows_cell(&r->rows, i, "User"), s->source_user);
+        }
+    }
+    return found;
+}
+
+static enum missed missed_check_upstream(struct run *r, const struct server *s, unsigned depth)
+{
+    struct known_server k = known_server_find(r, s->source_id);
+    /* Without a source_id it has read nothing since its start. An old source that has not rejoined
+     * has replicated nothing, and is probably down. */
+    if (!s->source_id || known_server_is_source(r, &k) || k.replaced_by ||
+        (!k.address[0] && missed_reads_from_node(r, s)) || !run_ok(r)) {
+        return MISSED_NOTHING;
+    }
+    LOCAL_SERVER(above);
+    enum missed missed = MISSED_UNKNOWN;
+    bool was_quick = r->connect_quickly;
+    r->connect_quickly = true;
+    bool is_open = depth < CHAIN_MAX &&
+                   server_open(r, &above, k.address[0] ? k.address : s->source) &&
+                   above.server_id == s->source_id;
+    r->connect_quickly = was_quick;
+    if (is_open) {
+        missed = missed_check_chain(r, &above, depth + 1);
+        missed = missed_filters_binlog(r, &above) ? MISSED_MARKED : missed;
+    }
+    bool failed = run_recover(r, NULL);
+    if (missed != MISSED_MARKED && (failed || !is_open)) {
+        return k.address[0] ? MISSED_NOTHING : MISSED_UNKNOWN;
+    }
+    return missed;
+}
+
+static enum missed missed_check_chain(struct run *r, struct server *s, unsigned depth)
+{
+    if (known_server_is_filtered(r, s)) {
+        return MISSED_MARKED;
+    }
+    if (!s->channels || server_is_source(r, s)) {
+        return MISSED_NOTHING;
+    }
+    enum missed missed = missed_has_cause(r, s) ? MISSED_MARKED
+                                                : missed_check_upstream(r, s, depth);
+    if (missed == MISSED_MARKED) {
+        known_server_alter(r, s->server_id, "SET filtered = 1");
+    }
+    /* Only the source of the first channel was checked. */
+    return missed == MISSED_NOTHING && depth && s->channels > 1 ? MISSED_UNKNOWN : missed;
+}
+
+enum missed missed_check(struct run *r, struct server *s)
+{
+    return missed_check_chain(r, s, 0);
+}
+
+bool missed_check_before_move(struct run *r, struct server *s)
+{
+    enum missed missed = missed_check(r, s);
+    if (missed == MISSED_UNKNOWN) {
+        report_warn(
+            "%s replicates through a server that cannot be checked for filters. It is no candidate until holdfast source rejoin has compared it",
+            s->name);
+        known_server_alter(r, s->server_id, "SET filtered = 1");
+    }
+    return missed != MISSED_NOTHING;
+}

@@ -1,0 +1,27 @@
+/* missed.h: may a replica have missed or altered changes, although it has their GTIDs? That happens
+ * through a replication filter, a setting such as replica_skip_errors, or an account that is
+ * limited to tables; on the replica itself, or on a server above it in a chain.
+ *
+ * Removing the cause does not bring the rows back. So whoever sees a cause stores the mark
+ * `filtered`, and only a comparison of all tables or a rebuild removes it. */
+#ifndef HOLDFAST_TOOLS_OPS_MISSED_H
+#define HOLDFAST_TOOLS_OPS_MISSED_H
+
+#include "tools/ops/known_servers.h"
+
+enum missed {
+    MISSED_NOTHING,
+    MISSED_UNKNOWN, /* a server above it is not known to the cluster, and cannot be checked */
+    MISSED_MARKED
+};
+
+/* Checks an open server, and logs in to the servers above it, up to a node or the source. Marks
+ * each one that may have missed changes. Needs run_read_cluster. */
+enum missed missed_check(struct run *r, struct server *s);
+/* The same, for a caller that is about to give the server another source. Nobody could see the
+ * doubt afterwards, so MISSED_UNKNOWN marks it too. Returns whether it is marked. */
+bool missed_check_before_move(struct run *r, struct server *s);
+/* Has the server itself a filter, or a setting that skips changes, at present? */
+bool missed_has_cause(struct run *r, struct server *s);
+
+#endif
