@@ -133,6 +133,8 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(topology):
 
     set_filter("hf_load.commits")
     insert(source, 1)
+    source.sql("CREATE DATABASE later")  # on MariaDB only a later GTID hides the gap
+    leaf.catch_up(source)
     wait_until(lambda: "filtered" in topology.conditions(leaf), 30)
     topology.ops("rejoin", middle)  # it is meant to differ, so it is neither compared nor stopped
     topology.cluster.holdfast("replica", "move", middle.address, "--target-user", "ops")
