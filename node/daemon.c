@@ -350,6 +350,12 @@ static enum cluster_reach cluster_reaches(void *owner)
                                                    : source_reachable(d->source);
 }
 
+static uint32_t cluster_has_released(void *owner)
+{
+    const struct daemon *d = owner;
+    return d->control.failover && !d->stopping ? failover_released(d->control.failover) : 0;
+}
+
 static void cluster_has_contact(void *owner, struct cluster_contact *contact)
 {
     const struct daemon *d = owner;
@@ -368,6 +374,7 @@ static const struct cluster_handler cluster_handler = {.leading = cluster_is_lea
                                                        .need = cluster_need,
                                                        .may_fetch = cluster_may_fetch,
                                                        .reach = cluster_reaches,
+                                                       .released = cluster_has_released,
                                                        .contact = cluster_has_contact};
 
 /* ---- the certificate for clients ---- */
@@ -497,6 +504,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                   .certificate_expires = tls_ctx_expires(d->certificate.tls),
                                   .member_certificate_expires = member_certificate_expires};
     d->control.failover = failover_new(d->loop, d->cluster, d->source, d->monitor);
+    failover_load_release(d->control.failover, config->data_dir);
     d->control.lag = lag_new(d->loop, d->cluster);
     d->control.forward = forward_new(&d->control);
     d->retention = retention_new(&d->control);

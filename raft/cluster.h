@@ -122,6 +122,7 @@ struct cluster_member_info {
     /* The term for which the member has handed the lead over because an operator said so; 0: none
      */
     uint64_t chosen_term;
+    uint32_t released;    /* see `released` in struct cluster_handler */
     uint64_t behind_for;  /* only on the leader: for how long the voter has not caught up, in ns */
     uint64_t at;          /* when the report came, in ns of the loop's clock */
     uint64_t incarnation; /* of the data directory that sent the report */
@@ -192,6 +193,9 @@ struct cluster_handler {
     bool (*may_fetch)(void *owner, uint64_t done, uint64_t missing, uint64_t next);
     /* Can this node reach the source? May be NULL. */
     enum cluster_reach (*reach)(void *owner);
+    /* The server_id of a source that was released through this node, while the cluster has not
+     * stored that; 0: none. May be NULL. */
+    uint32_t (*released)(void *owner);
     /* Fills in this node's contact with the source. May be NULL. */
     void (*contact)(void *owner, struct cluster_contact *contact);
     /* For holders of tokens, as in struct peers_handler. Answer with cluster_answer_holder. Both

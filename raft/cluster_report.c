@@ -75,6 +75,7 @@ static const struct field speed_fields[] = {
 static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need.disk.urgent),
     F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room), F(flag, fetch_waits_for_room)};
 static const struct field lead_fields[] = {F(u8, drain), F(u64, chosen_term)};
+static const struct field release_fields[] = {F(u32, released)};
 #undef F
 /* clang-format on */
 
@@ -98,6 +99,9 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
     cluster_own_speed(c, &r->speed);
     if (c->handler->reach) {
         r->reach = c->handler->reach(c->owner);
+    }
+    if (c->handler->released) {
+        r->released = c->handler->released(c->owner);
     }
 }
 
@@ -123,6 +127,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(speed_fields));
     fields_put(b, &r, FIELDS(room_fields));
     fields_put(b, &r, FIELDS(lead_fields));
+    fields_put(b, &r, FIELDS(release_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -166,6 +171,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     }
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(lead_fields));
+    }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(release_fields));
     }
     r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);

@@ -70,7 +70,7 @@ void sql_show_servers(struct sql_call *call)
     if ((one && !read_u32(call, &server_id)) || !sql_expect_end(call) ||
         !(one ? may_speak_for(call, server_id, SQL_MONITOR)
               : sql_require_role(call, SQL_MONITOR)) ||
-        !sql_majority_confirms(call)) {
+        (!sql_row_has(call, "LOCAL") && !sql_majority_confirms(call))) {
         return;
     }
     struct table *table = table_of(
@@ -428,6 +428,14 @@ void sql_alter_server(struct sql_call *call)
     read_server_change(call, &change);
     if (sql_expect_end(call) && (change.verb < VERB_SET || sql_require_role(call, SQL_ADMIN))) {
         sql_propose(call, build_server, &change, sizeof change);
+    }
+}
+
+void sql_note_release(struct sql_call *call)
+{
+    struct errmsg em;
+    if (sql_expect_end(call) && failover_note_release(call->control->failover, &em)) {
+        sql_fail(call, "%s", em.text);
     }
 }
 

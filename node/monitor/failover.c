@@ -201,6 +201,7 @@ static void failover_ticked(struct env_timer *timer)
     if (!cluster_leading(f->cluster)) {
         return;
     }
+    released_store(f);
     fence_renew(f);
     (void)failover_is_necessary(f); /* notes since when */
     if (failover_is_silent(f)) {    /* do not wait for the members' next regular reports */
@@ -216,6 +217,7 @@ static void failover_ticked(struct env_timer *timer)
 void failover_settings_changed(struct failover *f)
 {
     silence_settings_changed(f);
+    released_forget_if_stored(f);
     bool wanted = failover_setting_is(f, SETTING_ID_protect, "on") || silence_is_watched(f);
     if (wanted && !f->ticking) {
         env_timer_start(&f->tick, 0);

@@ -4,6 +4,7 @@
  * - silence.c: is the source gone?
  * - fence.c: could the source commit without our ACK? A dead source cannot be asked, so its last
  *   answers are replicated while it lives.
+ * - released.c: was it released while the cluster had no majority?
  * - failover.c: may a replica be promoted?
  * - job_queue.c: which procedure has to run next?
  *
@@ -37,6 +38,15 @@ void failover_judge_end(const struct failover *f, struct era_end *end);
 /* Why might a rewind be refused if the source crashed now? "": no reason is known. Valid until the
  * next call. */
 const char *failover_rewind_risk(struct failover *f);
+
+/* ---- released.c ---- */
+
+/* Call it once, after failover_new. `data_dir` has to outlive `f`. */
+void failover_load_release(struct failover *f, const char *data_dir);
+/* The source is about to be released without a majority. Waits for the disk. */
+int failover_note_release(struct failover *f, struct errmsg *em);
+/* For this node's reports: `released` in struct cluster_handler. */
+uint32_t failover_released(const struct failover *f);
 
 /* ---- failover.c; all of it is for the leader ---- */
 

@@ -30,6 +30,10 @@ struct failover {
     /* when the source was last seen to wait for our ACKs, seconds since 1970 */
     uint64_t fence_seen;
 
+    /* released.c */
+    const char *data_dir;
+    uint32_t released; /* see failover_released */
+
     /* failover.c */
     uint64_t due_since; /* since when this node finds a failover necessary and allowed; 0: not */
     char refusal[512];  /* why the last JOB_PROMOTE failed */
@@ -81,6 +85,15 @@ bool silence_has_majority(const struct failover *f);
 /* ---- fence.c ---- */
 
 void fence_renew(struct failover *f);
+/* f->proposing is set until the record is stored, or that has failed. */
+void fence_propose(struct failover *f, struct record *record);
+
+/* ---- released.c ---- */
+
+void released_forget_if_stored(struct failover *f);
+void released_store(struct failover *f); /* only on the leader */
+/* Does a member or a stored condition say that the source was released? */
+bool released_is_known(const struct failover *f);
 
 /* ---- job_queue.c ---- */
 

@@ -61,6 +61,12 @@ static void fence_stored(void *arg, int status)
     f->proposing = false;
 }
 
+void fence_propose(struct failover *f, struct record *record)
+{
+    f->proposing = true;
+    cluster_propose_record(f->cluster, record, fence_stored, f);
+}
+
 static struct record_fence fence_current(const struct failover *f);
 
 void fence_renew(struct failover *f)
@@ -101,9 +107,7 @@ void fence_renew(struct failover *f)
     now.era = state_era(state)->id;
     now.seen = f->fence_seen;
     snprintf(now.cluster, sizeof now.cluster, "%s", cluster_name(f->cluster));
-    f->proposing = true;
-    cluster_propose_record(f->cluster, &(struct record){.kind = RECORD_FENCE, .fence = now},
-                           fence_stored, f);
+    fence_propose(f, &(struct record){.kind = RECORD_FENCE, .fence = now});
 }
 
 /* ---- reading ---- */
@@ -145,7 +149,8 @@ static struct record_fence fence_judge(const struct failover *f)
     const char *why =
         !failover_setting_is(f, SETTING_ID_protect, "on")
             ? "holdfast source protect was not in effect"
-        : !r.era ? "its settings had not been checked"
+        : released_is_known(f) ? RELEASED_FINDING
+        : !r.era               ? "its settings had not been checked"
         : strcmp(r.cluster, cluster_name(f->cluster)) != 0
             ? "the cluster went through --force-new-cluster, and may lack acknowledged commits"
         : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"

@@ -88,6 +88,7 @@ enum {
     C(one_ack, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster sends one ACK, so commits would wait forever", "Set the number of ACKs to 1 there") \
     C(semi_sync_clients, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "they would send ACKs in place of the cluster", "Switch semi-sync off on its replicas, or move them below a node with holdfast replica move") \
     C(semi_sync_replica, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, BLOCKS, "it could acknowledge the commits of a source that was replaced", "Move it below a node: holdfast replica move HOST") \
+    C(released, ADMIN, OF_BOTH, DANGER_TWO_SOURCES | DANGER_REWIND, BLOCKS, "the source may have commits that the cluster lacks, and may go on committing", "Protect the source again with holdfast source protect HOST") \
     C(starts_read_only, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "as an old source it would take writes after a restart", "Install the gate with holdfast server install, or run holdfast source prepare --start-read-only HOST") \
     C(administrators, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "read_only does not stop them, so they can write on an old source", "Revoke READ_ONLY ADMIN (older servers: SUPER) from applications. List all people's accounts, also those that are listed already, with holdfast setting set administrators=NAME,...") \
     C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Keep clients away from it, and see holdfast source check HOST") \
@@ -103,6 +104,9 @@ enum {
     C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, and nobody has decided that", "Run ALTER EVENT ... ENABLE or DISABLE on the source")
 
 /* clang-format on */
+
+/* The finding of the condition `released`. Both a node and a procedure store it. */
+#define RELEASED_FINDING "holdfast source release has run without a majority"
 
 enum condition_id {
 #define CONDITION_ENUM(name, ...) CONDITION_##name,

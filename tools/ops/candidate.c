@@ -76,6 +76,10 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     if (!inspect_server(r, s, &in)) {
         return false;
     }
+    /* The cluster has to know this before it decides on a failover, and on the rewind after it. */
+    if (in.found[CONDITION_released][0]) {
+        known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
+    }
     if (!planned && !options->best) {
         candidate_confirm_restart(r, s, &in);
     }

@@ -15,6 +15,7 @@
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/privileges.h"
 #include "tools/ops/read_only.h"
+#include "tools/ops/release_mark.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 
@@ -575,6 +576,13 @@ static void ask_administrators(struct question *q)
     }
 }
 
+static void ask_released(struct question *q)
+{
+    if (release_mark_is_on(q->r, q->s)) {
+        found(q, RELEASED_FINDING);
+    }
+}
+
 static void ask_writable(struct question *q)
 {
     if (!q->s->read_only) {
@@ -725,7 +733,9 @@ bool inspect_store(struct run *r, uint32_t server_id, const struct inspection *i
         /* The leader has newer answers about the settings of the source. */
         bool monitored = in->as == OF_SOURCE && CONDITION_ROWS[id].asked == ASKED_SETTING;
         const char *text = monitored ? "" : in->found[id];
-        if (strcmp(text, stored.found[id]) != 0) {
+        /* The leader may have stored a release since the server was found to be unreachable. */
+        bool unknown = id == CONDITION_released && in->found[CONDITION_reachable][0];
+        if (!unknown && strcmp(text, stored.found[id]) != 0) {
             LOCAL_STR(words) = mem_printf("CONDITION '%s'", CONDITION_ROWS[id].name);
             known_server_alter_text(r, server_id, words, text);
         }

@@ -41,9 +41,9 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
 }
 
-bool known_servers_read(struct run *r)
+static bool known_servers_read_with(struct run *r, const char *sql)
 {
-    if (!run_sql(r, "SHOW SERVERS")) {
+    if (!run_sql(r, "%s", sql)) {
         return false;
     }
     mem_free(r->servers);
@@ -52,6 +52,16 @@ bool known_servers_read(struct run *r)
         known_server_parse(r, r->n_servers, &r->servers[r->n_servers]);
     }
     return run_ok(r);
+}
+
+bool known_servers_read(struct run *r)
+{
+    return known_servers_read_with(r, "SHOW SERVERS");
+}
+
+bool known_servers_read_local(struct run *r)
+{
+    return known_servers_read_with(r, "SHOW LOCAL SERVERS");
 }
 
 bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k)

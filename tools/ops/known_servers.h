@@ -19,6 +19,8 @@ struct known_server {
 
 /* Reads all servers into r->servers. run_read_cluster does that, too. */
 bool known_servers_read(struct run *r);
+/* The same without a majority, so the list may be old. */
+bool known_servers_read_local(struct run *r);
 /* Asks for one server, which need not be known. An account with the role `gate` may do that. */
 bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k);
 /* Returns a server of r->servers. If it is not known, only its server_id and its role are set. */

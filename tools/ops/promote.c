@@ -38,17 +38,18 @@ struct promotion {
 static void promote_confirm_unfenced(struct promotion *p)
 {
     struct run *r = p->r;
+    run_read_status(r); /* a candidate may just have told of a release */
     p->fenced = run_status_is_yes(r, STATUS_source_fenced);
     const char *reason = run_status(r, STATUS_source_fenced_reason);
     if (!p->fenced &&
         !run_confirm(
             r,
             INPUT_WARNING
-            "%s. It may have commits that the cluster lacks.\nIs %s down, and unable to restart or to be reached by clients?",
+            "%s. It may have commits that the cluster lacks, and the new source will lack them too.\nIs %s down, and unable to restart or to be reached by clients?",
             reason, p->from)) {
         run_fail(
             r,
-            "%s. It may have commits that the cluster lacks.\nMake sure that %s is dead, and kept from starting or out of the clients' reach; then give --yes",
+            "%s. It may have commits that the cluster lacks, and the new source would lack them too.\nMake sure that %s is dead, and kept from starting or out of the clients' reach; then give --yes",
             reason, p->from);
     }
 }

@@ -22,6 +22,7 @@
 #include "tools/ops/direct_replicas.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/cluster_verdict.h"
+#include "tools/ops/release_mark.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 #include "tools/ops/revert.h"
@@ -519,6 +520,8 @@ void protect_source(struct run *r, const struct protect_options *options)
         cluster_account_complete_grants(r, &s, &p.account);
         run_explain(r, "Run the last statement there with an account that may grant privileges");
         run_recover(r, "the cluster cannot switch semi-sync on after a restart of the source");
+        release_mark_remove(r, &s);
+        run_recover(r, "the mark of a release may remain, and prevent an automatic failover");
         direct_replicas_offer_move(r, &s, p.account.user, &replicas);
         protect_say_verdict(r, &replicas);
     }

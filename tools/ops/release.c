@@ -9,12 +9,14 @@
  * - Semi-sync cannot be switched off. Then the cluster continues to follow, because commits on the
  *   source would wait forever otherwise.
  * - The cluster has no leader. With HOST or --target-user semi-sync is switched off all the same,
- *   so that commits go on. The cluster still follows the source when it has a leader again. */
+ *   so that commits go on. The cluster still follows the source when it has a leader again, and
+ *   learns of the release from its marks (release_mark.h). */
 #include "tools/ops/procedures.h"
 
 #include "tools/ops/failover_account.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/read_only.h"
+#include "tools/ops/release_mark.h"
 #include "tools/ops/semi_sync.h"
 
 #include <inttypes.h>
@@ -104,21 +106,24 @@ static void release_stop_following(struct run *r)
 }
 
 /* Commits on an old source wait on purpose: with semi-sync switched off, they would succeed
- * although another server is the source now. So ask a majority whether the source has changed. */
-static void release_check_no_other_source(struct run *r)
+ * although another server is the source now. So ask a majority whether the source has changed.
+ * Returns false if none answers. */
+static bool release_check_no_other_source(struct run *r)
 {
-    if (run_try(r, "SHOW SOURCE")) {
+    bool has_majority = run_try(r, "SHOW SOURCE");
+    if (has_majority) {
         run_read_changes(r);
         run_check_no_change(r);
     } else if (
         !r->options.dry_run &&
         !run_confirm(
             r,
-            "No majority of the nodes answers here. If they run elsewhere, they may have promoted another server. Are you sure that no replica has become the source?")) {
+            "No majority of the nodes answers here. If they run elsewhere, they may have promoted another server.\nThey may also do that later, if they return without this node, and this command cannot reach the candidates now. New commits would then be missing on the new source.\nAre you sure that no replica has become the source?")) {
         run_fail(
             r,
             "nothing was changed: no majority of the nodes answers here. If they run elsewhere, they may have promoted another server.\nMake sure that no replica has become the source, and then give --yes");
     }
+    return has_majority;
 }
 
 /* Refuses a server that is not the cluster's source. Otherwise semi-sync would be switched off on
@@ -166,34 +171,47 @@ static void release_check_no_acks(struct run *r, struct server *s)
     }
 }
 
+static void release_without_majority(struct run *r, struct server *s)
+{
+    LOCAL_BUF(unmarked, RUN_TEXT_MAX);
+    release_check_no_acks(r, s);
+    server_identify(r, s);
+    release_mark_others(r, s, &unmarked);
+    semi_sync_switch_off(r, s);
+    release_mark_source(r, s);
+    json_bool(&r->json, "still_followed", true);
+    if (run_ok(r) && unmarked.len) {
+        report_warn(
+            "the release is not marked on %s. If the other nodes return without this one, and do not reach the source, they may promote such a server. It would lack the new commits.\nSo keep this node running, and start the other nodes where they reach it",
+            buf_cstr(&unmarked));
+    }
+    if (r->options.dry_run) {
+        run_done(r, "The cluster has no leader, so it would learn of the release later.");
+    } else {
+        run_done(
+            r,
+            "Commits on %s no longer wait, and are not protected.\nThe cluster has no leader. When it has one again and finds a mark, it follows the source, but does not fail over by itself.\nThen protect the source again: holdfast source protect HOST --target-user USER\nOr run this command once more, to make the cluster stop following.",
+            s->name);
+    }
+}
+
 static void release_on_server(struct run *r, char *address)
 {
     LOCAL_SERVER(s);
     server_prepare_login(r, (struct server_list){&address, 1});
     server_connect(r, &s, address);
+    bool has_majority = release_check_no_other_source(r);
     run_read_own_status(r);
-    bool has_leader = strcmp(run_status(r, STATUS_leader_id), "0") != 0;
-    release_check_no_other_source(r);
+    bool has_leader = has_majority && strcmp(run_status(r, STATUS_leader_id), "0") != 0;
     run_hold_signals();
     release_check_is_source(r, &s, has_leader);
     server_find_plugin(r, &s);
-    if (!has_leader) {
-        release_check_no_acks(r, &s);
-    }
-    semi_sync_switch_off(r, &s);
     if (has_leader) {
+        semi_sync_switch_off(r, &s);
         release_open_source(r, &s);
         release_stop_following(r);
-        return;
-    }
-    json_bool(&r->json, "still_followed", true);
-    if (r->options.dry_run) {
-        run_done(r, "The cluster has no leader, so it would not be told.");
     } else {
-        run_done(
-            r,
-            "Commits on %s no longer wait, and are not protected.\nThe cluster has no leader, so it could not be told. When it has one again, run this command once more.\nTo protect the source instead: holdfast source protect HOST --target-user USER",
-            s.name);
+        release_without_majority(r, &s);
     }
 }
 

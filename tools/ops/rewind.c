@@ -12,11 +12,13 @@
  * middle, the server can start from each state, and the program can be run again. */
 #include "tools/ops/procedures.h"
 
+#include "protocol/admin/conditions.h"
 #include "protocol/admin/errors.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
 #include "tools/client/input.h"
+#include "tools/ops/release_mark.h"
 #include "tools/ops/server_config.h"
 
 #include <errno.h>
@@ -270,6 +272,22 @@ static bool rewind_compare_end(struct rewind *w)
                f->path);
 }
 
+/* The cluster may never have heard of a release without a majority, but the binlog has its mark. */
+static bool rewind_check_not_released(struct rewind *w)
+{
+    for (size_t i = w->first; i < w->n_files && rewind_map(w, &w->files[i]); i++) {
+        const struct binlog_file *f = &w->files[i];
+        size_t from = i == w->first ? w->change->position : 0;
+        if (memmem(f->bytes + from, f->n - from, RELEASED_USER, strlen(RELEASED_USER))) {
+            return run_fail(
+                w->r,
+                "cannot rewind: " RELEASED_FINDING
+                ", so this server has commits that returned to clients, and that the new source lacks. Save them before a rebuild." REBUILD);
+        }
+    }
+    return run_ok(w->r);
+}
+
 static void rewind_list_event(void *arg, const struct event_format *f, const uint8_t *event,
                               uint64_t offset)
 {
@@ -507,7 +525,7 @@ bool rewind_server(struct run *r, const struct rewind_options *options)
     rewind_check_options(w);
     rewind_lock(w);
     if (run_ok(r) && rewind_read_index(w) && rewind_find_change(w) && rewind_compare_end(w) &&
-        rewind_read_tail(w)) {
+        rewind_check_not_released(w) && rewind_read_tail(w)) {
         rewind_finish(w);
     }
     for (size_t i = 0; i < w->n_files; i++) {

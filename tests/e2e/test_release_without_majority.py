@@ -1,0 +1,67 @@
+"""After `source release` without a majority, the nodes that return must not drop the commits since then."""
+from harness import BOTH, MARIADB, MYSQL, Topology, flavours, holds_for, wait_for, wait_until
+
+RELEASED = "source release has run without a majority"
+
+
+def release_and_crash(world, down=()):
+    """Only node 1 is left for the release, and the servers in `down` miss it. The source commits, and dies."""
+    topology = Topology(world, gates=True)
+    topology.enable_failover()
+    cluster, source = topology.cluster, topology.source
+    source.sql("CREATE DATABASE kept; CREATE TABLE kept.t (id INT PRIMARY KEY)")
+    for each in (cluster[2], cluster[3], *(topology.servers[n] for n in down)):
+        each.kill()
+    wait_until(lambda: dict(cluster[1].sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
+    released = cluster[1].holdfast(*topology.ops_words("release", "--yes"))
+    assert ("the release is not marked on" in released.text) == bool(down)
+    source.sql("INSERT INTO kept.t VALUES (1)")
+    source.kill()
+    cluster[1].kill()
+    for n in down:
+        topology.servers[n].start()
+    return topology
+
+
+def check_no_failover(topology):
+    topology.cluster.wait_variable("failover_reason", RELEASED)
+    holds_for(lambda: topology.cluster.variable("source") == topology.source.address, 8)
+    topology.refused(RELEASED, "promote", topology.heir)
+
+
+@flavours(full=BOTH)
+def test_the_candidates_tell_nodes_that_have_missed_the_release(world):
+    topology = release_and_crash(world)
+    cluster, source = topology.cluster, topology.source
+    assert source.is_mariadb or topology.heir.value("SELECT @@super_read_only")
+    for n in (2, 3):
+        cluster[n].start()
+    check_no_failover(topology)
+
+    source.start()
+    wait_until(lambda: not source.read_only)
+    topology.ops("protect", source, "--yes")
+    topology.wait_failover_ready()
+    assert topology.heir.value("SELECT COUNT(*) FROM kept.t") == 1
+
+
+@flavours(full=MARIADB)
+def test_the_node_remembers_the_release_and_tells_the_cluster(world):
+    topology = release_and_crash(world, down=(1, 2))
+    cluster = topology.cluster
+    for n in (1, 2):
+        cluster[n].start()
+    wait_for(lambda: "released" in topology.conditions(topology.source), True)
+    cluster[3].start()
+    cluster[1].kill()
+    check_no_failover(topology)
+
+
+@flavours(full=MYSQL, soak=MARIADB)
+def test_the_commits_are_not_cut_although_the_cluster_finds_no_mark(world):
+    topology = release_and_crash(world, down=(1, 2))
+    cluster, source = topology.cluster, topology.source
+    for n in (2, 3):
+        cluster[n].start()
+    wait_for(lambda: [topology.change()[part] for part in ("kind", "step")], ["auto", "done"], 60)
+    topology.rewind_refused(RELEASED, source)

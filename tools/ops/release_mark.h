@@ -1,0 +1,33 @@
+/* release_mark.h: the marks that `holdfast source release` leaves if no majority can be told.
+ *
+ * The cluster then still believes that the source cannot commit without it. Example: n2 and n3 are
+ * down, and db1 is released through n1. Clients commit, and db1 crashes. n2 and n3 return. Without
+ * a mark they would promote db2, which lacks those commits, and the gate would cut them from db1.
+ *
+ * So the release leaves a mark wherever the next majority, or a rewind, looks:
+ * - on the node that it uses, which tells the next leader (node/monitor/released.c);
+ * - on each candidate, as the account RELEASED_USER, which is not written to the binlog there;
+ * - on the source, as the same account. That one is in the binlog, so rewind.c finds it.
+ *
+ * Each mark becomes the condition `released`. One is enough: there is no automatic failover,
+ * `source promote` asks, and a rewind is refused. `source protect` drops the account on the source.
+ * That is replicated, so a candidate loses its mark only when it has all that was committed before.
+ *
+ * Failure mode: a mark cannot be made. That is a warning, because commits have to go on. */
+#ifndef HOLDFAST_TOOLS_OPS_RELEASE_MARK_H
+#define HOLDFAST_TOOLS_OPS_RELEASE_MARK_H
+
+#include "tools/ops/server.h"
+
+#define RELEASED_USER "holdfast_released"
+
+/* Marks the node and the candidates. Call it before semi-sync is switched off. Appends the
+ * addresses of the candidates that have got no mark. */
+void release_mark_others(struct run *r, const struct server *source, struct buf *unmarked);
+/* Call it after semi-sync is switched off: the mark is a commit. */
+void release_mark_source(struct run *r, struct server *source);
+bool release_mark_is_on(struct run *r, struct server *s);
+/* Call it when the source is protected again, and the cluster has caught up. */
+void release_mark_remove(struct run *r, struct server *source);
+
+#endif
