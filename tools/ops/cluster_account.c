@@ -35,10 +35,15 @@ bool cluster_account_choose(struct run *r, struct server *s, const char *used,
     }
     snprintf(a->user, sizeof a->user, OWN_USER);
     if (account_exists(r, s, a->user)) {
+        LOCAL_STR(accounts) = mem_str(server_value(
+            r, s,
+            "SELECT GROUP_CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.user WHERE User = '" OWN_USER
+            "'"));
         run_fail(
             r,
-            "%s already has an account '%s', and the cluster does not know its password. Set it, and run this command again:\nholdfast source set host=%s port=%u user=%s password=-",
-            s->name, a->user, s->addr.host, (unsigned)s->addr.port, a->user);
+            "%s already has an account '%s', and the cluster does not know its password. If you know it, set it:\nholdfast source set host=%s port=%u user=%s password=-\n"
+            "If it belongs to a cluster that is gone for good, switch semi-sync off on the source, and run there:\nDROP USER %s;\nThen run this command again",
+            s->name, a->user, s->addr.host, (unsigned)s->addr.port, a->user, accounts);
     }
     return run_ok(r);
 }
