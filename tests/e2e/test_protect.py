@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Reader, SqlError, flavours, holds_for,
-                     limit, now, printed, printed_line, wait_for, wait_until, with_slack)
+from harness import (ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Reader, SqlError, flavours,
+                     holds_for, limit, now, printed, printed_line, wait_for, wait_until, with_slack)
 
 ENDLESS = 2**64 - 1  # MariaDB's longest timeout
 
@@ -500,11 +500,12 @@ def lock_out_and_kill(site, user):
     site.source.kill()
 
 
-def leave(site):
+def leave(site, remove_gate=lambda: None):
     """Follows "Leaving Holdfast". Returns what the release has printed."""
     release, *others = printed("protect-a-source.md", "## Leaving Holdfast")
     reader = Reader(site.node)
     said = reader.follow([release])
+    remove_gate()
     [(drop,)] = reader.follow(others, site.source)
     site.source.sql(drop)
     assert not site.source.sql("SELECT User FROM mysql.user WHERE User LIKE 'holdfast%'")
@@ -521,10 +522,18 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
     source.restart()
     wait_until(lambda: not source.read_only)
 
-    assert re.search(rf"(?s)through the gate: {source.address}.*holdfast server uninstall", leave(site))
-    source.gate_file = None
+    def remove_gate():
+        said = world.run(BUILD / "holdfast", "server", "uninstall", "--dir", source.dir, check=False)
+        assert said.status and "restart it" in said.err
+        source.gate_file = None
+        assert source.stop() == 0
+        source.start()
+
+    assert re.search(rf"(?s)through the gate: {source.address}.*needs read_only.*holdfast server uninstall",
+                     leave(site, remove_gate))
     site.node.stop()
-    source.restart()
+    assert source.stop() == 0
+    source.start()
     assert not source.read_only
     site.commit()
 
@@ -577,6 +586,16 @@ def test_protect_names_both_relaxed_settings(world):
     site = Site(world)
     site.source.sql("SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = 2")
     assert "sync_binlog is 0 and innodb_flush_log_at_trx_commit is 2" in site.protect("--dry-run").err
+    assert "# Commits are not protected without this: sync_binlog = 1" in site.protect("--dry-run").out
+
+
+@flavours(full=MARIADB)
+def test_protect_names_the_way_out_if_a_lost_cluster_has_left_its_account(world):
+    site = Site(world)
+    site.source.sql("CREATE USER holdfast@'10.0.0.%' IDENTIFIED BY 'lost', holdfast@'127.0.0.1' IDENTIFIED BY 'lost'")
+    refusal = site.node.holdfast(*site.protect_words(), check=False)
+    site.source.sql(re.search(r"DROP USER .*;", refusal.err)[0])
+    site.protect()
 
 
 @flavours(full=BOTH, soak=MYSQL_8_0)  # MySQL 5.7 has no SET PERSIST

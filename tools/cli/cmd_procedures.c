@@ -303,6 +303,10 @@ static void procedure_use_credentials(void *cli, const char *path)
 
 int cmd_server_uninstall(struct cli *cli)
 {
+    if (cli->dir) {
+        return report_usage(
+            "server uninstall: without systemd, take holdfast server gate out of the command that starts the server, and restart it while the nodes run");
+    }
     struct run *r = procedure_begin(cli);
     gate_uninstall(r, &cli->options.gate.server, cli->options.gate.unit, procedure_use_credentials,
                    cli);

@@ -420,6 +420,8 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
     for (size_t i = 0; i < N_DURABILITY; i++) {
         if (protect_is_durable(p, i)) {
             protect_say_option(r, DURABILITY[i], "1");
+        } else {
+            run_say(r, "# Commits are not protected without this: %s = 1", DURABILITY[i]);
         }
     }
     for (size_t i = 0; i < SEMI_SYNC_VARIABLES; i++) {
