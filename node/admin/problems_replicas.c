@@ -16,10 +16,16 @@ static void find_stopped_replicas(const struct control *control, struct problem_
     for (size_t at = 0; (s = roster_next_replica(control, &at));) {
         const struct sighting *seen = roster_sighting(control, s->server_id);
         if (what[seen->state]) {
+            /* Without an error, a person has stopped it. On a delayed replica an error may be
+             * older than such a stop. */
+            bool may_be_wanted = seen->state != REPLICATION_DISCONNECTED &&
+                                 (seen->delay || !seen->error[0]);
             problem_add(list, PROBLEM_replica_stopped, s->address, "%s does not replicate: %s%s%s",
                         s->address, what[seen->state], seen->error[0] ? ": " : "", seen->error)
-                ->action = "Its data is getting old. Read SHOW REPLICA STATUS there, remove the "
-                           "cause, and run START REPLICA";
+                ->action =
+                may_be_wanted
+                    ? "Somebody may have stopped it on purpose, to save data from a mistake such as a DROP. Find that out first: once it runs again, it applies the mistake too"
+                    : "Its data is getting old. Read SHOW REPLICA STATUS there, remove the cause, and run START REPLICA";
         }
     }
 }
