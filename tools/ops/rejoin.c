@@ -307,6 +307,11 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     }
     if (keeps_source) {
         run_done(r, "%s was checked after a restart or an interrupted source change.", s->name);
+    } else if (s->delay) {
+        run_done(
+            r,
+            "%s is a replica of %s. It is delayed by %lu s, so this command has not waited for it to catch up.",
+            s->name, s->source, s->delay);
     } else {
         run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s->name,
                  s->source, j.scope >= COMPARE_OLD_SOURCE ? " and the data that was compared" : "");
