@@ -18,6 +18,7 @@
 #include "tools/ops/difference.h"
 #include "tools/ops/events.h"
 #include "tools/ops/inspect.h"
+#include "tools/ops/own_id.h"
 #include "tools/ops/privileges.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
@@ -360,7 +361,7 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
     if (!run_ok(r)) {
         return;
     }
-    bool is_final = !difference_check_own_id(r, s) || rejoin_open_server(r, s, &rejoin);
+    bool is_final = !own_id_check_may_replicate(r, s) || rejoin_open_server(r, s, &rejoin);
     struct cleanup cleanup = run_cleanup_begin(r);
     /* A copy whose replication has failed must be made again. If it still replicates, the
      * comparison may only have lacked a confirmation. */

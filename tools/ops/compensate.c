@@ -19,6 +19,8 @@
 
 #include "tools/ops/advice.h"
 #include "tools/ops/difference.h"
+#include "tools/ops/known_servers.h"
+#include "tools/ops/own_id.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 
@@ -180,7 +182,7 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
     struct server *s = d->server;
     struct env_addr node;
     bool dry = r->options.dry_run;
-    difference_check_own_id(r, s);
+    own_id_check_may_replicate(r, s);
     compensate_check_replica(r, s);
     replica_find_node(r, s, &r->node->conn_addr, &node);
     server_find_plugin(r, s);
@@ -246,6 +248,12 @@ static void compensate_one(struct run *r, struct server *s)
             "if %s becomes the source, every replica runs the transactions that only it has. Check them first: holdfast source check %s",
             s->name, s->name);
     }
+    if (own_id_find_gap(r, s) == OWN_ID_MAY_HAVE_SKIPPED) {
+        report_warn(
+            "%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
+            ". If it was restored from a backup that is older than these, it lacks their rows: choose another server",
+            s->name);
+    }
     if (s->flavour == FLAVOUR_MARIADB) {
         compensate_warn_unlogged(r, s);
     } else if (d.n_errant) {
@@ -267,8 +275,10 @@ void compensate_servers(struct run *r, struct server_list named)
     for (; run_ok(r) && n < named.n; n++) {
         servers[n] = (struct server){.conn = NULL};
         server_connect(r, &servers[n], named.addresses[n]);
+        server_identify(r, &servers[n]);
         server_look(r, &servers[n]);
     }
+    known_servers_read(r);
     /* Read the cluster's GTIDs after the servers'. Otherwise a server would seem to be ahead. */
     run_read_status_and_gtids(r);
     for (size_t i = 0; i < n; i++) {

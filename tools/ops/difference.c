@@ -103,32 +103,3 @@ void difference_put_json(struct run *r, const struct difference *d)
     difference_json_set(j, "errant_gtids", d->errant, r->held);
     json_str(j, "source", d->server->channels ? d->server->source : NULL);
 }
-
-bool difference_check_own_id(struct run *r, struct server *s)
-{
-    struct errmsg em;
-    struct gtid gtid;
-    /* A MySQL replica also skips transactions with its own server_id, but its GTID set shows the
-     * gap. So only MariaDB needs this check. Ask again: a server that is still the source has
-     * committed more since s->has was read. */
-    if (s->flavour != FLAVOUR_MARIADB ||
-        !server_ask(r, s, "SELECT @@GLOBAL.server_id AS id, @@GLOBAL.gtid_binlog_state AS state")) {
-        return run_ok(r);
-    }
-    const char *state = rows_cell(&r->rows, 0, "state");
-    LOCAL_GTIDS(has) = gtid_set_new(FLAVOUR_MARIADB);
-    if (gtid_set_parse(has, state, strlen(state), &em)) {
-        return run_fail(r, "%s: its GTIDs cannot be read: %s", s->name, em.text);
-    }
-    LOCAL_GTIDS(lacking) = gtid_lacking(r->held, has, s->applied);
-    for (size_t at = 0; gtid_set_next(lacking, &at, &gtid, NULL);) {
-        if (gtid.server == strtoul(rows_cell(&r->rows, 0, "id"), NULL, 10)) {
-            return run_fail(
-                r,
-                "%s lacks transactions that have its own server_id %" PRIu32
-                ", and as a replica it would skip them without an error.\nWas it started with init_rpl_role=SLAVE, or restored from an old backup? Rebuild it from a newer copy, or with another server_id",
-                s->name, gtid.server);
-        }
-    }
-    return true;
-}

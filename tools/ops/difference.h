@@ -27,8 +27,4 @@ void difference_say(const struct run *r, const struct difference *d);
 /* adds fields to the open object of r->json */
 void difference_put_json(struct run *r, const struct difference *d);
 
-/* Refuses a MariaDB server that lacks transactions with its own server_id. As a replica it would
- * skip them without an error, and its GTIDs would then look complete. */
-bool difference_check_own_id(struct run *r, struct server *s);
-
 #endif

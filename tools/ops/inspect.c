@@ -12,6 +12,7 @@
 #include "tools/ops/difference.h"
 #include "tools/ops/failover_account.h"
 #include "tools/ops/missed.h"
+#include "tools/ops/own_id.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/privileges.h"
 #include "tools/ops/read_only.h"
@@ -117,6 +118,10 @@ static void ask_replication(struct question *q)
     }
     if (s->apply_failed) {
         found(q, "it does not replicate: %s", s->stop_error);
+    }
+    if (own_id_find_gap(q->r, q->s) == OWN_ID_WOULD_SKIP) {
+        found(q, "it " OWN_ID_WOULD_SKIP_TEXT " (holdfast replica add %s --replace rebuilds it)",
+              s->name);
     }
 }
 

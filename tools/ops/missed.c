@@ -9,6 +9,7 @@
 
 #include "protocol/admin/node_id.h"
 #include "tools/ops/nodes.h"
+#include "tools/ops/own_id.h"
 
 #include <string.h>
 
@@ -75,9 +76,28 @@ static enum missed missed_check_upstream(struct run *r, const struct server *s, 
     return missed;
 }
 
+/* The mark is needed because the trace is lost as soon as the server logs anything itself, even a
+ * FLUSH. A server that is being built has no GTIDs for a while. */
+static bool missed_own_transactions(struct run *r, struct server *s)
+{
+    if (server_is_source(r, s) ||
+        known_server_find(r, s->server_id).unfinished & UNFINISHED_BUILD) {
+        return false;
+    }
+    enum own_id_gap gap = own_id_find_gap(r, s);
+    return gap == OWN_ID_MAY_HAVE_SKIPPED || (gap == OWN_ID_WOULD_SKIP && s->connected);
+}
+
 static enum missed missed_check_chain(struct run *r, struct server *s, unsigned depth)
 {
     if (known_server_is_filtered(r, s)) {
+        return MISSED_MARKED;
+    }
+    if (missed_own_transactions(r, s)) {
+        report_warn("%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
+                    ". It is no candidate until holdfast source rejoin has compared it",
+                    s->name);
+        known_server_alter(r, s->server_id, "SET filtered = 1");
         return MISSED_MARKED;
     }
     if (!s->channels || server_is_source(r, s)) {

@@ -1,6 +1,7 @@
 /* missed.h: may a replica have missed or altered changes, although it has their GTIDs? That happens
- * through a replication filter, a setting such as replica_skip_errors, or an account that is
- * limited to tables; on the replica itself, or on a server above it in a chain.
+ * through a replication filter, a setting such as replica_skip_errors, an account that is
+ * limited to tables, or its own server_id (own_id.h); on the replica itself, or on a server above
+ * it in a chain.
  *
  * Removing the cause does not bring the rows back. So whoever sees a cause stores the mark
  * `filtered`, and only a comparison of all tables or a rebuild removes it. */

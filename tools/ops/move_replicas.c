@@ -26,6 +26,7 @@
 #include "tools/ops/known_servers.h"
 #include "tools/ops/cluster_verdict.h"
 #include "tools/ops/missed.h"
+#include "tools/ops/own_id.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/revert.h"
@@ -150,6 +151,7 @@ static void moving_check_server(struct moving *m)
     }
     run_check_no_change(r);
     known_server_check_uuid(r, s);
+    own_id_check_may_replicate(r, s);
     bool is_marked = missed_check_before_move(r, s);
     if (m->known.unfinished & UNFINISHED_BUILD) {
         run_fail(r, "%s is not built yet. Finish that: holdfast replica add %s", s->name, s->name);

@@ -19,6 +19,7 @@
 #include "tools/ops/difference.h"
 #include "tools/ops/events.h"
 #include "tools/ops/missed.h"
+#include "tools/ops/own_id.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
@@ -303,6 +304,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     known_server_checked(r, s);
     known_server_alter(r, s->server_id, "REJOINED");
     if (j.is_filtered) {
+        own_id_accept(r, s);
         known_server_alter(r, s->server_id, "SET filtered = 0");
     }
     if (keeps_source) {

@@ -2,6 +2,7 @@
 #include "tools/ops/replica.h"
 
 #include "tools/ops/difference.h"
+#include "tools/ops/own_id.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/semi_sync.h"
 
@@ -221,7 +222,7 @@ bool replica_follow_node(struct run *r, struct server *s)
     struct env_addr node;
     struct nodes nodes = {.n = 0};
     replica_account_name(s, user);
-    if (!difference_check_own_id(r, s) || !replica_confirm_relay_log(r, s)) {
+    if (!own_id_check_may_replicate(r, s) || !replica_confirm_relay_log(r, s)) {
         return false;
     }
     replica_find_node(r, s, NULL, &node);

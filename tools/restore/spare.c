@@ -2,11 +2,12 @@
  *
  * The proof of a restore is a comparison of GTIDs. A server counts a GTID as applied also if it has
  * left the transaction out, because of a filter, an error that it skips, or its own server_id. So
- * all of these are refused. point.c looks for the server_id, and channel.c for MySQL's filters,
- * which only a channel shows. */
+ * all of these are refused. point.c looks for the server_id in what is still to come, and channel.c
+ * for MySQL's filters, which only a channel shows. */
 #include "tools/restore/restore_impl.h"
 
 #include "tools/ops/known_servers.h"
+#include "tools/ops/own_id.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -64,6 +65,12 @@ static void spare_check_unused(struct restore *x)
 bool spare_check(struct restore *x)
 {
     spare_check_unused(x);
+    if (own_id_find_gap(x->r, &x->server) == OWN_ID_MAY_HAVE_SKIPPED) {
+        run_fail(x->r,
+                 "%s cannot be restored to: it " OWN_ID_MAY_HAVE_SKIPPED_TEXT
+                 ".\nLoad the backup again, and give it a server_id that no source has had",
+                 x->server.name);
+    }
     server_check_skips_nothing(x->r, &x->server, true);
     return run_ok(x->r);
 }
