@@ -136,7 +136,12 @@ def test_a_server_that_would_leave_out_changes_is_refused(world):
     # a transaction that came to the source from a server with the id of the spare one
     server.sql("SET GLOBAL server_id = 77")
     if server.is_mariadb:
-        spare.refused("its own server_id 77", "--until-gtid", shop.order(before="SET server_id = 77;"))
+        own = ["--until-gtid", shop.order(before="SET server_id = 77;")]
+        spare.refused("its own server_id 77", *own)
+        position = server.value("SELECT @@gtid_slave_pos")
+        server.sql(f"SET GLOBAL gtid_slave_pos = '{own[1]}'")  # as after it has replicated, and skipped it
+        spare.refused("may have skipped", *own)
+        server.sql(f"SET GLOBAL gtid_slave_pos = '{position}'")
     server.sql("SET GLOBAL server_id = 78")
 
     # a row that does not fit is an error, also on a server that would ignore it
