@@ -13,7 +13,8 @@
  *     RENAME TABLE people TO old, new TO people    ->  RENAME TABLE people TO _1, _2 TO people
  *
  * Failure modes, both FILTER_QUERY_REFUSED: rows are changed by a statement, and not by row events.
- * Or a name may be one of the reader's, but is in a character set that is not converted here. */
+ * Or a name may be one of the reader's, but cannot be read, or is in a character set that is not
+ * converted here. */
 #include "protocol/binlog/filter_query.h"
 
 #include "protocol/binlog/query.h"
@@ -25,7 +26,7 @@ enum { NAMES_MAX = 64 << 20 /* bytes */, NUMBERED_MAX = 64 };
 
 struct written_name {
     size_t from, to; /* offsets in the text */
-    bool is_shown;
+    bool is_shown, is_new;
 };
 
 struct found_names {
@@ -58,7 +59,7 @@ static void note_name(void *arg, const struct query_name *name)
     struct found_names *found = arg;
     size_t from = (size_t)(name->written.data - found->text);
     struct written_name w = {from, from + name->written.len,
-                             table_list_has(found->tables, name->db, name->table)};
+                             table_list_has(found->tables, name->db, name->table), name->is_new};
     buf_bytes(&found->all, &w, sizeof w);
     found->is_in_doubt = found->is_in_doubt ||
                          (!w.is_shown && !name->is_utf8 && !is_ascii(found->tables->patterns));
@@ -84,7 +85,9 @@ static void blank_items(uint8_t *text, struct written_name *names, size_t n, siz
     }
 }
 
-/* The same name gets the same number: a RENAME that swaps two tables through a third one works. */
+/* The same name gets the same number: a RENAME that swaps two tables through a third one works.
+ * New names get odd numbers, the others even ones. So a statement that needs a hidden table never
+ * finds one that an earlier statement has left on the reader's server. */
 static void number_hidden_names(uint8_t *text, const struct written_name *names, size_t n)
 {
     while (n-- > 0) { /* from the end, because the earlier names are still needed */
@@ -99,8 +102,9 @@ static void number_hidden_names(uint8_t *text, const struct written_name *names,
                 memcmp(text + names[first].from, text + w->from, size) != 0)) {
             first++;
         }
+        first = first < NUMBERED_MAX ? first : n;
         size_t len = (size_t)snprintf(number, sizeof number, "_%zu",
-                                      first < NUMBERED_MAX ? first : n);
+                                      first + (first % 2 != names[first].is_new));
         memset(text + w->from, ' ', size);
         memcpy(text + w->from, number, len < size ? len : size);
     }
@@ -120,7 +124,8 @@ enum filter_query_result filter_query_judge(const struct table_list *tables, enu
     if (kind != QUERY_DDL) {
         result = found.changes_shown || found.is_in_doubt || form.is_unknown ? FILTER_QUERY_REFUSED
                                                                              : FILTER_QUERY_HIDDEN;
-    } else if (!form.defines_tables || !(found.changes_shown || found.is_in_doubt)) {
+    } else if (!form.defines_tables ||
+               !(found.changes_shown || found.is_in_doubt || form.is_unknown)) {
         result = FILTER_QUERY_HIDDEN;
     } else if (form.is_unknown || found.is_in_doubt || form.copies_rows || found.all.err) {
         result = FILTER_QUERY_REFUSED;

@@ -18,6 +18,7 @@ struct target {
     bool has_default_db;   /* the event has named the database, and not the text */
     bool is_altered;       /* in the sense of query_may_alter */
     bool is_model;         /* CREATE TABLE copies its definition with LIKE */
+    bool is_new;           /* see struct query_name */
     struct span written;
 };
 
@@ -26,7 +27,7 @@ struct statement {
     struct query_lex lex;
     void (*found)(struct statement *s, const struct target *target); /* may be NULL */
     void *arg;
-    bool is_unknown, drops_foreign_key, reads_model;
+    bool is_unknown, drops_foreign_key, reads_model, reads_new_name;
     bool defines_tables, copies_rows; /* see struct query_form */
     unsigned names_per_item;
     const uint8_t *name_end; /* in the text, of the name that was read last */
@@ -79,8 +80,10 @@ static bool read_name(struct statement *s, char name[NAME_SIZE])
 
 static void read_table(struct statement *s, bool is_altered)
 {
-    struct target t = {
-        .is_altered = is_altered, .is_model = s->reads_model, .written.data = token_start(s)};
+    struct target t = {.is_altered = is_altered,
+                       .is_model = s->reads_model,
+                       .is_new = s->reads_new_name,
+                       .written.data = token_start(s)};
     take(s, "."); /* .name is a table of the default database */
     if (!read_name(s, t.table)) {
         return;
@@ -113,16 +116,28 @@ static bool take_condition(struct statement *s)
 
 /* ---- changes of rows ---- */
 
-/* Reads the tables of a join. Which of them are changed is not examined. */
+static bool is_subquery(struct query_lex l)
+{
+    return query_lex_take(&l, "(") && query_lex_is(&l, "SELECT|WITH|VALUES|TABLE");
+}
+
+/* Reads the tables of a join, also those of joins in parentheses. Which of them are changed is not
+ * examined. */
 static void read_join(struct statement *s)
 {
     do {
-        take_all(s, "(");
-        if (!is(s, "SELECT|WITH")) {
+        while (!is_subquery(s->lex) && take(s, "(")) {
+            s->lex.entered = s->lex.depth;
+        }
+        if (!is_subquery(s->lex)) {
             read_table(s, true);
         }
-        query_lex_find(&s->lex, ",|JOIN|STRAIGHT_JOIN|SET|WHERE|ORDER|RETURNING");
+        while (query_lex_find(&s->lex, ",|JOIN|STRAIGHT_JOIN|SET|WHERE|ORDER|RETURNING|FOR") &&
+               take(s, "FOR")) {
+            take(s, "JOIN|ORDER"); /* an index hint, such as USE INDEX FOR JOIN (i) */
+        }
     } while (take(s, ",|JOIN|STRAIGHT_JOIN"));
+    s->is_unknown = s->is_unknown || s->lex.entered;
 }
 
 static void read_delete(struct statement *s)
@@ -183,7 +198,8 @@ static void read_alter_table(struct statement *s)
 
     s->lex = table;
     read_table(s, !is_harmless);
-    while (query_lex_find(&s->lex, "RENAME|TABLE|DROP|TRUNCATE")) {
+    while (query_lex_find(&s->lex, "RENAME|TO|TABLE|DROP|TRUNCATE")) {
+        s->reads_new_name = is(s, "RENAME") || take(s, "TO");
         if (take(s, "DROP|TRUNCATE")) {
             s->effects |= is(s, "PARTITION") ? QUERY_REMOVES_ROWS : 0;
             s->drops_foreign_key = s->drops_foreign_key || is(s, "FOREIGN|CONSTRAINT");
@@ -297,7 +313,8 @@ static void read_rename(struct statement *s)
     take_condition(s);
     do {
         read_table(s, true);
-    } while (skip_past(s, "TO|,"));
+        s->reads_new_name = query_lex_find(&s->lex, "TO|,") && is(s, "TO");
+    } while (take(s, "TO|,"));
 }
 
 static void read_ddl(struct statement *s)
@@ -438,7 +455,7 @@ static void visit_target(struct statement *s, const struct target *t)
     bool db_is_utf8 = name_to_utf8(t->has_default_db ? QUERY_UTF8 : s->lex.charset, t->db, db);
     bool is_utf8 = name_to_utf8(s->lex.charset, t->table, table) && db_is_utf8;
     visitor->found(visitor->arg, &(struct query_name){db, table[0] ? table : NULL, t->written,
-                                                      is_utf8, t->is_model});
+                                                      is_utf8, t->is_model, t->is_new});
 }
 
 struct query_form query_each_name(const struct event_query *q, enum flavour flavour,

@@ -38,6 +38,7 @@ struct query_name {
     struct span written;    /* the name in the statement's text, with its database and quotes */
     bool is_utf8;           /* false: `db` or `table` could not be converted to UTF-8 */
     bool is_model;          /* the table after LIKE in CREATE TABLE, which is not changed */
+    bool is_new;            /* the name that a table gets by RENAME, or a partition by CONVERT */
 };
 
 struct query_form {

@@ -149,6 +149,7 @@ void query_lex_next(struct query_lex *l)
     }
     l->text.len = (size_t)(c->p - l->text.data);
     l->depth -= first == ')' && l->depth;
+    l->entered = l->entered < l->depth ? l->entered : l->depth;
 }
 
 void query_lex_begin(struct query_lex *l, const struct event_query *q, bool runs_mariadb_comments)
@@ -189,7 +190,7 @@ bool query_lex_take(struct query_lex *l, const char *words)
 
 bool query_lex_find(struct query_lex *l, const char *words)
 {
-    while (l->token != QUERY_TOKEN_END && (l->depth || !query_lex_is(l, words))) {
+    while (l->token != QUERY_TOKEN_END && (l->depth > l->entered || !query_lex_is(l, words))) {
         /* after a dot, a keyword is a name */
         bool is_dot = query_lex_is(l, ".");
         query_lex_next(l);

@@ -35,6 +35,7 @@ struct query_lex {
     struct span text; /* without its quotes */
     uint8_t quote;    /* the closing quote, which is doubled inside `text` */
     size_t depth;     /* open parentheses around it; they do not count for themselves */
+    size_t entered;   /* the outermost of them, inside which query_lex_find looks too */
 };
 
 /* Afterwards the first token is the current one. */

@@ -75,12 +75,21 @@ static void statements_lose_the_names_of_other_tables(void)
         {"CREATE TABLE shop.a (SELECT * FROM pay)", refused},
         {"CREATE TABLE shop.a AS TABLE pay", refused},
         {"DROP TABLE `pay`,people,x.y,shop.a,z", "DROP TABLE       people    ,shop.a  "},
-        {"CREATE TABLE people (LIKE `x`.pay)", "CREATE TABLE people (LIKE _1     )"},
+        {"CREATE TABLE people (LIKE `x`.pay)", "CREATE TABLE people (LIKE _2     )"},
         {"RENAME TABLE people TO old, new TO people", "RENAME TABLE people TO _1 , _2  TO people"},
         {"RENAME TABLE x TO y, shop.a TO tmp, people TO shop.a, tmp TO people",
          "RENAME TABLE         shop.a TO _3 , people TO shop.a, _3  TO people"},
         {"ALTER TABLE people EXCHANGE PARTITION p WITH TABLE pay",
-         "ALTER TABLE people EXCHANGE PARTITION p WITH TABLE _1 "},
+         "ALTER TABLE people EXCHANGE PARTITION p WITH TABLE _2 "},
+        {"ALTER TABLE people CONVERT PARTITION p TO TABLE pay",
+         "ALTER TABLE people CONVERT PARTITION p TO TABLE _1 "},
+        {"TRUNCATE \"crm\".\"people\"", refused}, /* prepared under ANSI_QUOTES, and run without */
+        {"UPDATE (pay JOIN people USING (id)) JOIN x USING (id) SET n = 1", refused},
+        {"UPDATE pay LEFT JOIN (x, (people)) ON f(a, b) SET n = 1", refused},
+        {"UPDATE ((SELECT a, b FROM x WHERE a) d JOIN people) SET n = 1", refused},
+        {"UPDATE ((SELECT a FROM x) ORDER BY a) d JOIN people SET n = 1", refused},
+        {"UPDATE pay USE INDEX FOR ORDER BY (i) JOIN people SET n = 1", refused},
+        {"UPDATE (pay JOIN x ON f(a, people)) JOIN (SELECT 1 FROM y, people) d SET n = 1", hidden},
     };
     const struct table_list tables = {.patterns = "shop.*, crm.people"};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
