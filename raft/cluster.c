@@ -262,6 +262,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
             (unsigned long long)index, (unsigned long long)effect.head.node);
     }
     cluster_give_to_store(c, index, &effect);
+    cluster_report_compare(c);
     size_t raw = effect.events.unpacked ? buf->len - effect.events.packed + effect.events.n
                                         : buf->len;
     /* counts the decompressed size, because these bytes are in memory until storage has written
@@ -424,6 +425,7 @@ static int cluster_open_formation(struct cluster *c, const struct cluster_option
     }
     rv = rv ? rv : level_check(c->rio, o->data_dir, c->level, em);
     rv = rv ? rv : recover_finish(c->rio, &c->formation, em);
+    rv = rv ? rv : formation_check_bar(&c->formation, em);
     return rv ? rv : cluster_check_formation(c, o, em);
 }
 

@@ -215,6 +215,8 @@ void cluster_report_close(struct cluster *c);
 /* Appends this node's report for member `to`. */
 void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b);
 void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body);
+/* Call it after each applied entry. Ends the node if its binlog files differ from the leader's. */
+void cluster_report_compare(struct cluster *c);
 /* The member's last status report. NULL: none has come from its current data directory. */
 const struct cluster_member_info *cluster_report_of(const struct cluster *c, uint64_t id);
 /* Is the member drained, by its last report? The member may be this node. */
@@ -289,6 +291,9 @@ void net_close(struct cluster *c, void (*closed)(void *cluster));
 /* Call this when this node's log has its first entry. Stores that the cluster is formed, and tells
  * the other nodes. */
 void net_formed(struct cluster *c);
+
+/* Ends the node, and keeps it from starting again with this data directory (formation_bar). */
+void net_give_up_for_good(struct cluster *c, const char *text);
 /* Sets the members to which this node connects. An incarnation of 0 is that of a planned member
  * whose data directory is not known yet. */
 void net_members(struct cluster *c, const struct formation_member *members, size_t n);

@@ -29,6 +29,7 @@
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 enum {
@@ -47,6 +48,11 @@ struct reports {
     struct waiters polls, reads;
     /* number of our newest request for new reports from all members (a round); 0: none yet */
     uint64_t round;
+    /* The leader had this state_files_sum after the entry `index`. It is compared when this node
+     * gets there. */
+    struct {
+        uint64_t index, files_sum, leader;
+    } expected;
 };
 
 /* The last report of a member; NULL: none has come. It may come from an earlier data directory. */
@@ -76,6 +82,7 @@ static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need
     F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room), F(flag, fetch_waits_for_room)};
 static const struct field lead_fields[] = {F(u8, drain), F(u64, chosen_term)};
 static const struct field release_fields[] = {F(u32, released)};
+static const struct field history_fields[] = {F(u64, files_sum)};
 #undef F
 /* clang-format on */
 
@@ -88,6 +95,7 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
         /* the others refuse this node if it ever comes back with a lower term */
         .term = rio_term(c->rio),
         .applied = c->state->index,
+        .files_sum = state_files_sum(c->state),
         .stored = core_stored(c->core),
         .leader_id = cluster_leader(c),
         .drain = cluster_drain_of(c, c->id),
@@ -128,6 +136,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(room_fields));
     fields_put(b, &r, FIELDS(lead_fields));
     fields_put(b, &r, FIELDS(release_fields));
+    fields_put(b, &r, FIELDS(history_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -145,6 +154,37 @@ void cluster_poll_wake(struct cluster *c)
 {
     if (c->reports->polls.first && poll_all_answered(c)) {
         env_timer_start(&c->reports->polls.timer, 0);
+    }
+}
+
+/* Raft takes two logs for equal if an entry has the same index and term in both. After a member was
+ * restored from an old disk image, that need not be true.
+ *
+ * Example: n1 and n3 commit entries in term 3 while n2 is down. n1 dies, and n3 is restored from an
+ * older image. n2 and n3 cannot know what they lack, and use term 3 again. When n1 returns, its log
+ * seems to fit, but its binlog files differ. */
+void cluster_report_compare(struct cluster *c)
+{
+    if (c->reports->expected.index != c->state->index || !c->reports->expected.files_sum ||
+        c->reports->expected.files_sum == state_files_sum(c->state)) {
+        return;
+    }
+    LOCAL_STR(text) = mem_printf(
+        "the binlog files of node %" PRIu64 " differ from those of the leader, node %" PRIu64
+        ". Was another member restored from an old disk image? Then commits may be lost that only this node has: keep a copy of its data directory. After that, on any member run: holdfast member replace %" PRIu64
+        "; then empty the data directory and start this node",
+        c->id, c->reports->expected.leader, c->id);
+    net_give_up_for_good(c, text);
+}
+
+static void cluster_expect_files(struct cluster *c, const struct cluster_member_info *r)
+{
+    /* A node that lags keeps its older expectation, or it would never reach one. */
+    if (r->id == cluster_leader(c) && c->reports->expected.index <= c->state->index) {
+        c->reports->expected.index = r->applied;
+        c->reports->expected.files_sum = r->files_sum;
+        c->reports->expected.leader = r->id;
+        cluster_report_compare(c);
     }
 }
 
@@ -175,6 +215,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(release_fields));
     }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(history_fields));
+    }
     r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);
     r.at = env_now(c->loop);
@@ -190,6 +233,7 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
         before = place->id == id ? place->round : 0;
         r.round = r.round ? r.round : before;
         *place = r;
+        cluster_expect_files(c, &r);
         cluster_members_wake(c);
         if (r.round != before) {
             net_report(c, id);

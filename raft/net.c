@@ -58,6 +58,14 @@ static void net_give_up(struct cluster *c, const char *text)
     }
 }
 
+void net_give_up_for_good(struct cluster *c, const char *text)
+{
+    if (!c->net->ended) {
+        formation_bar(&c->formation, text);
+        net_give_up(c, text);
+    }
+}
+
 /* ---- hello ---- */
 
 static void net_fill_hello(void *owner, uint64_t to, struct message_hello *h)
@@ -312,8 +320,9 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
         }
         net_give_up(c, why->text);
         break;
+    /* At its next start this node may meet only members that do not know what it has lost. */
+    case REFUSAL_LOST: net_give_up_for_good(c, why->text); break;
     case REFUSAL_INCARNATION:
-    case REFUSAL_LOST:
     case REFUSAL_LEVEL: net_give_up(c, why->text); break;
     /* The sender may not know yet that the cluster waits for this node, but perhaps the leader
      * does. So this node asks to join. */

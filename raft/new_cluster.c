@@ -227,7 +227,8 @@ int recover_finish(struct rio *rio, struct formation *f, struct errmsg *em)
     if (f->phase != FORMATION_ALONE) {
         return 0;
     }
-    int rv = recover_read_log(&log, em);
+    int rv = formation_lift_bar(f, em);
+    rv = rv ? rv : recover_read_log(&log, em);
     if (rv) {
         recover_free_log(&log);
         return rv;

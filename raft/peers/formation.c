@@ -27,6 +27,7 @@ enum { FILE_MAX = 64 << 10, PATH_BYTES = 4096 };
 enum { FORMATION_VERSION = 1, FORMATION_VERSION_ALONE, FORMATION_VERSION_REMOVED };
 
 #define FILE_NAME "cluster"
+#define BARRED_NAME "barred"
 
 /* ---- bytes ---- */
 
@@ -389,6 +390,32 @@ void formation_joined(struct formation *f, const char *cluster,
     if (news) {
         env_log(f->loop, ENV_INFO, "raft: joined cluster %s members=%zu", f->cluster, n);
     }
+}
+
+/* ---- barred ---- */
+
+void formation_bar(const struct formation *f, const char *why)
+{
+    struct errmsg em;
+    if (env_replace_file(f->loop, f->dir, BARRED_NAME, why, strlen(why), &em)) {
+        env_log(f->loop, ENV_ERROR,
+                "raft: %s; do not start this node again with this data directory", em.text);
+    }
+}
+
+int formation_check_bar(const struct formation *f, struct errmsg *em)
+{
+    LOCAL_STR(path) = mem_printf("%s/" BARRED_NAME, f->dir);
+    LOCAL_BUF(why, FILE_MAX);
+    int rv = env_read_file(f->loop, path, &why, em);
+    return rv == E_NOTFOUND ? 0 : rv ? rv : err_set(em, E_INVALID, "%s", buf_cstr(&why));
+}
+
+int formation_lift_bar(const struct formation *f, struct errmsg *em)
+{
+    LOCAL_STR(path) = mem_printf("%s/" BARRED_NAME, f->dir);
+    int rv = env_unlink(f->loop, path, em);
+    return rv == E_NOTFOUND ? 0 : rv ? rv : env_sync_dir(f->loop, f->dir, em);
 }
 
 /* ---- alone ---- */

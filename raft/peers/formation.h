@@ -126,6 +126,14 @@ void formation_alone(struct formation *f, const char *address, uint64_t counter)
  * until the node ends. At the next start it is REMOVED, and the node must not run. */
 void formation_removed(struct formation *f, const char *why);
 
+/* This data directory has lost entries, or has another history than the cluster. Stores the reason
+ * in the file raft/barred. Unlike a removed node, a barred one may still become a new cluster,
+ * because no better copy may be left. */
+void formation_bar(const struct formation *f, const char *why);
+/* E_INVALID, with the stored reason: the node must not start. */
+int formation_check_bar(const struct formation *f, struct errmsg *em);
+int formation_lift_bar(const struct formation *f, struct errmsg *em);
+
 /* Converts between a member and the address that libraft has for it: "host:port/incarnation". */
 void formation_address(const struct formation_member *m, char *text, size_t size);
 /* Reads such an address into *m, and leaves m->id unchanged. E_INVALID: the text is malformed. */

@@ -931,3 +931,9 @@ int state_decode(struct cur *c, struct state **out)
     *out = s;
     return 0;
 }
+
+uint64_t state_files_sum(const struct state *s)
+{
+    const struct state_file *file = state_file(s);
+    return file ? ((file->era + file->size) << 32 | s->proof.all_crc) | UINT64_C(1) << 63 : 1;
+}

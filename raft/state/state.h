@@ -118,6 +118,10 @@ void state_free(struct state *s);
 int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
                 struct state_effect *effect);
 
+/* A checksum of where the binlog files end, and of the newest one. Never 0. It is the same on all
+ * members after the same entry. */
+uint64_t state_files_sum(const struct state *s);
+
 void state_encode(const struct state *s, struct buf *b);
 int state_decode(struct cur *c, struct state **s); /* E_MALFORMED, E_VERSION */
 

@@ -139,6 +139,46 @@ def test_five_nodes_shrink_to_three_and_the_removed_ones_stay_away(site):
         check_recover_fails(node, "was removed from cluster", "--yes")
 
 
+@flavours(full=MARIADB)
+def test_a_node_with_commits_that_an_old_disk_has_lost_stops_and_keeps_them(world):
+    """Both histories have the same terms, so Raft itself sees no difference."""
+    cluster = world.cluster()
+    source = world.followed_source(cluster)
+    first, (second, third) = cluster.leader(), cluster.followers()
+    source.stop()
+    world.run("cp", "-a", source.dir, world.dir / "old-source")
+    second.stop()
+    third.pause()
+    shutil.copytree(third.dir / "data", third.dir / "old")
+    third.resume()
+    lead(cluster, third)
+    source.start()
+    source.sql("CREATE DATABASE lost; CREATE TABLE lost.t AS SELECT REPEAT('x', 1500000) AS b")
+    first.wait_files_equal(source)
+    wait_until(lambda: list(first.dir.glob("data/raft/snapshot*")))  # now it remembers what is committed
+    lost_term, had = first.variables()["term"], [file.read_bytes() for file in first.binlogs()]
+    third.kill()
+    source.kill()
+    first.stop()
+
+    for old, now in ((third.dir / "old", third.dir / "data"), (world.dir / "old-source", source.dir)):
+        shutil.rmtree(now)
+        old.rename(now)
+    second.start()
+    third.start()
+    source.start()
+    for n in range(30):
+        source.sql(f"CREATE DATABASE other{n}")
+        second.wait_files_equal(source)
+    if second.variables()["term"] != lost_term:
+        pytest.skip("an election has taken two rounds")
+    for _ in range(2):
+        check_start_fails(first, "differ from those of the leader")
+    assert b"CREATE DATABASE lost" in had[-1] and [file.read_bytes() for file in first.binlogs()] == had
+    world.run(*recover_command(first), "--yes")
+    first.start()
+
+
 @flavours(full=MYSQL, soak=NEWEST)
 def test_a_voter_with_an_old_or_empty_disk_is_refused_until_it_is_replaced(site):
     cluster, ledger = site.grow_to(3), site.world.ledger
@@ -155,6 +195,11 @@ def test_a_voter_with_an_old_or_empty_disk_is_refused_until_it_is_replaced(site)
     data.rename(true)
     old.rename(data)
     assert "holdfast member replace 3;" in check_start_fails(node, "has lost data that it had acknowledged")
+    for other in (cluster[1], cluster[2]):  # it remembers the refusal, so it needs nobody to repeat it
+        other.pause()
+    check_start_fails(node, "has lost data that it had acknowledged")
+    for other in (cluster[1], cluster[2]):
+        other.resume()
     shutil.rmtree(data)
     check_start_fails(node, "is empty but cluster")
 
