@@ -122,7 +122,9 @@ static void monitor_logged_in(void *owner)
     const char *uuid = state_uuid(cluster_state(m->cluster));
     char sql[160];
     m->error[0] = 0;
-    snprintf(sql, sizeof sql, "SET @replica_uuid= '%.36s', @slave_uuid= '%.36s'", uuid, uuid);
+    /* Without autocommit the session would keep its locks, and block CREATE USER and GRANT. */
+    snprintf(sql, sizeof sql, "SET @replica_uuid= '%.36s', @slave_uuid= '%.36s', autocommit = 1",
+             uuid, uuid);
     monitor_query(m, sql, monitor_uuid_set);
 }
 
