@@ -322,6 +322,9 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
         (void)(replica_stop(r, s) && channel_point(x, &node->addr, password) &&
                replica_start(r, s));
         w->pointed_at = clock_seconds();
+        /* MySQL may take a minute to stop within a transaction. That time is not the nodes' fault.
+         */
+        w->connected_at += w->pointed_at - now;
     }
 }
 
