@@ -7,6 +7,7 @@
 #include "tools/ops/inspect.h"
 
 #include "protocol/admin/checks.h"
+#include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
@@ -416,7 +417,9 @@ static void ask_cluster_account(struct question *q)
     struct env_addr node;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     sql_literal(&sql, "CHECK LOGIN AT ", q->s->name);
-    if (run_ok(r) && !run_try(r, buf_cstr(&sql))) {
+    /* The statement changes nothing, so it is repeated if the lead has just moved. */
+    if (run_ok(r) && !run_try(r, buf_cstr(&sql)) &&
+        (r->node->error_number != ADMIN_OUTCOME_UNKNOWN || !run_try(r, buf_cstr(&sql)))) {
         found(q, "the cluster cannot log in there: %s. Has its account been replicated yet?",
               r->node->error);
         return;
