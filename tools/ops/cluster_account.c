@@ -132,7 +132,7 @@ static void account_put_options(struct run *r, struct server *s, const char *use
     LOCAL_BUF(name, RUN_TEXT_MAX);
     sql_literal(&name, "", user);
     sql_literal(&name, "@", host);
-    if (s->flavour == FLAVOUR_MYSQL) {
+    if (s->flavour == FLAVOUR_MYSQL && s->version >= 80017) {
         server_ask(r, s, "SET print_identified_with_as_hex = ON");
     }
     const char *text = strstr(server_value(r, s, "SHOW CREATE USER %s", buf_cstr(&name)),
@@ -255,6 +255,16 @@ bool cluster_account_admit_denied(struct run *r, struct server *s, const struct 
 {
     LOCAL_STR(before) = mem_printf("Access denied for user '%s'@'", a->user);
     const char *at = a->is_new ? strstr(error, before) : NULL;
+    /* MySQL may answer an unknown account with error 1524, which names no host. Then try the host
+     * of this program, which usually runs on a node. */
+    if (a->is_new && strstr(error, "(1524)")) {
+        const char *sign = strrchr(server_value(r, s, "SELECT USER()"), '@');
+        LOCAL_STR(own) = mem_str(sign ? sign + 1 : "");
+        if (own[0]) {
+            account_create_for(r, s, a, own, NULL);
+        }
+        return own[0];
+    }
     size_t n = at ? strcspn(at + strlen(before), "'") : 0;
     if (!n || n >= ACCOUNT_HOST_SIZE) {
         return false;
