@@ -211,7 +211,7 @@ def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, 
     topology = Topology(world, cables=True).prepare()
     topology.load()
     cable = topology.cables[getattr(topology, role)]
-    trouble = getattr(cable, fault)(matching=f"(?i)^SET GLOBAL .*{statement}", user="ops")
+    trouble = getattr(cable, fault)(matching=f"(?i)^SET (GLOBAL|PERSIST) .*{statement}", user="ops")
 
     topology.ops("switch", topology.heir, "--wait", "30", check=False)
 
