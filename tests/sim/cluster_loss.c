@@ -429,6 +429,18 @@ static size_t loss_choose_part(struct loss *l, size_t held, size_t all)
     return rng_chance(rng, 60) ? (size_t)rng_between(rng, 1, held) : held;
 }
 
+/* The server's first own commit ends a file, and the head of the next file lacks it.
+ * history_put_gtids writes such a head into every third file. */
+static void loss_commit_before_rotation(struct history *h)
+{
+    uint64_t wall = (uint64_t)WALL_SECONDS * 1000000;
+    while (h->n_files % 3 != 2) {
+        history_begin_file(h, wall, false);
+    }
+    (void)history_txn(h, HISTORY_ROWS, 1, wall, true);
+    history_begin_file(h, wall, false);
+}
+
 static void loss_promote_next(struct loss *l, size_t part)
 {
     struct world *w = &l->w;
@@ -444,6 +456,9 @@ static void loss_promote_next(struct loss *l, size_t part)
     l->hosts[next] = sim_host_new(w->sim, name);
     l->sources[next] = source_sim_new(l->hosts[next], &o);
     loss_replicate(l, source_sim_history(l->sources[next]), old, 0, part);
+    if (old->flavour == FLAVOUR_MYSQL && part == l->held && !l->by_handover && o.clients % 2) {
+        loss_commit_before_rotation(source_sim_history(l->sources[next]));
+    }
     source_sim_start(l->sources[next]);
 }
 
