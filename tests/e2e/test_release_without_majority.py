@@ -57,6 +57,42 @@ def test_the_node_remembers_the_release_and_tells_the_cluster(world):
     check_no_failover(topology)
 
 
+@flavours(full=BOTH)
+def test_a_node_that_has_missed_a_failover_does_not_release_the_old_source(world):
+    topology = Topology(world).prepare()
+    cluster, old = topology.cluster, topology.source
+    lone = cluster.followers()[-1]
+    old.sql("CREATE TABLE hf_load.large AS SELECT REPEAT('x', 1500000) AS b")
+    wait_until(lambda: list(lone.dir.glob("data/raft/snapshot*")))  # so it knows the source after a start
+    lone.stop()
+    old.pause()
+    topology.ops("promote", topology.heir, "--force")
+    for node in cluster:
+        if node is not lone:
+            node.kill()
+    old.resume()
+    lone.start()
+    lone.refused("seem to have promoted", *topology.ops_words("release", "--yes"))
+    assert old.semi_sync()["status"] == "ON"
+    assert not topology.heir.sql("SELECT 1 FROM mysql.user WHERE User = 'holdfast_released'")
+
+
+@flavours(full=MARIADB)
+def test_a_failover_notices_a_mark_that_comes_while_it_runs(world):
+    topology = Topology(world).prepare()
+    cluster = topology.cluster
+    cluster.wait_variable("source_fenced", "yes")
+    topology.source.kill()
+    cluster.wait_variable("source_phase", "wait|connecting")
+    promote = world.start(*cluster.any().command(*topology.ops_words("promote", topology.heir)), log="promote.log",
+                          env={"HOLDFAST_PAUSE_AFTER": "closed"})
+    wait_until(lambda: promote.paused)
+    topology.heir.locally("CREATE USER holdfast_released@localhost")
+    promote.resume()
+    assert promote.wait(60) == 1 and "source release has just run" in promote.output
+    assert topology.heir.read_only and topology.change()["step"] == "undone"
+
+
 @flavours(full=MYSQL, soak=MARIADB)
 def test_the_commits_are_not_cut_although_the_cluster_finds_no_mark(world):
     topology = release_and_crash(world, down=(1, 2))

@@ -157,7 +157,7 @@ static bool promote_await_candidate(struct promotion *p, struct server *chosen)
 static bool promote_attempt(struct promotion *p)
 {
     struct run *r = p->r;
-    LOCAL_SOURCE_CHANGE(c) = {.r = r};
+    LOCAL_SOURCE_CHANGE(c) = {.r = r, .accepts_loss = !p->fenced && !r->options.unattended};
     snprintf(c.from, sizeof c.from, "%s", p->from);
     promote_await_candidate(p, &c.new);
     source_change_run(&c, r->options.unattended ? HANDOVER_AUTO : HANDOVER_PROMOTE,

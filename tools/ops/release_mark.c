@@ -43,28 +43,63 @@ static void mark_candidate(struct run *r, const char *address)
     }
 }
 
+static bool is_other_candidate(const struct known_server *k, const struct server *source)
+{
+    return k->candidate && k->address[0] && k->server_id != source->server_id;
+}
+
+/* A failover stops the candidate's replication and switches its semi-sync on before it looks for
+ * the mark. An old source that has not rejoined looks the same, but is read-only. */
+static bool seems_promoted(struct run *r, const struct known_server *k)
+{
+    LOCAL_SERVER(s);
+    bool seems = server_connect(r, &s, k->address) && server_find_plugin(r, &s) &&
+                 server_look(r, &s) && !s.applies &&
+                 ((s.semi_sync_on && !k->replaced_by) || (!s.channels && !s.read_only));
+    run_recover(r, NULL); /* a server that is out of reach gets no mark either, which is reported */
+    return seems;
+}
+
+static void check_none_is_promoted(struct run *r, const struct server *source)
+{
+    for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
+        if (is_other_candidate(&r->servers[i], source) && seems_promoted(r, &r->servers[i])) {
+            run_fail(
+                r,
+                "%s is not released, because the other nodes seem to have promoted %s, or to be doing so.\nOnly if that is certainly wrong, run on %s: SET GLOBAL %s_enabled = OFF",
+                source->name, r->servers[i].address, source->name, source->plugin);
+        }
+    }
+}
+
 void release_mark_others(struct run *r, const struct server *source, struct buf *unmarked)
 {
+    if (!run_ok(r)) {
+        return;
+    }
+    known_servers_read_local(r);
+    if (run_recover(r, "cannot list the candidates")) {
+        buf_str(unmarked, "any candidate");
+    }
+    r->connect_quickly = true;
+    check_none_is_promoted(r, source);
     if (!run_ok(r)) {
         return;
     }
     run_say(r, "Mark the release, so that the nodes do not fail over when they return:");
     run_change(r, "ALTER NODE SOURCE RELEASED");
     run_recover(r, "the node may forget the release");
-    known_servers_read_local(r);
-    if (run_recover(r, "cannot list the candidates")) {
-        buf_str(unmarked, "any candidate");
-    }
-    r->connect_quickly = true;
     for (size_t i = 0; i < r->n_servers; i++) {
         const struct known_server *k = &r->servers[i];
-        if (k->candidate && k->address[0] && k->server_id != source->server_id) {
+        if (is_other_candidate(k, source)) {
             mark_candidate(r, k->address);
             if (run_recover(r, "cannot mark a candidate")) {
                 buf_printf(unmarked, "%s%s", unmarked->len ? ", " : "", k->address);
             }
         }
     }
+    check_none_is_promoted(
+        r, source); /* a failover may have looked for the mark just before it came */
 }
 
 void release_mark_source(struct run *r, struct server *source)

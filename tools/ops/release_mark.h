@@ -13,6 +13,10 @@
  * `source promote` asks, and a rewind is refused. `source protect` drops the account on the source.
  * That is replicated, so a candidate loses its mark only when it has all that was committed before.
  *
+ * A failover may be running elsewhere at the same time. It looks for the mark once more before its
+ * last step, and the release looks at the candidates after it has marked them. So one of the two
+ * notices the other.
+ *
  * Failure mode: a mark cannot be made. That is a warning, because commits have to go on. */
 #ifndef HOLDFAST_TOOLS_OPS_RELEASE_MARK_H
 #define HOLDFAST_TOOLS_OPS_RELEASE_MARK_H
@@ -22,7 +26,8 @@
 #define RELEASED_USER "holdfast_released"
 
 /* Marks the node and the candidates. Call it before semi-sync is switched off. Appends the
- * addresses of the candidates that have got no mark. */
+ * addresses of the candidates that have got no mark. Fails if a candidate seems to have been
+ * promoted. */
 void release_mark_others(struct run *r, const struct server *source, struct buf *unmarked);
 /* Call it after semi-sync is switched off: the mark is a commit. */
 void release_mark_source(struct run *r, struct server *source);

@@ -19,6 +19,7 @@
 #include "tools/ops/known_servers.h"
 #include "tools/ops/cluster_verdict.h"
 #include "tools/ops/read_only.h"
+#include "tools/ops/release_mark.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 
@@ -131,6 +132,10 @@ static void change_decide(struct source_change *c)
             (server_look(r, &c->old) && gtid_brings_more(r->held, c->old.has))) {
             run_fail(r, "%s has not stayed read-only", c->from);
         }
+    }
+    if (!c->planned && !c->accepts_loss && run_ok(r) && release_mark_is_on(r, &c->new)) {
+        run_fail(r, "source release has just run without a majority, so %s may go on committing",
+                 c->from);
     }
     run_record(r, HANDOVER_FINAL);
 }

@@ -12,9 +12,10 @@ struct source_change {
     bool planned;                                      /* a switchover, not a failover */
     /* when the writes were stopped (clock_seconds; 0: not by this process), and for how long */
     double stopped_at, pause;
-    bool demoted;    /* the old source is a replica now */
-    bool judged;     /* the verdict was printed */
-    bool taken_back; /* the change has failed, and the cluster follows the old source again */
+    bool demoted;      /* the old source is a replica now */
+    bool judged;       /* the verdict was printed */
+    bool accepts_loss; /* the operator has accepted that the old source may have further commits */
+    bool taken_back;   /* the change has failed, and the cluster follows the old source again */
 };
 
 void source_change_free(struct source_change *c);
