@@ -207,7 +207,7 @@ def need_perl_program(name):
 
 @with_each_source
 def test_the_source_shows_where_the_node_can_be_reached(site):
-    assert (site.node.host, site.node.port) in [row[1:3] for row in site.source.sql("SHOW REPLICAS")]
+    wait_until(lambda: (site.node.host, site.node.port) in [row[1:3] for row in site.source.sql("SHOW REPLICAS")])
 
 
 @with_each_source
