@@ -19,7 +19,6 @@
 
 #include "tools/ops/advice.h"
 #include "tools/ops/difference.h"
-#include "tools/ops/known_servers.h"
 #include "tools/ops/own_id.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
@@ -275,10 +274,9 @@ void compensate_servers(struct run *r, struct server_list named)
     for (; run_ok(r) && n < named.n; n++) {
         servers[n] = (struct server){.conn = NULL};
         server_connect(r, &servers[n], named.addresses[n]);
-        server_identify(r, &servers[n]);
+        own_id_prepare(r, &servers[n]);
         server_look(r, &servers[n]);
     }
-    known_servers_read(r);
     /* Read the cluster's GTIDs after the servers'. Otherwise a server would seem to be ahead. */
     run_read_status_and_gtids(r);
     for (size_t i = 0; i < n; i++) {

@@ -12,7 +12,6 @@
 #include "protocol/base/mem.h"
 #include "tools/ops/advice.h"
 #include "tools/ops/difference.h"
-#include "tools/ops/known_servers.h"
 #include "tools/ops/nodes.h"
 #include "tools/ops/own_id.h"
 #include "tools/ops/own_transactions.h"
@@ -337,7 +336,7 @@ void examine_server(struct run *r, char *address)
     server_check_flavour(r, &s);
     server_find_plugin(r, &s);
     examine_refuse_waiting(r, &s);
-    if (!server_identify(r, &s) || !known_servers_read(r) || !own_id_check_complete(r, &s)) {
+    if (!own_id_prepare(r, &s) || !own_id_check_complete(r, &s)) {
         return;
     }
     LOCAL_DIFFERENCE(d) = difference_of(r, &s);

@@ -52,6 +52,12 @@ static enum own_id_gap own_id_worst_gap(const struct run *r, const struct server
     return worst;
 }
 
+bool own_id_prepare(struct run *r, struct server *s)
+{
+    return s->flavour == FLAVOUR_MARIADB ? server_identify(r, s) && known_servers_read_local(r)
+                                         : run_ok(r);
+}
+
 enum own_id_gap own_id_find_gap(struct run *r, struct server *s)
 {
     if (!run_ok(r) || s->flavour != FLAVOUR_MARIADB || !r->held ||

@@ -22,6 +22,10 @@ enum own_id_gap {
     OWN_ID_WOULD_SKIP        /* its position is before the last of them */
 };
 
+/* Reads the server's id and the known servers, for a command that needs them for nothing else. It
+ * works without a leader. */
+bool own_id_prepare(struct run *r, struct server *s);
+
 #define OWN_ID_WOULD_SKIP_TEXT \
     "lacks transactions that have its own server_id, and as a replica it would skip them without an error"
 #define OWN_ID_MAY_HAVE_SKIPPED_TEXT \
