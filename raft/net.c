@@ -321,7 +321,13 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
         net_give_up(c, why->text);
         break;
     /* At its next start this node may meet only members that do not know what it has lost. */
-    case REFUSAL_LOST: net_give_up_for_good(c, why->text); break;
+    case REFUSAL_LOST:
+        if (net_is_formed(c) && !strcmp(why->cluster, c->formation.cluster)) {
+            net_give_up_for_good(c, why->text);
+        } else {
+            net_give_up(c, why->text);
+        }
+        break;
     case REFUSAL_INCARNATION:
     case REFUSAL_LEVEL: net_give_up(c, why->text); break;
     /* The sender may not know yet that the cluster waits for this node, but perhaps the leader

@@ -857,7 +857,8 @@ static void only_the_last_word_of_a_member_is_remembered(void)
     UNIT_TRUE(remembers(REFUSAL_REMOVED, true));
     UNIT_TRUE(!remembers(REFUSAL_REMOVED, false));
     UNIT_TRUE(!remembers(REFUSAL_INCARNATION, true));
-    UNIT_TRUE(!remembers(REFUSAL_LOST, true));
+    UNIT_TRUE(remembers(REFUSAL_LOST, true));
+    UNIT_TRUE(!remembers(REFUSAL_LOST, false));
     UNIT_TRUE(!remembers(REFUSAL_LEVEL, true));
 }
 
