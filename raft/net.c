@@ -320,7 +320,8 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
         }
         net_give_up(c, why->text);
         break;
-    /* At its next start this node may meet only members that do not know what it has lost. */
+    /* This node has lost entries that it had acknowledged. Store the refusal: after a restart, the
+     * node might meet only members that do not know of the loss, and vote with them. */
     case REFUSAL_LOST:
         if (net_is_formed(c) && !strcmp(why->cluster, c->formation.cluster)) {
             net_give_up_for_good(c, why->text);

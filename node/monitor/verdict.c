@@ -75,7 +75,7 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
 {
     const struct checks *checks = report->checks;
     bool reported = !checks->n ||
-                    report->unseen_s >= UNSEEN_S; /* one such problem stands for all */
+                    report->unseen_s >= UNSEEN_S; /* settings_unchecked is added only once */
     if (reported) {
         struct problem *p = problem_add(
             list, PROBLEM_settings_unchecked, link->address, "the source's settings %s%s%s",

@@ -5,9 +5,9 @@
  * ROTATE event tells the replica where the dump begins. If that is in the middle of a file, the
  * format description of the file follows.
  *
- * The replica may ask for a place that does not exist here yet: there is no file at all, or the
- * file or position is after our end, because the replica has read more from the source itself. Then
- * the dump waits. Its heartbeats confirm the position that the replica has.
+ * The replica may ask for a position that this node does not have yet. Either the node has no
+ * binlog file, or the replica has read further on the source itself. Then the dump waits. Its
+ * heartbeats confirm the position that the replica has.
  *
  * Failure modes: the place never existed, or it is gone: see dump_error.c. */
 #include "node/serve/dump_impl.h"

@@ -15,7 +15,7 @@ void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY])
     CHECK(HMAC(EVP_sha256(), secret, SEAL_KEY, purpose, sizeof purpose, key->bytes, NULL));
     CHECK(HMAC(EVP_sha256(), key->bytes, SEAL_KEY, naming, sizeof naming, name, NULL));
     struct cur c = cur_of(name, sizeof name);
-    key->id = cur_u32(&c) | 1; /* 0 would mean that there is no key */
+    key->id = cur_u32(&c) | 1; /* never 0, because the id 0 means "no key" */
 }
 
 void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t nonce[SEAL_NONCE],

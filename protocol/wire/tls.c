@@ -29,7 +29,7 @@ struct tls_ctx {
     enum tls_mode mode;
     atomic_uint refs;
     uint8_t psk[TLS_PSK_BYTES];
-    char psk_identity[64]; /* the name of that key in the handshake; "": there is no key */
+    char psk_identity[64]; /* name of `psk` in the handshake; "": no pre-shared key */
     /* name that each peer's certificate must have (tls_ctx_require_peer), or NULL */
     char *peer_name;
 };

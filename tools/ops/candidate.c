@@ -76,7 +76,8 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     if (!inspect_server(r, s, &in)) {
         return false;
     }
-    /* The cluster has to know this before it decides on a failover, and on the rewind after it. */
+    /* The candidate shows that the source was released without a majority. Store that in the
+     * cluster at once: it forbids an automatic failover, and a rewind of the old source. */
     if (in.found[CONDITION_released][0]) {
         known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
     }

@@ -255,8 +255,9 @@ bool cluster_account_admit_denied(struct run *r, struct server *s, const struct 
 {
     LOCAL_STR(before) = mem_printf("Access denied for user '%s'@'", a->user);
     const char *at = a->is_new ? strstr(error, before) : NULL;
-    /* MySQL may answer an unknown account with error 1524, which names no host. Then try the host
-     * of this program, which usually runs on a node. */
+    /* MySQL may refuse the login of an unknown account with error 1524 in place of "Access denied".
+     * That error does not say from which host the node has connected. So create the account for the
+     * host of this program, which usually runs on a node. */
     if (a->is_new && strstr(error, "(1524)")) {
         const char *sign = strrchr(server_value(r, s, "SELECT USER()"), '@');
         LOCAL_STR(own) = mem_str(sign ? sign + 1 : "");

@@ -741,7 +741,8 @@ bool inspect_store(struct run *r, uint32_t server_id, const struct inspection *i
         /* The leader has newer answers about the settings of the source. */
         bool monitored = in->as == OF_SOURCE && CONDITION_ROWS[id].asked == ASKED_SETTING;
         const char *text = monitored ? "" : in->found[id];
-        /* The leader may have stored a release since the server was found to be unreachable. */
+        /* An unreachable server cannot show whether it was released. So keep the stored condition
+         * `released`, which the leader may have set meanwhile. */
         bool unknown = id == CONDITION_released && in->found[CONDITION_reachable][0];
         if (!unknown && strcmp(text, stored.found[id]) != 0) {
             LOCAL_STR(words) = mem_printf("CONDITION '%s'", CONDITION_ROWS[id].name);

@@ -76,8 +76,10 @@ static enum missed missed_check_upstream(struct run *r, const struct server *s, 
     return missed;
 }
 
-/* The mark is needed because the trace is lost as soon as the server logs anything itself, even a
- * FLUSH. A server that is being built has no GTIDs for a while. */
+/* Has this MariaDB server skipped transactions that carry its own server_id? The caller has to
+ * store a yes: the gap in gtid_binlog_state closes as soon as the server logs a statement of its
+ * own, even a FLUSH. A server that `replica add` is still building is not judged, because it has no
+ * GTIDs yet. */
 static bool missed_own_transactions(struct run *r, struct server *s)
 {
     if (server_is_source(r, s) ||

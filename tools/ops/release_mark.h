@@ -6,8 +6,8 @@
  *
  * So the release leaves a mark wherever the next majority, or a rewind, looks:
  * - on the node that it uses, which tells the next leader (node/monitor/released.c);
- * - on each candidate, as the account RELEASED_USER, which is not written to the binlog there;
- * - on the source, as the same account. That one is in the binlog, so rewind.c finds it.
+ * - on each candidate for a failover: the account RELEASED_USER, created with sql_log_bin = 0;
+ * - on the source: the same account. Its CREATE USER is in the binlog, where rewind.c finds it.
  *
  * Each mark becomes the condition `released`. One is enough: there is no automatic failover,
  * `source promote` asks, and a rewind is refused. `source protect` drops the account on the source.

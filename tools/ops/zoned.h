@@ -1,7 +1,8 @@
 /* zoned.h: finds stored values that depend on the time zone of the session that wrote the row.
  *
- * Example: `d DATE AS (DATE(ts)) VIRTUAL, KEY (d)`, where ts is a TIMESTAMP. A session in Tokyo
- * puts another day into the index than one in UTC. No checksum of the rows shows that. */
+ * Example: `d DATE AS (DATE(ts)) VIRTUAL, KEY (d)`, where ts is a TIMESTAMP. For 20:00 UTC, a
+ * session in Tokyo's time zone writes the next day's date into the index, and a session in UTC does
+ * not. A checksum of the rows does not read the index, so it misses the difference. */
 #ifndef HOLDFAST_TOOLS_OPS_ZONED_H
 #define HOLDFAST_TOOLS_OPS_ZONED_H
 
@@ -11,9 +12,9 @@
  * index on an expression. `with_stored`: also each such STORED column. Each text ends with a NUL.
  */
 bool zoned_put_names(struct run *r, struct server *s, bool with_stored, struct buf *names);
-/* Is UTC the default zone of the server's sessions, in winter and in summer? */
+/* Is UTC the default time zone of the server's sessions, in winter and in summer? */
 bool zoned_is_utc(struct run *r, struct server *s);
-/* Do the machines of two servers have the same zone? */
+/* Do the operating systems of both servers have the same time zone, in winter and in summer? */
 bool zoned_systems_agree(struct run *r, struct server *a, struct server *b);
 
 #endif

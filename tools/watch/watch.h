@@ -129,7 +129,7 @@ struct watch {
     double topology_at;       /* when the node was asked for it (clock_seconds); 0: never */
 };
 
-/* What the command line and watch.ini say. NULL: not given. */
+/* The options from the command line and watch.ini. NULL: not given. */
 struct watch_options {
     const char *listen, *cert, *key, *logins_file;
     const char *alarm_command, *alarm_state;
