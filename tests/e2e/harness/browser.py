@@ -17,8 +17,8 @@ class Browser:
 
     def run(self, node, *options, path=""):
         root = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to use its sandbox as root
-        return self.world.run("chromium", *OPTIONS, *root, f"--user-data-dir={self.world.dir}/chromium", *options,
-                              f"http://{node.http_address}/{path}", quiet=True).out
+        return self.world.run(*node.place.enter, "chromium", *OPTIONS, *root, f"--user-data-dir={self.world.dir}/chromium",
+                              *options, f"http://{node.http_address}/{path}", quiet=True).out
 
     def text(self, node, path=""):
         """What the page shows: a line for each section, with "|" where a part ends."""

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from .cli import Cli
+from .network import LOOPBACK
 from .node import FAULT
 from .process import Child, Process
 from .programs import built
@@ -23,6 +24,7 @@ FLOCK = "hhqqi4x"  # struct flock
 class Host(Cli):
     def __init__(self, world, number, address):
         self.world, self.number, self.address = world, number, address
+        self.place = LOOPBACK
         self.dir = world.dir / f"host{number}"
         self.dir.mkdir()
         self.enter, self.files, self.mounts = [], self.dir, None  # see use_small_disk

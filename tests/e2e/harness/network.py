@@ -2,16 +2,34 @@
 
 The test itself stays outside. It reaches servers and nodes through their Unix sockets.
 """
+import ctypes
 import os
 import shutil
 import subprocess
 from collections import namedtuple
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from .programs import built
 
-Place = namedtuple("Place", "host enter")  # `enter` is the words before a command that is to run there
+
+class Place(namedtuple("Place", "host enter")):
+    """`enter` is the words before a command that is to run there."""
+
+    def call(self, function):
+        """Calls the function in a thread that is in this place. A socket that it opens stays there."""
+        def inside():
+            with open(self.enter[1].removeprefix("--net=")) as namespace:
+                assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
+            return function()
+
+        if not self.enter:
+            return function()
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(inside).result()
+
+
 LOOPBACK = Place("127.0.0.1", ())
 
 

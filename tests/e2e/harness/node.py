@@ -81,7 +81,7 @@ class Node(Cli, SqlEndpoint):
     def wait_up(self):
         wait_until(lambda: not self.process.running or self.sql("SHOW STATUS"), 30, f"{self} answers")
         assert self.process.running, f"{self} ended while starting"
-        if self.http_address and self.place is LOOPBACK:
+        if self.http_address:
             wait_until(lambda: self.get("/metrics"), 30, f"{self} answers HTTP requests")
 
     def expect_end(self):
@@ -158,6 +158,7 @@ class Node(Cli, SqlEndpoint):
         else:
             connection = http.client.HTTPConnection(self.http_address, timeout=10)
         try:
+            self.place.call(connection.connect)
             connection.request(method, path, headers=headers or {})
             answer = connection.getresponse()
             return Answer(answer.status, answer.read().decode(), answer.headers)
