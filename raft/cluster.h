@@ -122,10 +122,15 @@ struct cluster_member_info {
     /* The term for which the member has handed the lead over because an operator said so; 0: none
      */
     uint64_t chosen_term;
-    uint32_t released;   /* see `released` in struct cluster_handler */
-    uint64_t files_sum;  /* state_files_sum after the entry `applied`; 0: the member does not say */
-    uint64_t behind_for; /* only on the leader: for how long the voter has not caught up, in ns */
-    uint64_t at;         /* when the report came, in ns of the loop's clock */
+    uint32_t released;  /* see `released` in struct cluster_handler */
+    uint64_t files_sum; /* state_files_sum after the entry `applied`; 0: the member does not say */
+    /* The member reaches a majority of the voters even without this node. */
+    bool does_without_us;
+    /* Only on the leader, of itself: for how long no other voter has said that, although the leader
+     * reaches enough of them, in ns. */
+    uint64_t only_link_for;
+    uint64_t behind_for;  /* only on the leader: for how long the voter has not caught up, in ns */
+    uint64_t at;          /* when the report came, in ns of the loop's clock */
     uint64_t incarnation; /* of the data directory that sent the report */
     /* what the operator wants this member to become (its plan); 0: there is no plan */
     enum member_goal goal;

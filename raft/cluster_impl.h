@@ -203,8 +203,12 @@ bool cluster_is_up(const struct cluster *c, uint64_t id);
 /* Counts the voters other than `id`, and those of them that are reachable. True: a majority of them
  * is reachable. */
 bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, size_t *voters);
-/* The same, but counts only voters on which commits can rely. The machine of a drained voter may go
- * down, and a voter that fetches files or whose disk hangs stores nothing new. */
+/* Are the reachable voters other than `id` a majority of all voters? So it is while `id` is down,
+ * and still a voter. */
+bool cluster_stays_a_majority(const struct cluster *c, uint64_t id);
+/* Like cluster_majority_without, but counts only voters on which commits can rely. The machine of a
+ * drained voter may go down, and a voter that fetches files or whose disk hangs stores nothing new.
+ */
 bool cluster_majority_stays_without(const struct cluster *c, uint64_t id, size_t *up,
                                     size_t *voters);
 
@@ -274,6 +278,8 @@ void cluster_succession_close(struct cluster *c);
 uint64_t cluster_best_successor(const struct cluster *c);
 /* On the leader: for how long this voter has not caught up, in ns; 0: it has, or it is unknown. */
 uint64_t cluster_behind_for(const struct cluster *c, uint64_t id);
+/* See only_link_for in struct cluster_member_info. */
+uint64_t cluster_only_link_for(const struct cluster *c);
 
 /* flow.c: entries on their way to the other members */
 void flow_open(struct cluster *c);

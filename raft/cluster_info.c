@@ -83,6 +83,13 @@ bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, 
     return *up > *voters / 2;
 }
 
+bool cluster_stays_a_majority(const struct cluster *c, uint64_t id)
+{
+    size_t up, others;
+    cluster_majority_without(c, id, &up, &others);
+    return up > cluster_voters(c) / 2;
+}
+
 static bool is_reliable(const struct cluster *c, uint64_t id)
 {
     const struct cluster_member_info *report = cluster_report_of(c, id);

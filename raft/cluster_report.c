@@ -83,6 +83,7 @@ static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need
 static const struct field lead_fields[] = {F(u8, drain), F(u64, chosen_term)};
 static const struct field release_fields[] = {F(u32, released)};
 static const struct field history_fields[] = {F(u64, files_sum)};
+static const struct field link_fields[] = {F(flag, does_without_us)};
 #undef F
 /* clang-format on */
 
@@ -119,6 +120,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     struct cluster_member_info r;
     struct formation_member self;
     cluster_own_report(c, &r);
+    r.does_without_us = c->started && cluster_stays_a_majority(c, to);
     /* asks the other member for a new report that repeats this number; 0: nobody here waits for
      * reports */
     r.round = c->reports->polls.first || c->reports->reads.first ? c->reports->round : 0;
@@ -137,6 +139,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(lead_fields));
     fields_put(b, &r, FIELDS(release_fields));
     fields_put(b, &r, FIELDS(history_fields));
+    fields_put(b, &r, FIELDS(link_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -217,6 +220,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     }
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(history_fields));
+    }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(link_fields));
     }
     r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);
@@ -329,6 +335,7 @@ static void cluster_fill_info(const struct cluster *c, const struct formation_me
     info->reported = self || r;
     info->age = info->reported ? env_now(c->loop) - info->at : 0;
     info->behind_for = cluster_behind_for(c, m->id);
+    info->only_link_for = self ? cluster_only_link_for(c) : 0;
     info->polled = c->reports->round && info->answered == c->reports->round;
     snprintf(info->address, sizeof info->address, "%s", m->address);
     if (!self) {

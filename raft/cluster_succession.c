@@ -71,6 +71,7 @@ struct succession {
     bool drain_holds;   /* the hold also applies although this node is drained */
     bool is_chosen;     /* an operator has made this node the leader */
     uint64_t calm_since;
+    uint64_t only_link_since; /* the other voters reach this node, but not each other; 0: they do */
     /* the end of the log at `marked_at`, and at the mark before that */
     uint64_t marked_at, last_mark, caught_up_index;
     uint64_t overtaken_since, overtaken_at_index; /* a majority has more than this node's disk */
@@ -473,6 +474,26 @@ static void succession_note_behind(struct cluster *c)
     }
 }
 
+uint64_t cluster_only_link_for(const struct cluster *c)
+{
+    uint64_t since = c->leading ? c->succession->only_link_since : 0;
+    return since ? env_now(c->loop) - since : 0;
+}
+
+static void succession_note_links(struct cluster *c)
+{
+    struct succession *n = c->succession;
+    struct successor s;
+    bool is_only_link = cluster_stays_a_majority(c, c->id);
+    for (unsigned at = 0; successor_next(c, &at, &s);) {
+        const struct cluster_member_info *report = cluster_report_of(c, s.id);
+        is_only_link = is_only_link && !(report && report->does_without_us);
+    }
+    if (!is_only_link || !n->only_link_since) {
+        n->only_link_since = is_only_link ? env_now(c->loop) : 0;
+    }
+}
+
 static void succession_note_term(struct cluster *c)
 {
     struct succession *n = c->succession;
@@ -484,7 +505,7 @@ static void succession_note_term(struct cluster *c)
         n->drain_holds = cluster_drain_of(c, c->id);
         n->is_chosen = false;
         n->calm_since = now;
-        n->overtaken_since = 0;
+        n->overtaken_since = n->only_link_since = 0;
         n->source_was_lost = false;
         memset(n->behind, 0, sizeof n->behind);
     }
@@ -526,6 +547,7 @@ static void succession_look(struct env_timer *timer)
         succession_note_term(c);
         succession_note_behind(c);
         succession_note_calm(c);
+        succession_note_links(c);
     }
     /* A follower compares too, so that it need not wait if it is elected by bad luck. */
     struct successor faster = successor_best(c, is_faster, &own);

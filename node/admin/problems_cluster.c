@@ -151,6 +151,13 @@ static void find_member_problems(const struct control *control, struct problem_l
             "Repair the disks that hang. Only if commits cannot wait, let them continue without protection",
             "holdfast source release --target-user USER");
     }
+    if (quorum_depends_on_leader(infos, n)) {
+        problem_add(
+            list, PROBLEM_voters_cut_off, "cluster",
+            "the other voters reach the leader, but not each other: commits stop if the leader fails")
+            ->action =
+            "Check the network and the firewalls between those nodes. Their logs say which node they cannot reach";
+    }
     if (voters == 2 && !missing) {
         problem_advise(problem_add(list, PROBLEM_two_voters, "cluster",
                                    "with two voters the failure of either stops commits"),

@@ -12,7 +12,10 @@
 #include "node/source/source.h"
 #include "protocol/base/mem.h"
 
-enum { DRAIN_MAX_S = 86400 };
+enum {
+    DRAIN_MAX_S = 86400,
+    SILENT_MS = 1500 /* a voter asks the source twice a second; after this silence it has lost it */
+};
 
 void sql_drain_node(struct sql_call *call)
 {
@@ -53,18 +56,41 @@ static const char *member_trouble(const struct cluster_member_info *m, uint64_t 
                                                 : NULL;
 }
 
+/* A voter that has lost the source cannot lead, unless all have: then the source is down. */
+static bool has_lost_source(const struct cluster_member_info *m,
+                            const struct cluster_member_info *infos, size_t n)
+{
+    bool is_up = false;
+    for (const struct cluster_member_info *other = infos; other < infos + n; other++) {
+        is_up = is_up || (other->role == CLUSTER_VOTER && other->up && other->reported &&
+                          other->speed.silent_ms < SILENT_MS);
+    }
+    return is_up && m->speed.silent_ms >= SILENT_MS;
+}
+
+/* Why another voter could not lead while this node is down. NULL: it could. */
+static const char *member_lead_trouble(const struct cluster_member_info *m,
+                                       const struct cluster_member_info *infos, size_t n)
+{
+    return m->self                        ? NULL
+           : !m->does_without_us          ? "reaches too few other voters"
+           : has_lost_source(m, infos, n) ? "does not reach the source"
+                                          : NULL;
+}
+
 /* `round`: the poll that each member must have answered; 0: none. */
 static struct table *list_readiness(const struct control *control, uint64_t round)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
     bool calm = sql_source_is_calm(control);
-    struct table *table =
-        table_of("#Id Address Voter Self Leader Up Drain Trouble #Stored #Applied May_balance");
+    struct table *table = table_of(
+        "#Id Address Voter Self Leader Up Drain Trouble Lead_trouble #Stored #Applied May_balance");
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         TABLE_ROW(table, m->id, m->address, m->role == CLUSTER_VOTER ? "yes" : "no",
                   m->self ? "yes" : "no", m->leader ? "yes" : "no", m->up ? "yes" : "no",
-                  DRAIN_STATE_NAMES[m->drain], member_trouble(m, round), m->stored, m->applied);
+                  DRAIN_STATE_NAMES[m->drain], member_trouble(m, round),
+                  member_lead_trouble(m, infos, n), m->stored, m->applied);
         table_text(table, calm && cluster_may_balance(control->cluster, m->id) ? "yes" : "no");
     }
     return table;

@@ -91,6 +91,15 @@ bool quorum_lags(const struct cluster_member_info *m)
     return m->up && m->behind_for >= LAGS_S * ENV_S;
 }
 
+bool quorum_depends_on_leader(const struct cluster_member_info *infos, size_t n)
+{
+    bool depends = false;
+    for (size_t i = 0; i < n; i++) {
+        depends = depends || infos[i].only_link_for >= RESTART_S * ENV_S;
+    }
+    return depends;
+}
+
 bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which)
 {
     bool another = false;

@@ -29,6 +29,10 @@ bool quorum_disk_hangs(const struct cluster_member_info *member);
  * until it has caught up. Only the leader knows. */
 bool quorum_lags(const struct cluster_member_info *member);
 
+/* Have the other voters reached only the leader for seconds, and not each other? They could not
+ * elect another one. Only the leader knows. */
+bool quorum_depends_on_leader(const struct cluster_member_info *infos, size_t n);
+
 /* True: another voter can log in at the source, and the voter infos[which] cannot. If it became the
  * leader, commits would stop. */
 bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which);

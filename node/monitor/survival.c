@@ -36,6 +36,9 @@ struct survival survival_of(const struct cluster_member_info *infos, size_t n)
 {
     struct voter_count voters = count_voters(infos, n, NULL);
     size_t majority = voters.all / 2 + 1;
+    if (quorum_depends_on_leader(infos, n) && voters.up > majority) {
+        voters.up = majority;
+    }
     const char *loses = NULL, *stops = NULL; /* a site whose loss does that */
     uint64_t unplaced = 0;                   /* a voter whose site is unknown */
     for (size_t i = 0; i < n; i++) {
@@ -43,7 +46,7 @@ struct survival survival_of(const struct cluster_member_info *infos, size_t n)
             struct voter_count there = count_voters(infos, n, infos[i].site);
             unplaced = unplaced || infos[i].site[0] ? unplaced : infos[i].id;
             loses = !loses && there.all >= majority ? infos[i].site : loses;
-            stops = !stops && voters.up - there.up < majority ? infos[i].site : stops;
+            stops = !stops && voters.up < majority + there.up ? infos[i].site : stops;
         }
     }
     struct survival s = {.nodes = voters.up > majority ? voters.up - majority : 0,

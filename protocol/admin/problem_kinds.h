@@ -68,6 +68,7 @@ enum problem_scope {
     K(disk_slow, WEAKENED, CLUSTER, 15, "small writes to a member's disk usually take 50 ms or more; so does each commit that needs this member") \
     K(member_behind, WEAKENED, CLUSTER, 15, "a voter has not kept up with the binlog for five seconds or more; a commit that needs it has to wait") \
     K(two_voters, WEAKENED, CLUSTER, 15, "the cluster has two voters, so the failure of either one stops commits") \
+    K(voters_cut_off, WEAKENED, CLUSTER, 5, "the other voters reach the leader but not each other, so commits stop if the leader fails") \
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \

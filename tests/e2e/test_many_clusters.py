@@ -14,8 +14,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import (Browser, Haproxy, MARIADB, MYSQL, PASSWORD, SickDisk, Topology, check_times, flavours, holds_for,
-                     limit, need, now, printed_file, wait_for, wait_until)
+from harness import (Browser, BusySource, Haproxy, MARIADB, MYSQL, PASSWORD, SickDisk, Topology, check_times, flavours,
+                     holds_for, limit, need, now, printed_file, wait_for, wait_until)
 from harness.fleet import Fleet
 from harness.machine import Machine
 from harness.node import Answer
@@ -353,6 +353,29 @@ def test_of_two_machines_that_are_drained_at_once_at_most_one_may_go_down(world)
         assert sorted(run.result().status for run in runs) in ([0, 1], [1, 1])
         for host in pair:
             host.holdfast("undrain")
+
+
+@flavours(full=MARIADB)
+def test_a_machine_stays_up_if_no_other_voter_could_lead(world):
+    network = world.network()
+    busy = BusySource(world, network)
+    leader, (one, other) = busy.cluster.leader(), busy.cluster.followers()
+    machine = world.host(1)
+    (machine.dir / "shop.conf").write_text(f"[node]\nid = {leader.id}\n[mysql]\nsocket = {leader.socket}\n")
+
+    def answer():
+        return machine.json("drain", "--dry-run", check=False)["clusters"][0]["text"]
+
+    network.cut(busy.source, one, other)
+    wait_until(lambda: "does not reach the source" in answer(), 10)
+    network.heal()
+    wait_until(lambda: "can do without" in answer())
+
+    network.cut(one, other)
+    wait_until(lambda: "reaches too few other voters" in answer(), 15)
+    assert states(machine, "drain", "--wait", 3, status=1) == {"shop": "waits"}
+    network.heal()
+    assert states(machine, "drain") == {"shop": "ready"}
 
 
 @flavours(full=MARIADB)

@@ -157,6 +157,19 @@ def test_a_cluster_that_is_being_set_up(outputs):
 
 
 @pytest.mark.full
+@raises("voters_cut_off")
+def test_voters_that_reach_only_the_leader(world, outputs):
+    network = world.network()
+    cluster = outputs.new_cluster(places=[network.place() for _ in range(3)])
+    leader = cluster.leader()
+    network.cut(*cluster.followers())
+    outputs.expect("voters_cut_off", node=leader)
+    assert leader.status()["survives"]["nodes"] == 0
+    network.heal()
+    outputs.expect_end("voters_cut_off")
+
+
+@pytest.mark.full
 @raises("member_drained")
 def test_a_drained_member(outputs):
     node = outputs.new_cluster()[2]

@@ -1,7 +1,8 @@
 /* readiness.c: see readiness.h.
  *
  * A voter counts if it has answered just now, is not drained, has a working disk and has caught up.
- * The node may go down if the voters that count are a majority of all voters without it. */
+ * The node may go down if the voters that count are a majority of all voters without it, and
+ * one of them could lead: it reaches the others and the source. */
 #include "tools/machine/readiness.h"
 
 #include "protocol/admin/states.h"
@@ -18,7 +19,9 @@ struct tally {
     size_t voters;
     size_t fit, soon_fit; /* other voters that count now, and those that probably will soon */
     bool votes, leads, has_leader;
-    struct buf *unfit; /* what is wrong with the other voters */
+    size_t heirs;         /* those of `fit` that could lead without this node */
+    struct buf *unfit;    /* what is wrong with the other voters */
+    struct buf *no_heirs; /* why those of `fit` could not lead */
 };
 
 static PRINTF_LIKE(3) void readiness_set(struct readiness *r, enum readiness_state state,
@@ -45,7 +48,11 @@ static void tally_member(struct tally *t, struct row_reader *in, struct readines
         r->is_drained = drain != DRAIN_NONE;
         r->is_caught_up = !trouble[0] && !lags;
     } else if (votes && !trouble[0] && !drain && !lags) {
+        const char *obstacle = row_text(in, "Lead_trouble");
         t->fit++;
+        t->heirs += !obstacle[0];
+        buf_printf(t->no_heirs, "%snode %s (%s) %s", t->no_heirs->len ? ", " : "",
+                   row_text(in, "Id"), row_text(in, "Address"), obstacle);
     } else if (votes) {
         t->soon_fit += !trouble[0] && drain != DRAIN_MACHINE;
         buf_printf(t->unfit, "%snode %s (%s) %s%s", t->unfit->len ? ", " : "", row_text(in, "Id"),
@@ -84,6 +91,9 @@ static void readiness_judge(struct readiness *r, const struct tally *t, bool cha
         readiness_set(r, READINESS_NO_MAJORITY, "would lose its majority: %s", unfit);
     } else if (t->votes && t->fit < majority) {
         readiness_set(r, READINESS_WAITS, "still needs this node: %s", unfit);
+    } else if (t->votes && !t->heirs) {
+        readiness_set(r, READINESS_WAITS, "has no other voter that could lead: %s",
+                      buf_cstr(t->no_heirs));
     } else if (t->votes && !t->has_leader) {
         readiness_set(r, READINESS_WAITS, "has no leader");
     } else if (changing) {
@@ -121,7 +131,8 @@ void readiness_look(struct node *node, struct readiness *r)
     LOCAL_RESULT(status);
     LOCAL_RESULT(replicas);
     LOCAL_BUF(unfit, 64 << 10);
-    struct tally t = {.unfit = &unfit};
+    LOCAL_BUF(no_heirs, 64 << 10);
+    struct tally t = {.unfit = &unfit, .no_heirs = &no_heirs};
     struct row_reader in = {.rows = &members};
     r->is_caught_up = r->is_drained = false;
     if (node_try(node, "SHOW CLUSTER READINESS FRESH", &members) ||
