@@ -9,8 +9,13 @@
  * and drops nearly all of its log, from the memory and from the disk. This needs an entry, because
  * libraft takes a snapshot only after it has applied one.
  *
- * Failure: while a snapshot is
- * not possible, the log grows, and libraft tries again after each entry. */
+ * A node that starts without a majority cannot know which entries are committed, so it has only the
+ * state of its snapshot. It still admits replicas, and `source release` asks it for the source and
+ * the candidates. So after a change of those the leader proposes a NOOP too, and each member takes
+ * a snapshot after it.
+ *
+ * Failure: while a snapshot is not possible, the log grows, and libraft tries again after each
+ * entry. */
 #include "raft/cluster_impl.h"
 
 #include "raft/mutation.h"
@@ -45,6 +50,7 @@ struct snapshots {
     uint64_t bytes_since, entries_since;
     /* the manifest in the last snapshot names bytes that were cut or purged later */
     bool manifest_old;
+    bool configuration_old; /* the last snapshot lacks an entry that `configures` */
     uint64_t renewed_at;
     unsigned in_memory; /* snapshots since the last one that was stored */
     /* a ring buffer with the applied index and bytes_total at each of the last snapshots */
@@ -114,7 +120,9 @@ void cluster_snapshot_renew(struct cluster *c)
         cluster_change_is_open(c) || now < s->renewed_at + RENEW_MS * ENV_MS) {
         return;
     }
-    bool is_overdue = s->manifest_old || s->in_memory || s->quiet;
+    /* Clients wait during a source change, and a snapshot would add its writes to that pause. */
+    bool is_overdue = s->manifest_old || s->in_memory || s->quiet ||
+                      (s->configuration_old && !handover_unfinished(c->state));
     if (is_overdue || cluster_has_become_quiet(c)) {
         LOCAL_BUF(b, ENTRY_MAX);
         s->renewed_at = now;
@@ -160,7 +168,9 @@ void cluster_snapshot_count(struct cluster *c, size_t n, const struct state_effe
         s->quiet = true;
         s->bytes_at_quiet = s->bytes_total;
     }
+    s->configuration_old = s->configuration_old || effect->configures;
     bool due = s->bytes_since >= s->every || s->quiet ||
+               (s->configuration_old && effect->head.kind == ENTRY_NOOP) ||
                (s->in_memory && !cluster_in_large_transaction(c));
     if (due && !cluster_change_is_open(c) && !core_takes_snapshot(c->core)) {
         core_snapshot_after(c->core, 1);
@@ -205,6 +215,7 @@ int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsi
                               : c->snapshots->quiet ? RIO_SNAPSHOT_QUIET
                                                     : RIO_SNAPSHOT_USUAL);
     c->snapshots->manifest_old = c->snapshots->quiet = false;
+    c->snapshots->configuration_old = c->snapshots->configuration_old && in_memory;
     buf_init(&b, SNAPSHOT_DATA_MAX);
     state_encode(c->state, &b);
     *bufs = raft_malloc(sizeof **bufs);

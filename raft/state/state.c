@@ -667,6 +667,7 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
         return rv;
     }
     records_set(&s->records, &record);
+    effect->configures = record.kind == RECORD_SERVER || record.kind == RECORD_FAILOVER_ACCOUNT;
     /* files that have expired in the archive leave the list */
     return record.kind == RECORD_ARCHIVE ? state_purge(s, filelist_first_local(s->files), effect)
                                          : 0;
@@ -766,7 +767,10 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     }
     CHECK(index > s->index);
     s->index = index;
-    switch (effect->head.kind) {
+    enum entry_kind kind = effect->head.kind;
+    effect->configures = kind == ENTRY_SOURCE || kind == ENTRY_USER || kind == ENTRY_SETTING ||
+                         kind == ENTRY_HANDOVER;
+    switch (kind) {
     case ENTRY_NOOP:
         effect->quiet = cur_left(&body) && cur_u8(&body);
         if (!MUTATED(NOOP_CUT)) {

@@ -1,7 +1,11 @@
 """After `source release` without a majority, the nodes that return must not drop the commits since then."""
-from harness import BOTH, MARIADB, MYSQL, Topology, flavours, holds_for, wait_for, wait_until
+import time
+
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, Topology, flavours, holds_for, wait_for, wait_until
+from harness.sql import Session
 
 RELEASED = "source release has run without a majority"
+SNAPSHOT_S = 3  # by then a node's snapshot has a change of the source or of an account
 
 
 def release_and_crash(world, down=()):
@@ -57,13 +61,28 @@ def test_the_node_remembers_the_release_and_tells_the_cluster(world):
     check_no_failover(topology)
 
 
+@flavours(full=MARIADB)
+def test_a_node_that_starts_alone_knows_the_present_source_and_accounts(world):
+    topology = Topology(world).prepare()
+    cluster, source = topology.cluster, topology.heir
+    topology.ops("switch", source)
+    cluster.add_user("late")
+    time.sleep(SNAPSHOT_S)
+    for node in cluster:
+        node.kill()
+    cluster[2].start()
+    with Session(host=cluster[2].host, port=cluster[2].port, user="late", password=PASSWORD) as session:
+        assert session.sql("SELECT 1")
+    cluster[2].holdfast(*topology.ops_words("release", "--yes"))
+    source.sql("CREATE DATABASE goes_on")
+
+
 @flavours(full=BOTH)
 def test_a_node_that_has_missed_a_failover_does_not_release_the_old_source(world):
     topology = Topology(world).prepare()
     cluster, old = topology.cluster, topology.source
     lone = cluster.followers()[-1]
-    old.sql("CREATE TABLE hf_load.large AS SELECT REPEAT('x', 1500000) AS b")
-    wait_until(lambda: list(lone.dir.glob("data/raft/snapshot*")))  # so it knows the source after a start
+    time.sleep(SNAPSHOT_S)
     lone.stop()
     old.pause()
     topology.ops("promote", topology.heir, "--force")
