@@ -463,8 +463,10 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     for (size_t i = 0; i < config->n_join; i++) {
         options.join[options.n_join++] = config->join[i];
     }
+    uint32_t released = 0;
     int rv = env_mkdir(d->loop, config->data_dir, em);
     rv = rv == E_EXISTS ? 0 : rv;
+    rv = rv ? rv : released_load(d->loop, config->data_dir, &released, em);
     rv = rv ? rv : identity_open(d->loop, config->data_dir, config->id, &d->identity, em);
     rv = rv ? rv : control_listen(d->loop, config, &d->listener, em);
     if (!rv && !config->tls_off) {
@@ -504,7 +506,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                   .certificate_expires = tls_ctx_expires(d->certificate.tls),
                                   .member_certificate_expires = member_certificate_expires};
     d->control.failover = failover_new(d->loop, d->cluster, d->source, d->monitor);
-    failover_load_release(d->control.failover, config->data_dir);
+    failover_resume_release(d->control.failover, config->data_dir, released);
     d->control.lag = lag_new(d->loop, d->cluster);
     d->control.forward = forward_new(&d->control);
     d->retention = retention_new(&d->control);

@@ -41,8 +41,10 @@ const char *failover_rewind_risk(struct failover *f);
 
 /* ---- released.c ---- */
 
-/* Call it once, after failover_new. `data_dir` has to outlive `f`. */
-void failover_load_release(struct failover *f, const char *data_dir);
+/* Reads the server_id of a release that the cluster has not stored yet; 0: there is none. */
+int released_load(struct env *env, const char *data_dir, uint32_t *server_id, struct errmsg *em);
+/* Call it once, after failover_new, with that server_id. `data_dir` has to outlive `f`. */
+void failover_resume_release(struct failover *f, const char *data_dir, uint32_t server_id);
 /* The source is about to be released without a majority. Waits for the disk. */
 int failover_note_release(struct failover *f, struct errmsg *em);
 /* For this node's reports: `released` in struct cluster_handler. */

@@ -32,16 +32,28 @@ static bool released_is_stored(const struct failover *f, uint32_t server_id)
 
 /* ---- the node that was told ---- */
 
-void failover_load_release(struct failover *f, const char *data_dir)
+int released_load(struct env *env, const char *data_dir, uint32_t *server_id, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/" RELEASED_FILE, data_dir);
     LOCAL_BUF(content, RELEASED_FILE_MAX);
-    struct errmsg em;
-    f->data_dir = data_dir;
-    if (!env_read_file(f->loop, path, &content, &em)) {
-        struct cur c = cur_of(content.data, content.len);
-        f->released = cur_u32(&c);
+    int rv = env_read_file(env, path, &content, em);
+    struct cur c = cur_of(content.data, content.len);
+    *server_id = cur_u32(&c);
+    if (!rv && !cur_ok(&c)) {
+        rv = err_set(em, E_CORRUPT, "%s is damaged", path);
     }
+    if (rv && rv != E_NOTFOUND) {
+        return err_wrap(
+            em, rv,
+            "cannot tell whether the source was released without a majority (run holdfast source protect on another node, and then remove this file)");
+    }
+    return 0;
+}
+
+void failover_resume_release(struct failover *f, const char *data_dir, uint32_t server_id)
+{
+    f->data_dir = data_dir;
+    f->released = server_id;
 }
 
 int failover_note_release(struct failover *f, struct errmsg *em)

@@ -1,6 +1,8 @@
 """After `source release` without a majority, the nodes that return must not drop the commits since then."""
 import time
 
+import pytest
+
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, Topology, flavours, holds_for, wait_for, wait_until
 from harness.sql import Session
 
@@ -59,6 +61,15 @@ def test_the_node_remembers_the_release_and_tells_the_cluster(world):
     cluster[3].start()
     cluster[1].kill()
     check_no_failover(topology)
+
+
+@pytest.mark.full
+def test_a_node_does_not_start_with_an_unreadable_mark(world):
+    node = world.cluster(1)[1]
+    node.stop()
+    (node.dir / "data/released").write_bytes(b"\1")
+    node.start(wait=False)
+    assert node.wait_exit() and "whether the source was released" in node.log.read_text()
 
 
 @flavours(full=MARIADB)

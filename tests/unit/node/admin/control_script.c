@@ -275,7 +275,7 @@ static void node_run_start(struct sim_process *process, struct env *env, void *a
         .tables = source_tables_new(env, run->cluster),
         .started_wall = env_wall(env)};
     run->control.failover = failover_new(env, run->cluster, run->source, run->control.monitor);
-    failover_load_release(run->control.failover, "/d");
+    failover_resume_release(run->control.failover, "/d", 0);
     run->control.forward = forward_new(&run->control);
     run->control.problems = problems_new(&run->control);
     CHECK(control_serve(&run->control, cluster_store(run->cluster), run->view, &run->serve, &em) ==
