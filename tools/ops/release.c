@@ -1,9 +1,9 @@
 /* release.c: `holdfast source release` ends the protection of the source.
  *
- * Happy path: switch off semi-sync on the source, so that no commit waits there. Then stop
- * following. Without HOST and --target-user the cluster does the first step with its own account,
- * on a connection that is already logged in. On a source whose commits are stuck, a new login might
- * hang.
+ * Happy path: tell the cluster, so that it no longer fails over. Switch off semi-sync on the source,
+ * so that no commit waits there. Then stop following. Without HOST and --target-user the cluster
+ * switches semi-sync off with its own account, on a connection that is already logged in. On a
+ * source whose commits are stuck, a new login might hang.
  *
  * Failure modes:
  * - Semi-sync cannot be switched off. Then the cluster continues to follow, because commits on the
@@ -94,7 +94,6 @@ static void release_stop_following(struct run *r)
 {
     release_name_replicas(r);
     release_name_gates(r);
-    run_set(r, "protect", "off");
     run_change(r, "STOP REPLICA");
     json_bool(&r->json, "still_followed", false);
     if (!r->options.dry_run) {
@@ -195,6 +194,36 @@ static void release_without_majority(struct run *r, struct server *s)
     }
 }
 
+/* The nodes may be cut off from the source, so they have to hear of the release first. A failover
+ * may be beginning at the same time. It reads the setting after it has begun, and this function reads
+ * the changes after it has written the setting. So one of the two notices the other. */
+static void release_with_majority(struct run *r, struct server *s)
+{
+    uint64_t last_change = r->changes.n ? changes_newest(&r->changes)->number : 0;
+    bool was_protected = run_read_settings(r) && run_setting_is_on(r, "protect");
+    if (!run_set(r, "protect", "off")) {
+        return;
+    }
+    if (run_read_changes(r) && r->changes.n && changes_newest(&r->changes)->number != last_change) {
+        run_fail(r, "%s is not released: a source change has just begun; see holdfast source changes",
+                 s->name);
+    }
+    bool was_sent = run_ok(r);
+    if (semi_sync_switch_off(r, s)) {
+        release_open_source(r, s);
+        release_stop_following(r);
+    } else if (was_sent && !r->failure.number) {
+        run_explain(
+            r,
+            "Semi-sync on %s may be off or on, so the cluster no longer fails over by itself.\nRun this command again, or protect the source: holdfast source protect HOST",
+            s->name);
+    } else if (was_protected) {
+        struct cleanup cleanup = run_cleanup_begin(r);
+        run_set(r, "protect", "on");
+        run_cleanup_end(r, &cleanup);
+    }
+}
+
 static void release_on_server(struct run *r, char *address)
 {
     LOCAL_SERVER(s);
@@ -207,9 +236,7 @@ static void release_on_server(struct run *r, char *address)
     release_check_is_source(r, &s, has_leader);
     server_find_plugin(r, &s);
     if (has_leader) {
-        semi_sync_switch_off(r, &s);
-        release_open_source(r, &s);
-        release_stop_following(r);
+        release_with_majority(r, &s);
     } else {
         release_without_majority(r, &s);
     }
@@ -228,8 +255,9 @@ static void release_by_cluster(struct run *r)
         run_explain(r, "Use an account that may do it: holdfast source release --target-user USER");
         run_explain(
             r,
-            "If no login works there, run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
+            "If no login works there, first prevent a failover: holdfast setting set protect off\nThen make sure that holdfast source changes shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
     }
+    run_set(r, "protect", "off");
     release_open_source(r, NULL);
     release_stop_following(r);
 }

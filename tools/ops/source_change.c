@@ -440,6 +440,10 @@ void source_change_run(struct source_change *c, enum handover_kind kind, bool fo
             r->options.dry_run ? "Dry run of change" : "Change", r->change.number, c->from, c->to);
     run_record(r, HANDOVER_BEGUN);
     run_read_changes(r);
+    /* See release_with_majority in release.c. */
+    if (!c->planned && !c->accepts_loss && run_read_settings(r) && !run_setting_is_on(r, "protect")) {
+        run_fail(r, "source release has just run, so %s may go on committing", c->from);
+    }
     source_change_drive(c);
     if (run_ok(r)) {
         source_change_put_json(c);

@@ -1,0 +1,52 @@
+"""The nodes have lost the source, but an operator reaches it. A release and a failover must not both happen."""
+from harness import MARIADB, Topology, flavours, holds_for, wait_until
+from harness.cable import Cable
+
+
+def cut_off_while_the_candidates_lag(world, topology):
+    """Returns the sessions that hold the candidates back."""
+    source = topology.source
+    source.sql("CREATE DATABASE kept; CREATE TABLE kept.t (id INT PRIMARY KEY)")
+    locks = []
+    for server in (topology.heir, topology.third):
+        server.catch_up(source)
+        locks.append(world.cleanup.enter_context(server.connect()))
+        locks[-1].sql("LOCK TABLES kept.t READ")
+    source.sql("INSERT INTO kept.t VALUES (1)")
+    topology.cluster.wait_variable("source_fenced", "yes")
+    topology.cables[source].cut()
+    topology.cables[source].disconnect()
+    topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
+    return locks
+
+
+def check_source_stays(topology, locks):
+    for lock in locks:
+        lock.sql("UNLOCK TABLES")
+    topology.source.sql("INSERT INTO kept.t VALUES (2)")
+    holds_for(lambda: topology.heir.read_only and topology.third.read_only, 8)
+
+
+@flavours(full=MARIADB)
+def test_a_promotion_that_waits_for_its_candidate_notices_a_release(world):
+    topology = Topology(world, cables=True).prepare()
+    locks = cut_off_while_the_candidates_lag(world, topology)
+    promotion = world.start(*topology.cluster.any().command(*topology.ops_words("promote", topology.heir)),
+                            log="promote.log")
+    holds_for(lambda: promotion.running, 3)
+    topology.cluster.holdfast("source", "release", f"127.0.0.1:{topology.source.port}", "--target-user", "ops")
+    assert promotion.wait(30) and "so it stays the source" in promotion.output
+    check_source_stays(topology, locks)
+
+
+@flavours(full=MARIADB)
+def test_a_release_whose_answer_is_lost_prevents_the_failover(world):
+    topology = Topology(world, cables=True)
+    topology.enable_failover()
+    own = Cable(world, topology.source)
+    world.cleanup.callback(own.close)
+    own.lose_answer(matching="_enabled = OFF")
+    locks = cut_off_while_the_candidates_lag(world, topology)
+    wait_until(lambda: topology.cluster.variable("failover") != "ready")
+    topology.cluster.refused("no longer fails over", "source", "release", own.address, "--target-user", "ops")
+    check_source_stays(topology, locks)
