@@ -51,6 +51,22 @@ def test_the_candidates_tell_nodes_that_have_missed_the_release(world):
     assert topology.heir.value("SELECT COUNT(*) FROM kept.t") == 1
 
 
+@flavours(full=MYSQL)
+def test_a_replica_that_was_never_prepared_is_marked_too(topology):
+    cluster = topology.cluster
+    cluster.wait_variable("source_fenced", "yes")
+    cluster[2].kill()
+    cluster[3].kill()
+    wait_until(lambda: dict(cluster[1].sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
+    cluster[1].holdfast(*topology.ops_words("release", "--yes"))
+    topology.source.kill()
+    cluster[1].kill()
+    cluster[2].start()
+    cluster[3].start()
+    cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    topology.refused(RELEASED, "promote", topology.heir)
+
+
 @flavours(full=MARIADB)
 def test_the_node_remembers_the_release_and_tells_the_cluster(world):
     topology = release_and_crash(world, down=(1, 2))

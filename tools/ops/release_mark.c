@@ -43,9 +43,10 @@ static void mark_candidate(struct run *r, const char *address)
     }
 }
 
-static bool is_other_candidate(const struct known_server *k, const struct server *source)
+/* `source promote HOST` also takes a replica that was never prepared. */
+static bool may_be_promoted(const struct known_server *k, const struct server *source)
 {
-    return k->candidate && k->address[0] && k->server_id != source->server_id;
+    return !k->filtered && k->address[0] && k->server_id != source->server_id;
 }
 
 /* A failover stops the candidate's replication and switches its semi-sync on before it looks for
@@ -55,7 +56,7 @@ static bool seems_promoted(struct run *r, const struct known_server *k)
     LOCAL_SERVER(s);
     bool seems = server_connect(r, &s, k->address) && server_find_plugin(r, &s) &&
                  server_look(r, &s) && !s.applies &&
-                 ((s.semi_sync_on && !k->replaced_by) || (!s.channels && !s.read_only));
+                 ((s.semi_sync_on && !k->replaced_by) || (k->candidate && !s.channels && !s.read_only));
     run_recover(r, NULL); /* a server that is out of reach gets no mark either, which is reported */
     return seems;
 }
@@ -63,7 +64,7 @@ static bool seems_promoted(struct run *r, const struct known_server *k)
 static void check_none_is_promoted(struct run *r, const struct server *source)
 {
     for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
-        if (is_other_candidate(&r->servers[i], source) && seems_promoted(r, &r->servers[i])) {
+        if (may_be_promoted(&r->servers[i], source) && seems_promoted(r, &r->servers[i])) {
             run_fail(
                 r,
                 "%s is not released, because the other nodes seem to have promoted %s, or to be doing so.\nOnly if that is certainly wrong, run on %s: SET GLOBAL %s_enabled = OFF",
@@ -78,8 +79,8 @@ void release_mark_others(struct run *r, const struct server *source, struct buf 
         return;
     }
     known_servers_read_local(r);
-    if (run_recover(r, "cannot list the candidates")) {
-        buf_str(unmarked, "any candidate");
+    if (run_recover(r, "cannot list the replicas")) {
+        buf_str(unmarked, "any replica");
     }
     r->connect_quickly = true;
     check_none_is_promoted(r, source);
@@ -91,9 +92,9 @@ void release_mark_others(struct run *r, const struct server *source, struct buf 
     run_recover(r, "the node may forget the release");
     for (size_t i = 0; i < r->n_servers; i++) {
         const struct known_server *k = &r->servers[i];
-        if (is_other_candidate(k, source)) {
+        if (may_be_promoted(k, source)) {
             mark_candidate(r, k->address);
-            if (run_recover(r, "cannot mark a candidate")) {
+            if (run_recover(r, "cannot mark a replica")) {
                 buf_printf(unmarked, "%s%s", unmarked->len ? ", " : "", k->address);
             }
         }

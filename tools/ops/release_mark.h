@@ -6,7 +6,7 @@
  *
  * So the release leaves a mark wherever the next majority, or a rewind, looks:
  * - on the node that it uses, which tells the next leader (node/monitor/released.c);
- * - on each candidate for a failover: the account RELEASED_USER, created with sql_log_bin = 0;
+ * - on each known replica that may be promoted: the account RELEASED_USER, created with sql_log_bin = 0;
  * - on the source: the same account. Its CREATE USER is in the binlog, where rewind.c finds it.
  *
  * Each mark becomes the condition `released`. One is enough: there is no automatic failover,
@@ -25,8 +25,8 @@
 
 #define RELEASED_USER "holdfast_released"
 
-/* Marks the node and the candidates. Call it before semi-sync is switched off. Appends the
- * addresses of the candidates that have got no mark. Fails if a candidate seems to have been
+/* Marks the node and the replicas. Call it before semi-sync is switched off. Appends the
+ * addresses of the replicas that have got no mark. Fails if a replica seems to have been
  * promoted. */
 void release_mark_others(struct run *r, const struct server *source, struct buf *unmarked);
 /* Call it after semi-sync is switched off: the mark is a commit. */
