@@ -255,7 +255,7 @@ static void release_by_cluster(struct run *r)
         run_explain(r, "Use an account that may do it: holdfast source release --target-user USER");
         run_explain(
             r,
-            "If no login works there, first prevent a failover: holdfast setting set protect off\nThen make sure that holdfast source changes shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
+            "If no login works there, first prevent a failover: holdfast setting set protect=off\nThen make sure that holdfast source changes shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
     }
     run_set(r, "protect", "off");
     release_open_source(r, NULL);
