@@ -250,3 +250,17 @@ def test_a_comparison_outlasts_a_short_wait_timeout(world):
     time.sleep(4)
     scan.release()
     rejoin.result(30)
+
+
+@flavours(full=MARIADB)
+def test_two_rows_that_have_swapped_a_value_are_found(topology):
+    """The sum of plain CRC32s of these rows is the same after the swap."""
+    source, replica = topology.source, topology.heir
+    source.sql("CREATE TABLE hf_load.swap (id INT PRIMARY KEY, v INT); INSERT INTO hf_load.swap VALUES (176, 0), (295, 1)")
+    replica.catch_up(source)
+    replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = 'hf_load.swap'; START REPLICA")
+    source.sql("UPDATE hf_load.swap SET v = 1 - v")
+    replica.catch_up(source)
+    topology.cluster.holdfast("server", "check", "--target-user", "ops", check=False)
+    replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = ''; START REPLICA")
+    topology.refused("`swap` differs", "rejoin", replica)

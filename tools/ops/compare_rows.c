@@ -106,13 +106,15 @@ static void rows_put_sum(struct comparison *c, struct server *s, const struct ta
     LOCAL_BUF(row, RUN_TEXT_MAX);
     LOCAL_EXACT_TABLE(table);
     exact_describe(c->r, s, part->database, part->table, &table);
-    buf_str(&row, "CRC32(CONCAT_WS(',', ''");
+    /* CRC32 is linear, so the sum would miss one in 10,000 swaps of a value between two rows. The
+     * outer one reads the decimal digits of the inner one, which is not linear. */
+    buf_str(&row, "CRC32(CRC32(CONCAT_WS(',', ''");
     for (size_t i = 0; i < table.n; i++) {
         buf_str(&row, ", IFNULL(CRC32(");
         rows_put_value(c, &table.columns[i], &row);
         buf_str(&row, "), '')");
     }
-    buf_str(&row, "))");
+    buf_str(&row, ")))");
     /* The server refuses FOR SYSTEM_TIME for a single partition. */
     bool with_history = table.has_history && !strcmp(part->from, part->quoted);
     LOCAL_STR(from) = mem_printf("%s%s", part->from, with_history ? " FOR SYSTEM_TIME ALL" : "");
