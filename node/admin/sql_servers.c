@@ -59,7 +59,7 @@ static void put_server(struct table *table, const struct control *control,
     TABLE_10(table, s->replaced_by, yes_no(s->interrupted), s->starts, yes_no(s->crashed),
              s->checked_start, yes_no(s->relaxed), yes_no(s->starts_read_only),
              s->max_user_connections, s->accepted, s->uuid);
-    TABLE_2(table, yes_no(s->filtered), s->unfinished);
+    TABLE_3(table, yes_no(s->filtered), s->unfinished, s->compared);
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -76,7 +76,7 @@ void sql_show_servers(struct sql_call *call)
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
-        "#Max_user_connections Accepted Uuid Filtered #Unfinished");
+        "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -160,7 +160,7 @@ static const struct field settable[] = {
 #define F(type, name) FIELD(type, struct record_server, name)
     F(text, address),  F(flag, candidate),        F(u32, priority), F(u32, version),
     F(text, accepted), F(flag, starts_read_only), F(flag, relaxed), F(text, uuid),
-    F(flag, filtered), F(u32, unfinished),
+    F(flag, filtered), F(u32, unfinished), F(text, compared),
 #undef F
 };
 enum { N_SETTABLE = sizeof settable / sizeof *settable };

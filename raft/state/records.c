@@ -27,7 +27,8 @@ static const struct field record_server_fields[] = {
     F(u32, server_id), F(text, address), F(text, uuid), F(flag, candidate), F(u32, priority), F(u32, version),
     F(flag, starts_read_only), F(text, accepted), F(flag, filtered), F(u64, checked_start), F(flag, relaxed), F(flag, gate),
     F(u64, starts), F(flag, crashed), F(u32, max_user_connections), F(u64, recovery_until), F(u64, replaced_by),
-    F(flag, must_end), F(flag, interrupted), F(flag, not_started), F(text, refusal), F(u32, unfinished)};
+    F(flag, must_end), F(flag, interrupted), F(flag, not_started), F(text, refusal), F(u32, unfinished),
+    F(text, compared)};
 #undef F
 #define F(type, name) FIELD(type, struct record_condition, name)
 static const struct field record_condition_fields[] = {F(u32, server_id), F(text, name), F(text, text)};

@@ -54,6 +54,9 @@ struct record_server {
     bool starts_read_only;     /* its configuration or its persisted variables say so */
     /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
     char accepted[256];
+    /* MariaDB: transactions with its own server_id that its binlog lacks, and whose rows a
+     * comparison has found there (tools/ops/own_id.h) */
+    char compared[256];
     /* It may have GTIDs without their rows: see tools/ops/missed.h. That stays true until all its
      * tables have been compared, or it is rebuilt. */
     bool filtered;

@@ -46,6 +46,9 @@ def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the
     take_snapshot(server)
     be_the_source_for_a_while(topology, server)
     assert not is_marked(cluster, server)
+    server.catch_up(topology.source)
+    server.sql("FLUSH TABLES")  # a nightly dump logs that; the cluster accepts its GTID, which has a higher number
+    wait_until(lambda: any(row["Accepted"] for row in cluster.leader().rows("SHOW SERVERS")))
     restore_snapshot(server)
 
     cluster.refused("would skip them", "replica", "move", server.address, "--target-user", "ops")

@@ -37,6 +37,7 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     snprintf(k->address, sizeof k->address, "%s", row_text(&in, "Address"));
     snprintf(k->refusal, sizeof k->refusal, "%s", row_text(&in, "Refusal"));
     snprintf(k->accepted, sizeof k->accepted, "%s", row_text(&in, "Accepted"));
+    snprintf(k->compared, sizeof k->compared, "%s", row_text(&in, "Compared"));
     snprintf(k->uuid, sizeof k->uuid, "%s", row_text(&in, "Uuid"));
     return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
 }

@@ -14,7 +14,7 @@ struct known_server {
     uint32_t priority, version, max_user_connections;
     uint32_t unfinished; /* bits of enum unfinished_work */
     uint64_t replaced_by, starts, checked_start;
-    char refusal[400], accepted[256], uuid[UUID_TEXT_SIZE];
+    char refusal[400], accepted[256], compared[256], uuid[UUID_TEXT_SIZE];
 };
 
 /* Reads all servers into r->servers. run_read_cluster does that, too. */

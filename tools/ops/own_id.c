@@ -5,12 +5,12 @@
 
 #include <string.h>
 
-static struct gtid_set *own_id_accepted(const struct run *r, const struct server *s)
+static struct gtid_set *own_id_compared(const struct run *r, const struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
-    struct gtid_set *accepted = gtid_set_new(FLAVOUR_MARIADB);
-    (void)gtid_set_parse(accepted, k.accepted, strlen(k.accepted), NULL);
-    return accepted;
+    struct gtid_set *compared = gtid_set_new(FLAVOUR_MARIADB);
+    (void)gtid_set_parse(compared, k.compared, strlen(k.compared), NULL);
+    return compared;
 }
 
 static bool own_id_is_reached(const struct gtid_set *set, const struct gtid *own)
@@ -36,8 +36,8 @@ static enum own_id_gap own_id_gap_at(const struct run *r, const struct server *s
     if (!is_applied && !own_id_is_reached(s->has, own)) {
         return OWN_ID_WOULD_SKIP;
     }
-    LOCAL_GTIDS(accepted) = own_id_accepted(r, s);
-    return gtid_set_contains(accepted, own) ? OWN_ID_COMPLETE : OWN_ID_MAY_HAVE_SKIPPED;
+    LOCAL_GTIDS(compared) = own_id_compared(r, s);
+    return gtid_set_contains(compared, own) ? OWN_ID_COMPLETE : OWN_ID_MAY_HAVE_SKIPPED;
 }
 
 static enum own_id_gap own_id_worst_gap(const struct run *r, const struct server *s)
@@ -96,14 +96,14 @@ void own_id_accept(struct run *r, struct server *s)
     if (own_id_find_gap(r, s) != OWN_ID_MAY_HAVE_SKIPPED) {
         return;
     }
-    LOCAL_GTIDS(accepted) = own_id_accepted(r, s);
+    LOCAL_GTIDS(compared) = own_id_compared(r, s);
     LOCAL_BUF(text, RUN_TEXT_MAX);
     struct gtid held;
     for (size_t at = 0; gtid_set_next(r->held, &at, &held, NULL);) {
-        if (held.server == s->server_id && !gtid_set_contains(accepted, &held)) {
-            (void)gtid_set_add(accepted, &held);
+        if (held.server == s->server_id && !gtid_set_contains(compared, &held)) {
+            (void)gtid_set_add(compared, &held);
         }
     }
-    gtid_set_print(accepted, &text);
-    known_server_alter_text(r, s->server_id, "SET accepted =", buf_cstr(&text));
+    gtid_set_print(compared, &text);
+    known_server_alter_text(r, s->server_id, "SET compared =", buf_cstr(&text));
 }
