@@ -289,3 +289,23 @@ def test_of_two_operators_who_promote_at_once_one_wins(world, topology):
     promotions = [world.background(topology.ops, "promote", replica, check=False) for replica in replicas]
     assert sorted(promotion.result(60).status for promotion in promotions) == [0, 1]
     assert sorted(replica.read_only for replica in replicas) == [False, True]
+
+
+@flavours(full=MYSQL)
+@pytest.mark.parametrize("relaxed", ["from its start", "later", "and unknown"])
+def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(topology, relaxed):
+    world, cluster, source = topology.world, topology.cluster, topology.source
+    replica = world.replica(cluster[1], "db4", config="read_only = ON",
+                            options=[f"--innodb-flush-log-at-trx-commit={int(relaxed == 'later')}"])
+    replica.catch_up(source)
+    if relaxed != "and unknown":
+        cluster.holdfast("replica", "move", replica.address, "--target-user", "ops")
+    if relaxed == "later":
+        replica.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 0")
+        cluster.holdfast("server", "check", "--target-user", "ops", check=False)
+    time.sleep(2)  # a start is known by its second
+    replica.kill()
+    source.kill()
+    replica.start()
+    cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    topology.refused("may lack rows", "promote", replica)

@@ -83,6 +83,8 @@ static void check_remember(struct run *r, struct server *s, struct inspection *i
     if (in->as == OF_CANDIDATE && !k.replaced_by && !in->found[CONDITION_rejoined][0] &&
         !in->found[CONDITION_restart][0]) {
         known_server_checked(r, s);
+    } else if (in->as == OF_OTHER) {
+        inspect_note_start(r, s);
     }
     if (in->found[CONDITION_harmless_errant][0]) {
         check_settle_harmless(r, s, in);

@@ -298,12 +298,32 @@ bool inspect_may_lack_rows(struct run *r, struct server *s)
            inspect_may_have_crashed(r, s);
 }
 
+void inspect_note_start(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    if (k.replaced_by || k.refusal[0] || k.unfinished & UNFINISHED_BUILD) {
+        return; /* it will be compared */
+    }
+    if (!inspect_may_have_crashed(r, s)) {
+        known_server_checked(r, s);
+    } else if (!k.relaxed && server_is_relaxed(r, s)) {
+        known_server_alter(r, s->server_id, "SET relaxed = 1");
+    }
+}
+
 static void ask_restart(struct question *q)
 {
+    bool is_unwatched = !q->known.checked_start && !q->known.gate;
     if (inspect_may_lack_rows(q->r, q->s)) {
         found(
             q,
             "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast source rejoin %s compares it)",
+            q->s->name);
+    } else if (q->in->urgent && is_unwatched && q->s->flavour == FLAVOUR_MYSQL &&
+               server_is_relaxed(q->r, q->s)) {
+        found(
+            q,
+            "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may lack rows if it has crashed (holdfast source promote %s asks about that)",
             q->s->name);
     } else if (inspect_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
         found(

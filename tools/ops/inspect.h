@@ -43,6 +43,10 @@ bool inspect_has_global_filters(struct run *r, struct server *s);
 /* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.
  */
 bool inspect_may_have_crashed(struct run *r, struct server *s);
+/* Stores the start and the durability of a replica that is no candidate, because it may be promoted
+ * all the same. A restart stays in doubt until `source prepare`, `rejoin` or `promote` judges it.
+ */
+void inspect_note_start(struct run *r, struct server *s);
 /* May a crash have cost this MySQL server rows, although its GTIDs are complete? */
 bool inspect_may_lack_rows(struct run *r, struct server *s);
 

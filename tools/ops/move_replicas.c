@@ -23,6 +23,7 @@
 #include "protocol/admin/conditions.h"
 #include "protocol/base/mem.h"
 #include "tools/client/input.h"
+#include "tools/ops/inspect.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/cluster_verdict.h"
 #include "tools/ops/missed.h"
@@ -609,6 +610,7 @@ static void moving_change(struct moving *m)
         run_change(r, "DROP USER IF EXISTS '%s'", user);
     } else if (!m->known.address[0]) {
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
+        inspect_note_start(r, s);
     }
     revert_if_failed(r);
     struct cleanup cleanup = run_cleanup_begin(r);
