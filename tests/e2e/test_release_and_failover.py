@@ -1,4 +1,6 @@
 """The nodes have lost the source, but an operator reaches it. A release and a failover must not both happen."""
+import pytest
+
 from harness import MARIADB, Topology, flavours, holds_for, wait_until
 from harness.cable import Cable
 
@@ -50,3 +52,25 @@ def test_a_release_whose_answer_is_lost_prevents_the_failover(world):
     wait_until(lambda: topology.cluster.variable("failover") != "ready")
     topology.cluster.refused("no longer fails over", "source", "release", own.address, "--target-user", "ops")
     check_source_stays(topology, locks)
+
+
+@flavours(full=MARIADB)
+@pytest.mark.parametrize("gates", [False, True])
+def test_a_new_protection_does_not_rely_on_what_the_release_says_to_remove(world, gates):
+    topology = Topology(world, gates=gates)
+    if gates:
+        topology.ops("prepare", topology.heir, topology.third)
+        topology.cluster.holdfast("setting", "set", "start_read_only=on", "failover=auto")
+        topology.wait_failover_ready()
+    else:
+        topology.enable_failover()
+    source = topology.source
+    assert ("through the gate" if gates else "Remove read_only") in topology.ops("release").text
+    source.config.write_text(source.config.read_text().replace("read_only = ON", ""))
+    if gates:
+        source.stop()
+        source.gate_file = None
+        source.start()
+    topology.ops("protect", source, "--yes")
+    wait_until(lambda: "starts_read_only" in topology.conditions(source))
+    assert topology.cluster.variable("failover") != "ready"

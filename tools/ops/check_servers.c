@@ -74,9 +74,7 @@ static void check_remember(struct run *r, struct server *s, struct inspection *i
         }
         return;
     }
-    if (restarted && k.gate && k.checked_start && !server_has_passed_gate(r, s)) {
-        known_server_alter(r, s->server_id, "GATE OFF");
-    }
+    known_server_check_gate(r, s);
     if (restarted && k.checked_start && k.starts_read_only && !s->read_only) {
         known_server_alter(r, s->server_id, "SET starts_read_only = 0");
     }

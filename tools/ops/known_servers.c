@@ -148,6 +148,16 @@ bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t
                            : known_server_alter(r, server_id, "SET unfinished = %" PRIu32, after);
 }
 
+void known_server_check_gate(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    /* A gate may have been installed on the running server. Only a later start has to pass it. */
+    if (k.gate && (k.checked_start ? server_start_time(r, s) != k.checked_start : k.starts) &&
+        !server_has_passed_gate(r, s)) {
+        known_server_alter(r, s->server_id, "GATE OFF");
+    }
+}
+
 bool known_server_checked(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
@@ -164,6 +174,7 @@ bool known_server_checked(struct run *r, struct server *s)
         known_server_alter(r, s->server_id, "SET relaxed = %d, version = %u", relaxed, s->version);
     }
     if (k.checked_start != started || k.crashed) {
+        known_server_check_gate(r, s);
         known_server_alter(r, s->server_id, "CHECKED %" PRIu64 " AFTER %" PRIu64, started,
                            k.starts);
     }

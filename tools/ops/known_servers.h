@@ -47,6 +47,8 @@ bool known_server_alter_text(struct run *r, uint32_t server_id, const char *word
 /* Asks which bits of enum unfinished_work a server has; sets and clears some of them. */
 uint32_t known_server_unfinished(struct run *r, uint32_t server_id);
 bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear);
+/* Stores that the server has no gate any more, if it has started without it. */
+void known_server_check_gate(struct run *r, struct server *s);
 /* Stores that the server is as it should be since its last start. Fails if it has passed its gate
  * again since r->servers was read. Stores its address if none is known. */
 bool known_server_checked(struct run *r, struct server *s);

@@ -337,6 +337,19 @@ static void protect_watch_acks(struct protection *p)
 
 /* ---- making it permanent ---- */
 
+/* A release tells the operator to remove read_only from the configuration file, and nobody can see
+ * that in a running server. So `source prepare` has to ask again. Persisted variables are checked. */
+static void protect_forget_read_only(struct protection *p)
+{
+    struct run *r = p->r;
+    for (size_t i = 0; i < r->n_servers && !p->cluster_protects; i++) {
+        const struct known_server *k = &r->servers[i];
+        if (k->starts_read_only && (!p->s->persists || k->version < 80000)) {
+            known_server_alter(r, k->server_id, "SET starts_read_only = 0");
+        }
+    }
+}
+
 static void protect_raise_timeout(struct protection *p, const struct semi_sync_settings *final)
 {
     struct run *r = p->r;
@@ -362,6 +375,7 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
      * one. */
     known_servers_read(r);
     server_identify(r, p->s);
+    protect_forget_read_only(p);
     bool awaits_opening = value_is_yes(protect_variable(p, "read_only")) &&
                           (server_has_passed_gate(r, p->s) ||
                            (p->cluster_protects && run_setting_is_on(r, "start_read_only")));

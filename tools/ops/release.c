@@ -53,7 +53,7 @@ static void release_open_source(struct run *r, struct server *s)
 {
     run_read_status(r);
     known_servers_read(r);
-    bool starts_read_only = s && run_read_settings(r) && run_setting_is_on(r, "start_read_only");
+    bool starts_read_only = run_read_settings(r) && run_setting_is_on(r, "start_read_only");
     struct known_server k =
         known_server_find(r, (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10));
     if (s && (starts_read_only || k.gate) && server_identify(r, s)) {
@@ -66,7 +66,7 @@ static void release_open_source(struct run *r, struct server *s)
             server_change(r, s, "SET GLOBAL read_only = OFF");
         }
     }
-    if (run_ok(r) && k.starts_read_only && !(s && s->persists)) {
+    if (run_ok(r) && (k.starts_read_only || (starts_read_only && !k.gate)) && !(s && s->persists)) {
         report_warn(
             "the source starts read-only, and the cluster no longer makes it writable.\nRemove read_only from its configuration; on MySQL run there: SET PERSIST super_read_only = OFF, read_only = OFF");
     }

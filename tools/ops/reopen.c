@@ -63,9 +63,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     bool waits = gate || ((k.starts_read_only || run_setting_is_on(r, "start_read_only")) &&
                           k.checked_start);
     bool may_open = !r->options.unattended || run_status_is_yes(r, STATUS_failover_account);
-    if (k.gate && !gate && k.checked_start) {
-        known_server_alter(r, s->server_id, "GATE OFF");
-    }
+    known_server_check_gate(r, s);
     if (waits && may_open) {
         run_read_status_and_gtids(r);
         source_change_open(r, s);
