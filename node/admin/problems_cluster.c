@@ -282,6 +282,14 @@ static void find_server_problems(const struct state *state, struct problem_list 
     }
     for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
         char subject[MEMBER_ADDRESS_SIZE + 64];
+        if (unmet.row == &CONDITION_ROWS[CONDITION_second_source]) {
+            problem_advise(
+                problem_add(list, PROBLEM_second_source, unmet.server.address, "%s: %s",
+                            unmet.server.address, unmet.text),
+                "Run SET GLOBAL read_only = ON there at once. Then list what only that server has",
+                "holdfast source check %s --target-user USER", unmet.server.address);
+            continue;
+        }
         snprintf(subject, sizeof subject, "%s %s", unmet.server.address, unmet.row->name);
         problem_advise(problem_add(list, PROBLEM_server_condition, subject, "%s: %s",
                                    unmet.server.address, unmet.text),

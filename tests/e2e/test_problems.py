@@ -413,6 +413,22 @@ def test_a_failover_that_would_not_work(world, outputs):
 
 
 @flavours(full=MARIADB)
+@raises("second_source")
+def test_an_old_source_that_takes_writes(world, outputs):
+    cluster = outputs.new_cluster()
+    source = protect(world, cluster)
+    candidate = candidate_of(world, cluster, source)
+    ops(cluster, "prepare", candidate.address)
+    source.kill()
+    cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    ops(cluster, "promote", candidate.address)
+    source.start("--read-only=OFF")
+    assert outputs.expect("second_source", source.address, "holdfast source check")["severity"] == "critical"
+    source.sql("SET GLOBAL read_only = ON")
+    outputs.expect_end("second_source")
+
+
+@flavours(full=MARIADB)
 @raises("replica_stopped", "replica_stranded")
 def test_replicas_that_get_or_apply_nothing(world, outputs):
     cluster = outputs.new_cluster()

@@ -611,9 +611,16 @@ static void ask_released(struct question *q)
     }
 }
 
+static void ask_second_source(struct question *q)
+{
+    if (q->known.replaced_by && !q->s->read_only && !q->s->semi_sync_on) {
+        found(q, "it was replaced as the source, but is writable, and its commits wait for no ACK");
+    }
+}
+
 static void ask_writable(struct question *q)
 {
-    if (!q->s->read_only) {
+    if (!q->s->read_only && !q->in->found[CONDITION_second_source][0]) {
         found(q, "it is writable beside the source");
     }
 }
