@@ -502,13 +502,18 @@ def lock_out_and_kill(site, user):
 
 def leave(site, remove_gate=lambda: None):
     """Follows "Leaving Holdfast". Returns what the release has printed."""
-    release, *others = printed("protect-a-source.md", "## Leaving Holdfast")
+    release, *others, persisted = printed("protect-a-source.md", "## Leaving Holdfast")
     reader = Reader(site.node)
     said = reader.follow([release])
     remove_gate()
     [(drop,)] = reader.follow(others, site.source)
     site.source.sql(drop)
     assert not site.source.sql("SELECT User FROM mysql.user WHERE User LIKE 'holdfast%'")
+    if not site.source.has_old_words:
+        for (reset,) in reader.follow([persisted], site.source):
+            site.source.sql(reset)
+        assert not site.source.sql(
+            "SELECT * FROM performance_schema.persisted_variables WHERE VARIABLE_NAME REGEXP 'semi_sync|read_only'")
     return said
 
 
