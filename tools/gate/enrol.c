@@ -85,7 +85,7 @@ bool enrol_prove(struct run *r, const struct local_server *s, struct server *ses
     if (local_server_take_lock(r, session, request.lock) && !enrol_send(r, e, &request)) {
         run_explain(
             r,
-            "The server on this machine could not be identified as a server of the cluster %s. Is the token from the right cluster?",
+            "The server on this machine could not be identified as a server of the cluster %s. Is the token from the right cluster? A delayed replica may not have the account for failovers yet.",
             name);
     }
     return run_ok(r);
