@@ -295,8 +295,9 @@ def test_of_two_operators_who_promote_at_once_one_wins(world, topology):
 @pytest.mark.parametrize("relaxed", ["from its start", "later", "and unknown"])
 def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(topology, relaxed):
     world, cluster, source = topology.world, topology.cluster, topology.source
-    replica = world.replica(cluster[1], "db4", config="read_only = ON",
-                            options=[f"--innodb-flush-log-at-trx-commit={int(relaxed == 'later')}"])
+    replica = world.server("db4", config="read_only = ON",
+                           options=[f"--innodb-flush-log-at-trx-commit={int(relaxed == 'later')}"])
+    replica.replicate_from(source, tls=False)
     replica.catch_up(source)
     if relaxed != "and unknown":
         cluster.holdfast("replica", "move", replica.address, "--target-user", "ops")

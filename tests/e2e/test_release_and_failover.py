@@ -58,12 +58,7 @@ def test_a_release_whose_answer_is_lost_prevents_the_failover(world):
 @pytest.mark.parametrize("gates", [False, True])
 def test_a_new_protection_does_not_rely_on_what_the_release_says_to_remove(world, gates):
     topology = Topology(world, gates=gates)
-    if gates:
-        topology.ops("prepare", topology.heir, topology.third)
-        topology.cluster.holdfast("setting", "set", "start_read_only=on", "failover=auto")
-        topology.wait_failover_ready()
-    else:
-        topology.enable_failover()
+    topology.enable_failover()
     source = topology.source
     assert ("through the gate" if gates else "Remove read_only") in topology.ops("release").text
     source.config.write_text(source.config.read_text().replace("read_only = ON", ""))
