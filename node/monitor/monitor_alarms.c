@@ -128,7 +128,7 @@ void monitor_end_stale_window(struct monitor *m)
 
 /* ---- samples ---- */
 
-static void watch_other_clients(struct monitor *m, bool ours)
+static void watch_other_clients(struct monitor *m, uint64_t ours)
 {
     if (source_is_new(m->source)) {
         return;
@@ -244,6 +244,6 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     note_moving_in(m, s.streaming);
     replicate_counters(m);
     if (m->counters.known) {
-        watch_other_clients(m, s.streaming);
+        watch_other_clients(m, s.streaming ? 1 + m->old_dumps : 0);
     }
 }

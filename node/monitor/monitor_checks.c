@@ -80,7 +80,7 @@ void monitor_begin_check(struct monitor *m)
     struct source_status link = monitor_link(m);
     uint64_t give_up_ms = setting_number(state, SETTING_ID_give_up_after) * 1000;
     checks_begin(&m->running, server->is_mariadb, server->version,
-                 link.phase == SOURCE_STREAMING && !link.catching_up,
+                 link.phase == SOURCE_STREAMING && !link.catching_up ? 1 + m->old_dumps : 0,
                  source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT));
     m->running.has_gate = servers_get(state, servers_source_id(state)).gate;
     /* the operator has chosen a shorter timeout */

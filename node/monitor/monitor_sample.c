@@ -4,13 +4,16 @@
  * unprotected; monitor_alarms.c judges both. Then come the variables (source_variables.h). If one
  * of them has changed, the source's settings are checked at once.
  *
- * If the source counts more than one semi-sync replica, the dump of an earlier leader is ended. */
+ * If the source counts more than one semi-sync replica, the dumps of earlier leaders are looked
+ * for. They are not other replicas: they get only ACKs that are true. Each gets one KILL, which
+ * MariaDB refuses if the earlier leader has an account for another host. */
 #include "node/monitor/monitor_impl.h"
 
 #include "node/monitor/source_variables.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -57,28 +60,33 @@ static void variables_answered(void *owner, int status, const struct result *r)
 
 static void old_dump_ended(void *owner, int status, const struct result *r)
 {
-    (void)status; /* after a failure the next sample tries again */
+    (void)status; /* otherwise the source ends it when a write to it times out */
     (void)r;
     monitor_next_step(owner);
 }
 
-/* An account needs no privilege to end its own connections. */
-static void old_dump_answered(void *owner, int status, const struct result *r)
+static void old_dumps_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
-    const char *text = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
-    unsigned long long id = text ? strtoull(text, NULL, 10) : 0;
+    const char *list = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
+    uint64_t id, newest = 0;
+    m->old_dumps = 0;
+    for (char *end; list && (id = strtoull(list, &end, 10)); list = end) {
+        m->old_dumps++;
+        newest = id;
+    }
     if (!m->client || !client_idle(m->client)) {
         return;
     }
-    if (!id) {
+    if (!newest || newest == m->killed_dump) {
         monitor_query(m, SOURCE_VARIABLES_QUERY, variables_answered);
         return;
     }
-    LOCAL_STR(sql) = mem_printf("KILL %llu", id);
+    LOCAL_STR(sql) = mem_printf("KILL %" PRIu64, newest);
+    m->killed_dump = newest;
     env_log(m->loop, ENV_INFO,
-            "source: ending the dump of an earlier leader source=%s connection=%llu", m->address,
-            id);
+            "source: ending the dump of an earlier leader source=%s connection=%" PRIu64,
+            m->address, newest);
     monitor_query(m, sql, old_dump_ended);
 }
 
@@ -90,8 +98,9 @@ static void query_variables(struct monitor *m)
         return;
     }
     if (m->counters.clients > 1 && source_put_old_dump_query(m->source, &old_dump)) {
-        monitor_query(m, buf_cstr(&old_dump), old_dump_answered);
+        monitor_query(m, buf_cstr(&old_dump), old_dumps_answered);
     } else {
+        m->old_dumps = 0;
         monitor_query(m, SOURCE_VARIABLES_QUERY, variables_answered);
     }
 }

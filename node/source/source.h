@@ -75,8 +75,8 @@ void source_leading(struct source *source, bool leading);
 bool source_is_new(const struct source *source);
 /* While `waits` is set, the binlog is not read, so commits wait: the disks have no room for it. */
 void source_wait_for_room(struct source *source, bool waits);
-/* Writes a SELECT that returns the connection id of a dump that an earlier leader has left on the
- * source, or NULL. False: this source ends such dumps by itself, or is not being read. */
+/* Writes a SELECT that returns the connection ids of the dumps that earlier leaders have left on
+ * the source, with spaces between them. False: the source is not being read. */
 bool source_put_old_dump_query(const struct source *source, struct buf *sql);
 /* Call this when another connection to the source has failed. A link that waits for room does not
  * read its socket, so it would not notice that the source has died or restarted. It reconnects. */

@@ -349,9 +349,9 @@ static void take_fact(struct source *s, enum source_fact fact)
 }
 
 /* MariaDB keeps the dump of a leader that hangs or has lost its power (see dump_server_id), and
- * counts it as another semi-sync replica. So each dump holds a lock whose name has its term, by
- * which a later leader finds it. Each term has two names: after a reconnect, the dump before may
- * still hold one. */
+ * counts it as another semi-sync replica. So does MySQL, while it waits to write to that dump. So
+ * each dump holds a lock whose name has its term, by which a later leader finds it. Each term has
+ * two names: after a reconnect, the dump before may still hold one. */
 static void put_dump_lock(const struct source *s, uint64_t term, char which, struct buf *sql)
 {
     buf_printf(sql, "'holdfast %s %" PRIu64 "%c'", state_uuid(cluster_state(s->cluster)), term,
@@ -371,7 +371,7 @@ bool source_put_old_dump_query(const struct source *s, struct buf *sql)
 {
     enum { TERMS = 32 };
     uint64_t own = cluster_term(s->cluster);
-    buf_str(sql, "SELECT COALESCE(NULL");
+    buf_str(sql, "SELECT CONCAT_WS(' ', NULL");
     for (uint64_t term = own > TERMS ? own - TERMS : 1; term < own; term++) {
         for (char which = 'a'; which <= 'b'; which++) {
             buf_str(sql, ", IS_USED_LOCK(");
@@ -380,7 +380,7 @@ bool source_put_old_dump_query(const struct source *s, struct buf *sql)
         }
     }
     buf_str(sql, ")");
-    return s->status.phase == SOURCE_STREAMING && s->peer.origin.flavour == FLAVOUR_MARIADB;
+    return s->status.phase == SOURCE_STREAMING;
 }
 
 static const struct source_query source_queries[] = {
@@ -410,7 +410,7 @@ static const struct source_query source_queries[] = {
      SEMI_SYNC, 0},
     {FOR_BOTH, "SET @rpl_semi_sync_replica= 1, @rpl_semi_sync_slave= 1", NULL,
      must_register_semi_sync, NO_FACT, 0},
-    {FOR_MARIADB, NULL, build_dump_lock, must_register_semi_sync, NO_FACT, ANY_ERROR},
+    {FOR_BOTH, NULL, build_dump_lock, must_register_semi_sync, NO_FACT, ANY_ERROR},
     {FOR_MYSQL, "SHOW BINARY LOG STATUS", NULL, starts_at_source_end, START_FILE, 1064},
     {FOR_BOTH, "SHOW MASTER STATUS", NULL, starts_at_source_end, START_FILE, 1064},
     {FOR_MARIADB, NULL, build_connect_state, needs_gtid_start, NO_FACT, 0},

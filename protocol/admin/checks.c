@@ -450,7 +450,7 @@ const char *check_state_text(enum check_state state)
     return texts[state];
 }
 
-void checks_begin(struct checks *c, bool mariadb, const char *version, bool ours, bool settling)
+void checks_begin(struct checks *c, bool mariadb, const char *version, uint64_t ours, bool settling)
 {
     char *end;
     unsigned long major = strtoul(version, &end, 10),

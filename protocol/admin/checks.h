@@ -58,7 +58,7 @@ struct checks {
     /* MariaDB: the server knows the privilege REPLICATION MASTER ADMIN, and the account should have
      * it */
     bool has_admin;
-    bool ours; /* our link has asked for semi-sync, so the source counts it as a semi-sync client */
+    uint64_t ours; /* how many of the source's semi-sync clients are dumps of this cluster */
     /* The shortest semi-sync timeout that is accepted, in milliseconds: an hour, or what the
      * operator has set. */
     uint64_t least_ms;
@@ -84,7 +84,8 @@ struct checks {
     char query[256];
 };
 
-void checks_begin(struct checks *c, bool mariadb, const char *version, bool ours, bool settling);
+void checks_begin(struct checks *c, bool mariadb, const char *version, uint64_t ours,
+                  bool settling);
 const char *checks_query(struct checks *c); /* NULL: all checks are done */
 /* `status` is 0, or E_PEER or E_DENIED: the result has the server's error. Any other code: there
  * was no answer, and `result` is NULL. */

@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from harness import (MARIADB, MYSQL, NEWEST, BusySource, check_times, flavours, holds_for, now, rounds, wait_for,
-                     wait_until, with_slack)
+from harness import (BOTH, MARIADB, MYSQL, NEWEST, BusySource, check_times, flavours, holds_for, now, rounds,
+                     wait_for, wait_until, with_slack)
 
 
 @pytest.fixture
@@ -62,6 +62,25 @@ def test_a_leader_that_is_cut_off_is_replaced(busy, slack):
     for partition in (leader_alone, leader_without_followers, deaf_leader, mute_leader):
         check_pauses(busy, partition, 2.5 * slack, 5 * slack, count=3 if slack == 1 else 1)
     busy.check_nothing_lost()
+
+
+@flavours(full=BOTH)
+def test_the_dump_of_a_silent_leader_does_not_count_as_another_replica(world):
+    """The source waits to write to that dump. Each node has an account of its own, as `source protect` makes them."""
+    network = world.network()
+    cluster = world.cluster(places=[network.place() for _ in range(3)])
+    source = world.server("source", place=network.place())
+    source.add_admin("ops")
+    cluster.holdfast("source", "protect", source.address, "--target-user", "ops", "--yes")
+    leader, followers = cluster.leader(), cluster.followers()
+    leader_alone(network, source, leader, *followers)
+    source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (b LONGBLOB); INSERT INTO shop.t VALUES (REPEAT('x', 8000000))")
+
+    def is_protected():
+        return followers[0].status()["protected"]
+
+    wait_until(is_protected, 15)
+    holds_for(is_protected, 12)
 
 
 @with_slack(strict="soak")

@@ -252,7 +252,8 @@ class Server(SqlEndpoint):
         """Follows a server or a node: by GTID, or from the file and position `at`."""
         if self.is_mariadb:
             how = f"MASTER_USE_GTID={'no' if at else 'slave_pos'}"
-            how += "" if tls else ", MASTER_SSL=0, MASTER_SSL_VERIFY_SERVER_CERT=0"
+            how += "" if tls else ", MASTER_SSL=0"
+            how += "" if tls and upstream.host == "127.0.0.1" else ", MASTER_SSL_VERIFY_SERVER_CERT=0"
         elif self.has_old_words:
             how = f"MASTER_AUTO_POSITION={int(not at)}"
         else:
