@@ -114,7 +114,14 @@ void cluster_account_find_hosts(struct run *r, struct server *s, struct account_
 
 bool cluster_account_check_commits_return(struct run *r, struct server *s)
 {
+    enum { RECONNECT_S = 2 };
     struct semi_sync_counters counters = semi_sync_count(r, s);
+    /* The cluster may be connecting anew. */
+    for (double end = clock_seconds() + RECONNECT_S;
+         counters.on && !counters.clients && clock_seconds() < end;) {
+        clock_nap();
+        counters = semi_sync_count(r, s);
+    }
     if (counters.on && !counters.clients) {
         run_fail(
             r,
