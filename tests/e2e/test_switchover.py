@@ -1,7 +1,7 @@
 """holdfast source switch: the planned source change, its refusals, and switchovers that are interrupted."""
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, Haproxy, Topology,
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, Haproxy, SickDisk, Topology,
                      check_times, flavours, limit, now, rounds, wait_until)
 
 
@@ -232,3 +232,30 @@ def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, top
         before = source.gtids()
         topology.refused(" lags; ", "switch", heir, "--wait", "1", "--yes")
         assert source.gtids() == before
+
+
+@flavours(full=BOTH)
+@pytest.mark.parametrize("when", ["before", "during"])
+def test_a_target_whose_disk_hangs_leaves_the_source_writable(world, when):
+    topology = Topology(world, cables=True)
+    source, target = topology.source, topology.heir
+    target.stop()
+    disk = SickDisk(world, target)
+    target.start()
+    target.sql("START REPLICA")
+    wait_until(target.replicates)
+    topology.prepare()
+    target.catch_up(source)
+    if when == "before":
+        disk.hang()
+    else:
+        topology.cables[target].hold(matching="STOP ")
+    switch = world.background(topology.cluster.holdfast, *topology.ops_words("switch", target, "--timeout", "3"),
+                              check=False)
+    if when == "during":
+        wait_until(lambda: source.read_only)
+        wait_until(lambda: not source.read_only, 15)
+    said = switch.result(60)
+    assert said.status and ("Does its disk hang?" if when == "before" else "no answer within 3 s") in said.err
+    source.sql("CREATE DATABASE goes_on")
+    disk.heal()

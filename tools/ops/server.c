@@ -54,7 +54,9 @@ static bool server_is_usable(struct run *r, const struct server *s)
 /* Sends a statement to a usable server, and waits for the answer. */
 static bool server_send(struct run *r, struct server *s, const char *sql, struct result *answer)
 {
-    unsigned timeout = strncmp(sql, "STOP ", 5) ? r->node->timeout + s->extra_time : STOP_S;
+    /* During a source change clients wait, and the replica has nothing left to apply. */
+    bool may_apply = !strncmp(sql, "STOP ", 5) && !r->change.has_step;
+    unsigned timeout = may_apply ? STOP_S : r->node->timeout + s->extra_time;
     struct errmsg em;
     conn_set_timeout(s->conn, 1000);
     int rv = conn_query(s->conn, sql, answer, &em);

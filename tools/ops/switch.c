@@ -93,6 +93,14 @@ static void switch_await_caught_up(struct run *r, struct server *s)
     }
 }
 
+/* A replica that has nothing to apply looks well although its disk hangs. */
+static void switch_check_disk(struct run *r, struct server *s)
+{
+    if (run_ok(r) && !r->options.dry_run && !server_ask(r, s, "FLUSH LOCAL RELAY LOGS")) {
+        run_explain(r, "It cannot begin a new relay log. Does its disk hang?");
+    }
+}
+
 /* The old source must have all that the new one passes on, or the switchover could not be undone.
  * The inspection has shown that these transactions change no data. */
 static void switch_fill_harmless(struct run *r, struct source_change *c)
@@ -124,6 +132,7 @@ void switch_source(struct run *r, const struct candidate_options *options)
     server_open(r, &c.old, c.from);
     switch_check_old(r, &c.old);
     replica_find_node(r, &c.old, NULL, &node);
+    switch_check_disk(r, &c.new);
     switch_fill_harmless(r, &c);
     events_remember(r, &c.old);
     switch_await_caught_up(r, &c.new);
