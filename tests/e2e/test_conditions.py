@@ -107,7 +107,7 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
     topology.ops("prepare", heir, "--priority", "10")
     heir.options.append(f"--{word}-skip-errors=all")
     heir.restart()
-    wait_for(lambda: topology.conditions(heir), ["filtered", "skips"])
+    wait_until(lambda: {"filtered", "skips"} <= set(topology.conditions(heir)))
     other = topology.third
     topology.source.kill()
     topology.promote("--best")
@@ -161,7 +161,7 @@ def test_promote_asks_if_the_old_source_would_start_writable(world):
 
     topology.promote("--best", "--yes")
     topology.third.start("--read-only=OFF")
-    wait_until(lambda: "writable" in topology.conditions(topology.third), 20)
+    wait_until(lambda: "second_source" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]], 20)
 
 
 @flavours(default=MARIADB, soak=MARIADB_11)
