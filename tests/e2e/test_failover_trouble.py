@@ -310,3 +310,22 @@ def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(topol
     replica.start()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
     topology.refused("may lack rows", "promote", replica)
+
+
+@flavours(full=MYSQL_8_4)
+def test_a_direct_replica_with_half_a_transaction_is_promoted(topology):
+    """Its STOP REPLICA waits a minute for the rest."""
+    source, heir = topology.prepare().source, topology.heir
+    source.sql("CREATE TABLE hf_load.large (id INT PRIMARY KEY AUTO_INCREMENT, b LONGBLOB)")
+    heir.catch_up(source)
+    heir.replicate_from(source, tls=False)
+    wait_until(heir.replicates)
+    topology.wait_rewindable()
+    topology.world.background(
+        source.sql, "BEGIN;" + "INSERT INTO hf_load.large (b) VALUES (REPEAT('x', 1000000));" * 100 + "COMMIT")
+    with heir.connect() as session:
+        while int(session.rows("SHOW REPLICA STATUS")[0]["Read_Source_Log_Pos"]) < 2000000:
+            pass
+    source.kill()
+    topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    topology.ops("promote", heir, timeout=150)

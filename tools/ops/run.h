@@ -81,6 +81,7 @@ struct run {
         uint64_t number; /* the cluster counts its source changes */
         uint64_t runner; /* a random id, by which the cluster tells this process from others */
         bool has_step;
+        bool is_switchover;
         enum handover_step step; /* the last one that was recorded */
         double recorded_at;      /* when the cluster last heard from this process (clock_seconds) */
     } change;

@@ -19,7 +19,8 @@ enum {
     LOCK_TRIES = 3,         /* attempts to get such a lock */
     LOCK_PAUSE_US = 500000, /* pause between two attempts */
     QUICK_CONNECT_MS = 2000,
-    STOP_S = 600 /* timeout of STOP REPLICA, which waits for the transactions being applied */
+    STOP_S = 600, /* timeout of STOP REPLICA, which waits for the transactions being applied */
+    HALF_TRANSACTION_S = 65 /* STOP REPLICA waits a minute for the rest of a transaction */
 };
 
 const char *server_replica_word(const struct server *s)
@@ -51,12 +52,21 @@ static bool server_is_usable(struct run *r, const struct server *s)
            (s->conn || run_fail(r, "%s: the connection is lost", s->name));
 }
 
+/* In seconds. During a source change clients wait, and the replica has applied all that is complete.
+ * Only a source that has died can have left it half a transaction. */
+static unsigned server_timeout(const struct run *r, const struct server *s, const char *sql)
+{
+    unsigned usual = r->node->timeout + s->extra_time;
+    return strncmp(sql, "STOP ", 5) != 0 ? usual
+           : !r->change.has_step         ? STOP_S
+           : r->change.is_switchover     ? usual
+                                         : usual + HALF_TRANSACTION_S;
+}
+
 /* Sends a statement to a usable server, and waits for the answer. */
 static bool server_send(struct run *r, struct server *s, const char *sql, struct result *answer)
 {
-    /* During a source change clients wait, and the replica has nothing left to apply. */
-    bool may_apply = !strncmp(sql, "STOP ", 5) && !r->change.has_step;
-    unsigned timeout = may_apply ? STOP_S : r->node->timeout + s->extra_time;
+    unsigned timeout = server_timeout(r, s, sql);
     struct errmsg em;
     conn_set_timeout(s->conn, 1000);
     int rv = conn_query(s->conn, sql, answer, &em);

@@ -355,6 +355,7 @@ void source_change_abandon(struct run *r)
 void source_change_drive(struct source_change *c)
 {
     struct run *r = c->r;
+    r->change.is_switchover = c->planned;
     if (!change_reach(c, &c->new) && change_is_at(c, HANDOVER_WRITABLE)) {
         run_recover(r, "the new source does not answer");
     }
