@@ -164,6 +164,32 @@ def test_promote_asks_if_the_old_source_would_start_writable(world):
     wait_until(lambda: "second_source" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]], 20)
 
 
+def remove_read_only(server):
+    server.config.write_text(server.config.read_text().replace("read_only = ON", ""))
+
+
+@flavours(full=MARIADB)
+def test_a_source_that_has_started_writable_is_not_believed_to_start_read_only(topology):
+    topology.enable_failover()
+    remove_read_only(topology.source)
+    topology.set("failover=off")
+    topology.source.restart()
+    wait_until(lambda: "starts_read_only" in topology.conditions(topology.source))
+
+
+@flavours(full=MARIADB)
+def test_prepare_asks_again_about_a_configuration_that_may_have_changed(topology):
+    topology.enable_failover()
+    topology.third.sql("SET GLOBAL read_only = ON")  # now the server cannot tell where that comes from
+    topology.ops("prepare", "--remove", topology.third)
+    topology.refused("has to start read-only", "prepare", topology.third)
+
+    topology.set("failover=off")
+    topology.set("start_read_only=off")
+    assert "set read_only = OFF in the configuration file" in topology.switch(topology.heir).text
+    topology.refused(f"{topology.source.address} has to start read-only", "prepare", "--auto")
+
+
 @flavours(default=MARIADB, soak=MARIADB_11)
 def test_accounts_that_read_only_does_not_stop_are_named(topology):
     source = topology.source

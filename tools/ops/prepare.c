@@ -110,7 +110,8 @@ static void prepare_confirm_start(struct run *r, struct prepared_server *e)
         "SELECT 1 FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_NAME = 'READ_ONLY' AND GLOBAL_VALUE_ORIGIN <> 'SQL'";
     struct server *s = &e->server;
     struct known_server k = known_server_find(r, s->server_id);
-    if (s->persists || k.gate || k.starts_read_only ||
+    /* While the setting was off, nothing depended on an earlier answer. */
+    if (s->persists || k.gate || (k.starts_read_only && run_setting_is_on(r, "start_read_only")) ||
         (s->flavour == FLAVOUR_MARIADB && s->read_only && server_value(r, s, from_file)[0])) {
         return;
     }
@@ -135,7 +136,7 @@ static void prepare_confirm_start(struct run *r, struct prepared_server *e)
 static void prepare_forget(struct run *r, const struct known_server *k)
 {
     run_say(r, "The cluster forgets %s (server_id %" PRIu32 ").", k->address, k->server_id);
-    known_server_alter(r, k->server_id, "SET candidate = 0, address = ''");
+    known_server_alter(r, k->server_id, "SET candidate = 0, address = '', starts_read_only = 0");
 }
 
 static void prepare_store(struct run *r, const struct preparation *p, struct prepared_server *e)

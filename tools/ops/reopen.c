@@ -64,6 +64,11 @@ static bool reopen_restarted(struct run *r, struct server *s)
                           k.checked_start);
     bool may_open = !r->options.unattended || run_status_is_yes(r, STATUS_failover_account);
     known_server_check_gate(r, s);
+    /* Whoever opens a source switches semi-sync on first. So this one has started writable. */
+    if (k.starts_read_only && !s->semi_sync_on &&
+        !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.read_only"))) {
+        known_server_alter(r, s->server_id, "SET starts_read_only = 0");
+    }
     if (waits && may_open) {
         run_read_status_and_gtids(r);
         source_change_open(r, s);

@@ -252,6 +252,10 @@ static void change_say_result(struct source_change *c)
             r,
             "For their next start, set read_only = OFF in the configuration file of %s, and ON in that of %s.",
             c->to, c->from);
+        if (known_server_find(r, c->new.server_id).starts_read_only) {
+            known_server_alter(r, c->new.server_id, "SET starts_read_only = 0");
+            run_recover(r, "the cluster still believes that the new source starts read-only");
+        }
     }
     if (!c->new.persists && !gate && c->new.flavour == FLAVOUR_MYSQL) {
         run_say(
