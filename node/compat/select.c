@@ -6,6 +6,7 @@
 #include "node/admin/handler.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/wire/packet.h"
 
 #include <string.h>
 
@@ -142,7 +143,12 @@ static bool set_user_variable(struct sql_call *call)
     if (call->failed || !sql_expr(call, &value)) {
         return false;
     }
-    if (!call->dry && sql_vars_set(call->session->vars, name, value.text)) {
+    /* A node without files greets as MySQL. A MariaDB replica would go on without GTIDs for good,
+     * and apply the whole binlog again. After this error it only connects anew. */
+    if (call->session->greeted_without_files && !strcmp(name, "mariadb_slave_capability")) {
+        sql_error(call, ER_SERVER_SHUTDOWN, "08S01",
+                  "this node has no binlog file yet; try again later");
+    } else if (!call->dry && sql_vars_set(call->session->vars, name, value.text)) {
         sql_fail(call, "cannot set @%.64s: more than %d user variables, or values too long", name,
                  SQL_VARS_MAX);
     }

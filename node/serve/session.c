@@ -319,6 +319,7 @@ void session_accounts_changed(struct session *s)
 static struct server_auth *new_server_auth(struct session *s)
 {
     const struct view *view = s->worker->view;
+    s->sql.greeted_without_files = view->flavour == FLAVOUR_NONE;
     struct server_auth_opts opts = {
         .version = view->version,
         .thread_id = s->sql.connection_id,

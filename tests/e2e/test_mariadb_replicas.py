@@ -1,7 +1,7 @@
 """Requests that only MariaDB's replicas send, and what such a replica does if its node dies in a statement."""
 from pathlib import Path
 
-from harness import MARIADB, MARIADB_11, PASSWORD, Pair, flavours, wait_for, wait_until
+from harness import MARIADB, MARIADB_11, PASSWORD, Pair, flavours, holds_for, wait_for, wait_until
 
 
 def wait_io_error(replica, number, text=""):
@@ -83,3 +83,19 @@ def test_a_replica_by_position_continues_after_its_node_died_in_the_middle_of_a_
     # catch_up would not wait: on connecting, the replica takes the GTID of its position for applied.
     wait_for(lambda: replica.value("SELECT COUNT(*) FROM hf_old.big"), rows)
     assert replica.content() == source.content()
+
+
+@flavours(full=[MARIADB, MARIADB_11])
+def test_a_replica_keeps_its_gtid_position_at_a_node_without_files(world):
+    source, cluster = world.server("source"), world.cluster(1)
+    source.add_user("repl", "REPLICATION SLAVE ON *.*")
+    source.add_user("follower", "REPLICATION SLAVE, REPLICATION CLIENT ON *.*")
+    replica = world.server("replica")
+    replica.replicate_from(source, tls=False)
+    replica.catch_up(source)
+    cluster.add_user("repl")
+    replica.replicate_from(cluster[1])
+    holds_for(lambda: replica.replica_status()["Using_Gtid"] == "Slave_Pos", 4)
+    cluster.follow(source, "start=oldest")
+    source.sql("CREATE DATABASE later")
+    replica.catch_up(source)
