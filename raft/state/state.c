@@ -285,6 +285,7 @@ static int state_apply_file(struct state *s, struct cur *body, struct state_effe
     gtid_unlogged_add(before, marks);
     state_add_file(s, f.era, f.name, before);
     effect->new_file = &s->file;
+    effect->configures = new_era;
     effect->sealed_sum = s->proof.all_crc;
     s->boundary = STORE_MAGIC;
     uint32_t magic = crc32c_of(0, EVENT_MAGIC, STORE_MAGIC);
