@@ -370,10 +370,10 @@ static void ask_semi_sync_clients(struct question *q)
     LOCAL_BUF(ours, RUN_TEXT_MAX);
     run_sql(q->r, "SHOW REPLICA STATUS");
     sql_literal(&ours, "", rows_either(&q->r->rows, "Source_User", "Master_User"));
-    if (server_value(
+    if (value_is_yes(server_value(
             q->r, q->s,
-            "SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%' AND USER <> %s",
-            buf_cstr(&ours))[0]) {
+            "SELECT SUM(USER <> %s) > 0 AND SUM(USER = %s) < %" PRIu64 " FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%'",
+            buf_cstr(&ours), buf_cstr(&ours), clients))) {
         found(q, "it has a semi-sync replica");
     }
 }
