@@ -85,7 +85,10 @@ static void ask_server_uuid(struct question *q)
 static void ask_waiting_commits(struct question *q)
 {
     if (semi_sync_count(q->r, q->s).waiting) {
-        found(q, "commits there wait for an ACK that nobody sends");
+        found(q, "commits there wait for an ACK that nobody sends%s",
+              q->s->applies && q->s->read_only
+                  ? " (it is a replica: take the semi-sync lines out of its configuration file first)"
+                  : "");
     }
 }
 

@@ -307,6 +307,11 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         own_id_accept(r, s);
         known_server_alter(r, s->server_id, "SET filtered = 0");
     }
+    if (j.known.replaced_by && s->flavour == FLAVOUR_MYSQL && !s->persists && !j.known.gate) {
+        report_warn(
+            "take the semi-sync lines out of the configuration file of %s. Otherwise its replication waits for ACKs after its next start",
+            s->name);
+    }
     if (keeps_source) {
         run_done(r, "%s was checked after a restart or an interrupted source change.", s->name);
     } else if (s->delay) {

@@ -85,7 +85,7 @@ static void release_name_gates(struct run *r)
     }
     if (run_ok(r) && names.len) {
         report_warn(
-            "these servers still start through the gate: %s. From now on each starts as its own configuration says, so a replica needs read_only there.\nWithout the nodes they start read-only, or after a crash not at all.\nBefore you stop the nodes for good, run on each of these machines: holdfast server uninstall\nWithout systemd, take holdfast server gate out of the command that starts the server, and restart it",
+            "these servers still start through the gate: %s. From now on each starts as its own configuration says, so a replica needs read_only there, and the source must not have it.\nWithout the nodes they start read-only, or after a crash not at all.\nBefore you stop the nodes for good, run on each of these machines: holdfast server uninstall\nWithout systemd, take holdfast server gate out of the command that starts the server, and restart it",
             buf_cstr(&names));
     }
 }

@@ -148,7 +148,14 @@ uint64_t semi_sync_acks_wanted(struct run *r, struct server *s)
 
 bool semi_sync_check_no_waiting(struct run *r, struct server *s)
 {
-    if (semi_sync_count(r, s).waiting) {
+    bool waits = semi_sync_count(r, s).waiting;
+    if (waits && s->applies && s->read_only) {
+        run_fail(
+            r,
+            "%s is a replica, but waits for ACKs like a source, so its replication hangs.\n"
+            "Take the semi-sync lines out of its configuration file. Then end it with SIGKILL, and start it",
+            s->name);
+    } else if (waits) {
         run_fail(
             r,
             "commits on %s wait for an ACK that nobody sends.\n"

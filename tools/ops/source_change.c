@@ -257,6 +257,12 @@ static void change_say_result(struct source_change *c)
             run_recover(r, "the cluster still believes that the new source starts read-only");
         }
     }
+    if (!c->new.persists && !gate) {
+        run_say(
+            r,
+            "The configuration file of %s needs sync_binlog = 1 and innodb_flush_log_at_trx_commit = 1, or it is not protected after its next start.",
+            c->to);
+    }
     if (!c->new.persists && !gate && c->new.flavour == FLAVOUR_MYSQL) {
         run_say(
             r,
