@@ -101,3 +101,10 @@ def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
     else:
         commit_locally(former, f"SET GTID_NEXT = '{source.value('SELECT @@server_uuid')}:9000'; BEGIN; COMMIT")
     check(served=False)
+
+
+@flavours(full=MARIADB)
+def test_a_flush_in_a_replicas_own_domain_needs_no_rebuild(topology):
+    topology.heir.sql("SET gtid_domain_id = 3; FLUSH PRIVILEGES")
+    checked = topology.cluster.json(*topology.ops_words("check", topology.heir), check=False)
+    assert checked["harmless"] and checked["served"] and checked["may_rejoin"]

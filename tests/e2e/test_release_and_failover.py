@@ -73,9 +73,11 @@ def test_a_new_protection_does_not_rely_on_what_the_release_says_to_remove(world
 
 @flavours(full=MARIADB)
 def test_no_command_advises_to_switch_semi_sync_off_behind_the_clusters_back(world):
-    topology = Topology(world)
-    topology.cluster.holdfast("source", "stop", "--yes")
-    topology.source.kill_sessions("COMMAND = 'Binlog Dump'")
-    wait_until(lambda: not topology.source.semi_sync()["clients"])
-    said = topology.cluster.holdfast(*topology.ops_words("account"), check=False)
+    cluster, source = world.cluster(), world.server("source")
+    source.add_admin("ops")
+    cluster.holdfast("source", "protect", source.address, "--target-user", "ops", "--yes")
+    cluster.holdfast("source", "stop", "--yes")
+    source.kill_sessions("COMMAND = 'Binlog Dump'")
+    wait_until(lambda: not source.semi_sync()["clients"])
+    said = cluster.holdfast("source", "account", "--target-user", "ops", check=False)
     assert "holdfast source release" in said.err and "SET GLOBAL" not in said.err

@@ -185,6 +185,11 @@ static bool examine_is_refused(struct run *r, const struct difference *d)
         return cut || examine_has_source_uuid(r, d);
     }
     while (gtid_set_next(d->errant, &at, &pair, NULL)) {
+        /* A replica does not ask for a domain in which only it has written. */
+        if (s->channels && s->applied && !gtid_set_newest(s->applied, pair.domain, &applied) &&
+            !gtid_set_newest(r->held, pair.domain, &applied)) {
+            continue;
+        }
         if (!s->applied || !gtid_set_newest(s->applied, pair.domain, &applied) ||
             !gtid_set_contains(r->held, &applied) || (!s->channels && applied.gno < pair.gno)) {
             return true;
