@@ -329,3 +329,19 @@ def test_a_direct_replica_with_half_a_transaction_is_promoted(topology):
     source.kill()
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
     topology.ops("promote", heir, timeout=150)
+
+
+@flavours(full=BOTH)
+def test_a_candidate_that_cannot_reach_its_node_catches_up_from_another(world):
+    network = world.network()
+    topology = Topology(world, network=network).prepare()
+    heir = topology.heir
+    host = heir.replica_status()["Source_Host"]
+    network.cut(heir, next(node for node in topology.cluster if node.host == host))
+    topology.source.sql("CREATE DATABASE last")
+    topology.wait_rewindable()
+    topology.source.kill()
+    topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    other = next(node for node in topology.cluster if node.host != host)
+    other.holdfast(*topology.ops_words("promote", heir, "--wait", "30"))
+    assert heir.sql("SHOW DATABASES LIKE 'last'")

@@ -79,6 +79,7 @@ bool nodes_choose(struct run *r, const struct server *s, struct nodes *nodes,
     while (nth < r->n_servers && r->servers[nth].server_id != s->server_id) {
         nth++;
     }
+    nth += s->nodes_missed;
     /* The node of this run has applied what the run has changed, so its index is high enough. */
     nodes_read(r, s, nodes);
     uint64_t index = nodes->newest_applied;

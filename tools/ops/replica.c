@@ -273,6 +273,7 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
     /* Seconds without progress after which the server's source counts as dead, even if the
      * connection looks good. */
     const double STALL_S = 1;
+    const double CONNECT_S = 4; /* after that, the server probably cannot reach this node */
     if (!server_look(r, s)) {
         return false;
     }
@@ -292,11 +293,17 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
         return true;
     }
     /* Never point a server that is still applying: STOP REPLICA would wait for it. */
-    if (c->may_point && !applying && (!s->running || clock_seconds() - c->moved_at >= STALL_S)) {
-        c->may_point = false;
-        return replica_follow_node(r, s) && r->options.dry_run;
+    bool stalls = c->may_point && (!s->running || clock_seconds() - c->moved_at >= STALL_S);
+    bool misses_node = c->pointed_at > 0 && !s->connected && !r->options.via &&
+                       clock_seconds() - c->pointed_at >= CONNECT_S;
+    if (applying || !(stalls || misses_node)) {
+        return false;
     }
-    return false;
+    c->may_point = false;
+    s->nodes_missed += misses_node;
+    replica_follow_node(r, s);
+    c->pointed_at = clock_seconds();
+    return run_ok(r) && r->options.dry_run;
 }
 
 bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool may_point)

@@ -55,8 +55,9 @@ bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool m
  * true or the run fails. */
 struct catch_up {
     bool may_point;
-    uint64_t lacks;  /* transactions */
-    double moved_at; /* when that number last changed (clock_seconds) */
+    uint64_t lacks;    /* transactions */
+    double moved_at;   /* when that number last changed (clock_seconds) */
+    double pointed_at; /* when the server was pointed at a node; 0: it was not */
 };
 bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c);
 /* Returns what the server has received and not applied; the caller frees it. */

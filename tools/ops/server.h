@@ -19,9 +19,10 @@ struct server_list {
 struct server {
     char name[SERVER_NAME_SIZE]; /* host:port */
     struct env_addr addr;
-    struct conn *conn;    /* NULL: not connected, or the connection is lost */
-    unsigned lock_wait_s; /* lock_wait_timeout of the connection; 0: the server's default */
-    unsigned extra_time;  /* seconds that are added to --timeout, for slow statements */
+    struct conn *conn;     /* NULL: not connected, or the connection is lost */
+    unsigned lock_wait_s;  /* lock_wait_timeout of the connection; 0: the server's default */
+    unsigned nodes_missed; /* how many nodes it has failed to connect to in this run */
+    unsigned extra_time;   /* seconds that are added to --timeout, for slow statements */
     /* A signal ends the wait for an answer, and the connection. For statements in a transaction,
      * which the server then rolls back. */
     bool stops_at_signal;
