@@ -242,6 +242,21 @@ def test_the_cluster_waits_for_the_recovery_of_its_source_but_not_for_ever(world
     world.ledger.check(topology.source)
 
 
+@flavours(full=MYSQL)
+def test_an_init_file_that_writes_does_not_keep_the_source_from_starting(world):
+    own = world.file("own.sql", "CREATE DATABASE IF NOT EXISTS at_start;\n")
+    plain = world.server("plain", config=f"init_file = {own}")
+    plain.add_admin("ops")
+    cluster, source = lone_source(world, config=f"init_file = {own}")
+    gtids = source.gtids()
+    source.restart()
+    wait_until(lambda: not source.read_only)
+    assert source.gtids() == gtids
+
+    cluster.holdfast("source", "release", "--target-user", "ops")
+    cluster.refused("SET sql_log_bin = 0", "source", "protect", plain.address, "--target-user", "ops")
+
+
 @flavours(default=MYSQL, full=[MARIADB, MARIADB_11, MYSQL_5_7], soak=ALL)
 def test_no_setting_of_the_user_opens_a_crashed_source(world):
     own = world.file("own.sql", "SET GLOBAL max_connections = 77;\nSET GLOBAL read_only = OFF;\n"

@@ -95,11 +95,9 @@ static void start_put_local_account(const struct local_server *s, struct buf *sq
 {
     LOCAL_SECRET(lines, RUN_TEXT_MAX);
     start_put_account(s, s->password, &lines);
-    buf_str(sql, "SET SESSION sql_log_bin = 0;\n");
     for (const char *line = buf_cstr(&lines); *line; line = strchr(line, '\n') + 1) {
         buf_printf(sql, "%.*s;\n", (int)strcspn(line, "\n"), line);
     }
-    buf_str(sql, "SET SESSION sql_log_bin = 1;\n");
 }
 
 /* Does the last line that is not empty or a comment lack its semicolon? */
@@ -171,6 +169,9 @@ bool start_write(struct run *r, const struct local_server *s, struct start start
     if (mysql) { /* the next statements write */
         start_put_switch(&sql, "super_read_only", false);
     }
+    /* Also for the user's statements. On a replica they would be errant. On a MySQL source they would
+     * wait for an ACK, before the cluster can connect. */
+    buf_str(&sql, "SET SESSION sql_log_bin = 0;\n");
     start_put_local_account(s, &sql);
     start_put_users_file(r, s, &sql);
     start_put_access(s, start.mode, &sql); /* the user's statements may have changed it */

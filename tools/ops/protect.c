@@ -156,6 +156,25 @@ static void protect_warn_of_other_replicas(struct protection *p)
     }
 }
 
+/* MySQL has semi-sync on from its start, and runs the init file before it accepts connections. */
+static void protect_confirm_init_file(struct protection *p)
+{
+    struct run *r = p->r;
+    struct server *s = p->s;
+    if (s->flavour != FLAVOUR_MYSQL || p->cluster_protects || server_has_passed_gate(r, s)) {
+        return;
+    }
+    LOCAL_STR(file) = mem_str(server_value(r, s, "SELECT @@GLOBAL.init_file"));
+    LOCAL_STR(danger) = mem_printf(
+        "%s has the init_file %s. A write there would wait for an ACK before the cluster can connect, so the server would not start.\nIf the file writes, put SET sql_log_bin = 0; into its first line",
+        s->name, file);
+    if (file[0] && (r->options.dry_run || r->options.yes)) {
+        report_warn("%s", danger);
+    } else if (file[0] && !run_confirm(r, "%s. Is the file safe?", danger)) {
+        run_fail(r, "nothing was changed: %s. Then give --yes", danger);
+    }
+}
+
 /* These settings make the server slower, so ask first. */
 static void protect_ask_durable(struct protection *p)
 {
@@ -520,6 +539,7 @@ void protect_source(struct run *r, const struct protect_options *options)
     if (!options->has_give_up_after) {
         p.give_up_after = strtoul(run_setting(r, "give_up_after"), NULL, 10);
     }
+    protect_confirm_init_file(&p);
     if (run_ok(r)) {
         protect_warn_of_other_replicas(&p);
         protect_ask_durable(&p);
