@@ -91,10 +91,14 @@ def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
 
 
 @flavours(full=BOTH, soak=NEWEST)
-def test_scheduled_events_move_to_the_new_source(topology):
+@pytest.mark.parametrize("from_a_dump", [False, True])
+def test_scheduled_events_move_to_the_new_source(topology, from_a_dump):
     old, new = topology.source, topology.heir
     old.sql("SET GLOBAL event_scheduler = ON; CREATE EVENT hf_load.a ON SCHEDULE EVERY 1 DAY DO DO 1;"
             "CREATE DEFINER = app EVENT hf_load.b ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1")
+    if from_a_dump:
+        new.catch_up(old)
+        new.locally("ALTER EVENT hf_load.a ENABLE; ALTER DEFINER = app EVENT hf_load.b ENABLE")
     topology.load()
     topology.switch(new)
     topology.check_all_equal()
@@ -102,6 +106,7 @@ def test_scheduled_events_move_to_the_new_source(topology):
     a, b = new.sql("SELECT STATUS, DEFINER FROM information_schema.EVENTS ORDER BY EVENT_NAME")
     assert a == ("ENABLED", "root@localhost")
     assert b[0].endswith("DISABLED") and b[1] == "app@%"
+    assert not old.sql("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
     assert [server.value("SELECT @@event_scheduler") for server in (new, old)] == ["ON", "OFF"]
 
 

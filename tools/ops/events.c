@@ -50,18 +50,17 @@ static char *events_stored_list(struct run *r)
     return mem_str(rows_cell(&r->rows, 0, "List"));
 }
 
-/* Alters the events whose STATUS is like `status`. `wanted_sql` is an SQL expression for the end of
- * ALTER EVENT, such as ENABLE; NULL there means that nobody knows. */
-static void events_alter(struct run *r, struct server *s, const char *status,
-                         const char *wanted_sql)
+/* Alters the events that meet the SQL condition `which`. `wanted_sql` is an SQL expression for the
+ * end of ALTER EVENT, such as ENABLE; NULL there means that nobody knows. */
+static void events_alter(struct run *r, struct server *s, const char *which, const char *wanted_sql)
 {
     LOCAL_BUF(all, RUN_TEXT_MAX);
     server_ask(
         r, s,
         "SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
         "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User, %s AS Wanted "
-        "FROM information_schema.EVENTS WHERE STATUS LIKE '%s'",
-        wanted_sql, status);
+        "FROM information_schema.EVENTS WHERE %s",
+        wanted_sql, which);
     for (size_t i = 0; i < r->rows.nrows; i++) {
         const char *wanted = rows_cell(&r->rows, i, "Wanted");
         LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -108,14 +107,17 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
         mem_printf("CASE WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) THEN 'ENABLE' "
                    "WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN 'DISABLE' END",
                    buf_cstr(&literal), buf_cstr(&literal));
-    events_alter(r, source, "%SIDE_DISABLED", wanted);
+    /* A server that was built from a dump has its events enabled already. They are altered all the
+     * same, because that statement disables them on the old source and the other replicas. */
+    LOCAL_STR(which) = mem_printf("STATUS <> 'DISABLED' OR %s = 'ENABLE'", wanted);
+    events_alter(r, source, which, wanted);
     return events_start_scheduler(r, source);
 }
 
 bool events_disable_on_replica(struct run *r, struct server *s)
 {
     bool newer = s->flavour == FLAVOUR_MYSQL && s->version >= 80200;
-    events_alter(r, s, "ENABLED", newer ? "'DISABLE ON REPLICA'" : "'DISABLE ON SLAVE'");
+    events_alter(r, s, "STATUS = 'ENABLED'", newer ? "'DISABLE ON REPLICA'" : "'DISABLE ON SLAVE'");
     if (server_value(r, s, "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")[0]) {
         run_fail(r, "%s still has scheduled events that are enabled", s->name);
     }
