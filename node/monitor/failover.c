@@ -60,7 +60,12 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
         return (struct failover_obstacle){"a source change is in progress",
                                           "Wait. To see how far it is", "holdfast source changes"};
     }
-    if (!state->source.running || strchr(state->source.host, ',')) {
+    if (!state->source.running) {
+        return (struct failover_obstacle){"the cluster does not follow a source",
+                                          "Protect the source",
+                                          "holdfast source protect HOST --target-user USER"};
+    }
+    if (strchr(state->source.host, ',')) {
         return (struct failover_obstacle){"the cluster does not follow exactly one address",
                                           "Protect the source under one address",
                                           "holdfast source protect HOST --target-user USER"};
