@@ -274,3 +274,23 @@ def test_a_replica_with_a_transaction_of_its_own_is_named_and_served(world):
     # An empty transaction with that GTID on the source ends the alarm.
     source.sql(f"SET GTID_NEXT = '{own}'; BEGIN; COMMIT; SET GTID_NEXT = 'AUTOMATIC'")
     wait_for(lambda: site.errant_line(node, second), "", 30)
+
+
+@flavours(full=MARIADB)
+def test_a_replica_with_a_filter_is_not_made_the_source_by_hand(topology):
+    cluster, source, whole, filtered = topology.cluster, *topology.servers
+    ops = ["--target-user", "ops"]
+    filtered.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = 'hf_load.%'; START REPLICA")
+    cluster.holdfast("server", "check", *ops, check=False)
+    whole.sql("STOP REPLICA")
+    source.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'last')")
+    filtered.catch_up(source)
+    filtered.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = ''")
+    source.kill()
+
+    assert cluster.json("compensate", filtered.address, whole.address, *ops)["servers"][0]["server"] == whole.address
+    for words in (["compensate"], ["source", "check"]):
+        assert "must not become the source" in cluster.holdfast(*words, filtered.address, *ops).text
+    filtered.sql("RESET REPLICA ALL")
+    cluster.holdfast("source", "stop", "--yes")
+    topology.refused("must not become the source", "protect", filtered, "--yes")

@@ -19,6 +19,7 @@
 
 #include "tools/ops/advice.h"
 #include "tools/ops/difference.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/own_id.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
@@ -36,10 +37,13 @@ enum {
 /* ---- several servers ---- */
 
 /* Puts the best server first: the one that lacks least. Those with transactions of their own are
- * last. Equal servers keep the order of the arguments. */
+ * later, and those that may lack rows are last. Equal servers keep the order of the arguments. */
 static int compensate_compare_rank(const void *a, const void *b)
 {
     const struct difference *x = a, *y = b;
+    if (x->may_lack_rows != y->may_lack_rows) {
+        return x->may_lack_rows - y->may_lack_rows;
+    }
     if (x->diverges != y->diverges) {
         return x->diverges - y->diverges;
     }
@@ -67,13 +71,18 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
         buf_str(b, "\n");
     }
     const char *best = d[0].server->name;
-    if (d[0].n_lacking) {
+    if (d[0].may_lack_rows) {
+        buf_str(b, "\n");
+    } else if (d[0].n_lacking) {
         buf_printf(b, "\n%s lacks the least. To bring it what it lacks: holdfast compensate %s\n",
                    best, best);
     } else {
         buf_printf(b, "\n%s lacks nothing.\n", best);
     }
     for (size_t i = 0; i < n; i++) {
+        if (d[i].may_lack_rows) {
+            buf_printf(b, "%s must not become the source: " KNOWN_SERVER_FILTERED ".\n", d[i].server->name);
+        }
         if (d[i].diverges) {
             buf_printf(
                 b,
@@ -89,6 +98,7 @@ static void compensate_rank(struct run *r, struct server *servers, size_t n)
     struct difference d[SERVERS_MAX];
     for (size_t i = 0; i < n; i++) {
         d[i] = difference_of(r, &servers[i]);
+        d[i].may_lack_rows = missed_is_marked(r, &servers[i]);
     }
     qsort(d, n, sizeof *d, compensate_compare_rank);
     compensate_print_ranking(&text, d, n);
@@ -261,7 +271,9 @@ static void compensate_one(struct run *r, struct server *s)
     if (d.n_lacking) {
         compensate_catch_up(r, &d);
     }
-    if (complete) {
+    if (missed_is_marked(r, s)) {
+        report_warn("%s must not become the source: " KNOWN_SERVER_FILTERED, s->name);
+    } else if (complete) {
         compensate_say_next_steps(r, s);
     }
 }

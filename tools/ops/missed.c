@@ -130,3 +130,14 @@ bool missed_check_before_move(struct run *r, struct server *s)
     }
     return missed != MISSED_NOTHING;
 }
+
+bool missed_is_marked(struct run *r, struct server *s)
+{
+    if (!run_ok(r)) {
+        return false;
+    }
+    bool is_marked = known_servers_read_local(r) && server_identify(r, s) &&
+                     known_server_find(r, s->server_id).filtered;
+    run_recover(r, NULL);
+    return is_marked || s->filters;
+}

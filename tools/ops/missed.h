@@ -22,6 +22,9 @@ enum missed missed_check(struct run *r, struct server *s);
 /* The same, for a caller that is about to give the server another source. Nobody could see the
  * doubt afterwards, so MISSED_UNKNOWN marks it too. Returns whether it is marked. */
 bool missed_check_before_move(struct run *r, struct server *s);
+/* For commands that only advise, also without a leader: has the server the mark, or a filter? False
+ * if the account may not ask. Needs server_look. */
+bool missed_is_marked(struct run *r, struct server *s);
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missed_has_cause(struct run *r, struct server *s);
 

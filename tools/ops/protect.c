@@ -20,6 +20,7 @@
 #include "tools/client/progress.h"
 #include "tools/ops/cluster_account.h"
 #include "tools/ops/direct_replicas.h"
+#include "tools/ops/inspect.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/cluster_verdict.h"
 #include "tools/ops/release_mark.h"
@@ -143,6 +144,31 @@ static void protect_check_cluster(struct protection *p)
             host, port, p->s->name, value_is_yes(io) ? "release" : "stop");
     }
     cluster_account_choose(r, p->s, user, &p->account);
+}
+
+/* In a failover by hand, this is the only command that sees the new source. */
+static void protect_check_is_complete(struct protection *p)
+{
+    struct run *r = p->r;
+    struct server *s = p->s;
+    if (!known_servers_read(r) || !r->n_servers || !server_identify(r, s) || !run_read_status(r) ||
+        server_is_source(r, s)) {
+        return;
+    }
+    if (known_server_find(r, s->server_id).filtered) {
+        run_fail(
+            r,
+            "nothing was changed: %s must not become the source: " KNOWN_SERVER_FILTERED
+            ".\nChoose another server. Only if there is none, and you accept the loss: holdfast sql 'ALTER SERVER %" PRIu32 " SET filtered = 0'",
+            s->name, s->server_id);
+    } else if (inspect_may_lack_rows(r, s)) {
+        report_warn(
+            "%s was restarted, and its innodb_flush_log_at_trx_commit was not 1. If it has crashed, it may lack rows",
+            s->name);
+        if (!r->options.dry_run && !run_confirm(r, "Make it the source all the same?")) {
+            run_fail(r, "nothing was changed; --yes continues without asking");
+        }
+    }
 }
 
 static void protect_warn_of_other_replicas(struct protection *p)
@@ -539,6 +565,7 @@ void protect_source(struct run *r, const struct protect_options *options)
     if (!options->has_give_up_after) {
         p.give_up_after = strtoul(run_setting(r, "give_up_after"), NULL, 10);
     }
+    protect_check_is_complete(&p);
     protect_confirm_init_file(&p);
     if (run_ok(r)) {
         protect_warn_of_other_replicas(&p);
