@@ -22,6 +22,22 @@ static bool another_voter_stays(const struct cluster *c, uint64_t id)
     return false;
 }
 
+/* Can this voter log in at the source, while all others say that they cannot? */
+static bool is_only_voter_at_source(const struct cluster *c, uint64_t id)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(c, infos, CLUSTER_MEMBERS_MAX);
+    bool is_only = true;
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        if (m->id == id) {
+            is_only = is_only && m->up && m->reach == CLUSTER_REACH_YES;
+        } else if (m->role == CLUSTER_VOTER && m->up) {
+            is_only = is_only && m->reach >= CLUSTER_REACH_NO;
+        }
+    }
+    return is_only;
+}
+
 static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *what,
                              struct errmsg *em)
 {
@@ -34,7 +50,12 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
             id, what);
     }
     if (cluster_majority_stays_without(c, id, &up, &voters)) {
-        return 0;
+        return !is_only_voter_at_source(c, id)
+                   ? 0
+                   : err_set(em, E_INVALID,
+                             "with node %" PRIu64
+                             " %s, commits would stop, because no other voter can log in to the source; see holdfast status",
+                             id, what);
     }
     if (cluster_majority_without(c, id, &up, &voters)) {
         return err_set(

@@ -123,6 +123,7 @@ def test_nodes_that_cannot_log_in_are_named_and_protect_makes_their_accounts(bus
              [f"node {node.id}" for node in busy.cluster.followers()], 20)
     verdict = leader.holdfast("status", "--check", check=False)
     assert verdict.status == 1 and "cannot log in to the source" in verdict.out
+    leader.refused("commits would stop", "member", "remove", leader.id)
 
     source.add_admin("ops")
     assert "to nodes at other addresses" in leader.holdfast(
