@@ -213,7 +213,7 @@ def test_scheduled_events_run_after_a_failover_as_before(world, topology):
         session.sql("CREATE EVENT hf_load.latin ON SCHEDULE EVERY 1 DAY DO DO 'M\xfcller'")
     facts = "SELECT EVENT_NAME, STATUS, CHARACTER_SET_CLIENT, COLLATION_CONNECTION FROM information_schema.EVENTS"
     before = sorted(old.sql(facts))
-    wait_until(lambda: topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"].count(",") == 2, 20)
+    wait_until(lambda: topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"].count(",") == 3, 20)
     topology.load()
     old.kill()
     topology.wait_failover()
@@ -222,6 +222,28 @@ def test_scheduled_events_run_after_a_failover_as_before(world, topology):
     assert sorted(new.sql(facts)) == before
     ticks = new.value("SELECT COUNT(*) FROM hf_load.ticks")
     wait_until(lambda: new.value("SELECT COUNT(*) FROM hf_load.ticks") > ticks, 10)
+
+
+@flavours(full=BOTH)
+def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabled(world):
+    cluster, old = world.cluster(), world.server("db1")
+    old.add_admin("ops")
+    old.add_user("repl")
+    cluster.holdfast("source", "protect", old.address, "--target-user", "ops")
+    new = world.server("db2", config="read_only = ON")
+    new.replicate_from(old, tls=False)
+    old.sql("""SET GLOBAL event_scheduler = ON; CREATE DATABASE shop; USE shop; CREATE TABLE bonus (id SERIAL);
+        CREATE EVENT once ON SCHEDULE AT NOW() + INTERVAL 5 SECOND ON COMPLETION PRESERVE DO INSERT INTO bonus VALUES ();
+        CREATE EVENT later ON SCHEDULE AT NOW() + INTERVAL 1 HOUR DO DO 1;
+        CREATE EVENT stopped ON SCHEDULE EVERY 1 SECOND DO DO 1""")
+    cluster.holdfast("server", "check", "--target-user", "ops", check=False)  # without an account, nothing else checks
+    old.sql("ALTER EVENT shop.stopped DISABLE")
+    wait_until(lambda: old.sql("SELECT * FROM shop.bonus"))
+    new.catch_up(old)
+    old.kill()
+    cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    cluster.holdfast("source", "promote", new.address, "--target-user", "ops", "--yes")
+    assert new.sql("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'") == [("later",)]
 
 
 # ---- an old source, an old runner, a second operator

@@ -1,17 +1,24 @@
 /* events.c: see events.h.
  *
  * The list has an item for each event: "+" for enabled or "-" for disabled, and a checksum of its
- * name. Only the servers read it, with FIND_IN_SET.
+ * name. Only the servers read it, with FIND_IN_SET. The stored list begins with the source's time
+ * at which it was made.
  *
- * Failure mode: an event is not in the list, because it was created in the last seconds or the list
- * was too long to store. It stays disabled, and the condition `events` reports it. */
+ * Failure mode: it is unknown whether an event should run. It was created or altered after that
+ * time, it was to run once and is due, or the list was too long to store. It stays disabled, and
+ * the condition `events` reports it. */
 #include "tools/ops/events.h"
 
 #include "protocol/base/mem.h"
 
+#include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
-enum { STORED_MAX = 4095 }; /* bytes of the list that the cluster stores: about 450 events */
+enum {
+    STORED_MAX = 4080, /* bytes of the list that the cluster stores: about 450 events */
+    RENEW_S = 60       /* the time of an unchanged list is stored this often */
+};
 
 #define EVENT_SUM "CONV(CRC32(CONCAT(EVENT_SCHEMA, '.', EVENT_NAME)), 10, 36)"
 
@@ -25,21 +32,38 @@ static char *events_list(struct run *r, struct server *s)
                      "FROM information_schema.EVENTS WHERE STATUS IN ('ENABLED', 'DISABLED')"));
 }
 
+static uint64_t events_number(struct run *r, struct server *s, const char *sql)
+{
+    return strtoull(server_value(r, s, "SELECT %s", sql), NULL, 10);
+}
+
 bool events_remember(struct run *r, struct server *source)
 {
+    uint64_t altered = events_number(
+        r, source, "UNIX_TIMESTAMP(MAX(LAST_ALTERED)) FROM information_schema.EVENTS");
+    if (altered && events_number(r, source, "UNIX_TIMESTAMP()") == altered) {
+        sleep(1); /* the list counts only for events that were altered in an earlier second */
+    }
+    uint64_t now = altered ? events_number(r, source, "UNIX_TIMESTAMP()") : 0;
     LOCAL_STR(list) = events_list(r, source);
-    LOCAL_BUF(literal, RUN_TEXT_MAX);
     bool scheduler = value_is_yes(server_value(r, source, "SELECT @@GLOBAL.event_scheduler"));
     while (strlen(list) > STORED_MAX) {
         char *comma = strrchr(list, ',');
         *(comma ? comma : list) = 0;
     }
-    if (!run_sql(r, "SHOW SOURCE EVENTS") || r->options.dry_run ||
-        (r->rows.nrows && !strcmp(list, rows_cell(&r->rows, 0, "List")) &&
-         scheduler == value_is_yes(rows_cell(&r->rows, 0, "Scheduler")))) {
+    if (!run_sql(r, "SHOW SOURCE EVENTS") || r->options.dry_run) {
         return run_ok(r);
     }
-    sql_literal(&literal, "", list);
+    char *stored;
+    uint64_t stored_at = strtoull(rows_cell(&r->rows, 0, "List"), &stored, 10);
+    if (stored[0] == ',' && !strcmp(list, stored + 1) &&
+        scheduler == value_is_yes(rows_cell(&r->rows, 0, "Scheduler")) &&
+        (!altered || (altered < stored_at && now - stored_at < RENEW_S))) {
+        return true;
+    }
+    LOCAL_STR(dated) = mem_printf("%" PRIu64 ",%s", now, list);
+    LOCAL_BUF(literal, RUN_TEXT_MAX);
+    sql_literal(&literal, "", dated);
     return run_sql(r, "ALTER SOURCE EVENTS %s%s", buf_cstr(&literal),
                    scheduler ? " WITH SCHEDULER" : "");
 }
@@ -103,10 +127,17 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
     LOCAL_STR(list) = old ? events_list(r, old) : events_stored_list(r);
     LOCAL_BUF(literal, RUN_TEXT_MAX);
     sql_literal(&literal, "", list);
-    LOCAL_STR(wanted) =
-        mem_printf("CASE WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) THEN 'ENABLE' "
-                   "WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN 'DISABLE' END",
-                   buf_cstr(&literal), buf_cstr(&literal));
+    /* A one-time event that has run is disabled only on the source, and would run again. */
+    LOCAL_STR(is_in_doubt) =
+        old ? mem_str("FALSE")
+            : mem_printf(
+                  "UNIX_TIMESTAMP(LAST_ALTERED) >= %llu OR (EXECUTE_AT IS NOT NULL AND "
+                  "IFNULL(CONVERT_TZ(EXECUTE_AT, TIME_ZONE, @@SESSION.time_zone) <= NOW(), TRUE))",
+                  strtoull(list, NULL, 10));
+    LOCAL_STR(wanted) = mem_printf(
+        "CASE WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN 'DISABLE' "
+        "WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) AND NOT (%s) THEN 'ENABLE' END",
+        buf_cstr(&literal), buf_cstr(&literal), is_in_doubt);
     /* A server that was built from a dump has its events enabled already. They are altered all the
      * same, because that statement disables them on the old source and the other replicas. */
     LOCAL_STR(which) = mem_printf("STATUS <> 'DISABLED' OR %s = 'ENABLE'", wanted);
