@@ -246,6 +246,14 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
     assert new.sql("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'") == [("later",)]
 
 
+@flavours(full=MYSQL)
+def test_the_list_of_events_is_kept_after_a_restart_of_the_source(topology):
+    topology.source.restart()
+    topology.cluster.wait_protected()
+    topology.source.sql("SET GLOBAL read_only = OFF; CREATE EVENT hf_load.daily ON SCHEDULE EVERY 1 DAY DO DO 1")
+    wait_until(lambda: "+" in topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"], 20)
+
+
 # ---- an old source, an old runner, a second operator
 
 @flavours(full=BOTH, soak=NEWEST)
