@@ -61,7 +61,7 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
         return err_set(
             em, E_INVALID,
             "with node %" PRIu64
-            " %s, the majority would depend on a node that is drained, is fetching files, or whose disk hangs; first run holdfast undrain on its machine, or wait until it is ready (see: holdfast member list)",
+            " %s, the majority would depend on a node that is drained, is fetching files, or whose disk hangs or is full; first run holdfast undrain on its machine, or wait until it is ready (see: holdfast member list)",
             id, what);
     }
     return err_set(
