@@ -158,9 +158,9 @@ enum server_verb {
 
 static const struct field settable[] = {
 #define F(type, name) FIELD(type, struct record_server, name)
-    F(text, address),  F(flag, candidate),        F(u32, priority), F(u32, version),
-    F(text, accepted), F(flag, starts_read_only), F(flag, relaxed), F(text, uuid),
-    F(flag, filtered), F(u32, unfinished), F(text, compared),
+    F(text, address),  F(flag, candidate),        F(u32, priority),  F(u32, version),
+    F(text, accepted), F(flag, starts_read_only), F(flag, relaxed),  F(text, uuid),
+    F(flag, filtered), F(u32, unfinished),        F(text, compared),
 #undef F
 };
 enum { N_SETTABLE = sizeof settable / sizeof *settable };

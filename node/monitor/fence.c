@@ -168,7 +168,8 @@ static bool fence_survives_restart(const struct failover *f)
 {
     const struct state_era *era = state_era(failover_state(f));
     /* Without the account, the gate lets the source start as it is configured. */
-    return (failover_source(f).gate && failover_has_account(f)) || failover_setting_is(f, SETTING_ID_start_read_only, "on") ||
+    return (failover_source(f).gate && failover_has_account(f)) ||
+           failover_setting_is(f, SETTING_ID_start_read_only, "on") ||
            (era->origin.flavour == FLAVOUR_MYSQL && strncmp(era->origin.version, "5.", 2) != 0);
 }
 

@@ -52,10 +52,11 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
     if (cluster_majority_stays_without(c, id, &up, &voters)) {
         return !is_only_voter_at_source(c, id)
                    ? 0
-                   : err_set(em, E_INVALID,
-                             "with node %" PRIu64
-                             " %s, commits would stop, because no other voter can log in to the source; see holdfast status",
-                             id, what);
+                   : err_set(
+                         em, E_INVALID,
+                         "with node %" PRIu64
+                         " %s, commits would stop, because no other voter can log in to the source; see holdfast status",
+                         id, what);
     }
     if (cluster_majority_without(c, id, &up, &voters)) {
         return err_set(

@@ -103,7 +103,8 @@ struct state_effect {
     struct filelist_kept purge_kept;
     bool reset; /* all files are moved away, to reset_to */
     struct entry_reset reset_to;
-    bool configures; /* the entry is about an account, a setting, the source, its first file or a known server */
+    bool configures; /* the entry is about an account, a setting, the source, its first file or a
+                        known server */
     bool stepped;    /* the newest handover has begun, or has reached its next step */
     /* that step of the handover has stopped following the source, or has chosen another source */
     bool redirected;

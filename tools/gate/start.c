@@ -169,8 +169,8 @@ bool start_write(struct run *r, const struct local_server *s, struct start start
     if (mysql) { /* the next statements write */
         start_put_switch(&sql, "super_read_only", false);
     }
-    /* Also for the user's statements. On a replica they would be errant. On a MySQL source they would
-     * wait for an ACK, before the cluster can connect. */
+    /* Also for the user's statements. On a replica they would be errant. On a MySQL source they
+     * would wait for an ACK, before the cluster can connect. */
     buf_str(&sql, "SET SESSION sql_log_bin = 0;\n");
     start_put_local_account(s, &sql);
     start_put_users_file(r, s, &sql);

@@ -320,7 +320,8 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
         known_server_alter_text(r, s->server_id, "REFUSED", "its rebuild is not finished");
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
     }
-    if (k->starts_read_only && !s->persists && !has_data) { /* it may have a new configuration file */
+    if (k->starts_read_only && !s->persists &&
+        !has_data) { /* it may have a new configuration file */
         known_server_alter(r, s->server_id, "SET starts_read_only = 0");
     }
     run_read_cluster(r);

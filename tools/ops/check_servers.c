@@ -69,9 +69,11 @@ static void check_remember(struct run *r, struct server *s, struct inspection *i
     struct known_server k = known_server_find(r, s->server_id);
     bool restarted = server_start_time(r, s) != k.checked_start;
     if (in->as == OF_SOURCE) {
-        /* After a restart `source reopen` has to come first, if the leader runs it for this source. */
-        bool awaits_reopen = restarted && (s->flavour == FLAVOUR_MARIADB || k.gate || k.starts_read_only ||
-                                           run_setting_is_on(r, "start_read_only"));
+        /* After a restart `source reopen` has to come first, if the leader runs it for this source.
+         */
+        bool awaits_reopen = restarted &&
+                             (s->flavour == FLAVOUR_MARIADB || k.gate || k.starts_read_only ||
+                              run_setting_is_on(r, "start_read_only"));
         if (!awaits_reopen && !s->read_only) {
             events_remember(r, s);
         }

@@ -127,11 +127,14 @@ bool cluster_account_check_commits_return(struct run *r, struct server *s)
     }
     /* The nodes may only be cut off. They would not learn of the statement, and might fail over. */
     bool is_protected = run_read_settings(r) && run_setting_is_on(r, "protect");
-    run_fail(r,
-             "semi-sync is on at %s, and no replica acknowledges: commits wait, and CREATE USER would block every login.",
-             s->name);
+    run_fail(
+        r,
+        "semi-sync is on at %s, and no replica acknowledges: commits wait, and CREATE USER would block every login.",
+        s->name);
     if (is_protected) {
-        run_explain(r, "holdfast status says why. To let the commits go on without protection: holdfast source release --target-user USER");
+        run_explain(
+            r,
+            "holdfast status says why. To let the commits go on without protection: holdfast source release --target-user USER");
     } else {
         run_explain(r, "First run there: SET GLOBAL %s_enabled = OFF", s->plugin);
     }

@@ -81,7 +81,8 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
     }
     for (size_t i = 0; i < n; i++) {
         if (d[i].may_lack_rows) {
-            buf_printf(b, "%s must not become the source: " KNOWN_SERVER_FILTERED ".\n", d[i].server->name);
+            buf_printf(b, "%s must not become the source: " KNOWN_SERVER_FILTERED ".\n",
+                       d[i].server->name);
         }
         if (d[i].diverges) {
             buf_printf(

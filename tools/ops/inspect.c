@@ -85,10 +85,11 @@ static void ask_server_uuid(struct question *q)
 static void ask_waiting_commits(struct question *q)
 {
     if (semi_sync_count(q->r, q->s).waiting) {
-        found(q, "commits there wait for an ACK that nobody sends%s",
-              q->s->applies && q->s->read_only
-                  ? " (it is a replica: take the semi-sync lines out of its configuration file first)"
-                  : "");
+        found(
+            q, "commits there wait for an ACK that nobody sends%s",
+            q->s->applies && q->s->read_only
+                ? " (it is a replica: take the semi-sync lines out of its configuration file first)"
+                : "");
     }
 }
 
@@ -373,10 +374,11 @@ static void ask_semi_sync_clients(struct question *q)
     LOCAL_BUF(ours, RUN_TEXT_MAX);
     run_sql(q->r, "SHOW REPLICA STATUS");
     sql_literal(&ours, "", rows_either(&q->r->rows, "Source_User", "Master_User"));
-    if (value_is_yes(server_value(
-            q->r, q->s,
-            "SELECT SUM(USER <> %s) > 0 AND SUM(USER = %s) < %" PRIu64 " FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%'",
-            buf_cstr(&ours), buf_cstr(&ours), clients))) {
+    if (value_is_yes(
+            server_value(q->r, q->s,
+                         "SELECT SUM(USER <> %s) > 0 AND SUM(USER = %s) < %" PRIu64
+                         " FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%'",
+                         buf_cstr(&ours), buf_cstr(&ours), clients))) {
         found(q, "it has a semi-sync replica");
     }
 }

@@ -150,8 +150,8 @@ static bool promote_await_candidate(struct promotion *p, struct server *chosen)
         run_read_status(r);
         promote_check_source_is_gone(p);
         if (p->fenced && !run_status_is_yes(r, STATUS_source_fenced)) {
-            run_fail(r, "%s may now commit without the cluster, so it stays the source: %s", p->from,
-                     run_status(r, STATUS_source_fenced_reason));
+            run_fail(r, "%s may now commit without the cluster, so it stays the source: %s",
+                     p->from, run_status(r, STATUS_source_fenced_reason));
         }
     }
     return false;

@@ -159,7 +159,8 @@ static void protect_check_is_complete(struct protection *p)
         run_fail(
             r,
             "nothing was changed: %s must not become the source: " KNOWN_SERVER_FILTERED
-            ".\nChoose another server. Only if there is none, and you accept the loss: holdfast sql 'ALTER SERVER %" PRIu32 " SET filtered = 0'",
+            ".\nChoose another server. Only if there is none, and you accept the loss: holdfast sql 'ALTER SERVER %" PRIu32
+            " SET filtered = 0'",
             s->name, s->server_id);
     } else if (inspect_may_lack_rows(r, s)) {
         report_warn(
@@ -383,7 +384,8 @@ static void protect_watch_acks(struct protection *p)
 /* ---- making it permanent ---- */
 
 /* A release tells the operator to remove read_only from the configuration file, and nobody can see
- * that in a running server. So `source prepare` has to ask again. Persisted variables are checked. */
+ * that in a running server. So `source prepare` has to ask again. Persisted variables are checked.
+ */
 static void protect_forget_read_only(struct protection *p)
 {
     struct run *r = p->r;

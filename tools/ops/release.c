@@ -1,9 +1,9 @@
 /* release.c: `holdfast source release` ends the protection of the source.
  *
- * Happy path: tell the cluster, so that it no longer fails over. Switch off semi-sync on the source,
- * so that no commit waits there. Then stop following. Without HOST and --target-user the cluster
- * switches semi-sync off with its own account, on a connection that is already logged in. On a
- * source whose commits are stuck, a new login might hang.
+ * Happy path: tell the cluster, so that it no longer fails over. Switch off semi-sync on the
+ * source, so that no commit waits there. Then stop following. Without HOST and --target-user the
+ * cluster switches semi-sync off with its own account, on a connection that is already logged in.
+ * On a source whose commits are stuck, a new login might hang.
  *
  * Failure modes:
  * - Semi-sync cannot be switched off. Then the cluster continues to follow, because commits on the
@@ -195,8 +195,8 @@ static void release_without_majority(struct run *r, struct server *s)
 }
 
 /* The nodes may be cut off from the source, so they have to hear of the release first. A failover
- * may be beginning at the same time. It reads the setting after it has begun, and this function reads
- * the changes after it has written the setting. So one of the two notices the other. */
+ * may be beginning at the same time. It reads the setting after it has begun, and this function
+ * reads the changes after it has written the setting. So one of the two notices the other. */
 static void release_with_majority(struct run *r, struct server *s)
 {
     uint64_t last_change = r->changes.n ? changes_newest(&r->changes)->number : 0;
@@ -205,7 +205,8 @@ static void release_with_majority(struct run *r, struct server *s)
         return;
     }
     if (run_read_changes(r) && r->changes.n && changes_newest(&r->changes)->number != last_change) {
-        run_fail(r, "%s is not released: a source change has just begun; see holdfast source changes",
+        run_fail(r,
+                 "%s is not released: a source change has just begun; see holdfast source changes",
                  s->name);
     }
     bool was_sent = run_ok(r);

@@ -56,7 +56,8 @@ static bool seems_promoted(struct run *r, const struct known_server *k)
     LOCAL_SERVER(s);
     bool seems = server_connect(r, &s, k->address) && server_find_plugin(r, &s) &&
                  server_look(r, &s) && !s.applies &&
-                 ((s.semi_sync_on && !k->replaced_by) || (k->candidate && !s.channels && !s.read_only));
+                 ((s.semi_sync_on && !k->replaced_by) ||
+                  (k->candidate && !s.channels && !s.read_only));
     run_recover(r, NULL); /* a server that is out of reach gets no mark either, which is reported */
     return seems;
 }

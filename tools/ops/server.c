@@ -52,8 +52,8 @@ static bool server_is_usable(struct run *r, const struct server *s)
            (s->conn || run_fail(r, "%s: the connection is lost", s->name));
 }
 
-/* In seconds. During a source change clients wait, and the replica has applied all that is complete.
- * Only a source that has died can have left it half a transaction. */
+/* In seconds. During a source change clients wait, and the replica has applied all that is
+ * complete. Only a source that has died can have left it half a transaction. */
 static unsigned server_timeout(const struct run *r, const struct server *s, const char *sql)
 {
     unsigned usual = r->node->timeout + s->extra_time;

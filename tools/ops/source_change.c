@@ -452,7 +452,8 @@ void source_change_run(struct source_change *c, enum handover_kind kind, bool fo
     run_record(r, HANDOVER_BEGUN);
     run_read_changes(r);
     /* See release_with_majority in release.c. */
-    if (!c->planned && !c->accepts_loss && run_read_settings(r) && !run_setting_is_on(r, "protect")) {
+    if (!c->planned && !c->accepts_loss && run_read_settings(r) &&
+        !run_setting_is_on(r, "protect")) {
         run_fail(r, "source release has just run, so %s may go on committing", c->from);
     }
     source_change_drive(c);
