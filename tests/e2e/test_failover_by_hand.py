@@ -277,20 +277,30 @@ def test_a_replica_with_a_transaction_of_its_own_is_named_and_served(world):
 
 
 @flavours(full=MARIADB)
-def test_a_replica_with_a_filter_is_not_made_the_source_by_hand(topology):
-    cluster, source, whole, filtered = topology.cluster, *topology.servers
+@pytest.mark.parametrize("doubt", ["a removed filter", "a setting", "a refusal"])
+def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(topology, doubt):
+    cluster, source, whole, damaged = topology.cluster, *topology.servers
     ops = ["--target-user", "ops"]
-    filtered.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = 'hf_load.%'; START REPLICA")
-    cluster.holdfast("server", "check", *ops, check=False)
+    if doubt == "a removed filter":
+        damaged.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = 'hf_load.%'; START REPLICA")
+        cluster.holdfast("server", "check", *ops, check=False)
     whole.sql("STOP REPLICA")
     source.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'last')")
-    filtered.catch_up(source)
-    filtered.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = ''")
+    damaged.catch_up(source)
+    damaged.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = ''")
     source.kill()
+    if doubt == "a setting":
+        damaged.sql("SET GLOBAL slave_exec_mode = IDEMPOTENT")
+    elif doubt == "a refusal":
+        cluster.leader().sql(f"ALTER SERVER {damaged.port} REFUSED 'a table differs'")
 
-    assert cluster.json("compensate", filtered.address, whole.address, *ops)["servers"][0]["server"] == whole.address
+    assert cluster.json("compensate", damaged.address, whole.address, *ops)["servers"][0]["server"] == whole.address
     for words in (["compensate"], ["source", "check"]):
-        assert "must not become the source" in cluster.holdfast(*words, filtered.address, *ops).text
-    filtered.sql("RESET REPLICA ALL")
+        assert "must not become the source" in cluster.holdfast(*words, damaged.address, *ops).text
+    damaged.sql("RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")
-    topology.refused("must not become the source", "protect", filtered, "--yes")
+    said = topology.ops("protect", damaged, "--yes", check=False)
+    assert said.status and "must not become the source" in said.err
+
+    cluster.holdfast("sql", said.err.split('holdfast sql "')[1].split('"')[0])
+    topology.ops("protect", damaged, "--yes")

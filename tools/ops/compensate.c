@@ -41,8 +41,8 @@ enum {
 static int compensate_compare_rank(const void *a, const void *b)
 {
     const struct difference *x = a, *y = b;
-    if (x->may_lack_rows != y->may_lack_rows) {
-        return x->may_lack_rows - y->may_lack_rows;
+    if (!x->doubt != !y->doubt) {
+        return x->doubt ? 1 : -1;
     }
     if (x->diverges != y->diverges) {
         return x->diverges - y->diverges;
@@ -71,7 +71,7 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
         buf_str(b, "\n");
     }
     const char *best = d[0].server->name;
-    if (d[0].may_lack_rows) {
+    if (d[0].doubt) {
         buf_str(b, "\n");
     } else if (d[0].n_lacking) {
         buf_printf(b, "\n%s lacks the least. To bring it what it lacks: holdfast compensate %s\n",
@@ -80,9 +80,8 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
         buf_printf(b, "\n%s lacks nothing.\n", best);
     }
     for (size_t i = 0; i < n; i++) {
-        if (d[i].may_lack_rows) {
-            buf_printf(b, "%s must not become the source: " KNOWN_SERVER_FILTERED ".\n",
-                       d[i].server->name);
+        if (d[i].doubt) {
+            buf_printf(b, "%s must not become the source: %s.\n", d[i].server->name, d[i].doubt);
         }
         if (d[i].diverges) {
             buf_printf(
@@ -99,7 +98,7 @@ static void compensate_rank(struct run *r, struct server *servers, size_t n)
     struct difference d[SERVERS_MAX];
     for (size_t i = 0; i < n; i++) {
         d[i] = difference_of(r, &servers[i]);
-        d[i].may_lack_rows = missed_is_marked(r, &servers[i]);
+        d[i].doubt = missed_find_doubt(r, &servers[i]);
     }
     qsort(d, n, sizeof *d, compensate_compare_rank);
     compensate_print_ranking(&text, d, n);
@@ -272,8 +271,9 @@ static void compensate_one(struct run *r, struct server *s)
     if (d.n_lacking) {
         compensate_catch_up(r, &d);
     }
-    if (missed_is_marked(r, s)) {
-        report_warn("%s must not become the source: " KNOWN_SERVER_FILTERED, s->name);
+    const char *doubt = missed_find_doubt(r, s);
+    if (doubt) {
+        report_warn("%s must not become the source: %s", s->name, doubt);
     } else if (complete) {
         compensate_say_next_steps(r, s);
     }

@@ -16,7 +16,8 @@ struct difference {
      * false although there are errant ones: replicas skip those that are older than the last
      * replicated transaction, such as the import of an SQL dump. */
     bool diverges;
-    bool may_lack_rows; /* although it has their GTIDs; set by the caller, see missed.h */
+    const char
+        *doubt; /* why it may lack rows in spite of its GTIDs: the caller's missed_find_doubt */
 };
 
 /* Only while the run has not failed: both sets of GTIDs must be known. */

@@ -251,7 +251,7 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
     if (!needs_rejoin) {
         run_say(r, "It replicates from the node %s already, so it need not rejoin.",
                 d->server->source);
-    } else if (d->n_errant || d->may_lack_rows) {
+    } else if (d->n_errant || d->doubt) {
         run_say(r, "It can rejoin as a replica; the nodes serve it.");
     } else if (d->n_lacking) {
         run_say(r, "It can rejoin as a replica: it has nothing that the others lack.");
@@ -304,8 +304,8 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     } else if (s->flavour == FLAVOUR_MYSQL && d->n_errant && d->n_errant <= EMPTY_MAX) {
         examine_say_empty_transactions(r, d);
     }
-    if (d->may_lack_rows) {
-        run_say(r, "It must not become the source: " KNOWN_SERVER_FILTERED ".");
+    if (d->doubt) {
+        run_say(r, "It must not become the source: %s.", d->doubt);
     }
     if (!s->read_only) {
         run_say(r, "It is writable. Before clients connect to it: SET GLOBAL read_only = ON");
@@ -349,7 +349,7 @@ void examine_server(struct run *r, char *address)
         return;
     }
     LOCAL_DIFFERENCE(d) = difference_of(r, &s);
-    d.may_lack_rows = missed_is_marked(r, &s);
+    d.doubt = missed_find_doubt(r, &s);
     difference_say(r, &d);
     difference_put_json(r, &d);
     json_open(&r->json, "events", '[');

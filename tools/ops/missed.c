@@ -8,6 +8,7 @@
 #include "tools/ops/missed.h"
 
 #include "protocol/admin/node_id.h"
+#include "tools/ops/inspect.h"
 #include "tools/ops/nodes.h"
 #include "tools/ops/own_id.h"
 
@@ -131,13 +132,35 @@ bool missed_check_before_move(struct run *r, struct server *s)
     return missed != MISSED_NOTHING;
 }
 
-bool missed_is_marked(struct run *r, struct server *s)
+static const char *missed_doubt_of_known(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    if (server_is_source(r, s)) {
+        return NULL;
+    }
+    /* A server that is not known may never have been a replica. */
+    if (!k.filtered && (k.address[0] || s->channels) &&
+        (missed_has_cause(r, s) || inspect_has_global_filters(r, s))) {
+        known_server_alter(r, s->server_id, "SET filtered = 1");
+        k.filtered = true;
+    }
+    return k.filtered                        ? KNOWN_SERVER_FILTERED
+           : !k.address[0]                   ? NULL
+           : k.unfinished & UNFINISHED_BUILD ? "holdfast replica add has not finished it"
+           : k.refusal[0] && !k.replaced_by  ? "it was refused; holdfast server list says why"
+           : inspect_may_lack_rows(r, s)
+               ? "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows"
+               : NULL;
+}
+
+const char *missed_find_doubt(struct run *r, struct server *s)
 {
     if (!run_ok(r)) {
-        return false;
+        return NULL;
     }
-    bool is_marked = known_servers_read_local(r) && server_identify(r, s) &&
-                     known_server_find(r, s->server_id).filtered;
+    const char *doubt = known_servers_read_local(r) && server_identify(r, s)
+                            ? missed_doubt_of_known(r, s)
+                            : NULL;
     run_recover(r, NULL);
-    return is_marked || s->filters;
+    return doubt;
 }

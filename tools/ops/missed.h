@@ -22,9 +22,10 @@ enum missed missed_check(struct run *r, struct server *s);
 /* The same, for a caller that is about to give the server another source. Nobody could see the
  * doubt afterwards, so MISSED_UNKNOWN marks it too. Returns whether it is marked. */
 bool missed_check_before_move(struct run *r, struct server *s);
-/* For commands that only advise, also without a leader: has the server the mark, or a filter? False
- * if the account may not ask. Needs server_look. */
-bool missed_is_marked(struct run *r, struct server *s);
+/* For a failover by hand, also without a leader: returns why the server may lack rows, by all that
+ * the cluster has stored of it, and by its present settings. NULL: there is no reason, or the
+ * account may not ask. Needs the status and server_look_at_replication. */
+const char *missed_find_doubt(struct run *r, struct server *s);
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missed_has_cause(struct run *r, struct server *s);
 

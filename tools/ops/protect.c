@@ -20,8 +20,8 @@
 #include "tools/client/progress.h"
 #include "tools/ops/cluster_account.h"
 #include "tools/ops/direct_replicas.h"
-#include "tools/ops/inspect.h"
 #include "tools/ops/known_servers.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/cluster_verdict.h"
 #include "tools/ops/release_mark.h"
 #include "tools/ops/replica.h"
@@ -151,24 +151,16 @@ static void protect_check_is_complete(struct protection *p)
 {
     struct run *r = p->r;
     struct server *s = p->s;
-    if (!known_servers_read(r) || !r->n_servers || !server_identify(r, s) || !run_read_status(r) ||
-        server_is_source(r, s)) {
-        return;
-    }
-    if (known_server_find(r, s->server_id).filtered) {
+    const char *doubt = run_read_status(r) && run_status(r, STATUS_source)[0]
+                            ? missed_find_doubt(r, s)
+                            : NULL;
+    if (doubt) {
         run_fail(
             r,
-            "nothing was changed: %s must not become the source: " KNOWN_SERVER_FILTERED
-            ".\nChoose another server. Only if there is none, and you accept the loss: holdfast sql 'ALTER SERVER %" PRIu32
-            " SET filtered = 0'",
-            s->name, s->server_id);
-    } else if (inspect_may_lack_rows(r, s)) {
-        report_warn(
-            "%s was restarted, and its innodb_flush_log_at_trx_commit was not 1. If it has crashed, it may lack rows",
-            s->name);
-        if (!r->options.dry_run && !run_confirm(r, "Make it the source all the same?")) {
-            run_fail(r, "nothing was changed; --yes continues without asking");
-        }
+            "%s must not become the source: %s.\nChoose another server. Only if there is none, and you accept the loss, let the cluster forget that:\n"
+            "  holdfast sql \"ALTER SERVER %" PRIu32
+            " SET filtered = 0, candidate = 0, address = ''\"",
+            s->name, doubt, s->server_id);
     }
 }
 
