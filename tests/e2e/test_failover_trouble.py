@@ -235,14 +235,18 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
     old.sql("""SET GLOBAL event_scheduler = ON; CREATE DATABASE shop; USE shop; CREATE TABLE bonus (id SERIAL);
         CREATE EVENT once ON SCHEDULE AT NOW() + INTERVAL 5 SECOND ON COMPLETION PRESERVE DO INSERT INTO bonus VALUES ();
         CREATE EVENT later ON SCHEDULE AT NOW() + INTERVAL 1 HOUR DO DO 1;
-        CREATE EVENT stopped ON SCHEDULE EVERY 1 SECOND DO DO 1""")
+        CREATE EVENT stopped ON SCHEDULE EVERY 1 SECOND DO DO 1;
+        CREATE EVENT started ON SCHEDULE EVERY 1 SECOND DISABLE DO DO 1""")
+    new.catch_up(old)
+    new.locally("ALTER EVENT shop.once ENABLE")  # as after the load of a dump
     cluster.holdfast("server", "check", "--target-user", "ops", check=False)  # without an account, nothing else checks
-    old.sql("ALTER EVENT shop.stopped DISABLE")
+    old.sql("ALTER EVENT shop.stopped DISABLE; ALTER EVENT shop.started ENABLE")
     wait_until(lambda: old.sql("SELECT * FROM shop.bonus"))
     new.catch_up(old)
     old.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    cluster.holdfast("source", "promote", new.address, "--target-user", "ops", "--yes")
+    said = cluster.holdfast("source", "promote", new.address, "--target-user", "ops", "--yes").err
+    assert all(f"`{name}` ENABLE" in said for name in ("once", "stopped", "started"))
     assert new.sql("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'") == [("later",)]
 
 

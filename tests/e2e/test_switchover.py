@@ -110,6 +110,14 @@ def test_scheduled_events_move_to_the_new_source(topology, from_a_dump):
     assert [server.value("SELECT @@event_scheduler") for server in (new, old)] == ["ON", "OFF"]
 
 
+@flavours(full=MARIADB)
+def test_an_event_that_the_new_source_lacks_is_named_and_does_not_run_on_the_old_one(topology):
+    old = topology.source
+    old.locally("CREATE EVENT hf_load.only_here ON SCHEDULE EVERY 1 DAY DO DO 1")
+    assert "lacks scheduled events" in topology.switch(topology.heir).err
+    assert old.value("SELECT STATUS FROM information_schema.EVENTS") == "SLAVESIDE_DISABLED"
+
+
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
     heir = topology.heir

@@ -22,6 +22,9 @@ enum {
 
 #define EVENT_SUM "CONV(CRC32(CONCAT(EVENT_SCHEMA, '.', EVENT_NAME)), 10, 36)"
 
+#define IS_DUE \
+    "EXECUTE_AT IS NOT NULL AND IFNULL(CONVERT_TZ(EXECUTE_AT, TIME_ZONE, @@SESSION.time_zone) <= NOW(), TRUE)"
+
 static char *events_list(struct run *r, struct server *s)
 {
     server_ask(r, s, "SET SESSION group_concat_max_len = %d", RUN_TEXT_MAX / 4);
@@ -122,33 +125,76 @@ static void events_alter(struct run *r, struct server *s, const char *which, con
     }
 }
 
+static const char *events_replica_status(const struct server *s)
+{
+    return s->flavour == FLAVOUR_MYSQL && s->version >= 80200 ? "'DISABLE ON REPLICA'"
+                                                              : "'DISABLE ON SLAVE'";
+}
+
+/* A one-time event that has run is disabled only on the source, and would run again. On a server
+ * that was built from a dump it is even enabled. */
+static void events_disable_due(struct run *r, struct server *s)
+{
+    if (server_value(
+            r, s,
+            "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND " IS_DUE)[0]) {
+        server_ask(r, s, "SET SESSION sql_log_bin = OFF");
+        events_alter(r, s, "STATUS = 'ENABLED' AND " IS_DUE, events_replica_status(s));
+        server_ask(r, s, "SET SESSION sql_log_bin = ON");
+    }
+}
+
+static void events_warn_of_missing(struct run *r, struct server *s, const char *list)
+{
+    uint64_t listed = 0;
+    for (; (list = strchr(list, '+')); list++) {
+        listed++;
+    }
+    uint64_t found = listed ? events_number(r, s, "COUNT(*) FROM information_schema.EVENTS") : 0;
+    if (run_ok(r) && found < listed) {
+        report_warn(
+            "%s lacks scheduled events that ran on the old source. Was it built from a dump without --events?",
+            s->name);
+    }
+}
+
 bool events_restore(struct run *r, struct server *source, struct server *old)
 {
     LOCAL_STR(list) = old ? events_list(r, old) : events_stored_list(r);
     LOCAL_BUF(literal, RUN_TEXT_MAX);
     sql_literal(&literal, "", list);
-    /* A one-time event that has run is disabled only on the source, and would run again. */
-    LOCAL_STR(is_in_doubt) =
-        old ? mem_str("FALSE")
-            : mem_printf(
-                  "UNIX_TIMESTAMP(LAST_ALTERED) >= %llu OR (EXECUTE_AT IS NOT NULL AND "
-                  "IFNULL(CONVERT_TZ(EXECUTE_AT, TIME_ZONE, @@SESSION.time_zone) <= NOW(), TRUE))",
-                  strtoull(list, NULL, 10));
+    LOCAL_STR(is_newer) = old ? mem_str("FALSE")
+                              : mem_printf("UNIX_TIMESTAMP(LAST_ALTERED) >= %llu",
+                                           strtoull(list, NULL, 10));
     LOCAL_STR(wanted) = mem_printf(
-        "CASE WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN 'DISABLE' "
+        "CASE WHEN %s THEN NULL WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN 'DISABLE' "
         "WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) AND NOT (%s) THEN 'ENABLE' END",
-        buf_cstr(&literal), buf_cstr(&literal), is_in_doubt);
+        is_newer, buf_cstr(&literal), buf_cstr(&literal), old ? "FALSE" : IS_DUE);
     /* A server that was built from a dump has its events enabled already. They are altered all the
      * same, because that statement disables them on the old source and the other replicas. */
     LOCAL_STR(which) = mem_printf("STATUS <> 'DISABLED' OR %s = 'ENABLE'", wanted);
+    if (!old) {
+        events_disable_due(r, source);
+    }
     events_alter(r, source, which, wanted);
+    events_warn_of_missing(r, source, list);
     return events_start_scheduler(r, source);
+}
+
+void events_disable_on_old_source(struct run *r, struct server *s)
+{
+    if (s->flavour == FLAVOUR_MARIADB &&
+        server_value(r, s, "SELECT 1 FROM mysql.event WHERE status = 'ENABLED'")[0]) {
+        events_stop_scheduler(r, s);
+        server_ask(r, s, "SET SESSION sql_log_bin = OFF");
+        server_change(
+            r, s, "UPDATE mysql.event SET status = 'SLAVESIDE_DISABLED' WHERE status = 'ENABLED'");
+    }
 }
 
 bool events_disable_on_replica(struct run *r, struct server *s)
 {
-    bool newer = s->flavour == FLAVOUR_MYSQL && s->version >= 80200;
-    events_alter(r, s, "STATUS = 'ENABLED'", newer ? "'DISABLE ON REPLICA'" : "'DISABLE ON SLAVE'");
+    events_alter(r, s, "STATUS = 'ENABLED'", events_replica_status(s));
     if (server_value(r, s, "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")[0]) {
         run_fail(r, "%s still has scheduled events that are enabled", s->name);
     }

@@ -113,19 +113,6 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
 
 /* ---- the procedure ---- */
 
-/* Disables the scheduled events of an old MariaDB source: read_only does not stop an event whose
- * definer is an administrator. */
-static void rejoin_disable_events(struct run *r, struct server *s)
-{
-    if (!s->channels &&
-        server_value(r, s, "SELECT 1 FROM mysql.event WHERE status = 'ENABLED'")[0]) {
-        events_stop_scheduler(r, s);
-        server_ask(r, s, "SET SESSION sql_log_bin = OFF");
-        server_change(
-            r, s, "UPDATE mysql.event SET status = 'SLAVESIDE_DISABLED' WHERE status = 'ENABLED'");
-    }
-}
-
 struct rejoining {
     struct run *r;
     const struct rejoin_options *options;
@@ -210,8 +197,8 @@ static void rejoin_replicate(struct rejoining *j)
             s->name, s->name);
     }
     run_say(r, "Make %s a replica:", s->name);
-    if (s->flavour == FLAVOUR_MARIADB) {
-        rejoin_disable_events(r, s);
+    if (!s->channels) {
+        events_disable_on_old_source(r, s);
     }
     if (j->is_filtered) {
         replica_lift_account_limit(r, s);

@@ -209,6 +209,7 @@ static void change_demote_old(struct source_change *c)
         return;
     }
     replica_follow_node(r, s);
+    events_disable_on_old_source(r, s); /* the new source may lack one */
     replica_await_running(r, s, REPLICATES_S);
     if (!read_only_is_closed(r, s)) { /* otherwise it has restarted, and a rejoin checks it */
         known_server_alter(r, s->server_id, "REJOINED");
