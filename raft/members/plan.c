@@ -50,7 +50,7 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
             id, what);
     }
     if (cluster_majority_stays_without(c, id, &up, &voters)) {
-        return !is_only_voter_at_source(c, id)
+        return !c->state->has_source || !is_only_voter_at_source(c, id)
                    ? 0
                    : err_set(
                          em, E_INVALID,
