@@ -155,7 +155,8 @@ def test_a_node_with_commits_that_an_old_disk_has_lost_stops_and_keeps_them(worl
     source.start()
     source.sql("CREATE DATABASE lost; CREATE TABLE lost.t AS SELECT REPEAT('x', 1500000) AS b")
     first.wait_files_equal(source)
-    wait_until(lambda: list(first.dir.glob("data/raft/snapshot*")))  # now it remembers what is committed
+    committed_at = time.time()  # only a later snapshot makes the node remember that this is committed
+    wait_until(lambda: (first.dir / "data/raft/snapshot").stat().st_mtime > committed_at + 2)
     lost_term, had = first.variables()["term"], [file.read_bytes() for file in first.binlogs()]
     third.kill()
     source.kill()
