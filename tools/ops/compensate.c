@@ -98,7 +98,7 @@ static void compensate_rank(struct run *r, struct server *servers, size_t n)
     struct difference d[SERVERS_MAX];
     for (size_t i = 0; i < n; i++) {
         d[i] = difference_of(r, &servers[i]);
-        d[i].doubt = missed_find_doubt(r, &servers[i]);
+        d[i].doubt = missed_find_doubt(r, &servers[i], NULL);
     }
     qsort(d, n, sizeof *d, compensate_compare_rank);
     compensate_print_ranking(&text, d, n);
@@ -271,7 +271,7 @@ static void compensate_one(struct run *r, struct server *s)
     if (d.n_lacking) {
         compensate_catch_up(r, &d);
     }
-    const char *doubt = missed_find_doubt(r, s);
+    const char *doubt = missed_find_doubt(r, s, NULL);
     if (doubt) {
         report_warn("%s must not become the source: %s", s->name, doubt);
     } else if (complete) {

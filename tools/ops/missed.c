@@ -153,7 +153,7 @@ static const char *missed_doubt_of_known(struct run *r, struct server *s)
                : NULL;
 }
 
-const char *missed_find_doubt(struct run *r, struct server *s)
+const char *missed_find_doubt(struct run *r, struct server *s, const char *warning)
 {
     if (!run_ok(r)) {
         return NULL;
@@ -161,6 +161,6 @@ const char *missed_find_doubt(struct run *r, struct server *s)
     const char *doubt = known_servers_read_local(r) && server_identify(r, s)
                             ? missed_doubt_of_known(r, s)
                             : NULL;
-    run_recover(r, NULL);
+    run_recover(r, warning);
     return doubt;
 }

@@ -22,10 +22,11 @@ enum missed missed_check(struct run *r, struct server *s);
 /* The same, for a caller that is about to give the server another source. Nobody could see the
  * doubt afterwards, so MISSED_UNKNOWN marks it too. Returns whether it is marked. */
 bool missed_check_before_move(struct run *r, struct server *s);
-/* For a failover by hand, also without a leader: returns why the server may lack rows, by all that
- * the cluster has stored of it, and by its present settings. NULL: there is no reason, or the
- * account may not ask. Needs the status and server_look_at_replication. */
-const char *missed_find_doubt(struct run *r, struct server *s);
+/* For a failover by hand, also without a leader. Returns why the server may lack rows, judged by
+ * the cluster's record of it and by its present settings; NULL: no reason was found. If a query
+ * fails, the run goes on, and `warning` is printed unless it is NULL. Needs the status and
+ * server_look_at_replication. */
+const char *missed_find_doubt(struct run *r, struct server *s, const char *warning);
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missed_has_cause(struct run *r, struct server *s);
 
