@@ -203,12 +203,12 @@ bool cluster_is_up(const struct cluster *c, uint64_t id);
 /* Counts the voters other than `id`, and those of them that are reachable. True: a majority of them
  * is reachable. */
 bool cluster_majority_without(const struct cluster *c, uint64_t id, size_t *up, size_t *voters);
-/* Are the reachable voters other than `id` a majority of all voters? So it is while `id` is down,
- * and still a voter. */
+/* Can the cluster commit while voter `id` is down? `id` still counts as a voter, so the reachable
+ * others have to be a majority of all voters. */
 bool cluster_stays_a_majority(const struct cluster *c, uint64_t id);
-/* Like cluster_majority_without, but counts only voters on which commits can rely. The machine of a
- * drained voter may go down, and a voter that fetches files or whose disk hangs stores nothing new.
- */
+/* Can the cluster commit after voter `id` is removed? *voters gets the number of the other voters,
+ * and *up the number of those that are reachable and reliable. A voter is not reliable if it is
+ * drained or is fetching files, or if its disk hangs or is full. */
 bool cluster_majority_stays_without(const struct cluster *c, uint64_t id, size_t *up,
                                     size_t *voters);
 

@@ -164,8 +164,9 @@ void cluster_poll_wake(struct cluster *c)
  * restored from an old disk image, that need not be true.
  *
  * Example: n1 and n3 commit entries in term 3 while n2 is down. n1 dies, and n3 is restored from an
- * older image. n2 and n3 cannot know what they lack, and use term 3 again. When n1 returns, its log
- * seems to fit, but its binlog files differ. */
+ * older image. n2 and n3 cannot know what they lack, and use term 3 again. When n1 returns, Raft
+ * sees the same indexes and terms in its log and the leader's, although the entries differ. Only
+ * the checksum of the binlog files shows that, and n1 then stops. */
 void cluster_report_compare(struct cluster *c)
 {
     if (c->reports->expected.index != c->state->index || !c->reports->expected.files_sum ||

@@ -20,8 +20,8 @@ struct search_place {
  * `since` is in seconds since 1970. */
 int search_time(struct store_sub *sub, uint32_t since, struct search_place *place,
                 struct errmsg *em);
-/* A place shortly before the first of these transactions. For MariaDB, each GTID stands for the
- * later ones of its server too. READER_PURGED: one of them is older than the oldest file. */
+/* A place shortly before the first of these transactions. For MariaDB, each GTID also includes the
+ * later GTIDs of its server. READER_PURGED: one of them is older than the oldest file. */
 int search_gtids(struct store_sub *sub, const struct gtid_set *gtids, struct search_place *place,
                  struct errmsg *em);
 /* A place shortly before this position. `file` is as for reader_open_position. */

@@ -4,9 +4,10 @@
  * unprotected; monitor_alarms.c judges both. Then come the variables (source_variables.h). If one
  * of them has changed, the source's settings are checked at once.
  *
- * If the source counts more than one semi-sync replica, the dumps of earlier leaders are looked
- * for. They are not other replicas: they get only ACKs that are true. Each gets one KILL, which
- * MariaDB refuses if the earlier leader has an account for another host. */
+ * If the source counts more than one semi-sync replica, the monitor looks for dumps that earlier
+ * leaders have left there. These do not count as other replicas, because a node acknowledges only
+ * committed transactions. The newest such dump gets one KILL. MariaDB refuses that KILL if the
+ * earlier leader has an account for another host. */
 #include "node/monitor/monitor_impl.h"
 
 #include "node/monitor/source_variables.h"

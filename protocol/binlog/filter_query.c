@@ -85,9 +85,11 @@ static void blank_items(uint8_t *text, struct written_name *names, size_t n, siz
     }
 }
 
-/* The same name gets the same number: a RENAME that swaps two tables through a third one works.
- * New names get odd numbers, the others even ones. So a statement that needs a hidden table never
- * finds one that an earlier statement has left on the reader's server. */
+/* Replaces the name of each hidden table with a numbered placeholder. Within a statement, equal
+ * names get equal numbers, so a RENAME that swaps two tables still works. A table that the
+ * statement creates gets an odd number, and a table that must exist already gets an even number. So
+ * a statement never uses a placeholder table that an earlier statement has created on the replica.
+ */
 static void number_hidden_names(uint8_t *text, const struct written_name *names, size_t n)
 {
     while (n-- > 0) { /* from the end, because the earlier names are still needed */

@@ -4,9 +4,10 @@
  * name. Only the servers read it, with FIND_IN_SET. The stored list begins with the source's time
  * at which it was made.
  *
- * Failure mode: it is unknown whether an event should run. It was created or altered after that
- * time, it was to run once and is due, or the list was too long to store. It stays disabled, and
- * the condition `events` reports it. */
+ * Failure mode: the list cannot tell whether an event should run. That is so if the event was
+ * created or altered after the list was made, if it is a one-time event whose time has passed, or
+ * if the list was too long to store. Such an event is not enabled, and the condition `events`
+ * reports it. */
 #include "tools/ops/events.h"
 
 #include "protocol/base/mem.h"
@@ -170,8 +171,9 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
         "CASE WHEN %s THEN NULL WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN 'DISABLE' "
         "WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) AND NOT (%s) THEN 'ENABLE' END",
         is_newer, buf_cstr(&literal), buf_cstr(&literal), old ? "FALSE" : IS_DUE);
-    /* A server that was built from a dump has its events enabled already. They are altered all the
-     * same, because that statement disables them on the old source and the other replicas. */
+    /* Run ALTER EVENT also for events that are enabled here already, as after the load of a dump.
+     * That statement is replicated, and disables the event on the old source and on the other
+     * replicas. */
     LOCAL_STR(which) = mem_printf("STATUS <> 'DISABLED' OR %s = 'ENABLE'", wanted);
     if (!old) {
         events_disable_due(r, source);

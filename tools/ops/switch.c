@@ -93,7 +93,8 @@ static void switch_await_caught_up(struct run *r, struct server *s)
     }
 }
 
-/* A replica that has nothing to apply looks well although its disk hangs. */
+/* Makes the replica write to its disk. An idle replica answers queries even if its disk hangs, and
+ * the switchover would then block while the source is read-only. */
 static void switch_check_disk(struct run *r, struct server *s)
 {
     if (run_ok(r) && !r->options.dry_run && !server_ask(r, s, "FLUSH LOCAL RELAY LOGS")) {
