@@ -304,3 +304,21 @@ def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(topology, d
 
     cluster.holdfast("sql", said.err.split('holdfast sql "')[1].split('"')[0])
     topology.ops("protect", damaged, "--yes")
+
+
+@flavours(full=MYSQL)
+def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(topology):
+    cluster, source, replica, _ = topology.cluster, *topology.servers
+    source.sql("REVOKE SELECT ON *.* FROM ops")  # the filters are in performance_schema
+    replica.catch_up(source)
+    source.kill()
+
+    for words in (["compensate"], ["source", "check"]):
+        assert cluster.json(*words, replica.address, "--target-user", "ops")["doubt"]
+    replica.sql("STOP REPLICA; RESET REPLICA ALL")
+    cluster.holdfast("source", "stop", "--yes")
+    topology.refused("replication_applier_global_filters", "protect", replica, "--yes")
+
+    replica.locally("GRANT SELECT ON *.* TO ops")
+    assert not cluster.json("compensate", replica.address, "--target-user", "ops")["doubt"]
+    topology.ops("protect", replica, "--yes")

@@ -98,7 +98,7 @@ static void compensate_rank(struct run *r, struct server *servers, size_t n)
     struct difference d[SERVERS_MAX];
     for (size_t i = 0; i < n; i++) {
         d[i] = difference_of(r, &servers[i]);
-        d[i].doubt = missed_find_doubt(r, &servers[i], NULL);
+        d[i].doubt = missed_find_doubt_or_warn(r, &servers[i]);
     }
     qsort(d, n, sizeof *d, compensate_compare_rank);
     compensate_print_ranking(&text, d, n);
@@ -248,6 +248,7 @@ static void compensate_say_next_steps(struct run *r, struct server *s)
 static void compensate_one(struct run *r, struct server *s)
 {
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
+    d.doubt = missed_find_doubt_or_warn(r, s);
     bool complete = !d.n_lacking || !r->options.dry_run;
     difference_say(r, &d);
     difference_put_json(r, &d);
@@ -271,9 +272,8 @@ static void compensate_one(struct run *r, struct server *s)
     if (d.n_lacking) {
         compensate_catch_up(r, &d);
     }
-    const char *doubt = missed_find_doubt(r, s, NULL);
-    if (doubt) {
-        report_warn("%s must not become the source: %s", s->name, doubt);
+    if (d.doubt) {
+        report_warn("%s must not become the source: %s", s->name, d.doubt);
     } else if (complete) {
         compensate_say_next_steps(r, s);
     }

@@ -16,8 +16,8 @@ struct difference {
      * false although there are errant ones: replicas skip those that are older than the last
      * replicated transaction, such as the import of an SQL dump. */
     bool diverges;
-    const char
-        *doubt; /* why it may lack rows in spite of its GTIDs: the caller's missed_find_doubt */
+    /* Why it may lack rows in spite of its GTIDs, or NULL. The caller sets this; see missed.h. */
+    const char *doubt;
 };
 
 /* Only while the run has not failed: both sets of GTIDs must be known. */

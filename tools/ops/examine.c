@@ -349,7 +349,7 @@ void examine_server(struct run *r, char *address)
         return;
     }
     LOCAL_DIFFERENCE(d) = difference_of(r, &s);
-    d.doubt = missed_find_doubt(r, &s, NULL);
+    d.doubt = missed_find_doubt_or_warn(r, &s);
     difference_say(r, &d);
     difference_put_json(r, &d);
     json_open(&r->json, "events", '[');

@@ -153,14 +153,18 @@ static const char *missed_doubt_of_known(struct run *r, struct server *s)
                : NULL;
 }
 
-const char *missed_find_doubt(struct run *r, struct server *s, const char *warning)
+const char *missed_find_doubt(struct run *r, struct server *s)
+{
+    return known_servers_read_local(r) && server_identify(r, s) ? missed_doubt_of_known(r, s)
+                                                                : NULL;
+}
+
+const char *missed_find_doubt_or_warn(struct run *r, struct server *s)
 {
     if (!run_ok(r)) {
         return NULL;
     }
-    const char *doubt = known_servers_read_local(r) && server_identify(r, s)
-                            ? missed_doubt_of_known(r, s)
-                            : NULL;
-    run_recover(r, warning);
-    return doubt;
+    const char *doubt = missed_find_doubt(r, s);
+    bool failed = run_recover(r, "cannot finish the check for missing rows");
+    return failed && !doubt ? "it could not be checked for missing rows" : doubt;
 }

@@ -23,10 +23,12 @@ enum missed missed_check(struct run *r, struct server *s);
  * doubt afterwards, so MISSED_UNKNOWN marks it too. Returns whether it is marked. */
 bool missed_check_before_move(struct run *r, struct server *s);
 /* For a failover by hand, also without a leader. Returns why the server may lack rows, judged by
- * the cluster's record of it and by its present settings; NULL: no reason was found. If a query
- * fails, the run goes on, and `warning` is printed unless it is NULL. Needs the status and
- * server_look_at_replication. */
-const char *missed_find_doubt(struct run *r, struct server *s, const char *warning);
+ * the cluster's record of it and by its present settings; NULL: no reason was found. Needs the
+ * status and server_look_at_replication. */
+const char *missed_find_doubt(struct run *r, struct server *s);
+/* The same for a command that only reports. If a query fails, the run goes on with a warning, and
+ * the unfinished check is returned as the reason. */
+const char *missed_find_doubt_or_warn(struct run *r, struct server *s);
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missed_has_cause(struct run *r, struct server *s);
 

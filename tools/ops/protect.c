@@ -152,8 +152,7 @@ static void protect_check_is_complete(struct protection *p)
     struct run *r = p->r;
     struct server *s = p->s;
     const char *doubt = run_read_status(r) && run_status(r, STATUS_source)[0]
-                            ? missed_find_doubt(r, s,
-                                                "cannot check whether the server may lack rows")
+                            ? missed_find_doubt(r, s)
                             : NULL;
     if (doubt) {
         run_fail(

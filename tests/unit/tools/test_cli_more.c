@@ -319,11 +319,22 @@ static void numbers_decide_and_not_words(void)
 #define U1 "11111111-1111-1111-1111-111111111111"
 #define U2 "22222222-2222-2222-2222-222222222222"
 #define HOLDS_117 \
-    "Variable_name\tValue\nHoldfast_source_phase\toff\nHoldfast_gtid_executed\t" U1 ":1-117"
+    "Variable_name\tValue\nHoldfast_source_phase\toff\nHoldfast_source_server_id\t1\nHoldfast_gtid_executed\t" U1 \
+    ":1-117"
+#define FILTERS \
+    "SELECT 1 FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> ''"
 #define PURGED "SELECT @@GLOBAL.gtid_purged"
 #define HAS "@@GLOBAL.gtid_executed\t@@GLOBAL.read_only\t@@GLOBAL.gtid_mode\n"
 #define REPLICA \
     "Source_Host\tSource_Port\tSource_User\tAuto_Position\tReplica_IO_Running\tReplica_SQL_Running\tLast_SQL_Error\n"
+
+static void start_cluster(struct fake_node *cluster)
+{
+    static const struct fake_answer answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117},
+                                                 {"SHOW CLUSTER NODES", "Id\tAddress"},
+                                                 {"SHOW LOCAL SERVERS", "Server_id"}};
+    fake_node_start(cluster, answers, sizeof answers / sizeof answers[0], false, NULL);
+}
 
 /* the server's answer: nothing was purged */
 static const char *gtid_purged = "@@GLOBAL.gtid_purged\n";
@@ -333,17 +344,14 @@ static const char *gtid_purged = "@@GLOBAL.gtid_purged\n";
 static void compensate(const char *has_answer, const char *replica, const char *option, int status,
                        const char *out, const char *err, const char *log)
 {
-    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117}};
-    const struct fake_answer answers[] = {{PURGED, gtid_purged},
-                                          {"SELECT", has_answer},
-                                          {"SHOW REPLICA STATUS", replica},
-                                          {"STOP", "OK"},
-                                          {"CHANGE", "OK"},
-                                          {"START", "OK"},
-                                          {"SHOW GLOBAL VARIABLES", "Variable_name\tValue"}};
+    const struct fake_answer answers[] = {
+        {PURGED, gtid_purged},  {FILTERS, "1"},
+        {"SELECT", has_answer}, {"SHOW REPLICA STATUS", replica},
+        {"STOP", "OK"},         {"CHANGE", "OK"},
+        {"START", "OK"},        {"SHOW GLOBAL VARIABLES", "Variable_name\tValue"}};
     struct fake_node cluster, server;
     char target[64];
-    fake_node_start(&cluster, cluster_answers, 1, false, NULL);
+    start_cluster(&cluster);
     fake_node_start(&server, answers, sizeof answers / sizeof answers[0], true, NULL);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     setenv("HOLDFAST_TARGET_PASSWORD", "secret", 1);
@@ -356,8 +364,14 @@ static void compensate(const char *has_answer, const char *replica, const char *
     fake_node_stop(&server);
 }
 
-#define LOOK \
+#define POSITION \
     "SELECT @@GLOBAL.gtid_executed, @@GLOBAL.read_only, @@GLOBAL.gtid_mode\nSHOW REPLICA STATUS\n"
+#define IDENTIFY "SELECT @@GLOBAL.server_id AS id, @@GLOBAL.server_uuid AS uuid\n"
+/* all that a replica is asked at first */
+#define LOOK \
+    POSITION IDENTIFY \
+        "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE '%slave%' OR Variable_name LIKE '%replica%'\n" FILTERS \
+        "\n"
 
 /* Is sent before the statements that make the server a replica are shown: if semi-sync is on there,
  * it must be switched off. */
@@ -392,7 +406,8 @@ static void what_a_server_lacks_is_brought(void)
         lacks, below, "--dry-run", 0,
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST='node1', SOURCE_PORT=3307, SOURCE_AUTO_POSITION=1;",
         "", LOOK PLUGIN);
-    compensate(lacks, no_replica, "--wait=1", 1, "lacks 17 transactions", "is not a replica", LOOK);
+    compensate(lacks, no_replica, "--wait=1", 1, "lacks 17 transactions", "is not a replica",
+               POSITION IDENTIFY);
     compensate(lacks, channels, "--wait=1", 1, "lacks 17 transactions",
                "replicates over 2 channels", LOOK);
     /* the server has purged U2:1, which the cluster lacks, so the cluster could not follow it */
@@ -408,7 +423,7 @@ static void what_a_server_lacks_is_brought(void)
     compensate(
         lacks, failed, "--wait=5", 1, "Running there:", "has stopped: Duplicate entry",
         LOOK PLUGIN
-        "STOP REPLICA\nCHANGE REPLICATION SOURCE TO SOURCE_HOST='node1', SOURCE_PORT=3307\nSTART REPLICA\n" LOOK);
+        "STOP REPLICA\nCHANGE REPLICATION SOURCE TO SOURCE_HOST='node1', SOURCE_PORT=3307\nSTART REPLICA\n" POSITION);
     struct ran r = cli_run("", "compensate", "/tmp/x", NULL);
     EXPECT(r, 2, "", "is not HOST or HOST:PORT");
     r = cli_run("", "status", "--dry-run", NULL);
@@ -422,12 +437,11 @@ static void what_a_server_lacks_is_brought(void)
  * server that is ahead of the others is named. */
 static void several_servers_are_ranked(void)
 {
-    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117}};
     static const char *const has[3] = {HAS U1 ":1-121\t1\tON", HAS U1 ":1-100\t1\tON",
                                        HAS U1 ":1-117\t1\tON"};
     struct fake_node cluster, server[3];
     char target[3][64], want[800];
-    fake_node_start(&cluster, cluster_answers, 1, false, NULL);
+    start_cluster(&cluster);
     for (size_t i = 0; i < 3; i++) {
         const struct fake_answer answers[] = {{"SELECT", has[i]},
                                               {"SHOW REPLICA STATUS", "Source_Host\tSource_Port"}};
@@ -455,8 +469,6 @@ static void several_servers_are_ranked(void)
  * nothing. So semi-sync must be switched off there. */
 static void an_old_source_is_told_how_to_rejoin(void)
 {
-    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117},
-                                                         {"SHOW CLUSTER NODES", "Id\tAddress"}};
     static const struct fake_answer answers[] = {
         {"SELECT", HAS U1 ":1-100\t1\tON"},
         {"SHOW REPLICA STATUS", "Source_Host\tSource_Port"},
@@ -464,7 +476,7 @@ static void an_old_source_is_told_how_to_rejoin(void)
         {"SHOW GLOBAL VARIABLES", "Variable_name\tValue\nrpl_semi_sync_source_enabled\tON"}};
     struct fake_node cluster, server;
     char target[64];
-    fake_node_start(&cluster, cluster_answers, 2, false, NULL);
+    start_cluster(&cluster);
     fake_node_start(&server, answers, 4, true, NULL);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     setenv("HOLDFAST_TARGET_PASSWORD", "secret", 1);
@@ -482,8 +494,9 @@ static void an_old_source_is_told_how_to_rejoin(void)
  * the program asks for it. With --target-ssl-ca the connection is encrypted. */
 static void the_account_on_the_server_has_a_password(void)
 {
-    static const struct fake_answer cluster_answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117}};
     static const struct fake_answer answers[] = {
+        {FILTERS, "1"},
+        {"SHOW GLOBAL VARIABLES", "Variable_name\tValue"},
         {"SELECT", HAS U1 ":1-117\t1\tON"},
         {"SHOW REPLICA STATUS", REPLICA "db1\t3306\trepl\t0\tNo\tYes\t"}};
     struct fake_node cluster, server;
@@ -492,8 +505,8 @@ static void the_account_on_the_server_has_a_password(void)
     snprintf(file, sizeof file, "%.100s/password", unit_tmpdir());
     FILE *f = fopen(file, "w");
     UNIT_REQUIRE(f && fputs("secret\nsecond line\n", f) >= 0 && fclose(f) == 0);
-    fake_node_start(&cluster, cluster_answers, 1, false, NULL);
-    fake_node_start(&server, answers, 2, true, ca);
+    start_cluster(&cluster);
+    fake_node_start(&server, answers, 4, true, ca);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     snprintf(file_option, sizeof file_option, "--target-password-file=%s", file);
     snprintf(ca_option, sizeof ca_option, "--target-ssl-ca=%s", ca);
