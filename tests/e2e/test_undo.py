@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, flavours,
-                     limit, now, printed, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError,
+                     flavours, limit, need_program, now, printed, wait_until)
 from undo.site import Site
 
 APPLY = ["--apply", "--yes"]
@@ -259,6 +259,37 @@ def test_refusal_row_image(shop):
     for image, mistake in [("MINIMAL", "DELETE FROM orders WHERE id = 1"), ("MINIMAL", "UPDATE orders SET status = 'x'"),
                            ("NOBLOB", "UPDATE texts SET t = 'x' WHERE id = 1"), ("NOBLOB", "DELETE FROM texts WHERE id = 2")]:
         shop.check_refused("row_image", shop.commit(f"SET binlog_row_image = {image}; {mistake}"))
+
+
+@flavours(full=[MARIADB, MYSQL_8_0])
+@pytest.mark.parametrize("mistake_is_older", [False, True])
+def test_refusal_schema_change(world, mistake_is_older):
+    need_program("pt-online-schema-change")
+    shop = Shop(world, orders=1000)
+    shop.sql("ANALYZE TABLE orders")
+    before, wrong = shop.source.content(), "UPDATE orders SET status = 'x' WHERE id % 2"
+    mistake = mistake_is_older and shop.commit(wrong)
+    tool = world.start("pt-online-schema-change", "--alter=ADD note INT", "--execute", "--chunk-size=100", "--sleep=300",
+                       "--recursion-method=none", "--no-version-check", f"S={shop.source.socket},u=root,D=shop,t=orders",
+                       log="tool.log")
+    wait_until(lambda: shop.sql("SELECT 1 FROM _orders_new"))
+    mistake = mistake or shop.commit(wrong)
+    shop.check_refused("schema_change", mistake)
+    recreate_ops(shop, printed_grants(shop).replace(", TRIGGER", ""))
+    assert not shop.undo(mistake, *APPLY)["ok"]
+    recreate_ops(shop, printed_grants(shop))
+
+    tool.kill()  # and the rest of the advice
+    shop.sql("".join(f"DROP TRIGGER {name};" for name in shop.column("SHOW TRIGGERS")) + "DROP TABLE _orders_new")
+    assert shop.undo(mistake, *APPLY, "--table", "shop.orders")["ok"] and shop.source.content() == before
+
+
+@flavours(full=[MARIADB, MYSQL_5_7])
+def test_a_trigger_that_is_newer_than_the_mistake_is_named(shop):
+    shop.sql("CREATE TRIGGER first_one BEFORE DELETE ON orders FOR EACH ROW DO 1")
+    mistake = shop.commit("UPDATE orders SET a = 5")
+    shop.sql("DO SLEEP(1); CREATE TRIGGER second_one BEFORE UPDATE ON orders FOR EACH ROW DO 1")
+    assert re.findall(r"\w+_one", shop.world.run(*shop.command(mistake)).err) == ["second_one"]
 
 
 @flavours(full=BOTH)

@@ -30,15 +30,16 @@ bool account_has(struct undo *u, const char *privileges, const char *db)
     LOCAL_BUF(on_db, RUN_TEXT_MAX);
     bool has = false, has_exceptions = false;
     sql_name(&on_db, " ON ", db ? db : "");
-    buf_str(&on_db, ".* TO ");
+    buf_str(&on_db, ".* ");
     server_ask(u->r, &u->source, "SHOW GRANTS");
     for (size_t i = 0; i < u->r->rows.nrows; i++) {
         const char *line = result_value(&u->r->rows, i, 0, NULL);
         const char *on = line ? strstr(line, " ON ") : NULL;
-        has_exceptions = has_exceptions || (on && !strncmp(line, "REVOKE ", 7));
+        bool is_on_db = on && !strncmp(on, buf_cstr(&on_db), on_db.len);
+        has_exceptions = has_exceptions ||
+                         (on && !strncmp(line, "REVOKE ", 7) && (!db || is_on_db));
         if (!on || strncmp(line, "GRANT ", 6) != 0 ||
-            (strncmp(on, " ON *.* TO ", 11) != 0 &&
-             strncmp(on, buf_cstr(&on_db), on_db.len) != 0)) {
+            (strncmp(on, " ON *.* TO ", 11) != 0 && !is_on_db)) {
             continue;
         }
         size_t n = (size_t)(on - line) - 6, length;
@@ -316,6 +317,7 @@ bool constraints_read(struct undo *u)
     for (struct table *t = u->tables; t && run_ok(u->r); t = t->next) {
         if (t->is_undone) {
             read_constraints_of(u, t);
+            triggers_check(u, t);
         }
     }
     return run_ok(u->r);

@@ -11,28 +11,13 @@ enum { WRITE_AT_ONCE = 64 << 10 };
 
 static const char USE_APPLY[] = "Use --apply instead of --sql";
 
-static void check_triggers(struct undo *u, const struct table *t)
-{
-    LOCAL_BUF(where, RUN_TEXT_MAX);
-    sql_literal(&where, "EVENT_OBJECT_SCHEMA = ", t->db);
-    sql_literal(&where, " AND EVENT_OBJECT_TABLE = ", t->name);
-    if (server_value(u->r, &u->source,
-                     "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE %s",
-                     buf_cstr(&where))[0]) {
-        undo_refuse(u, "sql", "%s has triggers, which statements would fire again. %s", t->label,
-                    USE_APPLY);
-    } else if (!account_has(u, "TRIGGER", t->db)) {
-        undo_refuse(
-            u, "privileges",
-            "the account cannot see whether %s has triggers. It needs TRIGGER on the database %s",
-            t->label, t->db);
-    }
-}
-
 static void check_table(struct undo *u, const struct table *t)
 {
     bool has_generated = false, has_timestamp = false;
-    check_triggers(u, t);
+    if (t->has_triggers) {
+        undo_refuse(u, "sql", "%s has triggers, which statements would fire again. %s", t->label,
+                    USE_APPLY);
+    }
     for (const struct constraint *k = t->constraints; k; k = k->next) {
         bool is_updated = false;
         for (size_t i = 0; i < k->own.n; i++) {

@@ -94,6 +94,7 @@ struct table {
     bool has_primary_index; /* otherwise a unique key serves as the primary key */
     bool has[ROWS_KINDS];   /* the kinds of changes that the mistake has made */
     bool has_unlogged_deletes;
+    bool has_triggers;
     char *fits;           /* generated.c: a condition that no value was cut; NULL: none */
     bool sends_generated; /* see generated.c */
     struct constraint *constraints;
@@ -368,6 +369,11 @@ void constraints_free(struct table *t);
 bool account_has(struct undo *u, const char *privileges, const char *db);
 /* Makes a conflict of each row of the range whose old values would break a constraint. */
 bool constraints_check(struct undo *u, struct range range, bool lock);
+
+/* ---- triggers.c ---- */
+
+/* Sets t->has_triggers, and refuses a table that an online schema change is copying. */
+void triggers_check(struct undo *u, struct table *t);
 
 /* ---- conflicts.c ---- */
 
