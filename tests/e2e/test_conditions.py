@@ -428,3 +428,23 @@ def test_a_setting_that_is_wrong_only_during_a_check_is_soon_right_again(world):
         source.sql("SET GLOBAL sync_binlog = 1")
         wait_until(lambda: cluster.json("status")["protected"], 10)
         holds_for(lambda: cluster.json("status")["protected"], 1.5)
+
+
+@flavours(full=MARIADB)
+def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topology):
+    old, new, direct = topology.servers
+    old.stop()
+    old.start("--log-slave-updates=0")  # MariaDB's default
+    wait_until(lambda: not old.read_only)
+    direct.replicate_from(old, tls=False)
+    wait_until(direct.replicates)
+    topology.refused("would miss all transactions", "switch", new)
+    topology.ops("switch", new, "--yes")
+    insert(new, 1)
+    wait_until(lambda: count(old) == 1 and "filtered" in topology.conditions(direct), 30)
+
+    old.restart()
+    insert(new, 2)
+    direct.catch_up(new)
+    assert count(direct) == 1
+    topology.refused("may lack changes", "switch", direct)

@@ -341,11 +341,8 @@ static void ask_restart(struct question *q)
 
 static void ask_log_updates(struct question *q)
 {
-    const char *name = q->s->flavour == FLAVOUR_MYSQL && q->s->version >= 80026
-                           ? "log_replica_updates"
-                           : "log_slave_updates";
-    if (!value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.log_bin AND @@GLOBAL.%s", name))) {
-        found(q, "log_bin and %s must be ON", name);
+    if (!server_logs_updates(q->r, q->s)) {
+        found(q, "log_bin and %s must be ON", server_log_updates_name(q->s));
     }
 }
 

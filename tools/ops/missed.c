@@ -24,8 +24,13 @@ bool missed_has_cause(struct run *r, struct server *s)
     return s->filters || server_put_skipping(r, s, false, &settings);
 }
 
-static bool missed_filters_binlog(struct run *r, struct server *s)
+/* Does this server leave changes out of its binlog? Its replicas never get those, and on MariaDB
+ * the next GTID that they do get hides the gap. */
+static bool missed_binlog_has_gaps(struct run *r, struct server *s)
 {
+    if (s->channels && !server_logs_updates(r, s)) {
+        return run_ok(r);
+    }
     bool newer = s->flavour == FLAVOUR_MYSQL && s->version >= 80200;
     return server_ask(r, s, "SHOW %s STATUS", newer ? "BINARY LOG" : "MASTER") &&
            (rows_cell(&r->rows, 0, "Binlog_Do_DB")[0] ||
@@ -68,7 +73,7 @@ static enum missed missed_check_upstream(struct run *r, const struct server *s, 
     r->connect_quickly = was_quick;
     if (is_open) {
         missed = missed_check_chain(r, &above, depth + 1);
-        missed = missed_filters_binlog(r, &above) ? MISSED_MARKED : missed;
+        missed = missed_binlog_has_gaps(r, &above) ? MISSED_MARKED : missed;
     }
     bool failed = run_recover(r, NULL);
     if (missed != MISSED_MARKED && (failed || !is_open)) {

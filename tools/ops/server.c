@@ -337,6 +337,18 @@ bool server_is_source(struct run *r, const struct server *s)
     return s->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
 }
 
+const char *server_log_updates_name(const struct server *s)
+{
+    return s->flavour == FLAVOUR_MYSQL && s->version >= 80026 ? "log_replica_updates"
+                                                              : "log_slave_updates";
+}
+
+bool server_logs_updates(struct run *r, struct server *s)
+{
+    return value_is_yes(
+        server_value(r, s, "SELECT @@GLOBAL.log_bin AND @@GLOBAL.%s", server_log_updates_name(s)));
+}
+
 bool server_is_same(struct run *r, struct server *a, struct server *b)
 {
     char name[64];

@@ -169,6 +169,10 @@ bool server_check_flavour(struct run *r, const struct server *s);
     "(TABLE_SCHEMA, TABLE_NAME) NOT IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE = 'VIEW' AND TABLE_SCHEMA" IS_USER_SCHEMA \
     ") AND TABLE_SCHEMA" IS_USER_SCHEMA
 
+/* Does the server write the transactions that it replicates to its own binlog? */
+bool server_logs_updates(struct run *r, struct server *s);
+const char *server_log_updates_name(const struct server *s); /* the variable for that */
+
 const char *server_replica_word(const struct server *s);  /* REPLICA or SLAVE */
 const char *server_lasting_scope(const struct server *s); /* PERSIST if it has that, else GLOBAL */
 

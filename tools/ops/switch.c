@@ -74,6 +74,34 @@ static void switch_check_old(struct run *r, struct server *s)
     }
 }
 
+/* Direct replicas stay below the old source. They get the new source's transactions only if the old
+ * source logs what it replicates, and MariaDB does not by default. */
+static void switch_confirm_direct_replicas(struct run *r, struct source_change *c)
+{
+    LOCAL_BUF(ours, RUN_TEXT_MAX);
+    if (r->options.unattended || server_logs_updates(r, &c->old) ||
+        !run_sql(r, "SHOW REPLICA STATUS")) {
+        return; /* a node that may run a switchover also watches the replicas: see missed.h */
+    }
+    sql_literal(&ours, "", rows_either(&r->rows, "Source_User", "Master_User"));
+    bool new_is_direct = c->new.connected && c->new.source_id == c->old.server_id;
+    if (!value_is_yes(server_value(
+            r, &c->old,
+            "SELECT COUNT(*) > %d FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%' AND USER <> %s",
+            new_is_direct, buf_cstr(&ours)))) {
+        return;
+    }
+    report_warn(
+        "%s runs with %s = OFF, so its direct replicas would miss all transactions of the new source",
+        c->from, server_log_updates_name(&c->old));
+    if (!run_confirm(r, "Continue without these replicas?")) {
+        run_fail(
+            r,
+            "nothing was changed. Move the replicas of %s below the nodes first: holdfast replica move HOST. --yes continues without them",
+            c->from);
+    }
+}
+
 /* Waits until the new source has nearly caught up. During the switchover, clients cannot write
  * while it applies the rest. */
 static void switch_await_caught_up(struct run *r, struct server *s)
@@ -132,6 +160,7 @@ void switch_source(struct run *r, const struct candidate_options *options)
     switch_confirm_no_account(r);
     server_open(r, &c.old, c.from);
     switch_check_old(r, &c.old);
+    switch_confirm_direct_replicas(r, &c);
     replica_find_node(r, &c.old, NULL, &node);
     switch_check_disk(r, &c.new);
     switch_fill_harmless(r, &c);
