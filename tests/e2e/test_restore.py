@@ -394,3 +394,17 @@ def test_from_refuses_the_servers_of_the_cluster_too(world, topology):
     cluster.refused("candidate", "restore", topology.heir.address, *words)
     refusal = world.run(BUILD / "holdfast", "restore", topology.source.address, *words, check=False)
     assert refusal.status == 1 and "last source" in refusal.err
+
+
+@flavours(full=MARIADB)
+def test_transactions_of_two_domains_are_applied_in_their_order(world):
+    shop = Shop(world)
+    spare = shop.spare(options=["--slave-parallel-threads=4"])
+    shop.source.sql("INSERT INTO shop.orders SELECT seq, 'new' FROM shop.seq_1_to_50000")
+    spare.load_dump(shop.source)
+    shop.source.sql("UPDATE shop.orders SET item = 'paid'")
+    point = shop.source.value("SET gtid_domain_id = 2; UPDATE shop.orders SET item = 'sent' WHERE id = 50000; "
+                              "SELECT @@last_gtid")
+    spare.restore("--until-gtid", point, "--workers", "4")
+    assert spare.server.content() == shop.source.content()
+    assert spare.server.value("SELECT @@slave_parallel_threads") == 4

@@ -66,12 +66,32 @@ static unsigned long tuning_count_cores(struct run *r, struct server *s)
     return !strncmp(cpus, "0-", 2) ? strtoul(cpus + 2, NULL, 10) + 1 : !strcmp(cpus, "0");
 }
 
+/* MariaDB's parallel appliers keep no order between GTID domains. If two domains change the same
+ * row, as those of an old and a new source do, the older change may be applied last. */
+static bool tuning_spans_domains(const struct restore *x)
+{
+    struct gtid last, applied;
+    bool is_newest;
+    unsigned domains = 0;
+    for (size_t at = 0; x->server.flavour == FLAVOUR_MARIADB &&
+                        gtid_set_next(x->point.gtids, &at, &last, &is_newest);) {
+        domains += is_newest && !(gtid_set_newest(x->backup, last.domain, &applied) &&
+                                  gtid_equal(&last, &applied));
+    }
+    return domains > 1;
+}
+
 /* "": leave the setting as it is. */
 static void tuning_choose_workers(struct restore *x, char text[24])
 {
     struct server *s = &x->server;
     unsigned long n = x->options->workers;
-    if (!n) {
+    if (run_ok(x->r) && tuning_spans_domains(x)) {
+        run_say(
+            x->r,
+            "The transactions are in several GTID domains. Only one applier is used, to keep their order.");
+        n = 1;
+    } else if (!n) {
         unsigned long cores = tuning_count_cores(x->r, s);
         n = cores > WORKERS_MAX ? WORKERS_MAX : cores >= PARALLEL_FROM_CORES ? cores : cores > 0;
     }
