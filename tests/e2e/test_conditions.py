@@ -448,3 +448,16 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
     direct.catch_up(new)
     assert count(direct) == 1
     topology.refused("may lack changes", "switch", direct)
+
+
+@flavours(full=MARIADB)
+def test_a_replica_with_another_gtid_domain_does_not_become_the_source(world):
+    topology = Topology(world, options=["--gtid-domain-id=5"]).prepare()
+    heir = topology.heir
+    heir.sql("SET GLOBAL gtid_domain_id = 2")
+    topology.refused("gtid_domain_id = 5", "switch", heir)
+    topology.source.kill()
+    topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
+    topology.refused("gtid_domain_id = 5", "promote", heir)
+    heir.sql("SET GLOBAL gtid_domain_id = 5")
+    topology.promote(heir)

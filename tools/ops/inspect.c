@@ -346,6 +346,23 @@ static void ask_log_updates(struct question *q)
     }
 }
 
+/* The nodes answer with the source's value, also when the source is gone. */
+static void ask_gtid_domain(struct question *q)
+{
+    static const char sql[] = "SELECT @@GLOBAL.gtid_domain_id AS Domain";
+    if (q->s->flavour != FLAVOUR_MARIADB) {
+        return;
+    }
+    LOCAL_STR(own) = mem_str(server_value(q->r, q->s, "%s", sql));
+    const char *wanted = run_sql(q->r, "%s", sql) ? rows_cell(&q->r->rows, 0, "Domain") : own;
+    if (strcmp(own, wanted) != 0) {
+        found(
+            q,
+            "its gtid_domain_id is %s, which is not the source's (run there: SET GLOBAL gtid_domain_id = %s)",
+            own, wanted);
+    }
+}
+
 static void ask_plugin(struct question *q)
 {
     if (!q->s->plugin) {
