@@ -103,6 +103,7 @@ enum {
     C(prepared_xa, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, DELAYS, "XA COMMIT succeeds on an old source although it is read-only", "Let the transaction manager commit them or roll them back; XA RECOVER lists them") \
     C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover takes it last", "Upgrade the other servers, or remove it with holdfast source prepare --remove HOST") \
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \
+    C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "after a restart it takes no writes until a person allows them", "Run SET PERSIST super_read_only = OFF, read_only = OFF there. Or let the cluster open it after each start: holdfast source prepare --start-read-only") \
     C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, and nobody has decided that", "Run ALTER EVENT ... ENABLE or DISABLE on the source")
 
 /* clang-format on */

@@ -322,3 +322,20 @@ def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(topolog
     replica.locally("GRANT SELECT ON *.* TO ops")
     assert not cluster.json("compensate", replica.address, "--target-user", "ops")["doubt"]
     topology.ops("protect", replica, "--yes")
+
+
+@flavours(full=MYSQL)
+def test_a_source_that_was_promoted_by_hand_takes_writes_after_a_restart(topology):
+    old, new, _ = topology.servers
+    new.catch_up(old)
+    old.kill()
+    new.sql("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL super_read_only = OFF")
+    topology.cluster.holdfast("source", "stop", "--yes")
+    topology.ops("protect", new, "--yes")
+    assert new.read_only
+    new.config.write_text(new.config.read_text().replace("read_only = ON", ""))
+    new.restart()
+    assert not new.read_only
+
+    new.sql("SET PERSIST_ONLY read_only = ON")  # as if another tool had promoted it
+    wait_until(lambda: "stays_read_only" in topology.conditions(new))

@@ -12,6 +12,7 @@
 #include "tools/ops/events.h"
 #include "tools/ops/inspect.h"
 #include "tools/ops/own_transactions.h"
+#include "tools/ops/read_only.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -71,9 +72,8 @@ static void check_remember(struct run *r, struct server *s, struct inspection *i
     if (in->as == OF_SOURCE) {
         /* After a restart `source reopen` has to come first, if the leader runs it for this source.
          */
-        bool awaits_reopen = restarted &&
-                             (s->flavour == FLAVOUR_MARIADB || k.gate || k.starts_read_only ||
-                              run_setting_is_on(r, "start_read_only"));
+        bool awaits_reopen = restarted && (s->flavour == FLAVOUR_MARIADB ||
+                                           read_only_is_opened_by_cluster(r, s));
         if (!awaits_reopen && !s->read_only) {
             events_remember(r, s);
         }

@@ -662,6 +662,18 @@ static void ask_prepared_xa(struct question *q)
     }
 }
 
+static void ask_stays_read_only(struct question *q)
+{
+    if (q->s->persists && !q->in->will_start_read_only &&
+        !read_only_is_opened_by_cluster(q->r, q->s) &&
+        server_value(
+            q->r, q->s,
+            "SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME IN ('read_only', 'super_read_only') AND VARIABLE_VALUE IN ('ON', '1')")
+            [0]) {
+        found(q, "its persisted variables make it read-only at each start");
+    }
+}
+
 static void ask_events(struct question *q)
 {
     const char *event = server_value(

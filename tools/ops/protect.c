@@ -23,6 +23,7 @@
 #include "tools/ops/known_servers.h"
 #include "tools/ops/missed.h"
 #include "tools/ops/cluster_verdict.h"
+#include "tools/ops/read_only.h"
 #include "tools/ops/release_mark.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
@@ -58,6 +59,7 @@ struct protection {
     bool durable;            /* set the variables of DURABILITY to 1 */
     bool follows;            /* the cluster follows this server already, */
     bool cluster_protects;   /* and its setting `protect` is on */
+    bool was_replica;        /* the cluster knows this server, and not as its source */
     bool was_on;             /* semi-sync was on before this run came to it */
     /* The cluster counts on this server's semi-sync already, or may make it writable at any moment.
      * So a failure of this run must not switch semi-sync off, or shorten its timeout. */
@@ -154,6 +156,7 @@ static void protect_check_is_complete(struct protection *p)
     const char *doubt = run_read_status(r) && run_status(r, STATUS_source)[0]
                             ? missed_find_doubt(r, s)
                             : NULL;
+    p->was_replica = known_server_find(r, s->server_id).address[0] && !server_is_source(r, s);
     if (doubt) {
         run_fail(
             r,
@@ -451,6 +454,11 @@ static void protect_persist(struct protection *p, const struct semi_sync_setting
     semi_sync_apply(p->r, p->s, final, true);
     for (size_t i = 0; i < SEMI_SYNC_VARIABLES; i++) {
         protect_revert_persist(p, final->variables[i].name);
+    }
+    /* replica_follow_node has persisted these two, and they beat the configuration file. */
+    if (p->was_replica && !read_only_is_opened_by_cluster(p->r, p->s)) {
+        server_change(p->r, p->s, "RESET PERSIST IF EXISTS super_read_only");
+        server_change(p->r, p->s, "RESET PERSIST IF EXISTS read_only");
     }
 }
 

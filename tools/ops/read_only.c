@@ -70,6 +70,12 @@ bool read_only_at_start(struct run *r, struct server *s)
     return run_ok(r);
 }
 
+bool read_only_is_opened_by_cluster(struct run *r, const struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    return k.gate || k.starts_read_only || run_setting_is_on(r, "start_read_only");
+}
+
 bool read_only_allow_writes(struct run *r, struct server *s)
 {
     bool only_now = run_setting_is_on(r, "start_read_only");

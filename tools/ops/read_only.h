@@ -16,6 +16,8 @@ bool read_only_allow_writes(struct run *r, struct server *s);
 
 /* Makes the server read-only at its future starts, if it has SET PERSIST. */
 bool read_only_at_start(struct run *r, struct server *s);
+/* If this server is the source, does the leader make it writable after each start? */
+bool read_only_is_opened_by_cluster(struct run *r, const struct server *s);
 
 /* Switches MySQL's super_read_only off, and on again if it was on. read_only stays. The cluster
  * remembers the first step, so another process can take the second. */
