@@ -461,3 +461,19 @@ def test_a_replica_with_another_gtid_domain_does_not_become_the_source(world):
     topology.refused("gtid_domain_id = 5", "promote", heir)
     heir.sql("SET GLOBAL gtid_domain_id = 5")
     topology.promote(heir)
+
+
+@flavours(full=BOTH)
+def test_a_replica_that_lacks_an_event_is_named_before_a_source_change_stops_it(topology):
+    source, heir, third = topology.servers
+    create = "CREATE EVENT hf_load.daily ON SCHEDULE EVERY 1 DAY DO DO 1"
+    source.sql(create)
+    third.catch_up(source)
+    third.locally("ALTER EVENT hf_load.daily RENAME TO hf_load.another")
+    wait_until(lambda: "missing_events" in topology.conditions(third))
+    assert "missing_events" not in topology.conditions(heir)
+
+    source.sql(f"DROP EVENT IF EXISTS hf_load.daily; {create}")  # the remedy
+    wait_until(lambda: "missing_events" not in topology.conditions(third))
+    topology.switch(heir)
+    third.catch_up(heir, 20)

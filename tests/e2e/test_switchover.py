@@ -272,3 +272,13 @@ def test_a_target_whose_disk_hangs_leaves_the_source_writable(world, when):
     assert said.status and ("Does its disk hang?" if when == "before" else "no answer within 3 s") in said.err
     source.sql("CREATE DATABASE goes_on")
     disk.heal()
+
+
+@flavours(full=MARIADB)
+def test_a_replica_that_ignores_the_database_of_an_event_goes_on(topology):
+    old, new, filtered = topology.servers
+    filtered.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = 'jobs'; START REPLICA")
+    old.sql("CREATE DATABASE jobs; USE jobs; CREATE EVENT daily ON SCHEDULE EVERY 1 DAY DO DO 1")
+    topology.switch(new)
+    new.sql("CREATE DATABASE later")
+    filtered.catch_up(new, 20)

@@ -98,6 +98,9 @@ static void events_alter(struct run *r, struct server *s, const char *which, con
         sql_name(&sql, " EVENT ", rows_cell(&r->rows, i, "EVENT_SCHEMA"));
         sql_name(&sql, ".", rows_cell(&r->rows, i, "EVENT_NAME"));
         if (wanted[0]) {
+            /* Replicas with replicate_ignore_db go by the default database. */
+            sql_name(&all, "USE ", rows_cell(&r->rows, i, "EVENT_SCHEMA"));
+            buf_u8(&all, 0);
             /* ALTER EVENT stores these two, and would read the event's text differently. */
             sql_literal(&all, "SET character_set_client = ",
                         rows_cell(&r->rows, i, "CHARACTER_SET_CLIENT"));
@@ -145,18 +148,25 @@ static void events_disable_due(struct run *r, struct server *s)
     }
 }
 
-static void events_warn_of_missing(struct run *r, struct server *s, const char *list)
+/* Counts the events of a list that the server does not have, in whatever status. */
+static unsigned events_count_missing_of(struct run *r, struct server *s, const char *list)
 {
-    uint64_t listed = 0;
-    for (; (list = strchr(list, '+')); list++) {
-        listed++;
+    unsigned missing = 0;
+    if (!strpbrk(list, "+-") ||
+        !server_ask(r, s, "SELECT " EVENT_SUM ", 1 FROM information_schema.EVENTS")) {
+        return 0;
     }
-    uint64_t found = listed ? events_number(r, s, "COUNT(*) FROM information_schema.EVENTS") : 0;
-    if (run_ok(r) && found < listed) {
-        report_warn(
-            "%s lacks scheduled events that ran on the old source. Was it built from a dump without --events?",
-            s->name);
+    LOCAL_STR(items) = mem_str(list);
+    for (char *rest = strpbrk(items, "+-"), *item; (item = strsep(&rest, ","));) {
+        missing += item[0] && !rows_find(&r->rows, "", item + 1);
     }
+    return missing;
+}
+
+unsigned events_count_missing(struct run *r, struct server *s)
+{
+    LOCAL_STR(list) = events_stored_list(r);
+    return events_count_missing_of(r, s, list);
 }
 
 bool events_restore(struct run *r, struct server *source, struct server *old)
@@ -179,7 +189,11 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
         events_disable_due(r, source);
     }
     events_alter(r, source, which, wanted);
-    events_warn_of_missing(r, source, list);
+    if (events_count_missing_of(r, source, list)) {
+        report_warn(
+            "%s lacks scheduled events of the old source. Was it built from a dump without --events?",
+            source->name);
+    }
     return events_start_scheduler(r, source);
 }
 

@@ -11,6 +11,9 @@ bool events_remember(struct run *r, struct server *source);
 /* Enables and disables the events on a new source as they were on `old`. NULL: as the cluster has
  * stored it. */
 bool events_restore(struct run *r, struct server *source, struct server *old);
+/* Returns how many of the source's events a replica lacks. The replicated statements of
+ * events_restore would stop such a replica. */
+unsigned events_count_missing(struct run *r, struct server *s);
 /* MariaDB: read_only does not stop an event whose definer is an administrator. Leaves sql_log_bin
  * off. */
 void events_disable_on_old_source(struct run *r, struct server *s);

@@ -11,6 +11,7 @@
 #include "protocol/base/mem.h"
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
+#include "tools/ops/events.h"
 #include "tools/ops/failover_account.h"
 #include "tools/ops/missed.h"
 #include "tools/ops/own_id.h"
@@ -671,6 +672,16 @@ static void ask_stays_read_only(struct question *q)
             "SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME IN ('read_only', 'super_read_only') AND VARIABLE_VALUE IN ('ON', '1')")
             [0]) {
         found(q, "its persisted variables make it read-only at each start");
+    }
+}
+
+/* A replica with filters may be meant to lack some. */
+static void ask_missing_events(struct question *q)
+{
+    unsigned missing = q->missed == MISSED_MARKED ? 0 : events_count_missing(q->r, q->s);
+    if (missing) {
+        found(q, "it lacks %u of the source's scheduled events, as after a dump without --events",
+              missing);
     }
 }
 
