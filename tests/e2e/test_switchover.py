@@ -282,3 +282,13 @@ def test_a_replica_that_ignores_the_database_of_an_event_goes_on(topology):
     topology.switch(new)
     new.sql("CREATE DATABASE later")
     filtered.catch_up(new, 20)
+
+
+@flavours(full=MARIADB)
+@pytest.mark.parametrize("on_old, on_new", [("ON", "OFF"), ("OFF", "ON")])
+def test_the_new_source_gets_the_event_scheduler_of_the_old_one(topology, on_old, on_new):
+    old, new = topology.source, topology.heir
+    new.sql(f"SET GLOBAL event_scheduler = {on_new}")
+    old.sql(f"SET GLOBAL event_scheduler = {on_old}; CREATE EVENT hf_load.daily ON SCHEDULE EVERY 1 DAY DO DO 1")
+    advice = topology.switch(new).err
+    assert new.value("SELECT @@event_scheduler") == on_old and f"event_scheduler = {on_old}" in advice

@@ -11,6 +11,7 @@
 #include "tools/ops/events.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/known_servers.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -169,6 +170,23 @@ unsigned events_count_missing(struct run *r, struct server *s)
     return events_count_missing_of(r, s, list);
 }
 
+/* Before the events are enabled: they may have been paused on the old source with event_scheduler =
+ * OFF, and MySQL's default is ON. */
+static void events_match_scheduler(struct run *r, struct server *s, const char *list)
+{
+    if (!strchr(list, '+') || !run_sql(r, "SHOW SOURCE EVENTS") || !r->rows.nrows) {
+        return;
+    }
+    bool was_on = value_is_yes(rows_cell(&r->rows, 0, "Scheduler"));
+    bool differs = was_on ? !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.event_scheduler"))
+                          : events_stop_scheduler(r, s);
+    if (differs && run_ok(r) && !known_server_find(r, s->server_id).gate) {
+        report_warn(
+            "%s gets event_scheduler = %s, as the old source had. Put that into its configuration, too, for its next start",
+            s->name, was_on ? "ON" : "OFF");
+    }
+}
+
 bool events_restore(struct run *r, struct server *source, struct server *old)
 {
     LOCAL_STR(list) = old ? events_list(r, old) : events_stored_list(r);
@@ -185,6 +203,7 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
      * That statement is replicated, and disables the event on the old source and on the other
      * replicas. */
     LOCAL_STR(which) = mem_printf("STATUS <> 'DISABLED' OR %s = 'ENABLE'", wanted);
+    events_match_scheduler(r, source, list);
     if (!old) {
         events_disable_due(r, source);
     }
