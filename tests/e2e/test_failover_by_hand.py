@@ -339,3 +339,18 @@ def test_a_source_that_was_promoted_by_hand_takes_writes_after_a_restart(topolog
 
     new.sql("SET PERSIST_ONLY read_only = ON")  # as if another tool had promoted it
     wait_until(lambda: "stays_read_only" in topology.conditions(new))
+
+
+@flavours(full=MARIADB)
+def test_compensate_refuses_a_replica_that_is_ahead_and_logs_no_updates(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster, cable=True)
+    source.add_user("repl")
+    source.add_admin("ops")
+    replica = world.replica(source, options=["--log-slave-updates=0"])
+    source.cable.cut()
+    world.background(source.sql, "INSERT INTO hf_load.commits VALUES (1, 0, 'no ACK')")
+    wait_until(lambda: replica.sql("SELECT * FROM hf_load.commits"))
+    source.kill()
+    cluster.refused("is ahead of the cluster", "compensate", replica.address, "--target-user", "ops", "--wait", 5,
+                    "--via", cluster[1].address)

@@ -142,10 +142,24 @@ static void compensate_check_purged(struct run *r, const struct difference *d)
         s->version >= 80200 ? "RESET BINARY LOGS AND GTIDS" : "RESET MASTER");
 }
 
-/* Warns about a MariaDB replica that does not log the transactions that it receives. */
-static void compensate_warn_unlogged(struct run *r, struct server *s)
+/* Warns about a MariaDB replica that does not log the transactions that it receives. Refuses it if
+ * it is ahead of the cluster, because no other server could ever get what it has more. */
+static void compensate_check_unlogged(struct run *r, struct server *s)
 {
-    if (s->channels && !strcmp(server_value(r, s, "SELECT @@GLOBAL.log_slave_updates"), "0")) {
+    struct gtid applied, end;
+    if (s->flavour != FLAVOUR_MARIADB || !s->channels || server_logs_updates(r, s)) {
+        return;
+    }
+    for (size_t at = 0; run_ok(r) && gtid_set_next(s->applied, &at, &applied, NULL);) {
+        if (gtid_set_newest(r->held, applied.domain, &end) && applied.server == end.server &&
+            applied.gno > end.gno) {
+            run_fail(
+                r,
+                "%s is ahead of the cluster, and runs with log_slave_updates=OFF, so no other server can get its last transactions. Choose another server",
+                s->name);
+        }
+    }
+    if (run_ok(r)) {
         report_warn(
             "%s runs with log_slave_updates=OFF. If its binlog contains the load of a dump, the cluster cannot follow it as a source.\nChoose a server that has it ON, if there is one",
             s->name);
@@ -250,6 +264,7 @@ static void compensate_one(struct run *r, struct server *s)
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
     d.doubt = missed_find_doubt_or_warn(r, s);
     bool complete = !d.n_lacking || !r->options.dry_run;
+    compensate_check_unlogged(r, s);
     difference_say(r, &d);
     difference_put_json(r, &d);
     json_bool(&r->json, "holds_everything", complete);
@@ -264,9 +279,7 @@ static void compensate_one(struct run *r, struct server *s)
             ". If it was restored from a backup that is older than these, it lacks their rows: choose another server",
             s->name);
     }
-    if (s->flavour == FLAVOUR_MARIADB) {
-        compensate_warn_unlogged(r, s);
-    } else if (d.n_errant) {
+    if (s->flavour == FLAVOUR_MYSQL && d.n_errant) {
         compensate_check_purged(r, &d);
     }
     if (d.n_lacking) {
