@@ -434,6 +434,7 @@ def test_a_transaction_of_1_gb_is_stored_and_served_with_little_memory(world):
     pair.check_all_equal()
 
 
+@pytest.mark.alone  # it keeps the disk so busy that other tests would miss their time limits
 @pytest.mark.timeout(1800)
 @flavours(full=MYSQL)
 def test_a_node_continues_at_a_position_beyond_4_gib(world):

@@ -179,6 +179,8 @@ def lose_and_restart_the_source(site, replicas):
         site.wait_replica()
 
         site.make_source()
+        for replica in replicas:  # no switchover goes to a replica that lags
+            replica.catch_up(site)
         machine.run("systemctl", "restart", "mariadb")
         assert (site.variable("change_kind"), site.variable("change_from")) == ("switch", DB1)
         world.ledger.wait_commits()
