@@ -31,6 +31,7 @@ enum source_fact {
     CHECKSUM,
     ENCRYPTED,
     BINLOG_ENGINE,
+    BASE_NAME,
     BINARY_LOGS,
     SEMI_SYNC,
     START_FILE,
@@ -154,10 +155,27 @@ static void take_binary_logs(struct source *s)
     }
 }
 
+/* Returns the file in which the real dump begins; "": the oldest. */
+static const char *first_file(const struct source *s)
+{
+    const struct state_file *file = state_file(cluster_state(s->cluster));
+    const char *start = s->settings.start;
+    if (file && !source_is_another(s)) {
+        return source_newest_file_is_torn(s) && s->peer.next_file[0] ? s->peer.next_file
+                                                                     : file->name;
+    }
+    if (file || s->found_file[0]) {
+        return s->found_file;
+    }
+    return start[0] && strcmp(start, "oldest") != 0 && strcmp(start, "now") != 0
+               ? start
+               : s->peer.start_file;
+}
+
 static bool is_nearly_caught_up(const struct source *s)
 {
     return s->probe == PROBE_NONE && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP &&
-           !source_newest_file_is_torn(s);
+           !source_newest_file_is_torn(s) && !source_has_old_name(s, first_file(s));
 }
 
 /* With follow=auto, another server is only followed if it waits for ACKs. So its semi-sync setting
@@ -310,6 +328,21 @@ static void build_era(struct source *s, struct buf *sql)
     buf_printf(sql, "SET @holdfast_era= %" PRIu64, s->peer.node_era);
 }
 
+static bool must_ask_base_name(const struct source *s)
+{
+    return s->probe == PROBE_NONE && !s->skip_base_name && !s->peer.node_era;
+}
+
+/* Only the part before the first dot counts: servers differ in what they take for an extension. */
+static void take_base_name(struct source *s, const char *path)
+{
+    const char *name = path + strlen(path);
+    while (name > path && name[-1] != '/' && name[-1] != '\\') {
+        name--;
+    }
+    snprintf(s->peer.base_name, sizeof s->peer.base_name, "%.*s", (int)strcspn(name, "."), name);
+}
+
 static void take_fact(struct source *s, enum source_fact fact)
 {
     struct source_peer *peer = &s->peer;
@@ -327,6 +360,7 @@ static void take_fact(struct source *s, enum source_fact fact)
     case CHECKSUM: peer->checksum = strcmp(value, "CRC32") ? CHECKSUM_NONE : CHECKSUM_CRC32; break;
     case ENCRYPTED: peer->encrypted = on; break;
     case BINLOG_ENGINE: peer->binlog_in_engine = value[0] != '\0'; break;
+    case BASE_NAME: take_base_name(s, value); break;
     case BINARY_LOGS: take_binary_logs(s); break;
     case SEMI_SYNC:
         /* Register for semi-sync even while it is off at the source. Then ACKs work as soon as it
@@ -401,6 +435,7 @@ static const struct source_query source_queries[] = {
     {FOR_MYSQL, "SELECT @@GLOBAL.binlog_encryption", NULL, NULL, ENCRYPTED, ANY_ERROR},
     {FOR_MARIADB, "SELECT @@GLOBAL.binlog_storage_engine", NULL, NULL, BINLOG_ENGINE, 1193},
     {FOR_MYSQL, NULL, build_uuid, NULL, NO_FACT, 0},
+    {FOR_BOTH, "SELECT @@GLOBAL.log_bin_basename", NULL, must_ask_base_name, BASE_NAME, ANY_ERROR},
     {FOR_BOTH, "SHOW BINARY LOGS", NULL, may_be_far_behind, BINARY_LOGS, ANY_ERROR},
     {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_source_enabled", NULL, must_ask_semi_sync, SEMI_SYNC,
      1193},
@@ -484,26 +519,15 @@ static bool check_follow_rule(struct source *s)
 static void choose_start(struct source *s)
 {
     const struct state_file *file = state_file(cluster_state(s->cluster));
-    const char *start = s->settings.start;
+    snprintf(s->file, sizeof s->file, "%s", first_file(s));
+    s->position = EVENT_MAGIC_SIZE;
     if (source_is_another(s)) { /* a new era, with the files of this server from their beginning */
         s->era = file->era + 1;
-        s->position = EVENT_MAGIC_SIZE;
-        snprintf(s->file, sizeof s->file, "%s", s->found_file);
-        return;
-    }
-    if (file) {
-        bool next = source_newest_file_is_torn(s) && s->peer.next_file[0];
-        snprintf(s->file, sizeof s->file, "%s", next ? s->peer.next_file : file->name);
-        s->position = next ? EVENT_MAGIC_SIZE : file->size;
+    } else if (file) {
         s->era = file->era;
-        return;
-    }
-    s->era = state_next_era(cluster_state(s->cluster));
-    s->position = EVENT_MAGIC_SIZE;
-    snprintf(s->file, sizeof s->file, "%s", s->found_file[0] ? s->found_file : s->peer.start_file);
-    if (start[0] && strcmp(start, "oldest") != 0 && strcmp(start, "now") != 0 &&
-        !s->found_file[0]) {
-        snprintf(s->file, sizeof s->file, "%s", start);
+        s->position = strcmp(s->file, file->name) ? EVENT_MAGIC_SIZE : file->size;
+    } else {
+        s->era = state_next_era(cluster_state(s->cluster));
     }
 }
 

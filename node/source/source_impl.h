@@ -88,6 +88,8 @@ struct source_peer {
     bool binlog_in_engine; /* MariaDB 12.3 and later: a storage engine keeps the binlog */
     bool encrypted;        /* MySQL: the source encrypts its binlog files */
     char start_file[FILE_NAME_SIZE]; /* file in which a first dump begins; "": the oldest */
+    /* the name of the files that the source writes now, up to its first dot; "": unknown */
+    char base_name[FILE_NAME_SIZE];
     /* The source's file after our newest one; "": there is none, or unknown. */
     char next_file[FILE_NAME_SIZE];
     /* the file in which PROBE_BEFORE begins, older than found_file; "": none, or unknown */
@@ -168,7 +170,8 @@ struct source {
     uint32_t caps;
     size_t step;             /* the query under way, as a row in the table of source_ask.c */
     enum source_probe probe; /* changed only by source_set_probe */
-    bool skip_logs; /* SHOW BINARY LOGS got no answer, so the next connection leaves it out */
+    bool skip_logs;      /* SHOW BINARY LOGS got no answer, so the next connection leaves it out */
+    bool skip_base_name; /* log_bin_basename has turned out not to be the name of the files */
     char found_file[FILE_NAME_SIZE]; /* the file to begin with, from PROBE_FIND and PROBE_BEFORE */
     bool found_is_final;             /* PROBE_BEFORE is done, or not needed */
     struct entry_origin found_at;    /* the server on which found_file was found */
@@ -264,6 +267,8 @@ static inline bool source_is_changed_format(const struct source *s, const struct
 /* The source sends nothing more at this position: remembers that the file may be torn. */
 void source_stream_stuck(struct source *s);
 bool source_newest_file_is_torn(const struct source *s); /* our newest file is the torn one */
+/* Did the source write this file before its log_bin got another name? See source_stream.c. */
+bool source_has_old_name(const struct source *s, const char *file);
 /* True for an error that does not go away by trying again. */
 bool source_permanent(const struct stream_packet *error);
 /* The GTID set after which a dump has to begin: everything that we hold, if the source is another

@@ -16,6 +16,11 @@
  * next file. It does not use semi-sync, because a dump request acknowledges everything before its
  * position. It goes on only if the GTID state at the head of that file is exactly what we hold.
  *
+ * Renamed files: the source compares ACKs by their file names. Example: it restarts, and continues
+ * mysql-bin.000007 with db1-bin.000001. An ACK in the old file, or a semi-sync dump request for it,
+ * would count for all files of the new name, and no commit would wait any more. So we read files of
+ * an old name without semi-sync, and never acknowledge them.
+ *
  * Encrypted files: a MariaDB source with encrypt_binlog sends its files decrypted
  * (take_start_encryption). MySQL always sends them in clear.
  *
@@ -318,7 +323,7 @@ static void add_event(struct source *s, const struct event_header *h, const uint
         struct store_txn txn = {.end = end, .gtid = s->txn.gtid};
         entry_txn_put(&s->batch.txns, &s->batch.last, &txn);
     }
-    if (wants_ack) {
+    if (wants_ack && !source_has_old_name(s, s->file)) {
         s->batch.ack = end;
         s->batch.asked_at = s->batch.asked_at ? s->batch.asked_at : s->read_at;
         s->status.semi_sync = true; /* it may have been off when we connected */
@@ -398,6 +403,11 @@ static void take_stream_event(struct source *s, const uint8_t *event, size_t n, 
     /* a heartbeat: the source has nothing more to send */
     if (h.type == EVENT_HEARTBEAT || h.type == EVENT_HEARTBEAT_V2) {
         source_reset_backoff(s);
+        /* So this is its current file, whatever the name. Commits must not wait for ever. */
+        if (source_has_old_name(s, s->file)) {
+            s->peer.base_name[0] = 0;
+            s->skip_base_name = s->status.catching_up = true;
+        }
         return;
     }
     if (h.flags & EVENT_FLAG_ARTIFICIAL) {
@@ -467,7 +477,7 @@ void source_stream_begin(struct source *s)
     /* on MariaDB, an event in the file will tell: see take_start_encryption */
     s->status.encrypted = s->peer.encrypted;
     s->status.catching_up = s->peer.behind > SOURCE_NEARLY_CAUGHT_UP ||
-                            source_newest_file_is_torn(s);
+                            source_newest_file_is_torn(s) || source_has_old_name(s, s->file);
     s->status.behind = s->peer.behind;
     note_unguarded(s);
     env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
@@ -483,6 +493,12 @@ bool source_newest_file_is_torn(const struct source *s)
 {
     const struct state_file *file = state_file(cluster_state(s->cluster));
     return s->torn_file[0] && file && !strcmp(file->name, s->torn_file) && !source_is_another(s);
+}
+
+bool source_has_old_name(const struct source *s, const char *file)
+{
+    size_t n = strlen(s->peer.base_name);
+    return n && file[0] && (strncmp(file, s->peer.base_name, n) != 0 || file[n] != '.');
 }
 
 void source_stream_stuck(struct source *s)
@@ -578,6 +594,9 @@ void source_wait_for_room(struct source *s, bool waits)
  * names the longer one is newer. If both have the same length, the greater one is newer. */
 static bool reached_source_end(const struct source *s)
 {
+    if (source_has_old_name(s, s->file) || s->place == PLACE_NEW_FILE) {
+        return false;
+    }
     size_t a = strlen(s->file), b = strlen(s->peer.end_file);
     int order = a != b ? (a < b ? -1 : 1) : strcmp(s->file, s->peer.end_file);
     return order > 0 || (order == 0 && s->position >= s->peer.end_position);

@@ -1,8 +1,8 @@
 """Where a node begins to copy a source's binlog, and how it refuses a server that does not continue its history."""
 import shutil
 
-from harness import (ALL, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, Pair, flavours, wait_for,
-                     wait_until)
+from harness import (ALL, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, Pair, flavours, holds_for,
+                     wait_for, wait_until)
 from harness.binlog import check_copy
 from harness.pair import OLD_TABLE
 
@@ -201,3 +201,22 @@ def test_of_several_addresses_the_one_with_the_source_is_followed(world):
 
     follow(other.address)
     pair.wait_refused("held here (")
+
+
+@flavours(default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL)
+def test_commits_still_wait_after_the_binlog_gets_a_name_that_sorts_first(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster, cable=True)
+    for row, name in enumerate(["db1-bin", "a-bin.log"]):
+        source.options += [f"--log-bin={source.dir}/binlog/{name}", f"--log-bin-index={source.dir}/binlog/mysql-bin.index"]
+        source.restart()
+        source.sql(f"INSERT INTO hf_load.commits VALUES ({row}, 0, '')")
+        cluster.wait_protected()
+        source.cable.cut()
+        commit = world.background(source.sql, "UPDATE hf_load.commits SET id = id + 10")
+        holds_for(lambda: not commit.done(), 1)
+        source.cable.mend()
+        commit.result(60)
+    copies = cluster.leader().dir / "data/binlog/1"
+    wait_until(lambda: all(check_copy(file, copies / file.name) for file in source.binlogs()))
+    assert cluster.any().sql("SHOW ALARMS") == []

@@ -281,6 +281,9 @@ static bool query_answer_mariadb(struct session *s, const char *sql)
     } else if (strcmp(sql, "select @@global.binlog_storage_engine") == 0 &&
                s->run->source->options.binlog_in_engine) {
         answer_row(s, "@@GLOBAL.binlog_storage_engine", "innodb");
+    } else if (strcmp(sql, "select @@global.log_bin_basename") == 0 &&
+               s->run->source->options.base_name) {
+        answer_row(s, "@@GLOBAL.log_bin_basename", s->run->source->options.base_name);
     } else if (strcmp(sql, "show master status") == 0) {
         answer_status(s);
     } else if (strcmp(sql, "select @@global.gtid_binlog_state,@@global.gtid_slave_pos") == 0) {

@@ -35,6 +35,7 @@ struct source_sim_options {
     bool encrypted;
     bool no_semi_sync;     /* commits return at once */
     bool binlog_in_engine; /* MariaDB: binlog_storage_engine=innodb */
+    const char *base_name; /* MariaDB: log_bin_basename; NULL: the query fails */
     /* A dump by GTID begins in the file that the GTID sets at the beginning of the files suggest,
      * as with MySQL. So a transaction that the reader lacks may be passed over. */
     bool heads_tell;

@@ -294,6 +294,17 @@ static void connections_are_in_reserve_at_once(void)
     end_and_compare(&rig);
 }
 
+/* A proxy may answer the query for log_bin_basename from another server. */
+static void a_wrong_base_name_does_not_stop_commits(void)
+{
+    struct source_sim_options options = source_sim_defaults(FLAVOUR_MARIADB);
+    options.base_name = "/var/log/mysql/another-bin";
+    struct rig rig = begin_following(&options);
+    source_sim_load(rig.source, 30);
+    UNIT_TRUE(sim_run_until(rig.sim, all_acknowledged, &rig, 60 * ENV_S));
+    end_and_compare(&rig);
+}
+
 /* MariaDB can keep its binlog inside InnoDB. Then it has no file positions and no semi-sync. The
  * node must not ask such a source for its binlog. */
 static void a_binlog_without_files_is_refused(void)
@@ -364,6 +375,7 @@ UNIT_MAIN("traps_source", UNIT_TEST(a_source_is_checked_before_it_is_followed),
           UNIT_TEST(trap_07_mariadb_rewrites_for_the_incapable),
           UNIT_TEST(trap_22_start_encryption_once_in_a_file),
           UNIT_TEST(far_behind_an_encrypted_mysql), UNIT_TEST(connections_are_in_reserve_at_once),
+          UNIT_TEST(a_wrong_base_name_does_not_stop_commits),
           UNIT_TEST(a_binlog_without_files_is_refused),
           UNIT_TEST(trap_23_a_source_that_lacks_something_is_not_followed),
           UNIT_TEST(trap_24_a_promoted_replica_is_followed_from_what_is_new))
