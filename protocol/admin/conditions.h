@@ -83,7 +83,7 @@ enum {
     C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, nobody can tell that they change no data", "Run holdfast source fill HOST; with failover=auto the cluster does that") \
     C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash a MySQL replica may lack rows although its GTIDs are complete", "Set innodb_flush_log_at_trx_commit = 1 there, also in its configuration") \
     C(restart, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast source rejoin HOST") \
-    C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it must be able to serve what it has replicated", "Put log_bin and log_slave_updates into its configuration, and restart it") \
+    C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it must be able to serve what it has replicated", "Move its own replicas away, if it has any. Then put log_bin and log_slave_updates into its configuration, and restart it") \
     C(gtid_domain, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "MariaDB's parallel replicas keep no order between domains, so the old source's commits could overwrite the new one's", "Give it the source's gtid_domain_id, also in its configuration (open connections keep the old value)") \
     C(plugin, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its commits could not wait for ACKs", "Run holdfast source prepare HOST") \
     C(one_ack, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster sends one ACK, so commits would wait forever", "Set the number of ACKs to 1 there") \

@@ -431,18 +431,29 @@ def test_a_setting_that_is_wrong_only_during_a_check_is_soon_right_again(world):
 
 
 @flavours(full=MARIADB)
-def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topology):
+@pytest.mark.parametrize("change", ["switchover", "failover"])
+def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topology, change):
     old, new, direct = topology.servers
-    old.stop()
-    old.start("--log-slave-updates=0")  # MariaDB's default
+    old.options.append("--log-slave-updates=0")  # MariaDB's default
+    old.restart()
     wait_until(lambda: not old.read_only)
+    topology.ops("switch", new, "--dry-run")
+    direct.lock_failover_account()  # so only the commands look at it
+    direct.kill_sessions("USER LIKE 'holdfast_failover%'")
     direct.replicate_from(old, tls=False)
     wait_until(direct.replicates)
-    topology.refused("would miss all transactions", "switch", new)
-    topology.ops("switch", new, "--yes")
+    if change == "switchover":
+        topology.refused("would miss all transactions", "switch", new)
+        topology.ops("switch", new, "--yes")
+    else:
+        topology.wait_rewindable()
+        old.kill()
+        topology.promote(new, "--yes")
+        topology.bring_back(old)
     insert(new, 1)
-    wait_until(lambda: count(old) == 1 and "filtered" in topology.conditions(direct), 30)
+    wait_for(lambda: count(old), 1)
 
+    old.options.pop()
     old.restart()
     insert(new, 2)
     direct.catch_up(new)
@@ -477,3 +488,13 @@ def test_a_replica_that_lacks_an_event_is_named_before_a_source_change_stops_it(
     wait_until(lambda: "missing_events" not in topology.conditions(third))
     topology.switch(heir)
     third.catch_up(heir, 20)
+
+
+@flavours(full=MARIADB)
+def test_a_replica_below_a_replica_that_logs_no_updates_is_no_candidate(topology):
+    _, middle, leaf = topology.servers
+    middle.catch_up(topology.source)
+    middle.stop()
+    middle.start("--log-slave-updates=0")
+    leaf.replicate_from(middle, tls=False)
+    wait_until(lambda: "filtered" in topology.conditions(leaf))

@@ -137,6 +137,32 @@ bool missed_check_before_move(struct run *r, struct server *s)
     return missed != MISSED_NOTHING;
 }
 
+/* A MySQL replica needs no mark: its GTID set shows the gap. */
+void missed_mark_replicas_of(struct run *r, struct server *old)
+{
+    if (old->flavour != FLAVOUR_MARIADB || server_logs_updates(r, old) || !run_ok(r)) {
+        return;
+    }
+    report_warn(
+        "%s runs with log_slave_updates = OFF, so a replica that reads from it gets nothing more. Run holdfast source rejoin for each such replica before you change that setting",
+        old->name);
+    bool was_quick = r->connect_quickly;
+    r->connect_quickly = true;
+    for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
+        const struct known_server *k = &r->servers[i];
+        LOCAL_SERVER(s);
+        if (!k->address[0] || k->server_id == old->server_id || known_server_is_source(r, k)) {
+            continue;
+        }
+        if (!server_open(r, &s, k->address)) {
+            run_recover(r, "cannot see whether a server reads from the old source");
+        } else if (s.channels && (s.source_id == old->server_id || !strcmp(s.source, old->name))) {
+            known_server_alter(r, s.server_id, "SET filtered = 1");
+        }
+    }
+    r->connect_quickly = was_quick;
+}
+
 static const char *missed_doubt_of_known(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);

@@ -22,6 +22,10 @@ enum missed missed_check(struct run *r, struct server *s);
 /* The same, for a caller that is about to give the server another source. Nobody could see the
  * doubt afterwards, so MISSED_UNKNOWN marks it too. Returns whether it is marked. */
 bool missed_check_before_move(struct run *r, struct server *s);
+/* Call it when an old source becomes a replica. If that server does not log what it replicates,
+ * this marks the known servers that read from it. A later check might not see the cause any more.
+ */
+void missed_mark_replicas_of(struct run *r, struct server *old);
 /* For a failover by hand, also without a leader. Returns why the server may lack rows, judged by
  * the cluster's record of it and by its present settings; NULL: no reason was found. Needs the
  * status and server_look_at_replication. */

@@ -199,6 +199,7 @@ static void rejoin_replicate(struct rejoining *j)
     run_say(r, "Make %s a replica:", s->name);
     if (!s->channels) {
         events_disable_on_old_source(r, s);
+        missed_mark_replicas_of(r, s);
     }
     if (j->is_filtered) {
         replica_lift_account_limit(r, s);

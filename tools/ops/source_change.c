@@ -18,6 +18,7 @@
 #include "tools/ops/events.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/cluster_verdict.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/release_mark.h"
 #include "tools/ops/replica.h"
@@ -210,6 +211,7 @@ static void change_demote_old(struct source_change *c)
     }
     replica_follow_node(r, s);
     events_disable_on_old_source(r, s); /* the new source may lack one */
+    missed_mark_replicas_of(r, s);
     replica_await_running(r, s, REPLICATES_S);
     if (!read_only_is_closed(r, s)) { /* otherwise it has restarted, and a rejoin checks it */
         known_server_alter(r, s->server_id, "REJOINED");

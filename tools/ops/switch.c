@@ -12,6 +12,7 @@
 #include "tools/ops/source_change.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 enum {
     CATCH_UP_S = 5,      /* for the new source to nearly catch up, before anything is changed */
@@ -78,17 +79,20 @@ static void switch_check_old(struct run *r, struct server *s)
  * source logs what it replicates, and MariaDB does not by default. */
 static void switch_confirm_direct_replicas(struct run *r, struct source_change *c)
 {
-    LOCAL_BUF(ours, RUN_TEXT_MAX);
-    if (r->options.unattended || server_logs_updates(r, &c->old) ||
-        !run_sql(r, "SHOW REPLICA STATUS")) {
-        return; /* a node that may run a switchover also watches the replicas: see missed.h */
+    if (r->options.unattended || server_logs_updates(r, &c->old)) {
+        return;
     }
-    sql_literal(&ours, "", rows_either(&r->rows, "Source_User", "Master_User"));
-    bool new_is_direct = c->new.connected && c->new.source_id == c->old.server_id;
-    if (!value_is_yes(server_value(
-            r, &c->old,
-            "SELECT COUNT(*) > %d FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%' AND USER <> %s",
-            new_is_direct, buf_cstr(&ours)))) {
+    unsigned long cluster_id = strtoul(run_setting(r, "cluster_server_id"), NULL, 10);
+    bool has_others = false;
+    server_ask(r, &c->old, "SHOW %s",
+               c->old.flavour == FLAVOUR_MYSQL && c->old.replica_words ? "REPLICAS"
+                                                                       : "SLAVE HOSTS");
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        const char *text = result_value(&r->rows, i, 0, NULL);
+        unsigned long id = text ? strtoul(text, NULL, 10) : 0;
+        has_others = has_others || (id != cluster_id && id != c->new.server_id);
+    }
+    if (!has_others) {
         return;
     }
     report_warn(
