@@ -498,3 +498,16 @@ def test_a_replica_below_a_replica_that_logs_no_updates_is_no_candidate(topology
     middle.start("--log-slave-updates=0")
     leaf.replicate_from(middle, tls=False)
     wait_until(lambda: "filtered" in topology.conditions(leaf))
+
+
+@flavours(full=MARIADB)
+def test_a_replica_with_filters_needs_only_the_events_of_its_databases(topology):
+    source, _, partial = topology.servers
+    partial.sql("STOP REPLICA; SET GLOBAL replicate_do_db = 'hf_load'; START REPLICA")
+    create = "CREATE EVENT daily ON SCHEDULE EVERY 1 DAY DO DO 1"
+    source.sql(f"CREATE DATABASE jobs; USE jobs; {create}; USE hf_load; {create}")
+    partial.catch_up(source)
+    wait_until(lambda: topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"].count("+") == 2)
+    assert "missing_events" not in topology.cluster.holdfast("server", "check", "--target-user", "ops", check=False).out
+    partial.locally("DROP EVENT hf_load.daily")
+    wait_until(lambda: "missing_events" in topology.conditions(partial))

@@ -27,14 +27,16 @@ enum {
 #define IS_DUE \
     "EXECUTE_AT IS NOT NULL AND IFNULL(CONVERT_TZ(EXECUTE_AT, TIME_ZONE, @@SESSION.time_zone) <= NOW(), TRUE)"
 
-static char *events_list(struct run *r, struct server *s)
+/* Lists the events that meet the SQL condition `which`. */
+static char *events_list(struct run *r, struct server *s, const char *which)
 {
     server_ask(r, s, "SET SESSION group_concat_max_len = %d", RUN_TEXT_MAX / 4);
-    return mem_str(
-        server_value(r, s,
-                     "SELECT GROUP_CONCAT(IF(STATUS = 'ENABLED', '+', '-'), " EVENT_SUM
-                     " ORDER BY EVENT_SCHEMA, EVENT_NAME) "
-                     "FROM information_schema.EVENTS WHERE STATUS IN ('ENABLED', 'DISABLED')"));
+    return mem_str(server_value(
+        r, s,
+        "SELECT GROUP_CONCAT(IF(STATUS = 'ENABLED', '+', '-'), " EVENT_SUM
+        " ORDER BY EVENT_SCHEMA, EVENT_NAME) "
+        "FROM information_schema.EVENTS WHERE STATUS IN ('ENABLED', 'DISABLED') AND %s",
+        which));
 }
 
 static uint64_t events_number(struct run *r, struct server *s, const char *sql)
@@ -50,7 +52,7 @@ bool events_remember(struct run *r, struct server *source)
         sleep(1); /* the list counts only for events that were altered in an earlier second */
     }
     uint64_t now = altered ? events_number(r, source, "UNIX_TIMESTAMP()") : 0;
-    LOCAL_STR(list) = events_list(r, source);
+    LOCAL_STR(list) = events_list(r, source, "TRUE");
     bool scheduler = value_is_yes(server_value(r, source, "SELECT @@GLOBAL.event_scheduler"));
     while (strlen(list) > STORED_MAX) {
         char *comma = strrchr(list, ',');
@@ -164,10 +166,35 @@ static unsigned events_count_missing_of(struct run *r, struct server *s, const c
     return missing;
 }
 
+/* Lists the source's events in the databases that a replica has. The stored list cannot tell that.
+ */
+static char *events_list_for_replica(struct run *r, struct server *replica)
+{
+    LOCAL_SERVER(source);
+    LOCAL_BUF(which, RUN_TEXT_MAX);
+    buf_str(&which, "EVENT_SCHEMA IN (''");
+    server_ask(r, replica, "SHOW DATABASES");
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        sql_literal(&which, ", ", rows_cell(&r->rows, i, "Database"));
+    }
+    buf_str(&which, ")");
+    server_connect(r, &source, run_status(r, STATUS_source));
+    return events_list(r, &source, buf_cstr(&which));
+}
+
 unsigned events_count_missing(struct run *r, struct server *s)
 {
     LOCAL_STR(list) = events_stored_list(r);
-    return events_count_missing_of(r, s, list);
+    unsigned missing = events_count_missing_of(r, s, list);
+    if (!missing || !s->filters) {
+        return missing;
+    }
+    /* While the source is away, do not wait for it: a failover may be next. */
+    if (run_source_phase(r) != SOURCE_STREAMING) {
+        return 0;
+    }
+    LOCAL_STR(needed) = events_list_for_replica(r, s);
+    return run_recover(r, NULL) ? missing : events_count_missing_of(r, s, needed);
 }
 
 /* Before the events are enabled: they may have been paused on the old source with event_scheduler =
@@ -189,7 +216,7 @@ static void events_match_scheduler(struct run *r, struct server *s, const char *
 
 bool events_restore(struct run *r, struct server *source, struct server *old)
 {
-    LOCAL_STR(list) = old ? events_list(r, old) : events_stored_list(r);
+    LOCAL_STR(list) = old ? events_list(r, old, "TRUE") : events_stored_list(r);
     LOCAL_BUF(literal, RUN_TEXT_MAX);
     sql_literal(&literal, "", list);
     LOCAL_STR(is_newer) = old ? mem_str("FALSE")

@@ -12,7 +12,7 @@ bool events_remember(struct run *r, struct server *source);
  * stored it. */
 bool events_restore(struct run *r, struct server *source, struct server *old);
 /* Returns how many of the source's events a replica lacks. The replicated statements of
- * events_restore would stop such a replica. */
+ * events_restore would stop such a replica. If it has filters, only its own databases count. */
 unsigned events_count_missing(struct run *r, struct server *s);
 /* MariaDB: read_only does not stop an event whose definer is an administrator. Leaves sql_log_bin
  * off. */

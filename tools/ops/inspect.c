@@ -675,10 +675,11 @@ static void ask_stays_read_only(struct question *q)
     }
 }
 
-/* A replica with filters may be meant to lack some. */
+/* A replica is meant to lack some if a node or a server above it leaves tables out. */
 static void ask_missing_events(struct question *q)
 {
-    unsigned missing = q->missed == MISSED_MARKED ? 0 : events_count_missing(q->r, q->s);
+    bool is_filtered_above = q->missed == MISSED_MARKED && !q->s->filters;
+    unsigned missing = is_filtered_above || q->in->urgent ? 0 : events_count_missing(q->r, q->s);
     if (missing) {
         found(q, "it lacks %u of the source's scheduled events, as after a dump without --events",
               missing);
