@@ -408,3 +408,15 @@ def test_transactions_of_two_domains_are_applied_in_their_order(world):
     spare.restore("--until-gtid", point, "--workers", "4")
     assert spare.server.content() == shop.source.content()
     assert spare.server.value("SELECT @@slave_parallel_threads") == 4
+
+
+@flavours(full=MARIADB)
+def test_a_restart_with_parallel_appliers_ends_a_restore_of_two_domains(world):
+    shop = Shop(world)
+    spare = shop.spare(options=["--slave-parallel-threads=4"])
+    spare.load_dump(shop.source)
+    shop.order(3)
+    point = ["--until-gtid", shop.order(before="SET gtid_domain_id = 2;")]
+    Held(shop, spare, point).process.kill()
+    spare.server.restart()
+    spare.refused("wrong order", *point)

@@ -180,6 +180,13 @@ bool channel_close_leftover(struct restore *x)
                 ? ". If only the server has crashed, and its machine kept running, nothing is lost: give --accept-crash"
                 : "");
     }
+    if (tuning_restart_may_reorder(x, note_of(user)) && server_start_time(r, s) != started) {
+        return run_fail(
+            r,
+            "%s was restarted during a restore, and has parallel appliers again. They may have applied the GTID domains in the wrong order.\n"
+            "Load the backup again, after STOP SLAVE and RESET SLAVE ALL",
+            s->name);
+    }
     run_say(r, "An earlier restore of %s was interrupted. This one continues it.", s->name);
     x->has_channel = true;
     if (!r->options.dry_run && run_ok(r)) {

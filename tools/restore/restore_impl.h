@@ -62,6 +62,8 @@ void point_show(struct restore *x);
 /* Decides which settings to change. Appends their present values to `note`, as letters, digits and
  * underscores. Appends the statements that change them to `sql`, each with a newline. */
 bool tuning_plan(struct restore *x, struct buf *note, struct buf *sql);
+/* Has a restart brought back parallel appliers, although the restore needed a single one? */
+bool tuning_restart_may_reorder(struct restore *x, const char *note);
 /* A restart brings back the semi-sync of a source's copy, and its applier then waits for an ACK and
  * cannot be stopped. Switches it off, if tuning_take_back will switch it on. */
 bool tuning_release_commits(struct restore *x, const char *note);

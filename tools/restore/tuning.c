@@ -13,6 +13,7 @@
 /* With fewer cores, parallel appliers are slower than a single one. */
 enum { PARALLEL_FROM_CORES = 4, WORKERS_MAX = 16 };
 
+#define NOTE_SPANS_DOMAINS "_z" /* a part of the note that stands for no setting */
 #define VALUE_CHARACTERS "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 /* The first of the names that the server knows counts. */
@@ -121,7 +122,17 @@ bool tuning_plan(struct restore *x, struct buf *note, struct buf *sql)
             buf_printf(sql, "SET GLOBAL %s = %s\n", name, wanted);
         }
     }
+    if (run_ok(x->r) && tuning_spans_domains(x)) {
+        buf_str(note, NOTE_SPANS_DOMAINS);
+    }
     return run_ok(x->r);
+}
+
+bool tuning_restart_may_reorder(struct restore *x, const char *note)
+{
+    return strstr(note, NOTE_SPANS_DOMAINS) &&
+           value_is_yes(
+               server_value(x->r, &x->server, "SELECT @@GLOBAL.slave_parallel_threads > 0"));
 }
 
 bool tuning_release_commits(struct restore *x, const char *note)
