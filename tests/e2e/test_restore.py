@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, NEWEST, SqlError, Uploads, flavours, holds_for, printed, wait_for,
-                     wait_until)
+from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, NEWEST, SqlError, Uploads, flavours, holds_for, printed,
+                     wait_for, wait_until)
 from harness.spare import Held, Shop, Spare, orders, utc
 
 
@@ -420,3 +420,19 @@ def test_a_restart_with_parallel_appliers_ends_a_restore_of_two_domains(world):
     Held(shop, spare, point).process.kill()
     spare.server.restart()
     spare.refused("wrong order", *point)
+
+
+@flavours(full=MYSQL)
+def test_a_replicas_backup_stays_usable_after_its_own_transaction_was_filled_in(world):
+    shop = Shop(world)
+    shop.source.add_admin()
+    replica = world.replica(shop.cluster.any())
+    too_early, _ = shop.order(), shop.order()
+    replica.catch_up(shop.source)
+    replica.sql("FLUSH PRIVILEGES")
+    spare = shop.spare(copy_of=replica, options=["--skip-replica-start"])
+    point, _ = shop.order(2), shop.order()
+    shop.cluster.holdfast("source", "fill", replica.address, "--target-user", "ops", "--yes")
+    spare.refused("newer than the point", "--until-gtid", too_early, "--yes")
+    spare.restore("--until-gtid", point, "--yes")
+    assert orders(spare) == 4

@@ -15,7 +15,9 @@
  *   the time of the transaction at the point is wrong, and the restore is refused. */
 #include "tools/restore/restore_impl.h"
 
+#include "protocol/base/mem.h"
 #include "tools/log/find.h"
+#include "tools/log/names.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -199,6 +201,33 @@ static void walk_to_point(struct walk *w)
 
 /* ---- is that the point? ---- */
 
+/* Are all these transactions empty in the binlog? `source fill` logs an empty one for a replica's
+ * own transaction, maybe months later. A backup of that replica has the GTID, and is not newer for
+ * that. */
+static bool point_are_all_empty(struct restore *x, const char *gtids)
+{
+    LOCAL_STR(word) = mem_str(gtids);
+    struct txn_names *names = txn_names_read(x->r, &word, 1);
+    struct log_reader *reader =
+        names ? log_reader_open(x->r, &(struct log_start){.names = names}, false) : NULL;
+    struct log_item item;
+    bool is_named = false, are_empty = false;
+    while (reader && !are_empty && log_reader_next(reader, &item)) {
+        if (item.kind == LOG_BEGIN) {
+            is_named = txn_names_take(names, item.txn);
+        } else if (item.kind == LOG_END) {
+            are_empty = txn_names_all_found(names);
+        } else if (is_named &&
+                   !(item.kind == LOG_QUERY && (event_query_is(&item.query, "BEGIN") ||
+                                                event_query_is(&item.query, "COMMIT")))) {
+            break;
+        }
+    }
+    log_reader_close(reader);
+    txn_names_free(names);
+    return !run_recover(x->r, NULL) && are_empty;
+}
+
 static bool point_check_backup(struct restore *x)
 {
     LOCAL_BUF(text, RUN_TEXT_MAX);
@@ -209,9 +238,13 @@ static bool point_check_backup(struct restore *x)
     (void)gtid_set_subtract(related, x->point.gtids);
     if (!gtid_set_is_empty(related)) {
         gtid_set_print(related, &text);
-        return run_fail(
-            x->r, "the backup on %s is newer than the point: it has %.*s. Load an older backup",
-            x->server.name, GTIDS_SHOWN, buf_cstr(&text));
+        if (x->server.flavour != FLAVOUR_MYSQL || !point_are_all_empty(x, buf_cstr(&text))) {
+            return run_fail(
+                x->r, "the backup on %s is newer than the point: it has %.*s. Load an older backup",
+                x->server.name, GTIDS_SHOWN, buf_cstr(&text));
+        }
+        (void)gtid_set_union(own, related);
+        buf_reset(&text);
     }
     if (!gtid_set_is_empty(own)) {
         gtid_set_print(own, &text);
