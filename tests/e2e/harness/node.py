@@ -154,6 +154,7 @@ class Node(Cli, SqlEndpoint):
     def get(self, path, headers=None, method="GET"):
         if self.https:
             trusting = ssl.create_default_context(cafile=self.dir / "data/server-cert.pem")
+            trusting.check_hostname = self.place is LOOPBACK  # the certificate names no other address
             connection = http.client.HTTPSConnection(self.http_address, timeout=10, context=trusting)
         else:
             connection = http.client.HTTPConnection(self.http_address, timeout=10)
