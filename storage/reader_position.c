@@ -130,7 +130,9 @@ void reader_await_held(struct reader *r)
 void reader_await_rest(struct reader *r, const struct gtid_set *state)
 {
     reader_await_held(r);
-    r->arriving = false;
+    /* The file may be so new that its GTID list is not written yet. That list must count when it
+     * comes, or the reader would wait for ever, and leave out all transactions. */
+    r->arriving = gtid_set_is_empty(state);
     for (size_t i = r->n_unreached; i-- > 0;) {
         struct awaited *a = &r->unreached[i];
         struct gtid newest;
@@ -145,7 +147,7 @@ void reader_await_rest(struct reader *r, const struct gtid_set *state)
 void reader_take_head_state(struct reader *r, const struct gtid_set *head)
 {
     r->arriving = false;
-    r->look = r->by_gtid;
+    r->look = r->look || r->by_gtid;
     reader_drop_reached(r, head);
 }
 

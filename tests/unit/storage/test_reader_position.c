@@ -382,6 +382,31 @@ static void expect_from_every_place(const struct file *files, const char *want)
     close_fix(&f);
 }
 
+/* The file and its first events are two log entries, and a search may arrive between them. */
+static void a_search_enters_an_era_whose_file_is_still_empty(void)
+{
+    static const struct file files[] = {{1, "", "", "0-1-1 0-1-2"}, {.era = 0}};
+    struct fix f;
+    struct reader *r;
+    LOCAL_BUF(out, 1 << 16);
+    open_fix(&f, files);
+    struct binlog *b = make(&(struct file){2, "0-1-2", "0-1-2", "0-2-3 0-2-4"}, 2, f.files[0]);
+    f.files[f.n++] = b;
+    store_file(f.store, ++f.index, 0, 2, b->name, b->state_before);
+    test_env_run(f.loop);
+    UNIT_REQUIRE(reader_open_once(&f.sub, 2, b->name, STORE_MAGIC, &r, NULL) == 0);
+    UNIT_INT(show(r, &out), 0);
+
+    struct store_txns txns = binlog_txns(b, STORE_MAGIC, b->n);
+    store_write(f.store, ++f.index, STORE_MAGIC, b->bytes + STORE_MAGIC, b->n - STORE_MAGIC, b->n,
+                &txns, NULL, NULL);
+    test_env_run(f.loop);
+    UNIT_INT(show(r, &out), 0);
+    UNIT_STR(buf_cstr(&out), "0-2-3 0-2-4");
+    reader_close(r);
+    close_fix(&f);
+}
+
 static void a_search_gets_each_transaction_once_wherever_it_begins(void)
 {
     static const struct file domains[] = {
@@ -458,7 +483,8 @@ static void gtids_are_found_where_they_are_first(void)
     close_fix(&f);
 }
 
-UNIT_MAIN("reader_position", UNIT_TEST(a_search_gets_each_transaction_once_wherever_it_begins),
+UNIT_MAIN("reader_position", UNIT_TEST(a_search_enters_an_era_whose_file_is_still_empty),
+          UNIT_TEST(a_search_gets_each_transaction_once_wherever_it_begins),
           UNIT_TEST(a_time_is_found_although_eras_overlap_and_times_are_odd),
           UNIT_TEST(gtids_are_found_where_they_are_first), UNIT_TEST(the_load_of_a_dump_is_past),
           UNIT_TEST(a_load_in_older_files_is_past), UNIT_TEST(a_copy_under_way_proves_nothing),
