@@ -314,6 +314,11 @@ static void put_progress(const struct status_facts *f, struct table *t)
     put_place(t, NAME(committed_position), file ? file->name : "", file ? file->size : 0);
     TABLE_ROW(t, NAME(transactions), f->source.transactions);
     TABLE_ROW(t, NAME(gtid_executed), buf_cstr(&gtids));
+    buf_reset(&gtids);
+    if (f->state->peaks) {
+        gtid_set_print(f->state->peaks, &gtids);
+    }
+    TABLE_ROW(t, NAME(gtid_peak), buf_cstr(&gtids));
 }
 
 static void put_archive(const struct status_facts *f, struct table *t)

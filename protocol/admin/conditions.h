@@ -85,6 +85,7 @@ enum {
     C(restart, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast source rejoin HOST") \
     C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it must be able to serve what it has replicated", "Move its own replicas away, if it has any. Then put log_bin and log_slave_updates into its configuration, and restart it") \
     C(gtid_domain, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "MariaDB's parallel replicas keep no order between domains, so the old source's commits could overwrite the new one's", "Give it the source's gtid_domain_id, also in its configuration (open connections keep the old value)") \
+    C(gtid_order, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a replica that lags may seem to have every transaction", "Commit any transaction on the source, so that its GTIDs are higher again. gtid_strict_mode = ON there prevents this") \
     C(plugin, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its commits could not wait for ACKs", "Run holdfast source prepare HOST") \
     C(one_ack, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster sends one ACK, so commits would wait forever", "Set the number of ACKs to 1 there") \
     C(semi_sync_clients, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "they would send ACKs in place of the cluster", "Switch semi-sync off on its replicas, or move them below a node with holdfast replica move") \

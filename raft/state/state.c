@@ -28,6 +28,7 @@ static void state_free_files(struct state *s)
     gtid_set_free(s->file.before);
     gtid_set_free(s->executed);
     gtid_set_free(s->logged);
+    gtid_set_free(s->peaks);
     gtid_set_free(s->head);
 }
 
@@ -240,6 +241,8 @@ static void state_take_head(struct state *s, bool new_era, bool marked, struct g
 {
     if (new_era) {
         gtid_set_free(s->logged);
+        gtid_set_free(s->peaks);
+        s->peaks = NULL;
         s->logged = before ? gtid_set_copy(before) : NULL;
     } else if (s->logged && before && gtid_set_flavour(before) == FLAVOUR_MYSQL) {
         int rv = gtid_set_union(s->logged, before);
@@ -350,6 +353,26 @@ static bool state_is_past(const struct state *s, const struct gtid *gtid)
     return !gtid_set_contains(s->logged, &end);
 }
 
+/* Notes whether MariaDB's sequence numbers go back with this transaction, or have recovered.
+ *
+ * Example: the source is at 0-1-45, and somebody replays an old binlog there, which logs 0-1-24
+ * again. A replica that lags at 0-1-30 now seems to have everything, and must not be promoted. */
+static void state_note_peak(struct state *s, const struct gtid *gtid)
+{
+    struct gtid peak;
+    if (s->peaks && gtid_set_newest(s->peaks, gtid->domain, &peak)) {
+        if (gtid->gno > peak.gno) {
+            LOCAL_GTIDS(passed) = gtid_set_new(FLAVOUR_MARIADB);
+            state_add_gtid(passed, &peak);
+            (void)gtid_set_subtract(s->peaks, passed);
+        }
+    } else if (gtid_set_contains(state_logged(s), gtid) &&
+               gtid_set_newest(s->executed, gtid->domain, &peak)) {
+        s->peaks = s->peaks ? s->peaks : gtid_set_new(FLAVOUR_MARIADB);
+        state_add_gtid(s->peaks, &peak);
+    }
+}
+
 static void state_take_txns(struct state *s, const struct entry_events *e)
 {
     struct cur txns = e->txns;
@@ -359,10 +382,15 @@ static void state_take_txns(struct state *s, const struct entry_events *e)
             s->anonymous = true;
             continue;
         }
+        if (txn.gtid.flavour == FLAVOUR_MARIADB) {
+            state_note_peak(s, &txn.gtid);
+        }
+        /* Ask before s->logged changes, too: a replayed GTID lowers it, and is new all the same. */
+        bool may_be_past = state_is_past(s, &txn.gtid);
         if (s->logged) {
             state_add_gtid(s->logged, &txn.gtid);
         }
-        if (!state_is_past(s, &txn.gtid)) {
+        if (!may_be_past || !state_is_past(s, &txn.gtid)) {
             state_add_gtid(s->executed, &txn.gtid);
         }
     }
@@ -693,7 +721,7 @@ static int state_apply_reset(struct state *s, struct cur *body, struct state_eff
     state_free_files(s);
     s->files = filelist_new();
     s->file = (struct state_file){.before = NULL};
-    s->executed = s->logged = s->head = NULL;
+    s->executed = s->logged = s->head = s->peaks = NULL;
     s->boundary = 0;
     s->last_timestamp = 0;
     s->proof = (struct state_proof){0};
@@ -811,7 +839,11 @@ void state_encode(const struct state *s, struct buf *b)
     entry_set_put(b, s->executed);
     entry_set_put(b, s->logged);
     entry_set_put(b, s->head);
-    buf_u8(b, (uint8_t)((s->anonymous ? 1 : 0) | (s->anonymous_before ? 2 : 0)));
+    buf_u8(b,
+           (uint8_t)((s->anonymous ? 1 : 0) | (s->anonymous_before ? 2 : 0) | (s->peaks ? 4 : 0)));
+    if (s->peaks) {
+        entry_set_put(b, s->peaks);
+    }
     buf_u64(b, s->era_floor);
     buf_lenenc(b, s->n_eras);
     for (size_t i = 0; i < s->n_eras; i++) {
@@ -924,9 +956,15 @@ int state_decode(struct cur *c, struct state **out)
     int rv = entry_set_get(c, &s->executed);
     rv = rv ? rv : entry_set_get(c, &s->logged);
     rv = rv ? rv : entry_set_get(c, &s->head);
-    uint8_t anonymous = cur_u8(c);
-    s->anonymous = anonymous & 1;
-    s->anonymous_before = anonymous & 2;
+    uint8_t flags = cur_u8(c);
+    s->anonymous = flags & 1;
+    s->anonymous_before = flags & 2;
+    if (!rv && flags & 4) {
+        rv = entry_set_get(c, &s->peaks);
+        if (!rv && s->peaks && gtid_set_flavour(s->peaks) != FLAVOUR_MARIADB) {
+            rv = E_MALFORMED;
+        }
+    }
     rv = rv ? rv : state_decode_files(c, s);
     rv = rv ? rv : state_decode_rest(c, s);
     if (rv) {

@@ -67,6 +67,9 @@ struct state {
     struct gtid_set *logged;
     /* GTID state in the head of the newest file; NULL: the same as file.before */
     struct gtid_set *head;
+    /* MariaDB: for each domain whose sequence numbers have gone back, the newest GTID before that.
+     * It stays until a higher number is logged. May be NULL. */
+    struct gtid_set *peaks;
     /* `anonymous`: the newest file has transactions without a GTID. `anonymous_before`: the file
      * before it has such transactions. */
     bool anonymous, anonymous_before;

@@ -511,3 +511,33 @@ def test_a_replica_with_filters_needs_only_the_events_of_its_databases(topology)
     assert "missing_events" not in topology.cluster.holdfast("server", "check", "--target-user", "ops", check=False).out
     partial.locally("DROP EVENT hf_load.daily")
     wait_until(lambda: "missing_events" in topology.conditions(partial))
+
+
+@flavours(full=MARIADB)
+def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, topology):
+    def replay_a_row(source, row):
+        file, begin = source.position()
+        insert(source, row)
+        script = world.run(source.bin / "mysqlbinlog", "--no-defaults", f"--start-position={begin}",
+                           source.dir / "binlog" / file, quiet=True).out
+        source.sql(f"DELETE FROM hf_load.commits WHERE id = {row}")
+        world.mysql(source, input=script)
+
+    cluster, first, second, third = topology.cluster, *topology.servers
+    replay_a_row(first, 1)
+    topology.refused("have gone back", "switch", second, "--yes")
+    insert(first, 2)  # the remedy
+    topology.switch(second)
+    topology.check_all_equal()
+
+    replay_a_row(second, 3)
+    wait_for(lambda: third.gtids(), second.gtids())
+    wait_until(lambda: "gtid_order" in topology.conditions(third))
+    second.kill()
+    cluster.wait_variable("source_phase", "wait|connecting|preparing")
+    topology.refused("have gone back", "promote", "--best", "--yes")
+    topology.refused("have gone back", "promote", third)
+    assert cluster.json("compensate", first.address, third.address, "--target-user", "ops")["servers"][0]["doubt"]
+    topology.promote(third, "--yes", "--wait", 10)
+    insert(third, 4)
+    wait_for(lambda: [count(first), count(third)], [4, 4], 20)

@@ -47,10 +47,9 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     c->lacks = d.n_lacking;
 }
 
-/* A person may know that the restart was in order, or may prefer a loss to an outage. */
-static void candidate_confirm_restart(struct run *r, const struct server *s, struct inspection *in)
+/* A person may know that the server lacks nothing, or may prefer a loss to an outage. */
+static void candidate_confirm_doubt(struct run *r, const struct server *s, char *finding)
 {
-    char *finding = in->found[CONDITION_restart];
     if (finding[0] &&
         run_confirm(r, INPUT_WARNING "%s: %s.\nPromote it all the same?", s->name, finding)) {
         finding[0] = 0;
@@ -82,7 +81,8 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
         known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
     }
     if (!planned && !options->best) {
-        candidate_confirm_restart(r, s, &in);
+        candidate_confirm_doubt(r, s, in.found[CONDITION_restart]);
+        candidate_confirm_doubt(r, s, in.found[CONDITION_gtid_order]);
     }
     if (inspect_objects(&in, DANGER_FAILOVER, planned ? CONDITION_DELAYS : CONDITION_BLOCKS,
                         &against)) {

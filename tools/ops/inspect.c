@@ -364,6 +364,17 @@ static void ask_gtid_domain(struct question *q)
     }
 }
 
+static void ask_gtid_order(struct question *q)
+{
+    if (missed_gtids_went_back(q->r, q->s)) {
+        found(
+            q,
+            MISSED_GTIDS_WENT_BACK
+            " (the highest was %s). If the source is lost, wait until this server has applied all that it can read; holdfast source promote %s then asks",
+            run_status(q->r, STATUS_gtid_peak), q->s->name);
+    }
+}
+
 static void ask_plugin(struct question *q)
 {
     if (!q->s->plugin) {

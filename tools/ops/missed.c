@@ -24,6 +24,11 @@ bool missed_has_cause(struct run *r, struct server *s)
     return s->filters || server_put_skipping(r, s, false, &settings);
 }
 
+bool missed_gtids_went_back(struct run *r, const struct server *s)
+{
+    return s->flavour == FLAVOUR_MARIADB && run_status(r, STATUS_gtid_peak)[0];
+}
+
 /* Does this server leave changes out of its binlog? Its replicas never get those, and on MariaDB
  * the next GTID that they do get hides the gap. */
 static bool missed_binlog_has_gaps(struct run *r, struct server *s)
@@ -196,6 +201,9 @@ const char *missed_find_doubt_or_warn(struct run *r, struct server *s)
         return NULL;
     }
     const char *doubt = missed_find_doubt(r, s);
+    if (!doubt && missed_gtids_went_back(r, s)) {
+        doubt = MISSED_GTIDS_WENT_BACK;
+    }
     bool failed = run_recover(r, "cannot finish the check for missing rows");
     return failed && !doubt ? "it could not be checked for missing rows" : doubt;
 }

@@ -17,6 +17,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
+#include "tools/client/input.h"
 #include "tools/client/progress.h"
 #include "tools/ops/cluster_account.h"
 #include "tools/ops/direct_replicas.h"
@@ -164,6 +165,13 @@ static void protect_check_is_complete(struct protection *p)
             "  holdfast sql \"ALTER SERVER %" PRIu32
             " SET filtered = 0, candidate = 0, address = ''\"",
             s->name, doubt, s->server_id);
+    } else if (missed_gtids_went_back(r, s) && !server_is_source(r, s) &&
+               !run_confirm(r,
+                            INPUT_WARNING MISSED_GTIDS_WENT_BACK
+                            ".\nHas %s applied all that it could read?",
+                            s->name)) {
+        run_fail(r, MISSED_GTIDS_WENT_BACK ". If %s has applied all that it could read: --yes",
+                 s->name);
     }
 }
 

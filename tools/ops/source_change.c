@@ -111,6 +111,9 @@ static void change_complete_new(struct source_change *c)
                            ? (struct waiting){.began = clock_seconds(), .timeout = LAST_BIT_S}
                            : run_begin_wait(r, CATCH_UP_S);
     run_read_cluster(r);
+    if (c->planned && missed_gtids_went_back(r, &c->new)) { /* since the candidate was checked */
+        run_fail(r, MISSED_GTIDS_WENT_BACK);
+    }
     run_say(r, "The binlog of %s ends at %s: no node acknowledges anything after that.", c->from,
             run_status(r, STATUS_committed_position));
     run_say(r, "Bring %s to that end, and follow it:", c->to);

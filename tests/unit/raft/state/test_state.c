@@ -997,6 +997,30 @@ static int put_away(struct state *s, const char *keep, struct state_effect *e)
     return apply(s, &b, e);
 }
 
+static void replayed_gtids_are_noted_until_a_higher_one_comes(void)
+{
+    struct state *s = state_new();
+    struct state_effect e;
+    UNIT_INT(begin_file(s, 1, "old.000001", FLAVOUR_MARIADB, "0-1-8"), 0);
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-1-9"), 0);
+    UNIT_TRUE(s->peaks == NULL);
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-1-3"), 0);
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-1-9"), 0);
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "7-1-50"), 0);
+    survives_the_manifest(&s);
+    UNIT_TRUE(is_set(s->peaks, "0-1-9"));
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-1-10"), 0);
+    UNIT_TRUE(gtid_set_is_empty(s->peaks));
+
+    UNIT_INT(begin_file(s, 2, "new.000001", FLAVOUR_MARIADB, "0-1-10,7-1-50"), 0);
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-2-12"), 0);
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-2-11"), 0);
+    UNIT_TRUE(is_set(s->peaks, "0-2-12") && is_set(s->executed, "0-1-10,0-2-11,7-1-50"));
+    UNIT_INT(put_away(s, "before", &e), 0);
+    UNIT_TRUE(s->peaks == NULL);
+    state_free(s);
+}
+
 static struct state *read_again(struct state *s)
 {
     struct state *again = NULL;
@@ -1085,6 +1109,7 @@ UNIT_MAIN("state", UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back
           UNIT_TEST(a_record_replaces_the_one_with_its_key), UNIT_TEST(a_damaged_record_is_refused),
           UNIT_TEST(manifest_holds_everything), UNIT_TEST(passwords_stay_encrypted),
           UNIT_TEST(files_are_purged), UNIT_TEST(the_archive_decides_what_a_purge_does),
+          UNIT_TEST(replayed_gtids_are_noted_until_a_higher_one_comes),
           UNIT_TEST(a_history_is_put_away), UNIT_TEST(users_can_be_dropped),
           UNIT_TEST(alarms_begin_end_and_are_read), UNIT_TEST(alarms_are_bounded),
           UNIT_TEST(hostile_entries))
