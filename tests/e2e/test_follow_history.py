@@ -220,3 +220,25 @@ def test_commits_still_wait_after_the_binlog_gets_a_name_that_sorts_first(world)
     copies = cluster.leader().dir / "data/binlog/1"
     wait_until(lambda: all(check_copy(file, copies / file.name) for file in source.binlogs()))
     assert cluster.any().sql("SHOW ALARMS") == []
+
+
+@flavours(full=MARIADB)
+def test_a_source_that_has_deleted_a_gtid_domain_is_protected_again_after_a_reset(world):
+    """The way out that docs/limits.md names."""
+    cluster, ops = world.cluster(), ["--target-user", "ops", "--yes"]
+    source = world.protected_source(cluster)
+    source.add_admin("ops")
+    replica = world.replica(cluster.any())
+    source.sql("SET gtid_domain_id = 7; CREATE DATABASE old; FLUSH BINARY LOGS")
+    purge_all_but_the_newest(source)
+    replica.catch_up(source)
+    source.sql("FLUSH BINARY LOGS DELETE_DOMAIN_ID = (7)")
+    cluster.wait_variable("source_phase", "not following")
+
+    cluster.holdfast("source", "release", *ops)
+    source.sql("CREATE DATABASE new")
+    purge_all_but_the_newest(source)
+    cluster.holdfast("source", "reset", "--keep-old", "before", "--force", "--yes")
+    cluster.holdfast("source", "protect", source.address, *ops)
+    replica.sql("STOP REPLICA; START REPLICA")
+    replica.catch_up(source, 20)
