@@ -5,7 +5,6 @@
 import itertools
 import os
 import shutil
-import time
 
 from harness import BOTH, PASSWORD, SOURCES, Topology, flavours, wait_until
 from harness.programs import built
@@ -42,15 +41,10 @@ def test_make_a_sample(world):
         cluster.holdfast("member", "remove", other)
         cluster[other].wait_exit()
 
-    # A node takes a snapshot when it becomes quiet after a megabyte. What follows is only in the Raft log.
-    cluster.holdfast("setting", "set", "log_compression=off")
-    topology.source.sql("CREATE TABLE shop.filler (id INT PRIMARY KEY, text LONGTEXT); "
-                        "INSERT INTO shop.filler VALUES (1, REPEAT('x', 2000000))")
-    snapshot = node.dir / "data/raft/snapshot"
-    began = time.time()
-    wait_until(lambda: snapshot.exists() and snapshot.stat().st_mtime > began, 120)
-    topology.source.sql("INSERT INTO shop.orders VALUES (6), (7), (8), (9)")
+    # A node takes a snapshot after the change of a setting. What follows is only in the Raft log.
     cluster.holdfast("setting", "set", "failover_after=7")
+    wait_until(lambda: 'failover_after value="7"' in node.holdfast("debug", node.dir / "data/raft/snapshot", quiet=True).out)
+    topology.source.sql("INSERT INTO shop.orders VALUES (6), (7), (8), (9)")
     uploads.wait_caught_up()
     node.kill()
 
