@@ -109,7 +109,8 @@ def test_status_says_whether_the_loss_of_a_site_is_survived(world):
     move(cluster[3], "west")
     wait_for(survives, (1, False, False))
     assert "site east can lose" in cluster[1].holdfast("status").out
-    assert [problem["kind"] for problem in cluster[1].status()["problems"]] == ["no_source"]
+    # The test's own disk may really be slow.
+    assert {problem["kind"] for problem in cluster[1].status()["problems"]} - {"disk_slow"} == {"no_source"}
 
     move(cluster[2], "north")
     wait_for(survives, (1, True, True))
