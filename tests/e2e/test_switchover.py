@@ -177,8 +177,8 @@ def interrupt_switchover(world, topology, step, victim):
         dead.start()
 
     wait_settled(world, topology)
-    if victim == "old" and not topology.third.replicates():
-        topology.ops("rejoin", topology.third)
+    if victim == "old":  # a rejoin is refused while the leader is running its own
+        wait_until(lambda: topology.third.replicates() or topology.ops("rejoin", topology.third))
     check_replicas(topology)
     assert world.ledger.committed_at_once(began) == []
 
