@@ -124,14 +124,20 @@ static void leader_hangs_and_others_are_slow(struct world *w)
     expect(w, leader_term(w) <= term + 2, "the elections do not wait for the slow disks");
 }
 
-/* The healthy nodes are too few to elect one of them. */
+/* The healthy nodes are too few to elect one of them.
+ *
+ * The followers' disks hang first. Otherwise they might just have stored an entry that the leader
+ * has not, and the leader could not tell this from a hang of its own disk alone. */
 static void half_of_the_disks_hang(struct world *w)
 {
     uint64_t term = leader_term(w);
     size_t leader = leader_number(w);
-    for (unsigned i = 0; i <= w->n_nodes / 2; i++) {
-        sim_hang_disk(w->node_hosts[(leader + i) % w->n_nodes], 8 * ENV_S);
+    const uint64_t head_start = 250 * ENV_MS; /* longer than two slow writes of the leader */
+    for (unsigned i = 1; i <= w->n_nodes / 2; i++) {
+        sim_hang_disk(w->node_hosts[(leader + i) % w->n_nodes], head_start + 8 * ENV_S);
     }
+    world_run(w, head_start);
+    sim_hang_disk(w->node_hosts[leader], 8 * ENV_S);
     expect_commits(w, 10000, 8600, "the disks of a majority hang");
     expect(w, leader_term(w) == term, "the lead has moved although no majority could write");
 }
