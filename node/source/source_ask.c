@@ -333,7 +333,8 @@ static bool must_ask_base_name(const struct source *s)
     return s->probe == PROBE_NONE && !s->skip_base_name && !s->peer.node_era;
 }
 
-/* Only the part before the first dot counts: servers differ in what they take for an extension. */
+/* Stores the file name in log_bin_basename, up to its first dot. MySQL and MariaDB differ in how
+ * much of a name with dots they use for their binlog files. */
 static void take_base_name(struct source *s, const char *path)
 {
     const char *name = path + strlen(path);

@@ -47,7 +47,8 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     c->lacks = d.n_lacking;
 }
 
-/* A person may know that the server lacks nothing, or may prefer a loss to an outage. */
+/* Asks whether to promote a server that may lack rows, and clears `finding` after a yes. The
+ * operator may know that nothing is missing, or may prefer a loss to an outage. */
 static void candidate_confirm_doubt(struct run *r, const struct server *s, char *finding)
 {
     if (finding[0] &&

@@ -686,7 +686,8 @@ static void ask_stays_read_only(struct question *q)
     }
 }
 
-/* A replica is meant to lack some if a node or a server above it leaves tables out. */
+/* Missing scheduled events are expected, and not reported, if the replica reads through a node or a
+ * server that leaves tables out. */
 static void ask_missing_events(struct question *q)
 {
     bool is_filtered_above = q->missed == MISSED_MARKED && !q->s->filters;
