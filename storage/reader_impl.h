@@ -136,6 +136,11 @@ int reader_find_state(struct reader *r, uint64_t limit, struct errmsg *em);
 
 /* ---- reader_position.c: MariaDB */
 
+/* Has the source deleted this domain from its binlog state, and not used it since? Then the state
+ * before a file has a mark that `held`, the state before the file's era, lacks. Both may be NULL.
+ */
+bool reader_domain_is_deleted(const struct gtid_set *held, const struct gtid_set *before,
+                              uint32_t domain);
 /* Takes the replica's position, when the first file is opened. */
 void reader_await(struct reader *r, const struct gtid_set *position);
 /* Call this when the reader has read the older eras and enters a new one. From now on it waits in

@@ -240,6 +240,50 @@ bool reader_has_all_before(void *arg, const struct gtid_set *before)
     return gtid_set_subset(before, have);
 }
 
+static bool has_own_domains_before(void *arg, const struct gtid_set *before)
+{
+    LOCAL_GTIDS(own) = before ? gtid_set_copy(before) : NULL;
+    return !own || (!gtid_set_keep_related(own, arg) && gtid_set_within_position(own, arg));
+}
+
+/* MariaDB: refuses a position that lacks only domains which the source had deleted at that place.
+ *
+ * Example: the source deletes domain 7, which ended at 7-1-9. A replica is then built from a dump,
+ * at position 0-1-50. It has the rows of domain 7, and must not get 7-1-1 to 7-1-9 again. */
+static int refuse_deleted_domains(const struct filelist *files, size_t visible,
+                                  const struct gtid_set *have, struct errmsg *em)
+{
+    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(held) = NULL;
+    struct filelist_file file;
+    size_t at;
+    int rv = filelist_search(files, visible, has_own_domains_before, (void *)have, &at, em);
+    rv = rv ? rv : filelist_before(files, at, &before, em);
+    if (rv || reader_has_all_before((void *)have, before)) {
+        return rv == E_NOTFOUND ? 0 : rv;
+    }
+    filelist_get(files, at, &file);
+    if (file.era > 1 && filelist_find_era(files, file.era, &at) &&
+        (rv = filelist_before(files, at, &held, em))) {
+        return rv;
+    }
+    char name[GTID_TEXT_SIZE] = "";
+    struct gtid last, own;
+    bool newest;
+    for (at = 0; gtid_set_next(before, &at, &last, &newest);) {
+        if (newest && !gtid_set_newest(have, last.domain, &own)) {
+            if (!reader_domain_is_deleted(held, before, last.domain)) {
+                return 0;
+            }
+            gtid_text(&last, name, sizeof name);
+        }
+    }
+    return err_set(
+        em, READER_DELETED_DOMAIN,
+        "The replica's position lacks a GTID domain that was deleted on the source. If the replica has the transactions up to %s, add that GTID to its gtid_slave_pos",
+        name);
+}
+
 /* Finds the newest visible file before which the replica lacks nothing. */
 static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
                            struct catalog_entry *entry, struct errmsg *em)
@@ -253,7 +297,10 @@ static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
     }
     const struct filelist *files = sub->catalog->files;
     size_t visible = (size_t)(end->file->ordinal - sub->catalog->first) + 1;
-    int rv = filelist_search(files, visible, reader_has_all_before, (void *)have, &at, em);
+    int rv = gtid_set_flavour(have) == FLAVOUR_MARIADB
+                 ? refuse_deleted_domains(files, visible, have, em)
+                 : 0;
+    rv = rv ? rv : filelist_search(files, visible, reader_has_all_before, (void *)have, &at, em);
     if (rv == E_NOTFOUND ||
         (!rv && catalog_place(sub->catalog, sub->catalog->first + at) == FILE_LOST)) {
         filelist_get(files, filelist_after_gap(files), &oldest);

@@ -57,6 +57,24 @@ static void note_seen_state(struct awaited *a, const struct gtid_set *state)
     }
 }
 
+/* Did the source's binlog pass the end of the older eras in this domain, before the reader's file?
+ * The head of that file need not show it, because the source may have deleted the domain since. */
+static bool is_end_of_held_passed(const struct reader *r, const struct gtid *end)
+{
+    const struct gtid_set *before = r->file->state_before;
+    struct gtid newest;
+    return before && gtid_set_newest(before, end->domain, &newest) &&
+           (!gtid_equal(&newest, end) || reader_domain_is_deleted(r->held, before, end->domain));
+}
+
+bool reader_domain_is_deleted(const struct gtid_set *held, const struct gtid_set *before,
+                              uint32_t domain)
+{
+    struct gtid mark;
+    return before && gtid_unlogged_in(before, domain) && gtid_set_last(before, domain, 0, &mark) &&
+           !(held && gtid_set_contains(held, &mark));
+}
+
 void reader_drop_reached(struct reader *r, const struct gtid_set *state)
 {
     for (size_t i = r->n_unreached; i-- > 0;) {
@@ -93,7 +111,12 @@ void reader_await(struct reader *r, const struct gtid_set *position)
     struct gtid gtid;
     size_t at = 0;
     while (gtid_set_next(position, &at, &gtid, NULL)) {
-        await_gtid(r, &gtid);
+        /* The last GTID of a deleted domain is neither in the file's head nor after it. */
+        const struct gtid_set *before = r->file->state_before;
+        if (!reader_domain_is_deleted(r->held, before, gtid.domain) ||
+            !gtid_set_contains(before, &gtid)) {
+            await_gtid(r, &gtid);
+        }
     }
     if (!r->arriving) {
         reader_drop_reached(r, r->file->state_before);
@@ -136,9 +159,10 @@ void reader_await_rest(struct reader *r, const struct gtid_set *state)
     for (size_t i = r->n_unreached; i-- > 0;) {
         struct awaited *a = &r->unreached[i];
         struct gtid newest;
-        if (a->unlogged
-                ? gtid_set_newest(state, a->gtid.domain, &newest) && newest.gno >= a->gtid.gno
-                : gtid_set_contains(state, &a->gtid)) {
+        bool reached = a->unlogged ? gtid_set_newest(state, a->gtid.domain, &newest) &&
+                                         newest.gno >= a->gtid.gno
+                                   : gtid_set_contains(state, &a->gtid);
+        if (reached || is_end_of_held_passed(r, &a->gtid)) {
             *a = r->unreached[--r->n_unreached];
         }
     }

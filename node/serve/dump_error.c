@@ -140,6 +140,11 @@ void dump_fail_purged(struct dump *d)
         buf_cstr(&have), buf_cstr(&lacking));
 }
 
+void dump_fail_deleted_domain(struct dump *d, const struct errmsg *why)
+{
+    fail_with_text(d, PLACE_NONE, "%s", why->text);
+}
+
 void dump_fail_gtid(struct dump *d, int reader_code, const struct gtid *gtid)
 {
     char name[GTID_TEXT_SIZE];

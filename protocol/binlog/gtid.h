@@ -207,7 +207,10 @@ int gtid_set_decode(struct gtid_set *set, struct cur *c, struct errmsg *em);
  * domain up to this number, although its binlog does not show it. No real server has the id 0. The
  * leader asks the new source for its state and makes the marks. As long as they count, they are
  * stored in the GTID state before each file of the new era (raft/state/state.c), where the readers
- * find them. */
+ * find them. A domain that the source deletes from its binlog state gets a mark too. */
+
+/* Adds a mark to *marks, which is created if it is NULL. */
+void gtid_unlogged_mark(struct gtid_set **marks, uint32_t domain, uint64_t number);
 
 /* For a MariaDB server that has applied all of `held`, but whose binlog state is only `has`: makes
  * a mark for each domain whose newest GTID the server did not log. A mark is a GTID with server id

@@ -457,7 +457,7 @@ const struct gtid_set_ops gtid_mariadb_ops = {
 
 /* ---- transactions that a server never logged ---- */
 
-static void add_mark(struct gtid_set **marks, uint32_t domain, uint64_t number)
+void gtid_unlogged_mark(struct gtid_set **marks, uint32_t domain, uint64_t number)
 {
     struct gtid mark = {.flavour = FLAVOUR_MARIADB, .domain = domain, .gno = number};
     *marks = *marks ? *marks : gtid_set_new(FLAVOUR_MARIADB);
@@ -473,7 +473,7 @@ struct gtid_set *gtid_unlogged_marks(const struct gtid_set *held, const struct g
     bool newest;
     while (gtid_set_next(held, &at, &gtid, &newest)) {
         if (newest && !gtid_set_contains(has, &gtid)) {
-            add_mark(&marks, gtid.domain, gtid.gno);
+            gtid_unlogged_mark(&marks, gtid.domain, gtid.gno);
         }
     }
     return marks;
@@ -498,7 +498,7 @@ struct gtid_set *gtid_unlogged_take(struct gtid_set *set)
     size_t at = 0;
     while (gtid_set_next(set, &at, &gtid, NULL)) {
         if (gtid.server == 0) {
-            add_mark(&marks, gtid.domain, gtid.gno);
+            gtid_unlogged_mark(&marks, gtid.domain, gtid.gno);
         }
     }
     if (marks) {

@@ -177,15 +177,21 @@ static bool state_leaves_no_hole(const struct gtid_set *before, const struct gti
  * engines without transactions). The head may then lack GTIDs from the end of the file before it;
  * the next file's head has them. So it is enough that the head has everything that the head before
  * it had, and that we hold all of it. A source that has lost transactions would give their GTIDs to
- * new ones, and state_check_txns notices that. */
+ * new ones, and state_check_txns notices that.
+ *
+ * MariaDB has one too: the head may lack some of the domains (see state_note_deleted_domains). */
 static bool state_head_continues(const struct state *s, const struct gtid_set *before)
 {
     const struct gtid_set *logged = state_logged(s);
     if (!before || !logged || gtid_set_equal(before, logged)) {
         return true;
     }
-    return gtid_set_flavour(before) == FLAVOUR_MYSQL &&
-           gtid_set_intervals(before) <= GTID_SET_MAX - gtid_set_intervals(logged) &&
+    if (gtid_set_flavour(before) == FLAVOUR_MARIADB) {
+        LOCAL_GTIDS(kept) = gtid_set_copy(logged);
+        return !gtid_set_is_empty(before) && !gtid_set_keep_related(kept, before) &&
+               gtid_set_equal(before, kept);
+    }
+    return gtid_set_intervals(before) <= GTID_SET_MAX - gtid_set_intervals(logged) &&
            gtid_set_subset(state_head(s), before) && gtid_set_subset(before, s->executed);
 }
 
@@ -227,11 +233,38 @@ static struct gtid_set *state_remaining_marks(const struct state *s)
     size_t at = 0;
     while (all && gtid_set_next(all, &at, &mark, NULL)) {
         if (gtid_set_newest(s->executed, mark.domain, &newest) && newest.gno == mark.gno) {
-            stay = stay ? stay : gtid_set_new(FLAVOUR_MARIADB);
-            (void)gtid_set_add(stay, &mark);
+            gtid_unlogged_mark(&stay, mark.domain, mark.gno);
         }
     }
     return stay;
+}
+
+/* MariaDB's FLUSH BINARY LOGS DELETE_DOMAIN_ID begins a file whose head lacks a domain. The cluster
+ * keeps that domain, because a lagging replica or a restore may still need its transactions. The
+ * domain gets a mark in *marks, because the source has applied it without showing it. It also gets
+ * a peak, because a server's GTIDs no longer tell whether it has these transactions. */
+static void state_note_deleted_domains(struct state *s, const struct gtid_set *head,
+                                       struct gtid_set **marks)
+{
+    if (!head || !s->executed || gtid_set_flavour(head) != FLAVOUR_MARIADB ||
+        gtid_set_equal(head, state_logged(s))) {
+        return;
+    }
+    struct gtid pair, last, peak;
+    size_t at = 0;
+    while (gtid_set_next(state_logged(s), &at, &pair, NULL)) {
+        if (gtid_set_newest(head, pair.domain, &last) ||
+            !gtid_set_newest(s->executed, pair.domain, &last)) {
+            continue;
+        }
+        gtid_unlogged_mark(marks, last.domain, last.gno);
+        s->peaks = s->peaks ? s->peaks : gtid_set_new(FLAVOUR_MARIADB);
+        if (!gtid_set_newest(s->peaks, last.domain, &peak)) {
+            (void)gtid_set_add(s->peaks, &last);
+        }
+    }
+    gtid_set_free(s->logged);
+    s->logged = gtid_set_copy(head);
 }
 
 /* Notes the GTID state of the source's binlog at the head of a new file. Takes `before`. `marked`:
@@ -282,6 +315,7 @@ static int state_apply_file(struct state *s, struct cur *body, struct state_effe
     if (!new_era) {
         gtid_set_free(marks);
         marks = state_remaining_marks(s);
+        state_note_deleted_domains(s, f.before, &marks);
     }
     state_take_head(s, new_era, marks, f.before);
     struct gtid_set *before = s->executed ? gtid_set_copy(s->executed) : NULL;

@@ -63,12 +63,13 @@ struct state {
     struct gtid_set *executed;
     /* GTIDs in the current source's own binlog. They may differ from `executed`: a new source need
      * not have logged everything that the cluster held before, nor in the same places. NULL: the
-     * same as `executed`, as always in the first era. */
+     * same as `executed`, as usual in the first era. */
     struct gtid_set *logged;
     /* GTID state in the head of the newest file; NULL: the same as file.before */
     struct gtid_set *head;
-    /* MariaDB: for each domain whose sequence numbers have gone back, the newest GTID before that.
-     * It stays until a higher number is logged. May be NULL. */
+    /* MariaDB: for each domain whose sequence numbers have gone back, or that the source has
+     * deleted, the newest GTID before that. It stays until a higher number is logged. May be NULL.
+     */
     struct gtid_set *peaks;
     /* `anonymous`: the newest file has transactions without a GTID. `anonymous_before`: the file
      * before it has such transactions. */

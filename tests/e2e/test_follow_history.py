@@ -1,5 +1,8 @@
 """Where a node begins to copy a source's binlog, and how it refuses a server that does not continue its history."""
+import json
 import shutil
+
+import pytest
 
 from harness import (ALL, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, Pair, flavours, holds_for,
                      wait_for, wait_until)
@@ -223,22 +226,49 @@ def test_commits_still_wait_after_the_binlog_gets_a_name_that_sorts_first(world)
 
 
 @flavours(full=MARIADB)
-def test_a_source_that_has_deleted_a_gtid_domain_is_protected_again_after_a_reset(world):
-    """The way out that docs/limits.md names."""
-    cluster, ops = world.cluster(), ["--target-user", "ops", "--yes"]
-    source = world.protected_source(cluster)
-    source.add_admin("ops")
-    replica = world.replica(cluster.any())
-    source.sql("SET gtid_domain_id = 7; CREATE DATABASE old; FLUSH BINARY LOGS")
-    purge_all_but_the_newest(source)
-    replica.catch_up(source)
-    source.sql("FLUSH BINARY LOGS DELETE_DOMAIN_ID = (7)")
-    cluster.wait_variable("source_phase", "not following")
+@pytest.mark.parametrize("writer", ["the source", "an earlier source"])
+def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, writer):
+    def commit(name, session=""):
+        source.sql(f"{session} INSERT INTO shop.log VALUES ('{name}'); FLUSH BINARY LOGS")
 
-    cluster.holdfast("source", "release", *ops)
-    source.sql("CREATE DATABASE new")
+    def check_search_finds_all():
+        lines = cluster.holdfast("--format", "json", "log", "find", "--table", "shop.log", "--kind", "insert").out
+        assert len([json.loads(line) for line in lines.splitlines()]) == source.value("SELECT COUNT(*) FROM shop.log")
+
+    cluster, source = topology.cluster, topology.source
+    source.sql("CREATE DATABASE shop; CREATE TABLE shop.log (name TEXT)")  # no key: a repeated INSERT would show
+    commit("old", "SET gtid_domain_id = 7;")
+    last = f"7-{source.value('SELECT @@server_id')}-1"
+    if writer == "an earlier source":
+        topology.switch(topology.heir)
+        source = topology.source
+    commit("before")
     purge_all_but_the_newest(source)
-    cluster.holdfast("source", "reset", "--keep-old", "before", "--force", "--yes")
-    cluster.holdfast("source", "protect", source.address, *ops)
-    replica.sql("STOP REPLICA; START REPLICA")
-    replica.catch_up(source, 20)
+    source.sql("FLUSH BINARY LOGS DELETE_DOMAIN_ID = (7)")
+    commit("after")
+    leader = cluster.leader()
+    leader.kill()
+    commit("with another leader")
+    leader.start()
+    cluster.wait_variable("protected", "^yes$")
+    check_search_finds_all()
+    topology.check_all_equal()
+
+    # A copy of the source has this position now. It must not get the old transaction again.
+    copy, position = topology.third, source.value("SELECT @@gtid_binlog_pos")
+    copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}'; START REPLICA")
+    wait_until(lambda: f"up to {last}, add that GTID" in copy.replica_status()["Last_IO_Error"])
+    copy.sql(f"STOP REPLICA; SET GLOBAL gtid_slave_pos = '{position},{last}'; START REPLICA")
+    topology.refused("DELETE_DOMAIN_ID", "switch", topology.heir, "--yes")
+
+    commit("remedy", "SET gtid_domain_id = 7, gtid_seq_no = 2;")
+    commit("later")
+    check_search_finds_all()
+    topology.check_all_equal()
+    for source in (topology.heir, source):
+        topology.switch(source)
+        commit("on a new source", "SET gtid_domain_id = 7;")
+        topology.check_all_equal()
+    cluster.add_user("repl")
+    from_the_start = world.replica(cluster.any())
+    wait_for(from_the_start.content, source.content())

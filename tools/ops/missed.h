@@ -36,7 +36,7 @@ const char *missed_find_doubt_or_warn(struct run *r, struct server *s);
 /* MariaDB: has the source logged old GTIDs again, and no new one since? Needs the status. */
 bool missed_gtids_went_back(struct run *r, const struct server *s);
 #define MISSED_GTIDS_WENT_BACK \
-    "the source's GTIDs have gone back, as in the replay of a binlog, so they do not show what a replica lacks"
+    "the source's GTIDs have gone back, as in the replay of a binlog or by DELETE_DOMAIN_ID, so they do not show what a replica lacks"
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missed_has_cause(struct run *r, struct server *s);
 

@@ -1021,6 +1021,26 @@ static void replayed_gtids_are_noted_until_a_higher_one_comes(void)
     state_free(s);
 }
 
+static void a_deleted_domain_is_kept_and_marked(void)
+{
+    struct state *s = state_new();
+    UNIT_INT(begin_file(s, 1, "bin.000001", FLAVOUR_MARIADB, "0-1-8,7-2-3,7-1-9"), 0);
+    UNIT_INT(begin_file(s, 1, "bin.000002", FLAVOUR_MARIADB, ""), E_CONTRADICTION);
+    UNIT_INT(begin_file(s, 1, "bin.000002", FLAVOUR_MARIADB, "0-1-9"), E_CONTRADICTION);
+    UNIT_INT(begin_file(s, 1, "bin.000002", FLAVOUR_MARIADB, "0-1-8,7-2-3"), E_CONTRADICTION);
+    UNIT_INT(begin_file(s, 1, "bin.000002", FLAVOUR_MARIADB, "0-1-8"), 0);
+    survives_the_manifest(&s);
+    UNIT_TRUE(is_set(s->peaks, "7-1-9") && is_set(s->executed, "0-1-8,7-2-3,7-1-9"));
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-1-9"), 0);
+    UNIT_INT(begin_file(s, 1, "bin.000003", FLAVOUR_MARIADB, "0-1-9"), 0);
+    UNIT_TRUE(gtid_unlogged_in(s->file.before, 7) && is_set(state_head(s), "0-1-9"));
+
+    UNIT_INT(commit(s, FLAVOUR_MARIADB, "7-1-10"), 0);
+    UNIT_INT(begin_file(s, 1, "bin.000004", FLAVOUR_MARIADB, "0-1-9,7-1-10"), 0);
+    UNIT_TRUE(gtid_set_is_empty(s->peaks) && is_set(s->file.before, "0-1-9,7-2-3,7-1-10"));
+    state_free(s);
+}
+
 static struct state *read_again(struct state *s)
 {
     struct state *again = NULL;
@@ -1110,6 +1130,6 @@ UNIT_MAIN("state", UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back
           UNIT_TEST(manifest_holds_everything), UNIT_TEST(passwords_stay_encrypted),
           UNIT_TEST(files_are_purged), UNIT_TEST(the_archive_decides_what_a_purge_does),
           UNIT_TEST(replayed_gtids_are_noted_until_a_higher_one_comes),
-          UNIT_TEST(a_history_is_put_away), UNIT_TEST(users_can_be_dropped),
-          UNIT_TEST(alarms_begin_end_and_are_read), UNIT_TEST(alarms_are_bounded),
-          UNIT_TEST(hostile_entries))
+          UNIT_TEST(a_deleted_domain_is_kept_and_marked), UNIT_TEST(a_history_is_put_away),
+          UNIT_TEST(users_can_be_dropped), UNIT_TEST(alarms_begin_end_and_are_read),
+          UNIT_TEST(alarms_are_bounded), UNIT_TEST(hostile_entries))
