@@ -253,6 +253,9 @@ struct gtid_set *gtid_lacking(const struct gtid_set *held, const struct gtid_set
  * replica never gets what the server logged before that (storage/reader_position.c). */
 bool gtid_brings_more(const struct gtid_set *held, const struct gtid_set *has);
 
+/* MySQL: does the server have a later transaction than one that it lacks? False for MariaDB. */
+bool gtid_lacking_is_gap(const struct gtid_set *lacking, const struct gtid_set *has);
+
 /* The number of missing transactions. MariaDB may skip numbers, so there it is an upper limit. */
 uint64_t gtid_lacking_count(const struct gtid_set *lacking, const struct gtid_set *has);
 

@@ -238,6 +238,20 @@ uint64_t gtid_set_gap(const struct gtid_set *set, const struct gtid *gtid)
     return sid->at[at].start <= gtid->gno ? 0 : sid->at[at].start - gtid->gno;
 }
 
+bool gtid_lacking_is_gap(const struct gtid_set *lacking, const struct gtid_set *has)
+{
+    for (size_t i = 0; lacking->flavour == FLAVOUR_MYSQL && i < lacking->sid_count; i++) {
+        const struct gtid_sid *sid = &lacking->sids[i];
+        struct gtid first = {.flavour = FLAVOUR_MYSQL, .gno = sid->at[0].start};
+        memcpy(first.uuid, sid->uuid, sizeof first.uuid);
+        memcpy(first.tag, sid->tag, sizeof first.tag);
+        if (gtid_set_gap(has, &first) != UINT64_MAX) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool mysql_contains(const struct gtid_set *set, const struct gtid *gtid)
 {
     return gtid->gno < UINT64_MAX && gtid_set_gap(set, gtid) == 0;

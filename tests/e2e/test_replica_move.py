@@ -392,3 +392,22 @@ def test_the_account_for_the_way_back_passes_a_strict_password_policy_and_does_n
     shop.move(replica, "--to-source")
     shop.check_replicates(replica)
     assert "EXPIRE NEVER" in source.value(f"SHOW CREATE USER holdfast_replica_{replica.port}")
+
+
+@flavours(full=MYSQL)
+def test_a_replica_by_position_does_not_rejoin_with_a_gap_in_its_gtids(world):
+    shop = Shop(world)
+    source, (replica,) = shop.source, shop.replicas
+    shop.protect()
+    shop.check_replicates(replica)
+    (file, position), gtids = source.position(), source.gtids()
+    change(replica, f"SOURCE_LOG_FILE='{file}', SOURCE_LOG_POS={position}, SOURCE_AUTO_POSITION=0")
+    replica.sql("STOP REPLICA; RESET BINARY LOGS AND GTIDS; START REPLICA")  # as after a dump without GTIDs
+    shop.commit()
+    wait_until(replica.gtids)
+    shop.cluster.refused("twice", *shop.words("source", "rejoin", replica))
+    assert replica.replicates() and not shop.is_below_a_node(replica)
+
+    replica.sql(f"SET GLOBAL gtid_purged = '+{gtids}'")
+    shop.cluster.holdfast(*shop.words("source", "rejoin", replica))
+    shop.check_replicates(replica)

@@ -216,13 +216,31 @@ bool replica_lift_account_limit(struct run *r, const struct server *s)
     return run_change(r, "ALTER USER IF EXISTS '%s' TABLES ALL", user);
 }
 
+/* A MySQL replica that reads by position may have the rows of GTIDs that it lacks, from a dump
+ * without GTIDs. By GTID it would get these transactions again. */
+static bool replica_check_gtids_complete(struct run *r, const struct server *s)
+{
+    if (!run_ok(r) || s->flavour != FLAVOUR_MYSQL || !s->channels || s->by_gtid) {
+        return run_ok(r);
+    }
+    LOCAL_GTIDS(lacking) = gtid_lacking(r->held, s->has, NULL);
+    if (gtid_set_equal(lacking, r->held) || gtid_lacking_is_gap(lacking, s->has)) {
+        run_fail(
+            r,
+            "%s reads by file and position, and its gtid_executed lacks older transactions, so by GTID it might apply them twice.\nIf it has their rows, add them to its gtid_purged. Otherwise switch it to GTIDs first",
+            s->name);
+    }
+    return run_ok(r);
+}
+
 bool replica_follow_node(struct run *r, struct server *s)
 {
     char user[32], password[64] = "";
     struct env_addr node;
     struct nodes nodes = {.n = 0};
     replica_account_name(s, user);
-    if (!own_id_check_may_replicate(r, s) || !replica_confirm_relay_log(r, s)) {
+    if (!own_id_check_may_replicate(r, s) || !replica_check_gtids_complete(r, s) ||
+        !replica_confirm_relay_log(r, s)) {
         return false;
     }
     replica_find_node(r, s, NULL, &node);
