@@ -133,11 +133,28 @@ static void judge_count(struct checks *c, const struct check_row *row, const str
     out->state = CHECK_OK; /* the check "other_clients" judges this count */
 }
 
+/* Commits hang if they wait for more ACKs than the cluster and the other replicas send. */
+static void judge_missing_acks(struct checks *c, uint64_t senders)
+{
+    for (size_t i = 0; i < c->n && c->acks_wanted > senders; i++) {
+        struct check_result *count = &c->results[i];
+        if (count->id == CONDITION_acks_wanted) {
+            count->state = CHECK_WARN;
+            snprintf(count->statement, sizeof count->statement,
+                     "SET %s rpl_semi_sync_%s_count = %" PRIu64, set_verb(c),
+                     c->dialect == DIALECT_SOURCE ? "source_wait_for_replica"
+                                                  : "master_wait_for_slave",
+                     senders);
+        }
+    }
+}
+
 static void judge_clients(struct checks *c, const struct check_row *row, const struct result *r,
                           struct check_result *out)
 {
     counters_read(&c->counters, r);
     uint64_t others = c->counters.clients > c->ours ? c->counters.clients - c->ours : 0;
+    judge_missing_acks(c, others + 1);
     bool bad = others && c->acks_wanted <= others;
     out->state = !bad ? CHECK_OK : c->settling ? CHECK_UNKNOWN : state_if_wrong(row);
     if (bad && c->settling) {
@@ -349,7 +366,7 @@ static const struct check_row check_rows[] = {
      .variable = {"rpl_semi_sync_source_wait_for_replica_count",
                   "rpl_semi_sync_master_wait_for_slave_count", NULL},
      .judge = judge_count,
-     .wanted = "1; with other semi-sync replicas, more than their number",
+     .wanted = "1; with other semi-sync replicas, one more than their number",
      .optional = true,
      .semi_sync = true},
     {.id = CONDITION_other_clients,

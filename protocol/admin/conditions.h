@@ -54,7 +54,7 @@ enum {
     C(wait_point, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise other clients see a transaction before it is safe", "") \
     C(timeout, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_TWO_SOURCES, WARNS, "after this time a commit returns without an ACK", "") \
     C(wait_without_replica, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise commits do not wait while the cluster is not connected", "") \
-    C(acks_wanted, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the number of ACKs that a commit waits for", "") \
+    C(acks_wanted, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "commits hang if they wait for more ACKs than there are semi-sync replicas", "") \
     C(other_clients, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "another semi-sync replica may send the ACK for a transaction that the cluster lacks", "") \
     C(sync_binlog, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may lack transactions that the cluster holds, and then it cannot be followed", "") \
     C(innodb_flush_log_at_trx_commit, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may lack rows that it had committed, although its GTIDs are complete", "") \

@@ -541,3 +541,16 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
     topology.promote(third, "--yes", "--wait", 10)
     insert(third, 4)
     wait_for(lambda: [count(first), count(third)], [4, 4], 20)
+
+
+@flavours(full=MYSQL)
+def test_a_source_that_waits_for_more_acks_than_it_can_get_is_told_the_remedy(world):
+    def result():
+        return next(row for row in cluster.leader().rows("CHECK REPLICATION SOURCE") if "acks_wanted" in row.values())
+
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    assert not result()["Statement"]
+    source.sql("SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 2")
+    source.sql(result()["Statement"])
+    source.sql("CREATE DATABASE returns", timeout=20)
