@@ -554,3 +554,15 @@ def test_a_source_that_waits_for_more_acks_than_it_can_get_is_told_the_remedy(wo
     source.sql("SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 2")
     source.sql(result()["Statement"])
     source.sql("CREATE DATABASE returns", timeout=20)
+
+
+@flavours(full=MYSQL)
+def test_a_replica_with_a_named_channel_is_no_candidate(world, topology):
+    replica = topology.prepare().heir
+    replica.sql(f"STOP REPLICA; RESET REPLICA ALL; CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', "
+                f"SOURCE_PORT={topology.source.port}, SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, "
+                "SOURCE_AUTO_POSITION=1 FOR CHANNEL 'main'; START REPLICA")
+    wait_until(replica.replicates)
+    topology.refused("named channel", "rejoin", replica)
+    wait_until(lambda: "replication" in topology.conditions(replica))
+    assert replica.replicates()

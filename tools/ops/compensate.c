@@ -174,9 +174,11 @@ static void compensate_check_replica(struct run *r, const struct server *s)
             r,
             "%s is not a replica, so it has no replication account. Set an account, and a node of the cluster as its source, with %s",
             s->name, s->replica_words ? "CHANGE REPLICATION SOURCE TO" : "CHANGE MASTER TO");
-    } else if (s->channels > 1) {
-        run_fail(r, "%s replicates over %zu channels; point the right one at the cluster by hand",
-                 s->name, s->channels);
+    } else if (s->has_named_channel) {
+        run_fail(
+            r,
+            "%s replicates over several channels, or a named channel; point the right one at the cluster by hand",
+            s->name);
     } else if (s->delay && run_ok(r)) {
         report_warn("%s applies transactions with a delay of %lu s, also those that it lacks",
                     s->name, s->delay);

@@ -112,11 +112,11 @@ bool inspect_has_global_filters(struct run *r, struct server *s)
 static void ask_replication(struct question *q)
 {
     const struct server *s = q->s;
-    if (s->channels > 1 || s->delay || s->filters) {
+    if (s->has_named_channel || s->delay || s->filters) {
         found(q, "it replicates %s",
-              s->channels > 1 ? "over several channels"
-              : s->delay      ? "with a delay"
-                              : "with filters");
+              s->has_named_channel ? "over several channels, or a named channel"
+              : s->delay           ? "with a delay"
+                                   : "with filters");
     }
     /* Filters of the configuration would also apply to a channel that a failover makes. */
     if (!s->channels && inspect_has_global_filters(q->r, q->s)) {

@@ -167,7 +167,7 @@ static void moving_check_server(struct moving *m)
     } else if (!s->channels) {
         run_fail(r, "%s is not a replica. To make it one: holdfast replica add %s", s->name,
                  s->name);
-    } else if (s->channels > 1 || rows_cell(&m->before, 0, "Channel_Name")[0]) {
+    } else if (s->has_named_channel) {
         run_fail(r,
                  "%s replicates over several channels, or a named one; point the right one by hand",
                  s->name);

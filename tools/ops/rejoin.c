@@ -130,9 +130,11 @@ static void rejoin_check_cluster(struct run *r, const struct server *s)
     }
     run_check_no_change(r);
     known_server_check_uuid(r, s);
-    if (s->channels > 1) {
-        run_fail(r, "%s replicates over several channels; point the right one at a node by hand",
-                 s->name);
+    if (s->has_named_channel) {
+        run_fail(
+            r,
+            "%s replicates over several channels, or a named channel; point the right one at a node by hand",
+            s->name);
     }
 }
 

@@ -197,6 +197,7 @@ static void server_read_replica(struct server *s, const struct result *r)
     const char *gtid = rows_either(r, "Auto_Position", "Using_Gtid"),
                *host = rows_either(r, "Source_Host", "Master_Host");
     s->channels = host[0] ? r->nrows : 0;
+    s->has_named_channel = s->channels > 1 || rows_cell(r, 0, "Channel_Name")[0];
     if (!s->channels) {
         gtid_set_free(s->received);
         s->received = NULL;

@@ -48,6 +48,8 @@ struct server {
 
     /* its state as a replica; set by server_look and server_look_at_replication */
     size_t channels; /* number of replication channels; 0: the server is not a replica */
+    /* MySQL: a channel has a name, as always if there are several. Our statements name none. */
+    bool has_named_channel;
     char source[SERVER_NAME_SIZE];
     uint32_t source_id; /* server_id of its source; 0: it has not connected since its start */
     char source_uuid[UUID_TEXT_SIZE];
