@@ -129,14 +129,39 @@ void replica_put_source(const struct server *s, const struct env_addr *node,
     }
 }
 
+struct gtid_set *replica_current_position(const struct server *s, bool trusts_binlog)
+{
+    struct gtid_set *position = gtid_set_copy(s->applied);
+    struct gtid logged, applied;
+    bool newest;
+    for (size_t at = 0; gtid_set_next(s->has, &at, &logged, &newest);) {
+        if (newest &&
+            (!gtid_set_newest(s->applied, logged.domain, &applied) ||
+             (logged.gno > applied.gno && (trusts_binlog || logged.server == s->server_id)))) {
+            (void)gtid_set_add(position, &logged);
+        }
+    }
+    return position;
+}
+
+static void replica_put_position(const struct server *s, bool trusts_binlog, struct buf *sql)
+{
+    LOCAL_GTIDS(position) = replica_current_position(s, trusts_binlog);
+    buf_str(sql, "SET GLOBAL gtid_slave_pos = '");
+    gtid_set_print_position(position, sql);
+    buf_str(sql, "'");
+}
+
 /* Appends the statements of replica_point, each with a newline. */
-static void replica_put_point(const struct server *s, const struct env_addr *node,
-                              const struct replica_account *account, struct buf *sql)
+static void replica_put_point(const struct run *r, const struct server *s,
+                              const struct env_addr *node, const struct replica_account *account,
+                              struct buf *sql)
 {
     if (s->channels) {
         buf_printf(sql, "STOP %s\n", server_replica_word(s));
     } else if (s->flavour == FLAVOUR_MARIADB) {
-        buf_str(sql, "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos\n");
+        replica_put_position(s, changes_that_replaced(&r->changes, s->server_id) != NULL, sql);
+        buf_str(sql, "\n");
     }
     replica_put_source(s, node, account, sql);
     buf_printf(sql, "\nSTART %s\n", server_replica_word(s));
@@ -153,8 +178,11 @@ bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
     if (!run_ok(r) || (!account && !replica_confirm_relay_log(r, s))) {
         return false;
     }
-    replica_put_point(s, node, account, &sql);
-    replica_put_point(s, node, account ? &hidden : NULL, &shown);
+    if (!s->channels && s->flavour == FLAVOUR_MARIADB && !server_look(r, s)) {
+        return false;
+    }
+    replica_put_point(r, s, node, account, &sql);
+    replica_put_point(r, s, node, account ? &hidden : NULL, &shown);
     buf_u8(&sql, 0);
     buf_u8(&shown, 0);
     for (char *rest = (char *)sql.data, *rest_shown = (char *)shown.data; rest[0];) {

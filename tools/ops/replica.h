@@ -43,6 +43,11 @@ void replica_put_tls(const struct server *s, struct buf *sql);
 /* Appends the statements after which a replica can be protected as a source, each with a newline.
  * It stays read-only. */
 void replica_put_detach(const struct server *s, struct buf *sql);
+/* MariaDB: the last GTID of each domain that a server has applied or written. The caller frees it.
+ * gtid_current_pos is not enough: it ignores what was written under another server_id, as in the
+ * import of a binlog. Such a GTID beats the applied one only with `trusts_binlog`, because the
+ * binlog of a crashed replica can be ahead of its tables. */
+struct gtid_set *replica_current_position(const struct server *s, bool trusts_binlog);
 
 /* Makes any server, also an old source, a read-only replica of a node. Creates an account for it in
  * the cluster, chooses the node (nodes.h), and gives MySQL the list of all nodes (source_list.h).
