@@ -333,6 +333,20 @@ static int state_apply_file(struct state *s, struct cur *body, struct state_effe
     return 0;
 }
 
+/* MariaDB: has a new source given its own commit a number that it has applied before, without
+ * logging it? That happens after RESET MASTER. No replica would get such a commit (see
+ * state_is_past), so it must not be acknowledged. Replicas do get those of a deleted domain, which
+ * has a peak. */
+static bool state_is_below_mark(const struct state *s, const struct gtid *gtid)
+{
+    struct gtid mark, other;
+    return gtid->flavour == FLAVOUR_MARIADB && s->logged && s->file.before &&
+           gtid_set_last(s->file.before, gtid->domain, 0, &mark) && gtid->gno <= mark.gno &&
+           state_era(s) && gtid->server == state_era(s)->origin.server_id &&
+           gtid_set_newest(s->executed, gtid->domain, &other) && other.gno == mark.gno &&
+           !(s->peaks && gtid_set_newest(s->peaks, gtid->domain, &other));
+}
+
 /* Checks the whole list of transactions before any of them is applied, so that an entry takes
  * effect completely or not at all. E_CONTRADICTION: the source cannot have logged these GTIDs
  * now. */
@@ -352,7 +366,8 @@ static int state_check_txns(const struct state *s, const struct entry_events *e)
          * gives the same GTIDs to other transactions, and replicas would skip those silently. */
         if (g->flavour != FLAVOUR_NONE &&
             (!s->executed || g->flavour != gtid_set_flavour(s->executed) || !gtid_is_valid(g) ||
-             (g->flavour == FLAVOUR_MYSQL && gtid_set_contains(state_logged(s), g)))) {
+             (g->flavour == FLAVOUR_MYSQL && gtid_set_contains(state_logged(s), g)) ||
+             (txn.end == e->ack && state_is_below_mark(s, g)))) {
             rv = E_CONTRADICTION;
         }
     }

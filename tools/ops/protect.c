@@ -61,6 +61,7 @@ struct protection {
     bool follows;            /* the cluster follows this server already, */
     bool cluster_protects;   /* and its setting `protect` is on */
     bool was_replica;        /* the cluster knows this server, and not as its source */
+    bool replaces_source;    /* the cluster has followed another server so far */
     bool was_on;             /* semi-sync was on before this run came to it */
     /* The cluster counts on this server's semi-sync already, or may make it writable at any moment.
      * So a failure of this run must not switch semi-sync off, or shorten its timeout. */
@@ -157,6 +158,7 @@ static void protect_check_is_complete(struct protection *p)
     const char *doubt = run_read_status(r) && run_status(r, STATUS_source)[0]
                             ? missed_find_doubt(r, s)
                             : NULL;
+    p->replaces_source = run_status(r, STATUS_source)[0] && !server_is_source(r, s);
     p->was_replica = known_server_find(r, s->server_id).address[0] && !server_is_source(r, s);
     if (doubt) {
         run_fail(
@@ -535,6 +537,9 @@ static void protect_run_steps(struct protection *p)
     struct run *r = p->r;
     struct server *s = p->s;
     struct account_hosts expiring = {.n = 0};
+    if (p->replaces_source) {
+        replica_continue_numbers(r, s);
+    }
     cluster_account_end_expiry_here(r, s, &p->account, &expiring);
     cluster_account_create(r, s, &p->account);
     if (!s->plugin) {

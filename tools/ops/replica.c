@@ -152,6 +152,23 @@ static void replica_put_position(const struct server *s, bool trusts_binlog, str
     buf_str(sql, "'");
 }
 
+bool replica_continue_numbers(struct run *r, struct server *s)
+{
+    if (s->flavour != FLAVOUR_MARIADB || !server_look(r, s) || s->receives || s->applies) {
+        return run_ok(r);
+    }
+    struct gtid applied, logged;
+    for (size_t at = 0; gtid_set_next(s->applied, &at, &applied, NULL);) {
+        if (!gtid_set_newest(s->has, applied.domain, &logged) || logged.gno < applied.gno) {
+            /* Setting the position also raises the server's counters of sequence numbers. */
+            LOCAL_BUF(sql, RUN_TEXT_MAX);
+            replica_put_position(s, true, &sql);
+            return server_change(r, s, "%s", buf_cstr(&sql));
+        }
+    }
+    return true;
+}
+
 /* Appends the statements of replica_point, each with a newline. */
 static void replica_put_point(const struct run *r, const struct server *s,
                               const struct env_addr *node, const struct replica_account *account,

@@ -48,6 +48,10 @@ void replica_put_detach(const struct server *s, struct buf *sql);
  * import of a binlog. Such a GTID beats the applied one only with `trusts_binlog`, because the
  * binlog of a crashed replica can be ahead of its tables. */
 struct gtid_set *replica_current_position(const struct server *s, bool trusts_binlog);
+/* For a new MariaDB source, whose replication is stopped: makes its GTIDs continue after those that
+ * it has applied. After RESET MASTER it would count from 1, and its commits would look like old
+ * ones. */
+bool replica_continue_numbers(struct run *r, struct server *s);
 
 /* Makes any server, also an old source, a read-only replica of a node. Creates an account for it in
  * the cluster, chooses the node (nodes.h), and gives MySQL the list of all nodes (source_list.h).

@@ -155,7 +155,8 @@ static void change_skip_cut_numbers(struct run *r, struct server *s)
         const char *cut = r->changes.list[i].cut;
         while (gtid_next_cut(&cut, &first, &last) && first.server == s->server_id &&
                server_look(r, s)) {
-            if (!gtid_set_newest(s->has, first.domain, &newest) || newest.gno < last) {
+            LOCAL_GTIDS(position) = replica_current_position(s, true);
+            if (!gtid_set_newest(position, first.domain, &newest) || newest.gno < last) {
                 server_change(r, s, "SET SESSION gtid_domain_id = %" PRIu32, first.domain);
                 server_change(r, s, "SET SESSION gtid_seq_no = %" PRIu64, last + 1);
                 server_change(r, s, "DROP TABLE IF EXISTS mysql.holdfast_commits_something");
@@ -189,6 +190,7 @@ static void change_open_replica(struct run *r, struct server *s)
         replica_stop(r, s);
         server_change(r, s, "RESET %s ALL", server_replica_word(s));
     }
+    replica_continue_numbers(r, s);
     source_change_open(r, s);
     known_server_checked(r, s);
 }
