@@ -20,6 +20,8 @@ enum {
     SHORT_TIMEOUT_S = 10,
     DISK_SLOW_MS = 50,
     STALLED_S = 3,
+    CHANGE_S =
+        30,     /* seconds after which a source change is overdue, even if somebody works on it */
     HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
 };
 
@@ -303,7 +305,9 @@ static void find_change_problems(const struct control *control, struct problem_l
 {
     const struct state *state = cluster_state(control->cluster);
     const struct handover *untold = handover_untold(state);
-    if (handover_unfinished(state) && failover_runner_is_gone(control->failover)) {
+    if (handover_unfinished(state) &&
+        (failover_runner_is_gone(control->failover) ||
+         env_wall(control->loop) > handover_newest(state)->since + CHANGE_S * UINT64_C(1000000))) {
         problem_advise(
             problem_add(list, PROBLEM_change_unfinished, "cluster",
                         "a source change is not finished, so clients may not be able to write"),
