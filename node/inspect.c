@@ -80,6 +80,17 @@ static int print_file(struct cur *body)
     return rv;
 }
 
+static int print_imported(struct cur *body)
+{
+    LOCAL_GTIDS(gtids) = NULL;
+    uint64_t era;
+    int rv = entry_read_imported(body, &era, &gtids);
+    if (!rv && gtids) {
+        print_set("gtids", gtids);
+    }
+    return rv;
+}
+
 static int print_member(struct cur *body)
 {
     static const char *const verbs[] = {"?", "plan", "done", "level"}, *const goals[] = {
@@ -172,9 +183,9 @@ static int print_small(enum entry_kind kind, struct cur *body)
 
 static int print_entry(const uint8_t *data, size_t n)
 {
-    static const char *const names[] = {"?",     "noop",     "file",  "events", "source",
-                                        "user",  "setting",  "alarm", "purge",  "member",
-                                        "reset", "handover", "record"};
+    static const char *const names[] = {"?",     "noop",     "file",   "events",  "source",
+                                        "user",  "setting",  "alarm",  "purge",   "member",
+                                        "reset", "handover", "record", "imported"};
     struct entry_head head;
     struct cur body;
     int rv = entry_read(data, n, &head, &body);
@@ -185,6 +196,7 @@ static int print_entry(const uint8_t *data, size_t n)
     switch (head.kind) {
     case ENTRY_EVENTS: return print_events(&body);
     case ENTRY_FILE: return print_file(&body);
+    case ENTRY_IMPORTED: return print_imported(&body);
     case ENTRY_MEMBER: return print_member(&body);
     default: return print_small(head.kind, &body);
     }

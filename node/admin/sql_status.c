@@ -299,13 +299,18 @@ static void put_ack_times(const struct source *source, struct table *t)
     }
 }
 
+static void put_gtids(struct table *t, const char *name, const struct gtid_set *set)
+{
+    LOCAL_BUF(text, VALUE_MAX);
+    if (set) {
+        gtid_set_print(set, &text);
+    }
+    TABLE_ROW(t, name, buf_cstr(&text));
+}
+
 static void put_progress(const struct status_facts *f, struct table *t)
 {
     const struct state_file *file = state_file(f->state);
-    LOCAL_BUF(gtids, VALUE_MAX);
-    if (f->state->executed) {
-        gtid_set_print(f->state->executed, &gtids);
-    }
     TABLE_ROW(t, NAME(acks), f->source.acks);
     TABLE_ROW(t, NAME(acks_timed), source_latency(f->control->source, STAGE_TOTAL)->count);
     put_ack_times(f->control->source, t);
@@ -313,12 +318,9 @@ static void put_progress(const struct status_facts *f, struct table *t)
     put_place(t, NAME(received_position), f->source.file, f->source.received);
     put_place(t, NAME(committed_position), file ? file->name : "", file ? file->size : 0);
     TABLE_ROW(t, NAME(transactions), f->source.transactions);
-    TABLE_ROW(t, NAME(gtid_executed), buf_cstr(&gtids));
-    buf_reset(&gtids);
-    if (f->state->peaks) {
-        gtid_set_print(f->state->peaks, &gtids);
-    }
-    TABLE_ROW(t, NAME(gtid_peak), buf_cstr(&gtids));
+    put_gtids(t, NAME(gtid_executed), f->state->executed);
+    put_gtids(t, NAME(gtid_imported), f->state->imported);
+    put_gtids(t, NAME(gtid_peak), f->state->peaks);
 }
 
 static void put_archive(const struct status_facts *f, struct table *t)

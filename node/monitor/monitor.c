@@ -404,6 +404,7 @@ void monitor_free(struct monitor *m)
         CHECK(m->stopped && !m->proposals);
         gtid_set_free(m->held);
         gtid_set_free(m->window_target);
+        gtid_set_free(m->purged);
         mem_free(m);
     }
 }

@@ -35,6 +35,10 @@ struct monitor {
     uint64_t link_since; /* since_wall of the link when it was checked last */
     struct monitor_request *requests;
     uint32_t variables_crc; /* of the last answer to SOURCE_VARIABLES_QUERY */
+    /* MySQL: the last gtid_purged of the source of era purged_era; may be NULL */
+    struct gtid_set *purged;
+    uint64_t purged_era;
+    uint32_t purged_held_crc; /* of the last gtid_purged of which the cluster held everything */
 
     struct source_counters counters;
     uint64_t answered_at; /* when the last sample or check was answered, ns */
@@ -115,6 +119,11 @@ void monitor_send_next_check(struct monitor *m);
 /* ---- monitor_sample.c */
 
 void monitor_begin_sample(struct monitor *m);
+
+/* ---- monitor_imported.c */
+
+/* Does nothing unless the connection is idle. */
+void monitor_look_for_imported(struct monitor *m);
 
 /* ---- monitor_alarms.c */
 

@@ -55,6 +55,7 @@ static void variables_answered(void *owner, int status, const struct result *r)
         monitor_propose_record(m, &change);
     }
     monitor_next_step(m);
+    monitor_look_for_imported(m);
 }
 
 /* ---- the dump of an earlier leader ---- */

@@ -38,6 +38,7 @@ enum source_fact {
     GTID_MODE,
     EXECUTED_GTIDS,
     OWNED_GTIDS,
+    PURGED_GTIDS,
     REPLICA_POSITION,
     LOG_SLAVE_UPDATES,
     READ_ONLY
@@ -285,9 +286,14 @@ static void build_held_position(struct source *s, struct buf *sql)
                file ? file->size : 0);
 }
 
+static bool is_first_dump(const struct source *s)
+{
+    return !state_file(cluster_state(s->cluster));
+}
+
 static bool is_holdfast_node_for_first_dump(const struct source *s)
 {
-    return is_holdfast_node(s) && !state_file(cluster_state(s->cluster));
+    return is_holdfast_node(s) && is_first_dump(s);
 }
 
 /* The source is a node of another cluster. Tells it where we want to begin (the setting `start`),
@@ -374,6 +380,7 @@ static void take_fact(struct source *s, enum source_fact fact)
     case GTID_MODE: snprintf(peer->gtid_mode, sizeof peer->gtid_mode, "%.31s", value); break;
     case EXECUTED_GTIDS: take_gtids(s, &peer->has); break;
     case OWNED_GTIDS: take_owned_gtids(s); break;
+    case PURGED_GTIDS: take_gtids(s, &peer->purged); break;
     case REPLICA_POSITION: take_gtids(s, &peer->applied); break;
     case LOG_SLAVE_UPDATES: peer->logs_own_only = off; break;
     case READ_ONLY:
@@ -451,6 +458,7 @@ static const struct source_query source_queries[] = {
     {FOR_BOTH, "SHOW MASTER STATUS", NULL, starts_at_source_end, START_FILE, 1064},
     {FOR_MARIADB, NULL, build_connect_state, needs_gtid_start, NO_FACT, 0},
     {FOR_MARIADB, "SET @slave_gtid_strict_mode=1", NULL, needs_gtid_start, NO_FACT, 0},
+    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_purged", NULL, is_first_dump, PURGED_GTIDS, ANY_ERROR},
     {FOR_MYSQL, "SELECT @@GLOBAL.gtid_mode", NULL, source_is_another, GTID_MODE, 1193},
     {FOR_MYSQL, "SELECT @@GLOBAL.gtid_executed", NULL, source_is_another, EXECUTED_GTIDS, 1193},
     {FOR_MYSQL, "SELECT @@GLOBAL.gtid_owned", NULL, may_have_waiting_gtids, OWNED_GTIDS, ANY_ERROR},

@@ -47,7 +47,8 @@ void source_forget_peer(struct source *s)
 {
     gtid_set_free(s->peer.has);
     gtid_set_free(s->peer.applied);
-    s->peer.has = s->peer.applied = NULL;
+    gtid_set_free(s->peer.purged);
+    s->peer.has = s->peer.applied = s->peer.purged = NULL;
 }
 
 /* Can GTIDs prove which of our transactions the server has? */

@@ -104,6 +104,7 @@ struct source_peer {
     /* the GTIDs that the source has executed; MariaDB: its gtid_binlog_state */
     struct gtid_set *has;
     struct gtid_set *applied; /* MariaDB: its gtid_slave_pos, what it has as a replica */
+    struct gtid_set *purged;  /* MySQL: its gtid_purged, until the cluster has its first file */
     bool writable, read_only; /* its read_only is off, or on; neither: unknown */
     bool logs_own_only;       /* MariaDB's log_slave_updates=OFF */
 };

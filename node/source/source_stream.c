@@ -204,10 +204,27 @@ static void batch_add_bytes(struct source *s, const uint8_t *event, size_t n)
 
 /* ---- a new file ---- */
 
+/* The head of the cluster's first file may lack GTIDs that the source has purged (see
+ * state_hold_unlogged). The entry also replaces that of an earlier try, maybe with another source.
+ */
+static void propose_purged(struct source *s, const struct gtid_set *head)
+{
+    const struct state *state = cluster_state(s->cluster);
+    LOCAL_GTIDS(purged) = s->peer.purged;
+    s->peer.purged = NULL;
+    if (!state_file(state) &&
+        (state->imported || (purged && head && !gtid_set_subset(purged, head)))) {
+        LOCAL_BUF(entry, ENTRY_MAX);
+        entry_put_imported(&entry, s->era, purged);
+        propose_entry(s, &entry, 0, 0, false);
+    }
+}
+
 /* `before` is the GTID state at the head of the file. NULL: the file has none, so the state at the
  * time when the entry is applied counts. */
 static void propose_file(struct source *s, struct gtid_set *before)
 {
+    propose_purged(s, before);
     source_mark_unlogged(s, before);
     struct entry_file f = {.era = s->era, .origin = s->peer.origin, .before = before};
     LOCAL_BUF(entry, ENTRY_MAX);

@@ -100,6 +100,7 @@
     V(committed_position, "", false, "binlog position up to which a majority has the events on disk") \
     V(transactions, "holdfast_transactions_total", false, "transactions that this node has stored in the cluster, as its leader") \
     V(gtid_executed, "", false, "GTIDs of the transactions that the cluster holds") \
+    V(gtid_imported, "", false, "MySQL: GTIDs that a source has got without logging them, as by the load of a dump that sets gtid_purged") \
     V(gtid_peak, "", false, "MariaDB: the GTID from which the source's sequence numbers have gone back, or the last one of a deleted domain; empty once they are higher again") \
     V(archive, "", true, "URL of the archive; empty: there is none") \
     V(archive_first, "holdfast_archive_first_timestamp_seconds", true, "the first recoverable second: when the oldest transaction after the last gap in the archive was committed") \

@@ -138,7 +138,7 @@ int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *
         return E_MALFORMED;
     }
     if (version < ENTRY_VERSION || version > FEATURE_LEVEL || kind < ENTRY_NOOP ||
-        kind > ENTRY_RECORD) {
+        kind > ENTRY_IMPORTED) {
         return E_VERSION;
     }
     head->kind = (enum entry_kind)kind;
@@ -214,6 +214,23 @@ int entry_read_file(struct cur *body, struct entry_file *f)
         rv = E_MALFORMED;
     }
     return rv;
+}
+
+void entry_put_imported(struct buf *b, uint64_t era, const struct gtid_set *gtids)
+{
+    entry_begin(b, ENTRY_IMPORTED);
+    buf_u64(b, era);
+    entry_set_put(b, gtids);
+    entry_end(b);
+}
+
+int entry_read_imported(struct cur *body, uint64_t *era, struct gtid_set **gtids)
+{
+    *era = cur_u64(body);
+    int rv = entry_set_get(body, gtids);
+    return rv || !cur_done(body) || (*gtids && gtid_set_flavour(*gtids) != FLAVOUR_MYSQL)
+               ? E_MALFORMED
+               : 0;
 }
 
 void entry_put_events(struct buf *b, const struct entry_events *e, const struct buf *txns,

@@ -40,6 +40,7 @@ enum entry_kind {
     ENTRY_RESET,    /* all files are moved away, and their GTIDs forgotten */
     ENTRY_HANDOVER, /* a step of a source change: see handover.h */
     ENTRY_RECORD,   /* a fact that the cluster stores for itself: see records.h */
+    ENTRY_IMPORTED, /* GTIDs that a MySQL source has executed, but that are in none of its files */
 };
 
 struct entry_head {
@@ -293,6 +294,8 @@ void entry_put_setting(struct buf *b, const char *name, const char *value);
 void entry_put_alarm(struct buf *b, const struct entry_alarm *a);
 void entry_put_purge(struct buf *b, const struct entry_purge *p);
 void entry_put_reset(struct buf *b, const struct entry_reset *r);
+/* `gtids` may be NULL. */
+void entry_put_imported(struct buf *b, uint64_t era, const struct gtid_set *gtids);
 void entry_put_member(struct buf *b, const struct entry_member *m);
 
 /* Compresses the events in a complete EVENTS entry, if that saves an eighth or more. False: the
@@ -320,6 +323,8 @@ int entry_read_setting(struct cur *body, struct entry_setting *s);
 int entry_read_alarm(struct cur *body, struct entry_alarm *a);
 int entry_read_purge(struct cur *body, struct entry_purge *p);
 int entry_read_reset(struct cur *body, struct entry_reset *r);
+/* The caller frees *gtids, also after an error. It may be NULL. */
+int entry_read_imported(struct cur *body, uint64_t *era, struct gtid_set **gtids);
 int entry_read_member(struct cur *body, struct entry_member *m);
 
 /* Fields that the manifest in a snapshot has in common with the entries. */

@@ -29,6 +29,7 @@ static void state_free_files(struct state *s)
     gtid_set_free(s->executed);
     gtid_set_free(s->logged);
     gtid_set_free(s->peaks);
+    gtid_set_free(s->imported);
     gtid_set_free(s->head);
 }
 
@@ -293,6 +294,41 @@ static void state_take_head(struct state *s, bool new_era, bool marked, struct g
     }
 }
 
+/* Counts GTIDs as held that the source's binlog does not show. False: nothing was added.
+ *
+ * Example: the source was restored from a backup with uuid:1-90, and without its binlog files. No
+ * head of a later file has these GTIDs, but the source and its replicas have them. */
+static bool state_hold_unlogged(struct state *s, const struct gtid_set *gtids)
+{
+    if (!gtids || !s->executed || gtid_set_flavour(s->executed) != FLAVOUR_MYSQL ||
+        gtid_set_subset(gtids, s->executed)) {
+        return false;
+    }
+    s->logged = s->logged ? s->logged : gtid_set_copy(s->executed);
+    return gtid_set_union(s->executed, gtids) == 0;
+}
+
+static int state_apply_imported(struct state *s, struct cur *body, struct state_effect *effect)
+{
+    LOCAL_GTIDS(gtids) = NULL;
+    uint64_t era;
+    int rv = entry_read_imported(body, &era, &gtids);
+    if (rv) {
+        return rv;
+    }
+    if (era != (state_file(s) ? s->file.era : state_next_era(s)) || handover_has_closed(s, era)) {
+        effect->status = E_CONTRADICTION;
+    } else if (!state_file(s)) {
+        gtid_set_free(s->imported);
+        s->imported = gtids ? gtid_set_copy(gtids) : NULL;
+    } else if (gtids && s->executed && !gtid_set_subtract(gtids, s->executed) &&
+               state_hold_unlogged(s, gtids)) {
+        s->imported = s->imported ? s->imported : gtid_set_new(FLAVOUR_MYSQL);
+        (void)gtid_set_union(s->imported, gtids);
+    }
+    return 0;
+}
+
 static int state_apply_file(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct entry_file f;
@@ -311,6 +347,11 @@ static int state_apply_file(struct state *s, struct cur *body, struct state_effe
     state_set_era(s, f.era, &f.origin);
     if (!s->executed && f.origin.flavour != FLAVOUR_NONE) {
         s->executed = f.before ? gtid_set_copy(f.before) : gtid_set_new(f.origin.flavour);
+    }
+    if (!state_file(s)) {
+        state_hold_unlogged(s, s->imported);
+        gtid_set_free(s->imported);
+        s->imported = NULL;
     }
     if (!new_era) {
         gtid_set_free(marks);
@@ -770,7 +811,7 @@ static int state_apply_reset(struct state *s, struct cur *body, struct state_eff
     state_free_files(s);
     s->files = filelist_new();
     s->file = (struct state_file){.before = NULL};
-    s->executed = s->logged = s->head = s->peaks = NULL;
+    s->executed = s->logged = s->head = s->peaks = s->imported = NULL;
     s->boundary = 0;
     s->last_timestamp = 0;
     s->proof = (struct state_proof){0};
@@ -857,6 +898,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
         return 0;
     case ENTRY_FILE: return state_apply_file(s, &body, effect);
     case ENTRY_EVENTS: return state_apply_events(s, &body, effect);
+    case ENTRY_IMPORTED: return state_apply_imported(s, &body, effect);
     case ENTRY_SOURCE: return state_apply_source(s, &body, effect);
     case ENTRY_USER: return state_apply_user(s, &body);
     case ENTRY_SETTING: return state_apply_setting(s, &body);
@@ -888,10 +930,13 @@ void state_encode(const struct state *s, struct buf *b)
     entry_set_put(b, s->executed);
     entry_set_put(b, s->logged);
     entry_set_put(b, s->head);
-    buf_u8(b,
-           (uint8_t)((s->anonymous ? 1 : 0) | (s->anonymous_before ? 2 : 0) | (s->peaks ? 4 : 0)));
+    buf_u8(b, (uint8_t)((s->anonymous ? 1 : 0) | (s->anonymous_before ? 2 : 0) |
+                        (s->peaks ? 4 : 0) | (s->imported ? 8 : 0)));
     if (s->peaks) {
         entry_set_put(b, s->peaks);
+    }
+    if (s->imported) {
+        entry_set_put(b, s->imported);
     }
     buf_u64(b, s->era_floor);
     buf_lenenc(b, s->n_eras);
@@ -995,6 +1040,12 @@ static int state_decode_rest(struct cur *c, struct state *s)
     return cur_done(c) ? 0 : E_MALFORMED;
 }
 
+static int state_decode_set(struct cur *c, enum flavour flavour, struct gtid_set **set)
+{
+    int rv = entry_set_get(c, set);
+    return !rv && *set && gtid_set_flavour(*set) != flavour ? E_MALFORMED : rv;
+}
+
 int state_decode(struct cur *c, struct state **out)
 {
     if (cur_u32(c) != STATE_VERSION) {
@@ -1009,10 +1060,10 @@ int state_decode(struct cur *c, struct state **out)
     s->anonymous = flags & 1;
     s->anonymous_before = flags & 2;
     if (!rv && flags & 4) {
-        rv = entry_set_get(c, &s->peaks);
-        if (!rv && s->peaks && gtid_set_flavour(s->peaks) != FLAVOUR_MARIADB) {
-            rv = E_MALFORMED;
-        }
+        rv = state_decode_set(c, FLAVOUR_MARIADB, &s->peaks);
+    }
+    if (!rv && flags & 8) {
+        rv = state_decode_set(c, FLAVOUR_MYSQL, &s->imported);
     }
     rv = rv ? rv : state_decode_files(c, s);
     rv = rv ? rv : state_decode_rest(c, s);

@@ -71,6 +71,10 @@ struct state {
      * deleted, the newest GTID before that. It stays until a higher number is logged. May be NULL.
      */
     struct gtid_set *peaks;
+    /* MySQL: the part of `executed` that a source got without logging it, as by SET GLOBAL
+     * gtid_purged in a dump. No replica can get it from a node. Before the first file: the source's
+     * gtid_purged, which becomes a part of the state before that file. May be NULL. */
+    struct gtid_set *imported;
     /* `anonymous`: the newest file has transactions without a GTID. `anonymous_before`: the file
      * before it has such transactions. */
     bool anonymous, anonymous_before;

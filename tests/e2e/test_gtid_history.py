@@ -60,3 +60,60 @@ def test_a_commit_that_no_replica_would_get_is_not_acknowledged(world):
     holds_for(lambda: not commit.done(), 2)
     topology.cluster.wait_variable("source_phase", "not following")
     new.kill()
+
+
+# ---- MySQL
+
+@flavours(default=MYSQL, soak=OLDER)
+def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_other(world):
+    def ops(*words):
+        cluster.holdfast("source", *words, "--target-user", "ops", "--yes")
+
+    source, complete, older = (world.server(f"db{n}", wait=False) for n in (1, 2, 3))
+    cluster = world.cluster()
+    for server in world.servers:
+        server.wait_up()
+    source.add_admin()
+    source.add_user("repl")
+    for replica, change in ((older, ACCOUNTS), (complete, "INSERT INTO bank.accounts VALUES (1, 100)")):
+        source.sql(change)
+        replica.replicate_from(source, tls=False)
+        replica.catch_up(source)
+        replica.sql("STOP REPLICA")
+    source.stop()
+    for file in (source.dir / "binlog").iterdir():
+        file.unlink()
+    source.start()
+    ops("protect", source.address)
+    wait_for(lambda: cluster.any().gtids(source), source.gtids(), 10)
+
+    cluster.add_user("repl")
+    older.replicate_from(cluster.any())
+    wait_until(lambda: "purged" in older.replica_status()["Last_IO_Error"])
+    ops("rejoin", complete.address)
+    ops("prepare", complete.address)
+    for row, new, old in ((2, complete, source), (3, source, complete)):
+        ops("switch", new.address)
+        new.sql(f"INSERT INTO bank.accounts VALUES ({row}, 0)")
+        wait_for(old.content, new.content())
+
+
+@flavours(full=MYSQL)
+def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dump(world):
+    def load_dump(server):
+        server.locally(f"{ACCOUNTS}; SET GLOBAL gtid_purged = '+aaaaaaaa-1111-1111-1111-111111111111:1-50'")
+
+    topology = Topology(world, gates=True).prepare()
+    source, heir, third = topology.servers
+    load_dump(source)
+    source.restart()
+    wait_until(lambda: not source.read_only, 30)
+    wait_until(lambda: "imported" in topology.conditions(heir))
+    topology.refused("in no binlog", "switch", heir, "--yes")
+    topology.refused("in no binlog", "rejoin", heir)
+
+    load_dump(heir)
+    load_dump(third)
+    topology.switch(heir)
+    heir.sql("INSERT INTO bank.accounts VALUES (1, 100)")
+    topology.check_all_equal()

@@ -166,6 +166,10 @@ static void ask_lag(struct question *q)
 {
     struct catch_up c = {.may_point = false};
     double end = clock_seconds() + LAG_S;
+    LOCAL_BUF(finding, RUN_TEXT_MAX);
+    if (missed_put_imported(q->r, q->s, &finding)) {
+        return; /* it would never catch up, and ask_imported says why */
+    }
     while (q->in->measures_lag && q->s->running && !replica_has_caught_up(q->r, q->s, &c) &&
            run_ok(q->r)) {
         if (clock_seconds() > end) {
@@ -372,6 +376,14 @@ static void ask_gtid_order(struct question *q)
             MISSED_GTIDS_WENT_BACK
             " (the highest was %s). If the source is lost, wait until this server has applied all that it can read; holdfast source promote %s then asks",
             run_status(q->r, STATUS_gtid_peak), q->s->name);
+    }
+}
+
+static void ask_imported(struct question *q)
+{
+    LOCAL_BUF(finding, RUN_TEXT_MAX);
+    if (missed_put_imported(q->r, q->s, &finding)) {
+        found(q, "it %s; if it has that data, add them to its gtid_purged", buf_cstr(&finding));
     }
 }
 

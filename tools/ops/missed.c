@@ -29,6 +29,29 @@ bool missed_gtids_went_back(struct run *r, const struct server *s)
     return s->flavour == FLAVOUR_MARIADB && run_status(r, STATUS_gtid_peak)[0];
 }
 
+struct gtid_set *missed_imported(struct run *r)
+{
+    struct gtid_set *imported = gtid_set_new(FLAVOUR_MYSQL);
+    const char *text = run_status(r, STATUS_gtid_imported);
+    if (gtid_set_parse(imported, text, strlen(text), NULL)) {
+        run_fail_version(r, "gtid_imported");
+    }
+    return imported;
+}
+
+bool missed_put_imported(struct run *r, const struct server *s, struct buf *finding)
+{
+    enum { NAMED_MAX = 150 }; /* bytes of GTIDs */
+    LOCAL_GTIDS(lacking) = missed_imported(r);
+    if (!s->has || gtid_set_subtract(lacking, s->has) || gtid_set_is_empty(lacking)) {
+        return false;
+    }
+    buf_str(finding, "lacks GTIDs that the source has imported, and that are in no binlog (");
+    gtid_lacking_print(lacking, s->has, NAMED_MAX, finding);
+    buf_str(finding, ")");
+    return true;
+}
+
 /* Does this server leave changes out of its binlog? Its replicas never get those, and on MariaDB
  * the next GTID that they do get hides the gap. */
 static bool missed_binlog_has_gaps(struct run *r, struct server *s)

@@ -37,6 +37,11 @@ const char *missed_find_doubt_or_warn(struct run *r, struct server *s);
 bool missed_gtids_went_back(struct run *r, const struct server *s);
 #define MISSED_GTIDS_WENT_BACK \
     "the source's GTIDs have gone back, as in the replay of a binlog or by DELETE_DOMAIN_ID, so they do not show what a replica lacks"
+/* MySQL: the GTIDs that a source has got without logging them. The caller frees the set. Needs the
+ * status. */
+struct gtid_set *missed_imported(struct run *r);
+/* Does the server lack some of these? Then appends a phrase about that to `finding`. */
+bool missed_put_imported(struct run *r, const struct server *s, struct buf *finding);
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missed_has_cause(struct run *r, struct server *s);
 

@@ -2,6 +2,7 @@
 #include "tools/ops/replica.h"
 
 #include "tools/ops/difference.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/own_id.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/semi_sync.h"
@@ -372,7 +373,14 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
 bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool may_point)
 {
     struct catch_up c = {.may_point = may_point};
+    LOCAL_BUF(finding, RUN_TEXT_MAX);
     while (!replica_has_caught_up(r, s, &c) && run_ok(r)) {
+        if (missed_put_imported(r, s, &finding)) {
+            return run_fail(
+                r,
+                "%s %s.\nLoad the same dump there, or rebuild it. If it has that data, add the GTIDs to its gtid_purged",
+                s->name, buf_cstr(&finding));
+        }
         run_wait(r, w, "%s lacks %" PRIu64 " transactions%s%s", s->name, c.lacks,
                  s->io_error[0] ? "; " : "", s->io_error);
     }

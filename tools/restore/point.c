@@ -18,6 +18,7 @@
 #include "protocol/base/mem.h"
 #include "tools/log/find.h"
 #include "tools/log/names.h"
+#include "tools/ops/missed.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -234,6 +235,14 @@ static bool point_check_backup(struct restore *x)
     LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
     LOCAL_GTIDS(own) = gtid_set_copy(x->backup);
     (void)gtid_set_keep_related(related, x->r->held);
+    LOCAL_GTIDS(imported) = missed_imported(x->r); /* they have no place in the binlog */
+    (void)gtid_set_subtract(imported, x->point.gtids);
+    (void)gtid_set_subtract(related, imported);
+    if (missed_put_imported(x->r, &x->server, &text)) {
+        report_warn("%s %s. If the point is after that import, its data will be missing",
+                    x->server.name, buf_cstr(&text));
+        buf_reset(&text);
+    }
     (void)gtid_set_subtract(own, related);
     (void)gtid_set_subtract(related, x->point.gtids);
     if (!gtid_set_is_empty(related)) {

@@ -1041,6 +1041,39 @@ static void a_deleted_domain_is_kept_and_marked(void)
     state_free(s);
 }
 
+static int import(struct state *s, uint64_t era, const char *text)
+{
+    LOCAL_GTIDS(gtids) = set_of(FLAVOUR_MYSQL, text);
+    struct state_effect e;
+    struct buf b;
+    buf_init(&b, ENTRY_MAX);
+    entry_put_imported(&b, era, gtids);
+    UNIT_INT(apply(s, &b, &e), 0);
+    return e.status;
+}
+
+static void gtids_that_no_file_shows_are_held(void)
+{
+#define DB1 "aaaaaaaa-1111-1111-1111-111111111111:"
+    struct state *s = state_new();
+    UNIT_INT(import(s, 1, DB1 "1-900"), 0);
+    UNIT_INT(import(s, 1, DB1 "1-6"), 0); /* replaces the first try */
+    survives_the_manifest(&s);
+    UNIT_INT(begin_file(s, 1, "bin.000001", FLAVOUR_MYSQL, DB1 "5-7"), 0);
+    UNIT_TRUE(is_set(s->file.before, DB1 "1-7") && is_set(state_head(s), DB1 "5-7") &&
+              !s->imported);
+
+    UNIT_INT(commit(s, FLAVOUR_MYSQL, DB1 "8"), 0);
+    UNIT_INT(import(s, 2, DB1 "30"), E_CONTRADICTION);
+    UNIT_INT(import(s, 1, DB1 "1-6:20"), 0);
+    survives_the_manifest(&s);
+    UNIT_TRUE(is_set(s->executed, DB1 "1-8:20") && is_set(s->imported, DB1 "20"));
+    UNIT_INT(begin_file(s, 1, "bin.000002", FLAVOUR_MYSQL, DB1 "5-8"), 0);
+    UNIT_INT(begin_file(s, 2, "new.000001", FLAVOUR_MYSQL, DB1 "1-8:20"), 0);
+    state_free(s);
+#undef DB1
+}
+
 static struct state *read_again(struct state *s)
 {
     struct state *again = NULL;
@@ -1130,6 +1163,7 @@ UNIT_MAIN("state", UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back
           UNIT_TEST(manifest_holds_everything), UNIT_TEST(passwords_stay_encrypted),
           UNIT_TEST(files_are_purged), UNIT_TEST(the_archive_decides_what_a_purge_does),
           UNIT_TEST(replayed_gtids_are_noted_until_a_higher_one_comes),
-          UNIT_TEST(a_deleted_domain_is_kept_and_marked), UNIT_TEST(a_history_is_put_away),
+          UNIT_TEST(a_deleted_domain_is_kept_and_marked),
+          UNIT_TEST(gtids_that_no_file_shows_are_held), UNIT_TEST(a_history_is_put_away),
           UNIT_TEST(users_can_be_dropped), UNIT_TEST(alarms_begin_end_and_are_read),
           UNIT_TEST(alarms_are_bounded), UNIT_TEST(hostile_entries))

@@ -1,0 +1,64 @@
+/* monitor_imported.c: finds the GTIDs that a MySQL source has got without logging them, such as
+ * those of a dump that sets gtid_purged. No dump of its binlog ever brings them.
+ *
+ * Happy path: each second the source's gtid_purged is compared with what the cluster holds. If it
+ * has more, and the source still has the cluster's newest file afterwards, those GTIDs were in no
+ * file. They are proposed as imported (see struct state).
+ *
+ * Failure modes: without that file the GTIDs may be those of transactions that are on their way to
+ * the cluster. Then, and if a query fails, the next second tries again. */
+#include "node/monitor/monitor_impl.h"
+
+#include "protocol/base/crc.h"
+
+#include <string.h>
+
+static bool is_value(const struct result *r, size_t row, const char *wanted)
+{
+    const char *value = row < r->nrows ? result_value(r, row, 0, NULL) : NULL;
+    return value && !strcmp(value, wanted);
+}
+
+static void binary_logs_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    const struct state_file *newest = state_file(cluster_state(m->cluster));
+    for (size_t row = 0; !status && newest && monitor_link_streams(m) && row < r->nrows; row++) {
+        if (is_value(r, row, newest->name)) {
+            LOCAL_BUF(entry, ENTRY_MAX);
+            entry_put_imported(&entry, m->purged_era, m->purged);
+            monitor_propose(m, &entry);
+            break;
+        }
+    }
+    monitor_next_step(m);
+}
+
+static void purged_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    const struct state *state = cluster_state(m->cluster);
+    const struct state_era *era = state_era(state);
+    bool is_source = !status && era && state->executed && r->ncols > 1 &&
+                     is_value(r, 0, era->origin.uuid);
+    const char *text = is_source ? result_value(r, 0, 1, NULL) : NULL;
+    uint32_t crc = text ? crc32c_of((uint32_t)era->id, text, strlen(text)) : 0;
+    if (text && crc != m->purged_held_crc && m->client && client_idle(m->client)) {
+        gtid_set_free(m->purged);
+        m->purged = monitor_parse_gtids(FLAVOUR_MYSQL, text);
+        m->purged_era = era->id;
+        if (m->purged && !gtid_set_subset(m->purged, state->executed)) {
+            monitor_query(m, "SHOW BINARY LOGS", binary_logs_answered);
+            return;
+        }
+        m->purged_held_crc = crc;
+    }
+    monitor_next_step(m);
+}
+
+void monitor_look_for_imported(struct monitor *m)
+{
+    if (m->client && client_idle(m->client) && !client_server(m->client)->is_mariadb) {
+        monitor_query(m, "SELECT @@GLOBAL.server_uuid, @@GLOBAL.gtid_purged", purged_answered);
+    }
+}
