@@ -566,3 +566,24 @@ def test_a_replica_with_a_named_channel_is_no_candidate(world, topology):
     topology.refused("named channel", "rejoin", replica)
     wait_until(lambda: "replication" in topology.conditions(replica))
     assert replica.replicates()
+
+
+@flavours(full=MARIADB)
+def test_status_reports_a_source_change_that_the_leader_cannot_end(world, topology):
+    def is_reported():
+        return "change_unfinished" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]]
+
+    def lock_cluster_account(word):
+        for (host,) in source.sql("SELECT Host FROM mysql.user WHERE User = 'holdfast'"):
+            source.locally(f"ALTER USER holdfast@'{host}' ACCOUNT {word}")
+
+    source = topology.source
+    lock_cluster_account("LOCK")  # so the cluster cannot follow this source again
+    runner = world.start(*topology.cluster[1].command(*topology.ops_words("switch", topology.heir, "--yes")),
+                         log="switch.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
+    wait_until(lambda: runner.paused)
+    runner.kill()
+    holds_for(lambda: source.read_only, 31)
+    holds_for(is_reported, 5)
+    lock_cluster_account("UNLOCK")
+    wait_until(lambda: not source.read_only and not is_reported(), 90)

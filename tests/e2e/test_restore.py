@@ -436,3 +436,19 @@ def test_a_replicas_backup_stays_usable_after_its_own_transaction_was_filled_in(
     spare.refused("newer than the point", "--until-gtid", too_early, "--yes")
     spare.restore("--until-gtid", point, "--yes")
     assert orders(spare) == 4
+
+
+@flavours(full=MYSQL)
+def test_a_restore_warns_if_the_backup_is_older_than_an_import_that_was_not_logged(world):
+    shop = Shop(world)
+    shop.source.add_admin()
+    older = shop.spare("older", copy_of=shop.source)
+    shop.order()
+    shop.source.sql("SET GLOBAL gtid_purged = '+aaaaaaaa-1111-1111-1111-111111111111:1-50'")
+    shop.cluster.wait_variable("gtid_imported", ":1-50$")
+    newer = shop.spare("newer")
+    newer.load_dump(shop.source)
+    point = shop.order()
+    assert "has imported" in older.restore("--until-gtid", point, "--yes").err
+    assert "has imported" not in newer.restore("--until-gtid", point, "--yes").err
+    assert orders(older) == orders(newer) == 2
