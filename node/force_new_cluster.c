@@ -179,6 +179,7 @@ static void show_loss(const struct recover *r)
             v.others == 1 ? "" : "s", v.list, majority, v.n, v.self ? "" : " (it is not a voter)",
             r->last_index);
         show_known_members(r);
+        printf("  If another node has survived, recover the one whose log is newer.\n");
     }
     printf(
         "\n  If %zu of the %zu voters can still be started with their data, start them instead: they are a majority, and nothing is lost.\n",
@@ -187,8 +188,8 @@ static void show_loss(const struct recover *r)
         "\nWhat happens next\n\n"
         "  A new cluster begins, with node %" PRIu64
         " as its only voter. It keeps everything in this node's log: binlog files, accounts, settings and the source.\n"
-        "  The source sees a new replica (with a new server_id and server_uuid). Members of the old cluster %s are refused if they come\n"
-        "  back: empty their data directories first. To let new members join: holdfast token create\n",
+        "  The source sees a new replica (with a new server_id and server_uuid). Keep the members of the old cluster %s from starting\n"
+        "  until their data directories are empty: a majority of them would go on beside the new cluster. To let new members join: holdfast token create\n",
         r->formation.self, r->formation.cluster);
     if (state_archive(r->state)->url[0]) {
         printf("  The archive is only read, until you run holdfast archive set again.\n");

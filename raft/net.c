@@ -150,6 +150,28 @@ static bool net_caller_has_new_address(const struct cluster *c, const struct for
            (!m || (h->address[0] && strcmp(m->address, h->address) != 0));
 }
 
+/* The caller is of another cluster. Has this node left that cluster by `holdfast recover`, and
+ * replaced the source since? Then the caller has to end.
+ *
+ * Example: the site with n1, n2 and db1 loses power. n3 is recovered, and db2 is promoted. When the
+ * power returns, n1 and n2 are a majority, and would open db1 as a second source.
+ *
+ * Before a source change the caller goes on: the recovery may be a mistake, and the old cluster may
+ * be the one that acknowledges a healthy source. */
+static bool net_caller_is_superseded(const struct cluster *c, const struct message_hello *h)
+{
+    bool has_replaced = false;
+    for (size_t i = 0; i < c->state->n_handovers; i++) {
+        const struct handover *change = &c->state->handovers[i];
+        has_replaced = has_replaced || (handover_is_final(change) &&
+                                        !strcmp(change->end.cluster, c->formation.cluster));
+    }
+    /* A recovery keeps the random part of the incarnation, and raises its counter. */
+    uint64_t own = formation_incarnation(&c->formation);
+    return has_replaced && INCARNATION_RANDOM(h->to_incarnation) == INCARNATION_RANDOM(own) &&
+           INCARNATION_COUNTER(h->to_incarnation) < INCARNATION_COUNTER(own);
+}
+
 static bool net_admit_hello(void *owner, const struct message_hello *h, struct message_refusal *why)
 {
     struct cluster *c = owner;
@@ -171,6 +193,14 @@ static bool net_admit_hello(void *owner, const struct message_hello *h, struct m
                               "node %" PRIu64 " is empty and is asking to join the cluster", c->id);
     }
     if (net_is_formed(c) && h->cluster[0] && strcmp(h->cluster, c->formation.cluster)) {
+        if (net_caller_is_superseded(c, h)) {
+            return message_refuse(
+                why, REFUSAL_RECOVERED,
+                "node %" PRIu64
+                " was recovered as a new cluster, which has replaced the source: node %" PRIu64
+                " must not run as a member of the old cluster %s. Its binlog files may have commits that the new cluster lacks. Save them, empty its data directory, and join the new cluster",
+                c->id, h->from, h->cluster);
+        }
         if (h->to_incarnation) {
             cluster_admit_claimed(c, h);
         }
@@ -329,6 +359,7 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
             net_give_up(c, why->text);
         }
         break;
+    case REFUSAL_RECOVERED: net_give_up_for_good(c, why->text); break;
     case REFUSAL_INCARNATION:
     case REFUSAL_LEVEL: net_give_up(c, why->text); break;
     /* The sender may not know yet that the cluster waits for this node, but perhaps the leader

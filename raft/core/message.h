@@ -113,6 +113,8 @@ enum refusal {
     REFUSAL_LOST,    /* the sender's log lacks entries that it once acknowledged */
     REFUSAL_LEVEL,   /* the sender's feature level is below the cluster's */
     REFUSAL_UNHEARD, /* the log of this node does not say yet that the sender is a member */
+    /* This node has left the sender's cluster by a recovery, and has replaced the source since. */
+    REFUSAL_RECOVERED,
 };
 
 struct message_refusal {

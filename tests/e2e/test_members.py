@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness import BUILD, MARIADB, MYSQL, NEWEST, flavours, holds_for, wait_for, wait_until
+from harness import BUILD, MARIADB, MYSQL, NEWEST, Topology, flavours, holds_for, wait_for, wait_until
 
 
 class Site:
@@ -368,3 +368,31 @@ def test_the_feature_level_rises_when_the_last_node_is_upgraded_and_then_keeps_o
     first.holdfast("member", "remove", 4, "--wait", "30")
     fourth.wait_exit()
     site.check_nothing_lost()
+
+
+def recover_and_start(node):
+    node.world.run(*recover_command(node), "--yes")
+    node.start()
+    wait_for(lambda: node.variables()["leader_id"], str(node.id))
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_a_lost_site_that_returns_does_not_open_its_old_source(world):
+    topology = Topology(world, gates=True)
+    topology.enable_failover()
+    *lost, survivor = topology.cluster
+    old, new, _ = topology.servers
+    survivor.wait_files_equal(old)
+    for process in (*lost, old, survivor):
+        process.kill()
+    recover_and_start(survivor)
+    topology.promote(new, "--yes")
+
+    old.start(wait=False)
+    for node in lost:
+        node.start(wait=False)
+    for node in lost:
+        assert node.wait_exit() != 0 and "has replaced the source" in node.log_text()
+    new.sql("CREATE DATABASE goes_on")
+    wait_for(topology.third.gtids, new.gtids())
+    assert "takes writes again" not in topology.cluster.log_text()
