@@ -396,3 +396,23 @@ def test_a_lost_site_that_returns_does_not_open_its_old_source(world):
     new.sql("CREATE DATABASE goes_on")
     wait_for(topology.third.gtids, new.gtids())
     assert "takes writes again" not in topology.cluster.log_text()
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_a_survivor_that_has_missed_a_source_change_does_not_open_the_old_source(world):
+    topology = Topology(world, gates=True).prepare()
+    cluster, (old, new, _) = topology.cluster, topology.servers
+    survivor = cluster.followers()[0]
+    survivor.stop()
+    topology.switch(new)
+    old.restart()
+    for node in cluster:
+        node.kill()
+    recover_and_start(survivor)
+    wait_until(lambda: "stays read-only" in survivor.log_text() or not old.read_only)
+    assert old.read_only
+
+    cluster.holdfast("source", "stop", "--yes")
+    topology.ops("protect", new, "--yes", check=False)  # one voter does not count as a protection
+    new.sql("CREATE DATABASE goes_on", timeout=20)
+    wait_for(lambda: survivor.gtids(new), new.gtids())

@@ -15,11 +15,13 @@
 #include "tools/ops/compare.h"
 #include "tools/ops/events.h"
 #include "tools/ops/known_servers.h"
+#include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 #include "tools/ops/source_change.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* Needs no privilege on the server. */
 static bool reopen_is_needed(struct run *r, struct server *s)
@@ -55,6 +57,20 @@ static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
     semi_sync_apply(r, s, &settings, false);
 }
 
+/* A cluster that was recovered from a lagging node may have missed a source change. Its source is
+ * then a replica by now, with the account that a rejoin has given it. */
+static void reopen_check_not_replaced(struct run *r, struct server *s)
+{
+    char user[32];
+    replica_account_name(s, user);
+    if (server_look_at_replication(r, s) && s->channels && !strcmp(s->source_user, user)) {
+        run_fail(
+            r,
+            "%s stays read-only, because it is set up as a replica of a node.\nIf another server is the source: holdfast source stop, and holdfast source protect HOST. Otherwise run there: STOP %s; RESET %s ALL",
+            s->name, server_replica_word(s), server_replica_word(s));
+    }
+}
+
 static bool reopen_restarted(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
@@ -70,6 +86,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
         known_server_alter(r, s->server_id, "SET starts_read_only = 0");
     }
     if (waits && may_open) {
+        reopen_check_not_replaced(r, s);
         run_read_status_and_gtids(r);
         source_change_open(r, s);
     } else if (s->flavour == FLAVOUR_MARIADB) {
