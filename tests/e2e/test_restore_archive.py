@@ -252,3 +252,30 @@ def test_after_a_reset_a_person_says_from_which_history_the_backup_is(world):
     s3.proxy.call(lambda request: time.sleep(0.3), "GET", times=100)
     spare.restore("--from", s3.url, *s3.options, "--era", 1)
     assert orders(spare) == 5
+
+
+@flavours(full=MARIADB, soak=BOTH)
+def test_an_archive_that_was_off_has_a_gap_only_if_transactions_are_missing(world):
+    def write_a_file():
+        last = shop.order(3)
+        source.sql("FLUSH BINARY LOGS")
+        cluster.leader().wait_files_equal(source, first=source.binlogs()[-1].name)
+        return last
+
+    shop, url = Shop(world), f"file://{world.dir}/archive"
+    cluster, source, spare = shop.cluster, shop.source, shop.spare()
+    (world.dir / "archive").mkdir()
+    start_archive(cluster, url)
+    for is_file_missed in (False, True):
+        last = write_a_file()
+        wait_archived(cluster, source)
+        cluster.holdfast("archive", "off")
+        if is_file_missed:
+            write_a_file()
+        purge_all(cluster, source)
+        start_archive(cluster, url)
+    write_a_file()
+    wait_archived(cluster, source)
+    spare.refused("has a gap", "--from", url)
+    spare.restore("--from", url, "--until-gtid", last)
+    assert orders(spare) == 6

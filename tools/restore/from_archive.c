@@ -46,6 +46,15 @@ static void note_gap(struct restore *x, const char *how, const struct archive_na
     forget_files(x->from);
 }
 
+/* The first file after `archive off` and `archive set` names no file before it. Then the GTIDs show
+ * that nothing is missing between the two. */
+static bool continues_by_gtids(const struct archive_file *older, const struct archive_file *file)
+{
+    return !file->previous.era && file->name.era == older->name.era && older->after &&
+           file->before && !gtid_set_is_empty(file->before) &&
+           gtid_set_equal(older->after, file->before);
+}
+
 /* Describes the next older file. */
 static void take_older_file(struct restore *x)
 {
@@ -64,7 +73,8 @@ static void take_older_file(struct restore *x)
         return;
     }
     const struct archive_name *previous = f->n ? &f->files[f->n - 1].previous : NULL;
-    if (previous && !archive_same_name(previous, name)) {
+    if (previous && !archive_same_name(previous, name) &&
+        !continues_by_gtids(&file, &f->files[f->n - 1])) {
         note_gap(x, previous->era ? "" : "the binlog after ", previous->era ? previous : name);
     } else if (previous && !file.is_closed) {
         note_gap(x, "the end of ", name);
