@@ -416,3 +416,24 @@ def test_a_survivor_that_has_missed_a_source_change_does_not_open_the_old_source
     topology.ops("protect", new, "--yes", check=False)  # one voter does not count as a protection
     new.sql("CREATE DATABASE goes_on", timeout=20)
     wait_for(lambda: survivor.gtids(new), new.gtids())
+
+
+@flavours(full=MARIADB)
+def test_a_new_member_waits_quietly_while_the_only_copy_of_a_file_is_damaged(world):
+    cluster = world.cluster(1)
+    source, node = world.followed_source(cluster), cluster[1]
+    source.sql("FLUSH BINARY LOGS; CREATE DATABASE shop")
+    node.wait_files_equal(source)
+    cluster.add_user("repl")  # causes a snapshot, so the new member has to fetch the files
+    time.sleep(4)
+    node.stop()
+    with open(node.binlogs()[0], "r+b") as file:
+        file.seek(600)
+        file.write(b"rot")
+    node.start()
+    new = cluster.new_node(2, node)
+    node.holdfast("member", "add", 2, new.raft_address, "--no-wait")
+    wait_until(lambda: "checksum" in new.log_text())
+    holds_for(lambda: new.log_text().count("checksum") < 50, 3)
+    node.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
+    wait_for(lambda: new.gtids(source), source.gtids())
