@@ -381,7 +381,7 @@ def test_a_lost_site_that_returns_does_not_open_its_old_source(world):
     topology = Topology(world, gates=True)
     topology.enable_failover()
     *lost, survivor = topology.cluster
-    old, new, _ = topology.servers
+    old, new, replica = topology.servers
     survivor.wait_files_equal(old)
     for process in (*lost, old, survivor):
         process.kill()
@@ -393,8 +393,8 @@ def test_a_lost_site_that_returns_does_not_open_its_old_source(world):
         node.start(wait=False)
     for node in lost:
         assert node.wait_exit() != 0 and "has replaced the source" in node.log_text()
-    new.sql("CREATE DATABASE goes_on")
-    wait_for(topology.third.gtids, new.gtids())
+    new.sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")
+    wait_for(replica.content, new.content())
     assert "takes writes again" not in topology.cluster.log_text()
 
 
@@ -402,12 +402,15 @@ def test_a_lost_site_that_returns_does_not_open_its_old_source(world):
 def test_a_survivor_that_has_missed_a_source_change_does_not_open_the_old_source(world):
     topology = Topology(world, gates=True).prepare()
     cluster, (old, new, _) = topology.cluster, topology.servers
-    survivor = cluster.followers()[0]
+    survivor = next(node for node in cluster if node.port != new.replica_status()["Source_Port"])
+    survivor.wait_files_equal(old)
     survivor.stop()
+    cluster.wait_protected()
     topology.switch(new)
     old.restart()
     for node in cluster:
-        node.kill()
+        if node is not survivor:
+            node.kill()
     recover_and_start(survivor)
     wait_until(lambda: "stays read-only" in survivor.log_text() or not old.read_only)
     assert old.read_only
@@ -422,18 +425,15 @@ def test_a_survivor_that_has_missed_a_source_change_does_not_open_the_old_source
 def test_a_new_member_waits_quietly_while_the_only_copy_of_a_file_is_damaged(world):
     cluster = world.cluster(1)
     source, node = world.followed_source(cluster), cluster[1]
-    source.sql("FLUSH BINARY LOGS; CREATE DATABASE shop")
+    source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (b LONGBLOB); FLUSH BINARY LOGS")
+    source.sql("INSERT INTO shop.t VALUES (REPEAT('x', 1000000)); " * 60)  # more than the node keeps in its log
     node.wait_files_equal(source)
-    cluster.add_user("repl")  # causes a snapshot, so the new member has to fetch the files
-    time.sleep(4)
-    node.stop()
     with open(node.binlogs()[0], "r+b") as file:
         file.seek(600)
         file.write(b"rot")
-    node.start()
     new = cluster.new_node(2, node)
     node.holdfast("member", "add", 2, new.raft_address, "--no-wait")
-    wait_until(lambda: "checksum" in new.log_text())
-    holds_for(lambda: new.log_text().count("checksum") < 50, 3)
+    wait_until(lambda: "fetching it again" in new.log_text(), 20)
+    holds_for(lambda: new.log_text().count("fetching it again") < 50, 3)
     node.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
     wait_for(lambda: new.gtids(source), source.gtids())

@@ -259,7 +259,7 @@ def test_an_archive_that_was_off_has_a_gap_only_if_transactions_are_missing(worl
     def write_a_file():
         last = shop.order(3)
         source.sql("FLUSH BINARY LOGS")
-        cluster.leader().wait_files_equal(source, first=source.binlogs()[-1].name)
+        wait_for(lambda: cluster.leader().binlogs()[-1].name, source.binlogs()[-1].name)
         return last
 
     shop, url = Shop(world), f"file://{world.dir}/archive"
@@ -269,7 +269,7 @@ def test_an_archive_that_was_off_has_a_gap_only_if_transactions_are_missing(worl
     for is_file_missed in (False, True):
         last = write_a_file()
         wait_archived(cluster, source)
-        cluster.holdfast("archive", "off")
+        cluster.holdfast("archive", "off", "--yes")
         if is_file_missed:
             write_a_file()
         purge_all(cluster, source)
