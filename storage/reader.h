@@ -36,9 +36,9 @@ enum {
     /* MariaDB, strict mode: the log has lower and higher numbers than the replica's GTID, but not
      * that GTID. */
     READER_HOLE = E_EXISTS,
-    /* MariaDB: the replica's position lacks a domain that the source has deleted, so it does not
-     * tell whether the replica has that domain's transactions. */
-    READER_DELETED_DOMAIN = E_REFUSED
+    /* MariaDB: the replica's position lacks a domain that the source's binlog does not show, so it
+     * does not tell whether the replica has that domain's transactions. */
+    READER_HIDDEN_DOMAIN = E_REFUSED
 };
 
 static inline bool reader_may_retry(int rv)

@@ -246,12 +246,15 @@ static bool has_own_domains_before(void *arg, const struct gtid_set *before)
     return !own || (!gtid_set_keep_related(own, arg) && gtid_set_within_position(own, arg));
 }
 
-/* MariaDB: refuses a position that lacks only domains which the source had deleted at that place.
+/* MariaDB: refuses a position that lacks only domains which the source's binlog did not show at
+ * that place, because the source had deleted them, or had applied them without logging them.
  *
  * Example: the source deletes domain 7, which ended at 7-1-9. A replica is then built from a dump,
- * at position 0-1-50. It has the rows of domain 7, and must not get 7-1-1 to 7-1-9 again. */
-static int refuse_deleted_domains(const struct filelist *files, size_t visible,
-                                  const struct gtid_set *have, struct errmsg *em)
+ * at position 0-1-50. It has the rows of domain 7, and must not get 7-1-1 to 7-1-9 again.
+ *
+ * A replica without a transaction of the new source may just lag, and is served. */
+static int refuse_hidden_domains(const struct filelist *files, size_t visible,
+                                 const struct gtid_set *have, struct errmsg *em)
 {
     LOCAL_GTIDS(before) = NULL;
     LOCAL_GTIDS(held) = NULL;
@@ -267,20 +270,23 @@ static int refuse_deleted_domains(const struct filelist *files, size_t visible,
         (rv = filelist_before(files, at, &held, em))) {
         return rv;
     }
+    LOCAL_GTIDS(known) = gtid_set_copy(have);
+    bool is_in_era = held && !gtid_set_keep_related(known, before) && !gtid_set_subset(known, held);
     char name[GTID_TEXT_SIZE] = "";
     struct gtid last, own;
     bool newest;
     for (at = 0; gtid_set_next(before, &at, &last, &newest);) {
         if (newest && !gtid_set_newest(have, last.domain, &own)) {
-            if (!reader_domain_is_deleted(held, before, last.domain)) {
+            if (!reader_domain_is_deleted(held, before, last.domain) &&
+                !(is_in_era && gtid_unlogged_in(before, last.domain))) {
                 return 0;
             }
             gtid_text(&last, name, sizeof name);
         }
     }
     return err_set(
-        em, READER_DELETED_DOMAIN,
-        "The replica's position lacks a GTID domain that was deleted on the source. If the replica has the transactions up to %s, add that GTID to its gtid_slave_pos",
+        em, READER_HIDDEN_DOMAIN,
+        "The replica's position lacks a GTID domain that is not in the source's binlog. If the replica has the transactions up to %s, add that GTID to its gtid_slave_pos",
         name);
 }
 
@@ -298,7 +304,7 @@ static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
     const struct filelist *files = sub->catalog->files;
     size_t visible = (size_t)(end->file->ordinal - sub->catalog->first) + 1;
     int rv = gtid_set_flavour(have) == FLAVOUR_MARIADB
-                 ? refuse_deleted_domains(files, visible, have, em)
+                 ? refuse_hidden_domains(files, visible, have, em)
                  : 0;
     rv = rv ? rv : filelist_search(files, visible, reader_has_all_before, (void *)have, &at, em);
     if (rv == E_NOTFOUND ||

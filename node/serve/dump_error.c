@@ -140,7 +140,7 @@ void dump_fail_purged(struct dump *d)
         buf_cstr(&have), buf_cstr(&lacking));
 }
 
-void dump_fail_deleted_domain(struct dump *d, const struct errmsg *why)
+void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why)
 {
     fail_with_text(d, PLACE_NONE, "%s", why->text);
 }

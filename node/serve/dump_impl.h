@@ -299,7 +299,7 @@ void dump_fail_limit(struct dump *d);
 void dump_fail_candidate(struct dump *d);
 void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why);
 void dump_fail_purged(struct dump *d);
-void dump_fail_deleted_domain(struct dump *d, const struct errmsg *why);
+void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why);
 /* reader_code: READER_DIVERGED or READER_HOLE */
 void dump_fail_gtid(struct dump *d, int reader_code, const struct gtid *gtid);
 void dump_fail_errant(struct dump *d, const struct gtid_set *gtids);

@@ -168,7 +168,7 @@ static void reader_not_opened(struct dump *d, int rv, const struct errmsg *em)
         dump_fail(d, d->position < EVENT_MAGIC_SIZE ? DUMP_ERROR_BELOW : DUMP_ERROR_NO_EVENT);
         break;
     case READER_PURGED: dump_fail_purged(d); break;
-    case READER_DELETED_DOMAIN: dump_fail_deleted_domain(d, em); break;
+    case READER_HIDDEN_DOMAIN: dump_fail_hidden_domain(d, em); break;
     default: dump_drop(d, rv, em); break;
     }
 }

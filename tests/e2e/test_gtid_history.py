@@ -62,6 +62,27 @@ def test_a_commit_that_no_replica_would_get_is_not_acknowledged(world):
     new.kill()
 
 
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_logged(world, topology):
+    old, new, copy = topology.servers
+    old.use_dump_programs()
+    old.sql(f"{ACCOUNTS}; INSERT INTO bank.accounts VALUES (1, 100)")
+    old.sql("SET gtid_domain_id = 7; UPDATE bank.accounts SET balance = 110")
+    old.sql("UPDATE bank.accounts SET balance = 5000")
+    new.catch_up(old)
+    new.sql("RESET MASTER")  # as if it was built from a dump
+    topology.switch(new)
+    new.sql("INSERT INTO bank.accounts VALUES (2, 0)")
+    topology.check_all_equal()
+
+    of_a_dump = new.value("SELECT @@gtid_binlog_pos")
+    copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{of_a_dump}'; START REPLICA")
+    wait_until(lambda: "add that GTID" in copy.replica_status()["Last_IO_Error"], 20)
+    topology.cluster.holdfast("replica", "add", copy.address, "--replace", "--from", new.address, "--yes",
+                              "--target-user", "ops")
+    topology.check_all_equal()
+
+
 # ---- MySQL
 
 @flavours(default=MYSQL, soak=OLDER)

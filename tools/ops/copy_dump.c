@@ -453,7 +453,16 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
     dump_open_reader(c, reader);
     server_ask(r, d, "DO GET_LOCK(CONCAT('" DUMP_LOCK "', CONNECTION_ID()), 0)");
     if (c->from_source && d->flavour == FLAVOUR_MARIADB) {
-        return exact_begin_unlocked_snapshot(r, reader);
+        /* A MariaDB source may have applied a domain as a replica, and never have logged it. */
+        struct gtid_set *gtids = exact_begin_unlocked_snapshot(r, reader);
+        struct gtid applied, logged;
+        for (size_t at = 0; d->applied && gtid_set_next(d->applied, &at, &applied, NULL);) {
+            if (!gtid_set_newest(gtids, applied.domain, &logged) &&
+                gtid_set_contains(r->held, &applied)) {
+                (void)gtid_set_add(gtids, &applied);
+            }
+        }
+        return gtids;
     }
     if (c->from_source && run_ok(r) && !r->options.dry_run) {
         struct gtid_set *gtids = exact_begin_unlocked_snapshot(r, reader);
