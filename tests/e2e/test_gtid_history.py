@@ -1,4 +1,6 @@
 """Servers whose GTIDs differ from what their binlogs show: after a restore, an import, or RESET MASTER."""
+import re
+
 import pytest
 
 from harness import MARIADB, MARIADB_11, MYSQL, OLDER, Topology, flavours, holds_for, wait_for, wait_until
@@ -80,6 +82,35 @@ def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_l
     wait_until(lambda: "add that GTID" in copy.replica_status()["Last_IO_Error"], 20)
     topology.cluster.holdfast("replica", "add", copy.address, "--replace", "--from", new.address, "--yes",
                               "--target-user", "ops")
+    topology.check_all_equal()
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_disk_snapshot_of_a_promoted_source_does_not_apply_its_commits_again(world, topology):
+    topology.switch(topology.heir)
+    source, copy = topology.source, topology.heir
+    source.sql("CREATE DATABASE bank; CREATE TABLE bank.payments (amount INT); INSERT INTO bank.payments VALUES (9)")
+    copy.stop()
+    source.pause()
+    copy.copy_data_from(source)
+    source.resume()
+    copy.start()
+    copy.sql(re.search("SET GLOBAL .*", topology.refused("ahead of its gtid_slave_pos", "rejoin", copy).err)[0])
+    topology.ops("rejoin", copy)
+    source.sql("INSERT INTO bank.payments VALUES (10)")
+    topology.check_all_equal()
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_an_old_source_ignores_its_position_from_another_history(world):
+    class Migrated(Topology):
+        def add_accounts(self):
+            self.source.sql("SET GLOBAL gtid_slave_pos = '0-99-5000'; RESET MASTER")
+            super().add_accounts()
+
+    topology = Migrated(world)
+    topology.switch(topology.heir)
+    topology.source.sql(ACCOUNTS)
     topology.check_all_equal()
 
 

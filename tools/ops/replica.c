@@ -130,27 +130,52 @@ void replica_put_source(const struct server *s, const struct env_addr *node,
     }
 }
 
-struct gtid_set *replica_current_position(const struct server *s, bool trusts_binlog)
+struct gtid_set *replica_current_position(const struct server *s, const struct gtid_set *held)
 {
     struct gtid_set *position = gtid_set_copy(s->applied);
     struct gtid logged, applied;
     bool newest;
     for (size_t at = 0; gtid_set_next(s->has, &at, &logged, &newest);) {
         if (newest &&
-            (!gtid_set_newest(s->applied, logged.domain, &applied) ||
-             (logged.gno > applied.gno && (trusts_binlog || logged.server == s->server_id)))) {
+            (!gtid_set_newest(s->applied, logged.domain, &applied) || logged.gno > applied.gno ||
+             (held && gtid_set_contains(held, &logged) && !gtid_set_contains(held, &applied)))) {
             (void)gtid_set_add(position, &logged);
         }
     }
     return position;
 }
 
-static void replica_put_position(const struct server *s, bool trusts_binlog, struct buf *sql)
+static void replica_put_position(const struct server *s, const struct gtid_set *held,
+                                 struct buf *sql)
 {
-    LOCAL_GTIDS(position) = replica_current_position(s, trusts_binlog);
+    LOCAL_GTIDS(position) = replica_current_position(s, held);
     buf_str(sql, "SET GLOBAL gtid_slave_pos = '");
     gtid_set_print_position(position, sql);
     buf_str(sql, "'");
+}
+
+/* MariaDB: the binlog of a server without a channel may be ahead of its gtid_slave_pos, by
+ * transactions of another server. On the copy of a source the binlog is right. On a replica that
+ * has crashed the position is. The wrong choice would repeat transactions or lose them. */
+static bool replica_check_position_is_clear(struct run *r, const struct server *s)
+{
+    if (!run_ok(r) || !s->applied || s->channels ||
+        changes_that_replaced(&r->changes, s->server_id)) {
+        return run_ok(r);
+    }
+    struct gtid logged, applied;
+    for (size_t at = 0; gtid_set_next(s->applied, &at, &applied, NULL);) {
+        if (gtid_set_newest(s->has, applied.domain, &logged) && logged.gno > applied.gno &&
+            logged.server != s->server_id) {
+            LOCAL_BUF(sql, RUN_TEXT_MAX);
+            replica_put_position(s, NULL, &sql);
+            return run_fail(
+                r,
+                "the binlog of %s is ahead of its gtid_slave_pos, so it is unknown which transactions it has.\nIf it is a copy of a source, with that source's binlog, run there: %s\nIf its gtid_slave_pos is right, run RESET MASTER there",
+                s->name, buf_cstr(&sql));
+        }
+    }
+    return true;
 }
 
 bool replica_continue_numbers(struct run *r, struct server *s)
@@ -163,7 +188,7 @@ bool replica_continue_numbers(struct run *r, struct server *s)
         if (!gtid_set_newest(s->has, applied.domain, &logged) || logged.gno < applied.gno) {
             /* Setting the position also raises the server's counters of sequence numbers. */
             LOCAL_BUF(sql, RUN_TEXT_MAX);
-            replica_put_position(s, true, &sql);
+            replica_put_position(s, NULL, &sql);
             return server_change(r, s, "%s", buf_cstr(&sql));
         }
     }
@@ -178,7 +203,8 @@ static void replica_put_point(const struct run *r, const struct server *s,
     if (s->channels) {
         buf_printf(sql, "STOP %s\n", server_replica_word(s));
     } else if (s->flavour == FLAVOUR_MARIADB) {
-        replica_put_position(s, changes_that_replaced(&r->changes, s->server_id) != NULL, sql);
+        replica_put_position(s, changes_that_replaced(&r->changes, s->server_id) ? r->held : NULL,
+                             sql);
         buf_str(sql, "\n");
     }
     replica_put_source(s, node, account, sql);
@@ -286,7 +312,7 @@ bool replica_follow_node(struct run *r, struct server *s)
     struct nodes nodes = {.n = 0};
     replica_account_name(s, user);
     if (!own_id_check_may_replicate(r, s) || !replica_check_gtids_complete(r, s) ||
-        !replica_confirm_relay_log(r, s)) {
+        !replica_check_position_is_clear(r, s) || !replica_confirm_relay_log(r, s)) {
         return false;
     }
     replica_find_node(r, s, NULL, &node);

@@ -155,7 +155,7 @@ static void change_skip_cut_numbers(struct run *r, struct server *s)
         const char *cut = r->changes.list[i].cut;
         while (gtid_next_cut(&cut, &first, &last) && first.server == s->server_id &&
                server_look(r, s)) {
-            LOCAL_GTIDS(position) = replica_current_position(s, true);
+            LOCAL_GTIDS(position) = replica_current_position(s, r->held);
             if (!gtid_set_newest(position, first.domain, &newest) || newest.gno < last) {
                 server_change(r, s, "SET SESSION gtid_domain_id = %" PRIu32, first.domain);
                 server_change(r, s, "SET SESSION gtid_seq_no = %" PRIu64, last + 1);
