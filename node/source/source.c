@@ -219,7 +219,7 @@ static void source_prepare(struct source *s)
     source_disconnect(s);
     source_set_probe(s, PROBE_NONE); /* gives up a probe that is under way */
     source_set_probe(s, source_probe_first(s));
-    s->found_file[0] = 0;
+    s->found_file[0] = s->successor[0] = 0;
     s->found_is_final = s->skip_logs = s->skip_base_name = false;
     source_phase(s, SOURCE_PREPARING);
     entry_noop(&b);

@@ -129,7 +129,8 @@ static void choose_before_file(struct source *s, size_t found)
 static void take_binary_logs(struct source *s)
 {
     const struct state_file *file = state_file(cluster_state(s->cluster));
-    bool is_another_server = source_is_another(s), counting = !file, next = false;
+    bool is_another_server = source_is_another(s),
+         counting = !file || (s->successor[0] && !is_another_server), next = false;
     const char *from = is_another_server ? s->found_file : file ? file->name : "";
     uint64_t held = is_another_server || !file ? 0 : file->size;
     for (size_t row = 0; row < s->result.nrows; row++) {
@@ -162,6 +163,9 @@ static const char *first_file(const struct source *s)
     const struct state_file *file = state_file(cluster_state(s->cluster));
     const char *start = s->settings.start;
     if (file && !source_is_another(s)) {
+        if (s->successor[0]) {
+            return s->successor;
+        }
         return source_newest_file_is_torn(s) && s->peer.next_file[0] ? s->peer.next_file
                                                                      : file->name;
     }
@@ -548,6 +552,8 @@ static void choose_probe(struct source *s)
     s->file[0] = 0;
     if (s->probe == PROBE_BEFORE) {
         snprintf(s->file, sizeof s->file, "%s", s->peer.before_file);
+    } else if (s->probe == PROBE_NEXT) {
+        snprintf(s->file, sizeof s->file, "%s", s->successor);
     } else if (s->probe != PROBE_FIND) {
         snprintf(s->file, sizeof s->file, "%s", state_file(state)->name);
         s->position = s->probe == PROBE_TAIL ? state->proof.last_start : EVENT_MAGIC_SIZE;

@@ -58,6 +58,8 @@ enum source_probe {
      * source? */
     PROBE_HEAD,
     PROBE_TAIL, /* Is the last transaction that we hold the same at the source? */
+    /* The source has purged our newest file. Does its next file begin with exactly our GTIDs? */
+    PROBE_NEXT,
     /* In which file must the dump begin, given a GTID set? The set is the setting `start`, or, if
      * the source is another server than before, everything that we hold. */
     PROBE_FIND,
@@ -178,6 +180,9 @@ struct source {
     struct entry_origin found_at;    /* the server on which found_file was found */
     /* A file that the source cannot read to its end ("torn"): see source_stream.c. "": none. */
     char torn_file[FILE_NAME_SIZE];
+    /* The file after our newest one, if the source has purged that one (PROBE_NEXT). "": it has
+     * not. */
+    char successor[FILE_NAME_SIZE];
     uint32_t probe_crc;
     uint64_t probe_got; /* bytes compared so far */
     struct source_peer peer;

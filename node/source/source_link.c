@@ -55,14 +55,15 @@ void source_phase(struct source *s, enum source_phase phase)
 }
 
 /* For each probe, the probes that may follow it, as bits. Besides these, each probe may end with
- * PROBE_NONE. PROBE_FIND may follow PROBE_HEAD or PROBE_TAIL, because each connection may reach
- * another server than the last one did. */
-static const unsigned next_probes[] = {[PROBE_NONE] = 1u << PROBE_HEAD | 1u << PROBE_FIND |
-                                                      1u << PROBE_BEFORE,
-                                       [PROBE_HEAD] = 1u << PROBE_TAIL | 1u << PROBE_FIND,
-                                       [PROBE_TAIL] = 1u << PROBE_FIND,
-                                       [PROBE_FIND] = 0,
-                                       [PROBE_BEFORE] = 0};
+ * PROBE_NONE. PROBE_FIND may follow PROBE_HEAD, PROBE_TAIL or PROBE_NEXT, because each connection
+ * may reach another server than the last one did. */
+static const unsigned next_probes[] = {
+    [PROBE_NONE] = 1u << PROBE_HEAD | 1u << PROBE_FIND | 1u << PROBE_BEFORE,
+    [PROBE_HEAD] = 1u << PROBE_TAIL | 1u << PROBE_NEXT | 1u << PROBE_FIND,
+    [PROBE_NEXT] = 1u << PROBE_FIND,
+    [PROBE_TAIL] = 1u << PROBE_FIND,
+    [PROBE_FIND] = 0,
+    [PROBE_BEFORE] = 0};
 
 void source_set_probe(struct source *s, enum source_probe probe)
 {

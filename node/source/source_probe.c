@@ -11,7 +11,10 @@
  *
  * The replicated state has what this comparison needs (raft/state/state.h). If something differs,
  * or if the source does not have the file or the position, the link stops: trying again cannot
- * help.
+ * help. There is one exception. The source may have purged our newest file when we had all of its
+ * transactions, as at its start after a long stop:
+ *
+ * - PROBE_NEXT: the file with the next number must begin with exactly the GTIDs that we hold.
  *
  * Two more probes find the file in which a dump by GTIDs has to begin:
  *
@@ -25,6 +28,7 @@
 #include "protocol/base/crc.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static struct gtid_set *parse_start_gtids(const struct source *s, enum flavour flavour)
@@ -110,6 +114,53 @@ static void compare_last_transaction(struct source *s, const uint8_t *event, siz
     source_next_connection(s);
 }
 
+static void refuse_missing_continuation(struct source *s, const char *detail)
+{
+    const struct state *state = cluster_state(s->cluster);
+    source_refused(
+        s,
+        "it does not have the continuation of %s, the newest file held here (up to %llu): it was purged before the cluster had copied it, reset, or lost in a crash. It says: %s",
+        state_file(state)->name, (unsigned long long)state->boundary, detail);
+}
+
+/* Begins PROBE_NEXT if the source does not know our newest file. False: the error is another one,
+ * or GTIDs could not show that we lack nothing. */
+static bool probe_next_file(struct source *s, const struct stream_packet *error)
+{
+    const struct state *state = cluster_state(s->cluster);
+    const char *dot = strrchr(s->file, '.');
+    if (s->probe != PROBE_HEAD || !strstr(error->message, "find first log file name") || !dot ||
+        s->peer.node_era || state->anonymous || state->anonymous_before || !state->executed ||
+        gtid_set_is_empty(state_logged(state))) {
+        return false;
+    }
+    snprintf(s->successor, sizeof s->successor, "%.*s.%06llu", (int)(dot - s->file), s->file,
+             strtoull(dot + 1, NULL, 10) + 1);
+    source_set_probe(s, PROBE_NEXT);
+    source_next_connection(s);
+    return true;
+}
+
+/* The head of a MySQL file may lack the last commit of the file before it (raft/state/state.c). So
+ * it proves nothing, unless the server has begun the file at its start: then `created` is set. */
+static void compare_next_head(struct source *s, const uint8_t *event, size_t n)
+{
+    LOCAL_GTIDS(before) = NULL;
+    if (event_gtid_state(&s->format, event, n, &before, NULL) || !before ||
+        !gtid_set_equal(before, state_logged(cluster_state(s->cluster))) ||
+        (s->peer.origin.flavour == FLAVOUR_MYSQL && !s->format.created)) {
+        refuse_missing_continuation(
+            s, "the file is unknown, and the next one does not show that nothing is missing");
+        return;
+    }
+    env_log(
+        s->loop, ENV_INFO,
+        "source: the newest file held here was purged there, but no transaction is missing next=%s",
+        s->successor);
+    source_set_probe(s, PROBE_NONE);
+    source_next_connection(s);
+}
+
 /* Ends the search of the files before found_file, the file that the source has named for our dump.
  * If a transaction that we lack begins in one of them, s->file is that file. Otherwise s->file
  * equals found_file. */
@@ -166,6 +217,10 @@ static void take_probe_event(struct source *s, const uint8_t *event, size_t n)
     } else if (s->probe == PROBE_BEFORE) {
         if (event_is_gtid(h.type)) {
             finish_probe_before(s);
+        }
+    } else if (s->probe == PROBE_NEXT) {
+        if (h.type != EVENT_FORMAT_DESCRIPTION && h.type != EVENT_START_ENCRYPTION) {
+            compare_next_head(s, event, n);
         }
     } else if (h.type == EVENT_START_ENCRYPTION && (h.log_pos == 0 || s->probe == PROBE_HEAD)) {
         return; /* not part of the file, or an event before the GTID state */
@@ -224,10 +279,9 @@ void source_probe_packet(struct source *s, const struct packet *p)
             source_refused(s, "it cannot send the binlog from start=%s on: %s", s->settings.start,
                            sp.message);
         } else if (source_permanent(&sp) && s->probe != PROBE_BEFORE) {
-            source_refused(
-                s,
-                "it does not have the continuation of %s, the newest file held here (up to %llu): it was purged before the cluster had copied it, reset, or lost in a crash. It says: %s",
-                s->file, (unsigned long long)cluster_state(s->cluster)->boundary, sp.message);
+            if (!probe_next_file(s, &sp)) {
+                refuse_missing_continuation(s, sp.message);
+            }
         } else {
             source_failed(s, (uint16_t)sp.code, "the source refuses: %s (%u)", sp.message, sp.code);
         }

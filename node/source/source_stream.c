@@ -224,6 +224,7 @@ static void propose_purged(struct source *s, const struct gtid_set *head)
  * time when the entry is applied counts. */
 static void propose_file(struct source *s, struct gtid_set *before)
 {
+    s->successor[0] = 0; /* the source has our newest file again */
     propose_purged(s, before);
     source_mark_unlogged(s, before);
     struct entry_file f = {.era = s->era, .origin = s->peer.origin, .before = before};

@@ -272,3 +272,27 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
     cluster.add_user("repl")
     from_the_start = world.replica(cluster.any())
     wait_for(from_the_start.content, source.content())
+
+
+@flavours(full=[MARIADB, MYSQL], soak=ALL)
+def test_a_source_may_purge_the_newest_file_of_the_cluster_if_no_transaction_is_missing(world):
+    def purge_unseen(action):
+        pair.stop_following()
+        action()
+        purge_all_but_the_newest(source)
+        node.holdfast("source", "start")
+
+    pair = Pair(world).start()
+    source, node = pair.source, pair.node
+    node.wait_files_equal(source)
+    purge_unseen(source.restart)
+    pair.wait_streaming()
+    pair.insert(20)
+    wait_for(pair.replica.content, source.content())
+
+    def commit_and_restart():
+        source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE missed")
+        source.restart()
+
+    purge_unseen(commit_and_restart)
+    pair.wait_refused("does not have the continuation")
