@@ -114,6 +114,22 @@ def test_an_old_source_ignores_its_position_from_another_history(world):
     topology.check_all_equal()
 
 
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_former_source_that_was_restored_beside_its_binlog_skips_no_commit(world, topology):
+    old, new, _ = topology.servers
+    old.sql(ACCOUNTS)
+    topology.switch(new)
+    of_the_backup = new.gtids()
+    new.sql("INSERT INTO bank.accounts VALUES (1, 100)")
+    old.catch_up(new)
+    old.sql(f"STOP REPLICA; RESET REPLICA ALL; SET GLOBAL gtid_slave_pos = '{of_the_backup}'")
+    old.locally("DELETE FROM bank.accounts")
+    topology.refused("run RESET MASTER there", "rejoin", old)
+    old.sql("RESET MASTER")
+    topology.ops("rejoin", old)
+    topology.check_all_equal()
+
+
 # ---- MySQL
 
 @flavours(default=MYSQL, soak=OLDER)

@@ -154,19 +154,25 @@ static void replica_put_position(const struct server *s, const struct gtid_set *
     buf_str(sql, "'");
 }
 
-/* MariaDB: the binlog of a server without a channel may be ahead of its gtid_slave_pos, by
- * transactions of another server. On the copy of a source the binlog is right. On a replica that
- * has crashed the position is. The wrong choice would repeat transactions or lose them. */
+/* MariaDB: the binlog of a server without a channel may be ahead of its gtid_slave_pos. On a
+ * replaced source, and on the copy of a source, the binlog is right. On a server that was restored
+ * beside its old binlog files, the position is. The wrong choice would repeat transactions or lose
+ * them. */
 static bool replica_check_position_is_clear(struct run *r, const struct server *s)
 {
     if (!run_ok(r) || !s->applied || s->channels ||
-        changes_that_replaced(&r->changes, s->server_id)) {
+        known_server_find(r, s->server_id).replaced_by) {
         return run_ok(r);
     }
     struct gtid logged, applied;
-    for (size_t at = 0; gtid_set_next(s->applied, &at, &applied, NULL);) {
-        if (gtid_set_newest(s->has, applied.domain, &logged) && logged.gno > applied.gno &&
-            logged.server != s->server_id) {
+    bool newest;
+    for (size_t at = 0; gtid_set_next(s->has, &at, &logged, &newest);) {
+        bool has_domain = gtid_set_newest(s->applied, logged.domain, &applied);
+        bool is_ahead = has_domain ? logged.gno > applied.gno : !gtid_set_is_empty(s->applied);
+        /* as a source that was promoted and replaced by hand */
+        bool has_written_since = logged.server == s->server_id &&
+                                 !(has_domain && applied.server == s->server_id);
+        if (newest && is_ahead && !has_written_since) {
             LOCAL_BUF(sql, RUN_TEXT_MAX);
             replica_put_position(s, NULL, &sql);
             return run_fail(
@@ -196,14 +202,13 @@ bool replica_continue_numbers(struct run *r, struct server *s)
 }
 
 /* Appends the statements of replica_point, each with a newline. */
-static void replica_put_point(const struct run *r, const struct server *s,
-                              const struct env_addr *node, const struct replica_account *account,
-                              struct buf *sql)
+static void replica_put_point(struct run *r, const struct server *s, const struct env_addr *node,
+                              const struct replica_account *account, struct buf *sql)
 {
     if (s->channels) {
         buf_printf(sql, "STOP %s\n", server_replica_word(s));
     } else if (s->flavour == FLAVOUR_MARIADB) {
-        replica_put_position(s, changes_that_replaced(&r->changes, s->server_id) ? r->held : NULL,
+        replica_put_position(s, known_server_find(r, s->server_id).replaced_by ? r->held : NULL,
                              sql);
         buf_str(sql, "\n");
     }
