@@ -246,21 +246,33 @@ static bool has_own_domains_before(void *arg, const struct gtid_set *before)
     return !own || (!gtid_set_keep_related(own, arg) && gtid_set_within_position(own, arg));
 }
 
+static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
+{
+    LOCAL_GTIDS(known) = gtid_set_copy(arg);
+    return has_own_domains_before(arg, before) &&
+           (!before || gtid_set_is_empty(before) ||
+            (!gtid_set_keep_related(known, before) && !gtid_set_subset(known, before)));
+}
+
 /* MariaDB: refuses a position that lacks only domains which the source's binlog did not show at
  * that place, because the source had deleted them, or had applied them without logging them.
  *
  * Example: the source deletes domain 7, which ended at 7-1-9. A replica is then built from a dump,
  * at position 0-1-50. It has the rows of domain 7, and must not get 7-1-1 to 7-1-9 again.
  *
- * A replica without a transaction of the new source may just lag, and is served. */
+ * `is_inside`: look at the file that has the replica's last transaction. Otherwise look at the file
+ * with which it would go on. Only a deleted domain counts there: a replica without a transaction of
+ * a new source may just lag. */
 static int refuse_hidden_domains(const struct filelist *files, size_t visible,
-                                 const struct gtid_set *have, struct errmsg *em)
+                                 const struct gtid_set *have, bool is_inside, struct errmsg *em)
 {
     LOCAL_GTIDS(before) = NULL;
     LOCAL_GTIDS(held) = NULL;
     struct filelist_file file;
     size_t at;
-    int rv = filelist_search(files, visible, has_own_domains_before, (void *)have, &at, em);
+    int rv = filelist_search(files, visible,
+                             is_inside ? has_more_of_own_domains : has_own_domains_before,
+                             (void *)have, &at, em);
     rv = rv ? rv : filelist_before(files, at, &before, em);
     if (rv || reader_has_all_before((void *)have, before)) {
         return rv == E_NOTFOUND ? 0 : rv;
@@ -270,15 +282,13 @@ static int refuse_hidden_domains(const struct filelist *files, size_t visible,
         (rv = filelist_before(files, at, &held, em))) {
         return rv;
     }
-    LOCAL_GTIDS(known) = gtid_set_copy(have);
-    bool is_in_era = held && !gtid_set_keep_related(known, before) && !gtid_set_subset(known, held);
     char name[GTID_TEXT_SIZE] = "";
     struct gtid last, own;
     bool newest;
     for (at = 0; gtid_set_next(before, &at, &last, &newest);) {
         if (newest && !gtid_set_newest(have, last.domain, &own)) {
             if (!reader_domain_is_deleted(held, before, last.domain) &&
-                !(is_in_era && gtid_unlogged_in(before, last.domain))) {
+                !(is_inside && gtid_unlogged_in(before, last.domain))) {
                 return 0;
             }
             gtid_text(&last, name, sizeof name);
@@ -303,9 +313,11 @@ static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
     }
     const struct filelist *files = sub->catalog->files;
     size_t visible = (size_t)(end->file->ordinal - sub->catalog->first) + 1;
-    int rv = gtid_set_flavour(have) == FLAVOUR_MARIADB
-                 ? refuse_hidden_domains(files, visible, have, em)
-                 : 0;
+    int rv = 0;
+    if (gtid_set_flavour(have) == FLAVOUR_MARIADB) {
+        rv = refuse_hidden_domains(files, visible, have, true, em);
+        rv = rv ? rv : refuse_hidden_domains(files, visible, have, false, em);
+    }
     rv = rv ? rv : filelist_search(files, visible, reader_has_all_before, (void *)have, &at, em);
     if (rv == E_NOTFOUND ||
         (!rv && catalog_place(sub->catalog, sub->catalog->first + at) == FILE_LOST)) {

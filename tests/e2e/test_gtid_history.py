@@ -78,8 +78,10 @@ def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_l
     topology.check_all_equal()
 
     of_a_dump = new.value("SELECT @@gtid_binlog_pos")
+    topology.switch(old)  # its files do show the domain
     copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{of_a_dump}'; START REPLICA")
     wait_until(lambda: "add that GTID" in copy.replica_status()["Last_IO_Error"], 20)
+    topology.switch(new)
     topology.cluster.holdfast("replica", "add", copy.address, "--replace", "--from", new.address, "--yes",
                               "--target-user", "ops")
     topology.check_all_equal()
