@@ -19,6 +19,7 @@
 #include "protocol/base/mem.h"
 #include "storage/reader.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
@@ -182,6 +183,25 @@ static void get_source(const struct sql_call *call, struct buf *out)
     }
 }
 
+/* For other clusters that follow this node: the GTIDs that the source of era @holdfast_era has,
+ * although its files do not show them. For MariaDB these are marks (see gtid_unlogged_marks). */
+static void get_unlogged(const struct sql_call *call, struct buf *out)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    const char *era = sql_vars_get(call->session->vars, "holdfast_era");
+    LOCAL_GTIDS(before) = NULL;
+    size_t at;
+    if (state->imported) {
+        gtid_set_print(state->imported, out);
+    } else if (era && filelist_find_era(state->files, strtoull(era, NULL, 10), &at) &&
+               !filelist_before(state->files, at, &before, NULL) && before) {
+        LOCAL_GTIDS(marks) = gtid_unlogged_take(before);
+        if (marks) {
+            gtid_set_print(marks, out);
+        }
+    }
+}
+
 static void get_position(const struct sql_call *call, struct buf *out)
 {
     const struct state *state = cluster_state(call->control->cluster);
@@ -269,6 +289,7 @@ static const struct sql_variable variables[] = {
     GET(have_ssl, ANY, TEXT, get_have_ssl),
     SETTINGS(SETTING) GET(holdfast_node_id, ANY, NUMBER, get_node_id),
     ASK(holdfast_source, ANY, TEXT, get_source),
+    ASK(holdfast_unlogged, ANY, TEXT, get_unlogged),
     GET(hostname, ANY, TEXT, get_hostname),
     CONST(in_transaction, MARIADB, NUMBER, FIXED, "0"),
     CONST(init_connect, ANY, TEXT, FIXED, ""),

@@ -39,6 +39,7 @@ enum source_fact {
     EXECUTED_GTIDS,
     OWNED_GTIDS,
     PURGED_GTIDS,
+    UNLOGGED_GTIDS,
     REPLICA_POSITION,
     LOG_SLAVE_UPDATES,
     READ_ONLY
@@ -333,6 +334,11 @@ static bool serves_an_era(const struct source *s)
     return s->peer.node_era != 0;
 }
 
+static bool serves_a_new_era(const struct source *s)
+{
+    return serves_an_era(s) && source_is_another(s);
+}
+
 static void build_era(struct source *s, struct buf *sql)
 {
     buf_printf(sql, "SET @holdfast_era= %" PRIu64, s->peer.node_era);
@@ -385,6 +391,7 @@ static void take_fact(struct source *s, enum source_fact fact)
     case EXECUTED_GTIDS: take_gtids(s, &peer->has); break;
     case OWNED_GTIDS: take_owned_gtids(s); break;
     case PURGED_GTIDS: take_gtids(s, &peer->purged); break;
+    case UNLOGGED_GTIDS: take_gtids(s, &peer->unlogged); break;
     case REPLICA_POSITION: take_gtids(s, &peer->applied); break;
     case LOG_SLAVE_UPDATES: peer->logs_own_only = off; break;
     case READ_ONLY:
@@ -438,6 +445,7 @@ static const struct source_query source_queries[] = {
     {FOR_BOTH, NULL, build_start, is_holdfast_node_for_first_dump, NO_FACT, ANY_ERROR},
     {FOR_BOTH, "SELECT @@GLOBAL.holdfast_source", NULL, is_holdfast_node, NODE_SOURCE, 1193},
     {FOR_BOTH, NULL, build_era, serves_an_era, NO_FACT, 0},
+    {FOR_BOTH, "SELECT @@GLOBAL.holdfast_unlogged", NULL, serves_a_new_era, UNLOGGED_GTIDS, 0},
     {FOR_BOTH, NULL, build_heartbeat, NULL, NO_FACT, 0},
     {FOR_BOTH,
      "SET @master_binlog_checksum= @@global.binlog_checksum, @source_binlog_checksum= @@global.binlog_checksum",

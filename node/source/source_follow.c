@@ -48,7 +48,8 @@ void source_forget_peer(struct source *s)
     gtid_set_free(s->peer.has);
     gtid_set_free(s->peer.applied);
     gtid_set_free(s->peer.purged);
-    s->peer.has = s->peer.applied = s->peer.purged = NULL;
+    gtid_set_free(s->peer.unlogged);
+    s->peer.has = s->peer.applied = s->peer.purged = s->peer.unlogged = NULL;
 }
 
 /* Can GTIDs prove which of our transactions the server has? */
@@ -154,7 +155,7 @@ void source_mark_unlogged(const struct source *s, struct gtid_set *before)
     if (before && s->peer.has && source_is_another(s) &&
         s->peer.origin.flavour == FLAVOUR_MARIADB) {
         LOCAL_GTIDS(marks) = gtid_unlogged_marks(cluster_state(s->cluster)->executed, s->peer.has);
-        gtid_unlogged_add(before, marks);
+        gtid_unlogged_add(before, s->peer.unlogged ? s->peer.unlogged : marks);
     }
 }
 

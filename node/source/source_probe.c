@@ -46,8 +46,14 @@ static struct gtid_set *parse_start_gtids(const struct source *s, enum flavour f
 
 struct gtid_set *source_probe_set(const struct source *s, enum flavour flavour)
 {
-    return source_is_another(s) ? gtid_set_copy(cluster_state(s->cluster)->executed)
-                                : parse_start_gtids(s, flavour);
+    if (!source_is_another(s)) {
+        return parse_start_gtids(s, flavour);
+    }
+    struct gtid_set *set = gtid_set_copy(cluster_state(s->cluster)->executed);
+    if (flavour == FLAVOUR_MYSQL && s->peer.unlogged) {
+        (void)gtid_set_union(set, s->peer.unlogged); /* no file could bring these */
+    }
+    return set;
 }
 
 enum source_probe source_probe_first(const struct source *s)

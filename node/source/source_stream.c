@@ -204,6 +204,24 @@ static void batch_add_bytes(struct source *s, const uint8_t *event, size_t n)
 
 /* ---- a new file ---- */
 
+static void propose_imported(struct source *s, uint64_t era, const struct gtid_set *gtids)
+{
+    LOCAL_BUF(entry, ENTRY_MAX);
+    entry_put_imported(&entry, era, gtids);
+    propose_entry(s, &entry, 0, 0, false);
+}
+
+/* The source is a node of another cluster, and a new era begins: takes over what that cluster's
+ * MySQL sources have imported, before the old era ends. */
+static void propose_imported_upstream(struct source *s)
+{
+    if (s->peer.origin.flavour == FLAVOUR_MYSQL && s->peer.unlogged &&
+        !gtid_set_is_empty(s->peer.unlogged)) {
+        propose_imported(s, s->era - 1, s->peer.unlogged);
+        gtid_set_clear(s->peer.unlogged);
+    }
+}
+
 /* The head of the cluster's first file may lack GTIDs that the source has purged (see
  * state_hold_unlogged). The entry also replaces that of an earlier try, maybe with another source.
  */
@@ -214,9 +232,7 @@ static void propose_purged(struct source *s, const struct gtid_set *head)
     s->peer.purged = NULL;
     if (!state_file(state) &&
         (state->imported || (purged && head && !gtid_set_subset(purged, head)))) {
-        LOCAL_BUF(entry, ENTRY_MAX);
-        entry_put_imported(&entry, s->era, purged);
-        propose_entry(s, &entry, 0, 0, false);
+        propose_imported(s, s->era, purged);
     }
 }
 
@@ -226,6 +242,7 @@ static void propose_file(struct source *s, struct gtid_set *before)
 {
     s->successor[0] = 0; /* the source has our newest file again */
     propose_purged(s, before);
+    propose_imported_upstream(s);
     source_mark_unlogged(s, before);
     struct entry_file f = {.era = s->era, .origin = s->peer.origin, .before = before};
     LOCAL_BUF(entry, ENTRY_MAX);

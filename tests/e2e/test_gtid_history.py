@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness import MARIADB, MARIADB_11, MYSQL, OLDER, Topology, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MARIADB_11, MYSQL, OLDER, PASSWORD, Topology, flavours, holds_for, wait_for, wait_until
 
 ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance INT)"
 
@@ -187,3 +187,29 @@ def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dum
     topology.switch(heir)
     heir.sql("INSERT INTO bank.accounts VALUES (1, 100)")
     topology.check_all_equal()
+
+
+# ---- a cluster that follows another one
+
+@flavours(full=BOTH)
+def test_a_second_cluster_learns_the_gtids_that_no_file_of_a_source_shows(world, topology):
+    upper, lower = topology.cluster, world.cluster(1, first_id=7)
+    first, second, third = topology.servers
+    upper.add_user("follower")
+    lower.holdfast("source", "set", f"host={upper.any().address}", "user=follower", "password=-", input=PASSWORD)
+    lower.holdfast("source", "start")
+    lower.add_user("repl")
+    replica = world.replica(lower.any())
+    first.sql(ACCOUNTS)
+    for server in (second, replica):
+        server.catch_up(first)
+    if first.is_mariadb:
+        second.sql("RESET MASTER")  # as if it was built from a dump
+    else:
+        for server in (*topology.servers, replica):
+            server.locally("SET GLOBAL gtid_purged = '+aaaaaaaa-1111-1111-1111-111111111111:1-50'")
+        upper.wait_variable("gtid_imported", ":1-50$")
+    for row, source in enumerate((second, third)):
+        topology.switch(source)
+        source.sql(f"INSERT INTO bank.accounts VALUES ({row}, 100)")
+        wait_for(replica.content, source.content(), 20)
