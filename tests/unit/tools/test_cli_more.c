@@ -409,7 +409,7 @@ static void what_a_server_lacks_is_brought(void)
     compensate(lacks, no_replica, "--wait=1", 1, "lacks 17 transactions", "is not a replica",
                POSITION IDENTIFY);
     compensate(lacks, channels, "--wait=1", 1, "lacks 17 transactions",
-               "replicates over 2 channels", LOOK);
+               "replicates over several channels", LOOK);
     /* the server has purged U2:1, which the cluster lacks, so the cluster could not follow it */
     gtid_purged = "@@GLOBAL.gtid_purged\n" U1 ":1-50," U2 ":1";
     compensate(errant, below, "--yes", 1, "has 2 transactions", "could not follow it",
