@@ -246,12 +246,15 @@ static bool has_own_domains_before(void *arg, const struct gtid_set *before)
     return !own || (!gtid_set_keep_related(own, arg) && gtid_set_within_position(own, arg));
 }
 
+/* Like has_own_domains_before, but the replica must also have a transaction after that place. */
 static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
 {
+    if (gtid_set_is_empty(arg) || !has_own_domains_before(arg, before)) {
+        return false;
+    }
     LOCAL_GTIDS(known) = gtid_set_copy(arg);
-    return has_own_domains_before(arg, before) &&
-           (!before || gtid_set_is_empty(before) ||
-            (!gtid_set_keep_related(known, before) && !gtid_set_subset(known, before)));
+    return !before || gtid_set_keep_related(known, before) || gtid_set_is_empty(known) ||
+           !gtid_set_subset(known, before);
 }
 
 /* MariaDB: refuses a position that lacks only domains which the source's binlog did not show at
