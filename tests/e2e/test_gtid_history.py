@@ -42,7 +42,9 @@ def test_a_new_source_continues_the_sequence_numbers_after_reset_master(world, w
     topology, new = reset_a_candidate(world)
     replica = topology.third
     if way == "switch":
-        topology.switch(new)
+        with new.connect() as backup:  # a dump of all databases holds this lock
+            backup.sql("BEGIN; SELECT * FROM mysql.gtid_slave_pos")
+            topology.switch(new)
     else:
         detach_by_hand(topology, new)
         topology.ops("protect", new, "--yes")
@@ -73,18 +75,22 @@ def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_l
     old.sql("UPDATE bank.accounts SET balance = 5000")
     new.catch_up(old)
     new.sql("RESET MASTER")  # as if it was built from a dump
-    topology.switch(new)
+    old.sql("SET GLOBAL read_only = ON")
+    topology.ops("release", "--yes")
+    topology.cluster.holdfast("source", "stop", "--yes")
+    new.sql("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF")  # a switchover would log the domain
+    topology.ops("protect", new, "--yes")
+    topology.ops("rejoin", old)
+    topology.update_roles()
     new.sql("INSERT INTO bank.accounts VALUES (2, 0)")
+    topology.cluster.holdfast("replica", "add", copy.address, "--replace", "--from", new.address, "--yes",
+                              "--target-user", "ops")
     topology.check_all_equal()
 
     of_a_dump = new.value("SELECT @@gtid_binlog_pos")
     topology.switch(old)  # its files do show the domain
     copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{of_a_dump}'; START REPLICA")
     wait_until(lambda: "add that GTID" in copy.replica_status()["Last_IO_Error"], 20)
-    topology.switch(new)
-    topology.cluster.holdfast("replica", "add", copy.address, "--replace", "--from", new.address, "--yes",
-                              "--target-user", "ops")
-    topology.check_all_equal()
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)

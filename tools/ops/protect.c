@@ -537,8 +537,11 @@ static void protect_run_steps(struct protection *p)
     struct run *r = p->r;
     struct server *s = p->s;
     struct account_hosts expiring = {.n = 0};
-    if (p->replaces_source) {
+    if (p->replaces_source && run_ok(r)) {
         replica_continue_numbers(r, s);
+        run_recover(
+            r,
+            "if RESET MASTER has run on this server, restart it before it writes to a GTID domain that its binlog lacks");
     }
     cluster_account_end_expiry_here(r, s, &p->account, &expiring);
     cluster_account_create(r, s, &p->account);

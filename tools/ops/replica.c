@@ -130,7 +130,12 @@ void replica_put_source(const struct server *s, const struct env_addr *node,
     }
 }
 
-struct gtid_set *replica_current_position(const struct server *s, const struct gtid_set *held)
+/* MariaDB: the last GTID of each domain that a server has applied or written. The caller frees it.
+ * gtid_current_pos is not enough: it ignores what was written under another server_id, as in the
+ * import of a binlog. For a present or former source give `held`, the cluster's GTIDs, otherwise
+ * NULL: its gtid_slave_pos may be left from another history. */
+static struct gtid_set *replica_current_position(const struct server *s,
+                                                 const struct gtid_set *held)
 {
     struct gtid_set *position = gtid_set_copy(s->applied);
     struct gtid logged, applied;

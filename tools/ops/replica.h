@@ -43,12 +43,7 @@ void replica_put_tls(const struct server *s, struct buf *sql);
 /* Appends the statements after which a replica can be protected as a source, each with a newline.
  * It stays read-only. */
 void replica_put_detach(const struct server *s, struct buf *sql);
-/* MariaDB: the last GTID of each domain that a server has applied or written. The caller frees it.
- * gtid_current_pos is not enough: it ignores what was written under another server_id, as in the
- * import of a binlog. For a present or former source give `held`, the cluster's GTIDs, otherwise
- * NULL: its gtid_slave_pos may be left from another history. */
-struct gtid_set *replica_current_position(const struct server *s, const struct gtid_set *held);
-/* For a new MariaDB source, whose replication is stopped: makes its GTIDs continue after those that
+/* For a MariaDB source that was promoted by hand: makes its GTIDs continue after those that
  * it has applied. After RESET MASTER it would count from 1, and its commits would look like old
  * ones. */
 bool replica_continue_numbers(struct run *r, struct server *s);

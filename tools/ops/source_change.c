@@ -144,24 +144,46 @@ static void change_decide(struct source_change *c)
     run_record(r, HANDOVER_FINAL);
 }
 
+/* MariaDB: unless the server's binlog has reached this sequence number in the domain, logs a
+ * transaction with the next number. It changes no data, and needs no lock that a backup could hold.
+ */
+static void change_log_after(struct run *r, struct server *s, uint32_t domain, uint64_t number)
+{
+    struct gtid newest;
+    if (!gtid_set_newest(s->has, domain, &newest) || newest.gno < number) {
+        server_change(r, s, "SET SESSION gtid_domain_id = %" PRIu32, domain);
+        server_change(r, s, "SET SESSION gtid_seq_no = %" PRIu64, number + 1);
+        server_change(r, s, "DROP TABLE IF EXISTS mysql.holdfast_commits_something");
+        server_ask(r, s, "SET SESSION gtid_domain_id = DEFAULT");
+    }
+}
+
+/* A MariaDB server from a dump, or after RESET MASTER, has applied domains that its binlog does not
+ * show. It might count from 1 there, and its own dumps would have a position without them. */
+static void change_log_all_domains(struct run *r, struct server *s)
+{
+    struct gtid applied;
+    for (size_t at = 0; run_ok(r) && s->read_only && s->applied && !s->channels &&
+                        gtid_set_next(s->applied, &at, &applied, NULL);) {
+        struct gtid end;
+        if (gtid_set_newest(r->held, applied.domain, &end) && gtid_equal(&end, &applied)) {
+            change_log_after(r, s, end.domain, end.gno);
+        }
+    }
+}
+
 /* `source rewind` may have cut transactions from this MariaDB server's binlog. Moves the server's
  * GTID sequence number past them. Otherwise the server would reuse their GTIDs, and a replica that
  * has the cut transactions would look like a correct one. */
 static void change_skip_cut_numbers(struct run *r, struct server *s)
 {
-    struct gtid first, newest;
+    struct gtid first;
     uint64_t last;
     for (size_t i = 0; s->flavour == FLAVOUR_MARIADB && i < r->changes.n; i++) {
         const char *cut = r->changes.list[i].cut;
         while (gtid_next_cut(&cut, &first, &last) && first.server == s->server_id &&
                server_look(r, s)) {
-            LOCAL_GTIDS(position) = replica_current_position(s, r->held);
-            if (!gtid_set_newest(position, first.domain, &newest) || newest.gno < last) {
-                server_change(r, s, "SET SESSION gtid_domain_id = %" PRIu32, first.domain);
-                server_change(r, s, "SET SESSION gtid_seq_no = %" PRIu64, last + 1);
-                server_change(r, s, "DROP TABLE IF EXISTS mysql.holdfast_commits_something");
-                server_ask(r, s, "SET SESSION gtid_domain_id = DEFAULT");
-            }
+            change_log_after(r, s, first.domain, last);
         }
     }
 }
@@ -178,6 +200,7 @@ bool source_change_open(struct run *r, struct server *s)
     /* After a crash the cluster takes the unacknowledged transactions, before any client sees them.
      */
     semi_sync_await_cluster(r, s);
+    change_log_all_domains(r, s);
     change_skip_cut_numbers(r, s);
     read_only_admit_clients(r, s);
     return read_only_allow_writes(r, s);
@@ -190,7 +213,6 @@ static void change_open_replica(struct run *r, struct server *s)
         replica_stop(r, s);
         server_change(r, s, "RESET %s ALL", server_replica_word(s));
     }
-    replica_continue_numbers(r, s);
     source_change_open(r, s);
     known_server_checked(r, s);
 }
