@@ -15,13 +15,11 @@
 #include "tools/ops/compare.h"
 #include "tools/ops/events.h"
 #include "tools/ops/known_servers.h"
-#include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 #include "tools/ops/source_change.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 /* Needs no privilege on the server. */
 static bool reopen_is_needed(struct run *r, struct server *s)
@@ -58,16 +56,25 @@ static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
 }
 
 /* A cluster that was recovered from a lagging node may have missed a source change. Its source is
- * then a replica by now, with the account that a rejoin has given it. */
+ * then a replica by now, and another server takes the writes. A channel alone proves nothing: it
+ * may be left from a promotion by hand, or lead to another cluster. */
 static void reopen_check_not_replaced(struct run *r, struct server *s)
 {
-    char user[32];
-    replica_account_name(s, user);
-    if (server_look_at_replication(r, s) && s->channels && !strcmp(s->source_user, user)) {
-        run_fail(
-            r,
-            "%s stays read-only, because it is set up as a replica of a node.\nIf another server is the source: holdfast source stop, and holdfast source protect HOST. Otherwise run there: STOP %s; RESET %s ALL",
-            s->name, server_replica_word(s), server_replica_word(s));
+    server_look_at_replication(r, s);
+    for (size_t i = 0; run_ok(r) && s->channels && i < r->n_servers; i++) {
+        LOCAL_SERVER(other);
+        if (r->servers[i].server_id == s->server_id || !r->servers[i].address[0]) {
+            continue;
+        }
+        r->connect_quickly = true;
+        if (!server_open(r, &other, r->servers[i].address)) {
+            run_recover(r, NULL);
+        } else if (other.server_id != s->server_id && !other.read_only && !other.channels) {
+            run_fail(
+                r,
+                "%s stays read-only, because it is a replica, and %s is writable. If that is the source: holdfast source stop && holdfast source protect %s. Otherwise make it read-only",
+                s->name, other.name, other.name);
+        }
     }
 }
 
@@ -86,8 +93,8 @@ static bool reopen_restarted(struct run *r, struct server *s)
         known_server_alter(r, s->server_id, "SET starts_read_only = 0");
     }
     if (waits && may_open) {
-        reopen_check_not_replaced(r, s);
         run_read_status_and_gtids(r);
+        reopen_check_not_replaced(r, s);
         source_change_open(r, s);
     } else if (s->flavour == FLAVOUR_MARIADB) {
         reopen_switch_semi_sync_on(r, s);
