@@ -406,6 +406,7 @@ def test_a_replica_by_position_does_not_rejoin_with_a_gap_in_its_gtids(world):
     shop.commit()
     wait_until(replica.gtids)
     shop.cluster.refused("twice", *shop.words("source", "rejoin", replica))
+    shop.cluster.refused("twice", *shop.words("compensate", replica, "--via", shop.cluster[1].address, "--yes"))
     assert replica.replicates() and not shop.is_below_a_node(replica)
 
     replica.sql(f"SET GLOBAL gtid_purged = '+{gtids}'")

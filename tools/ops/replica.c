@@ -206,6 +206,23 @@ bool replica_continue_numbers(struct run *r, struct server *s)
     return true;
 }
 
+/* A MySQL replica that reads by position may have the rows of GTIDs that it lacks, from a dump
+ * without GTIDs. By GTID it would get these transactions again. */
+static bool replica_check_gtids_complete(struct run *r, const struct server *s)
+{
+    if (!run_ok(r) || s->flavour != FLAVOUR_MYSQL || !s->channels || s->by_gtid) {
+        return run_ok(r);
+    }
+    LOCAL_GTIDS(lacking) = gtid_lacking(r->held, s->has, NULL);
+    if (gtid_set_equal(lacking, r->held) || gtid_lacking_is_gap(lacking, s->has)) {
+        run_fail(
+            r,
+            "%s reads by file and position, and its gtid_executed lacks older transactions, so by GTID it might apply them twice.\nIf it has their rows, add them to its gtid_purged. Otherwise switch it to GTIDs first",
+            s->name);
+    }
+    return run_ok(r);
+}
+
 /* Appends the statements of replica_point, each with a newline. */
 static void replica_put_point(struct run *r, const struct server *s, const struct env_addr *node,
                               const struct replica_account *account, struct buf *sql)
@@ -229,7 +246,8 @@ bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
     struct replica_account hidden = account ? *account : (struct replica_account){0};
     hidden.password = "...";
     /* With an account, replica_follow_node has asked before it changed anything. */
-    if (!run_ok(r) || (!account && !replica_confirm_relay_log(r, s))) {
+    if (!run_ok(r) ||
+        (!account && !(replica_check_gtids_complete(r, s) && replica_confirm_relay_log(r, s)))) {
         return false;
     }
     if (!s->channels && s->flavour == FLAVOUR_MARIADB && !server_look(r, s)) {
@@ -296,23 +314,6 @@ bool replica_lift_account_limit(struct run *r, const struct server *s)
     char user[32];
     replica_account_name(s, user);
     return run_change(r, "ALTER USER IF EXISTS '%s' TABLES ALL", user);
-}
-
-/* A MySQL replica that reads by position may have the rows of GTIDs that it lacks, from a dump
- * without GTIDs. By GTID it would get these transactions again. */
-static bool replica_check_gtids_complete(struct run *r, const struct server *s)
-{
-    if (!run_ok(r) || s->flavour != FLAVOUR_MYSQL || !s->channels || s->by_gtid) {
-        return run_ok(r);
-    }
-    LOCAL_GTIDS(lacking) = gtid_lacking(r->held, s->has, NULL);
-    if (gtid_set_equal(lacking, r->held) || gtid_lacking_is_gap(lacking, s->has)) {
-        run_fail(
-            r,
-            "%s reads by file and position, and its gtid_executed lacks older transactions, so by GTID it might apply them twice.\nIf it has their rows, add them to its gtid_purged. Otherwise switch it to GTIDs first",
-            s->name);
-    }
-    return run_ok(r);
 }
 
 bool replica_follow_node(struct run *r, struct server *s)
