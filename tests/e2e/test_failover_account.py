@@ -96,7 +96,7 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     if source.is_mariadb:  # a source change sends these only after some rewinds
         with log_in(source, name, password) as session:
             session.sql("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = 1000; "
-                        "DROP TABLE IF EXISTS mysql.holdfast_commits_something")
+                        "FLUSH QUERY CACHE")
 
     assert "source account --remove" in cluster.holdfast("source", "release", *ops).out
     cluster.holdfast("source", "account", "--remove")

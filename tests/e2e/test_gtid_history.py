@@ -42,8 +42,9 @@ def test_a_new_source_continues_the_sequence_numbers_after_reset_master(world, w
     topology, new = reset_a_candidate(world)
     replica = topology.third
     if way == "switch":
-        with new.connect() as backup:  # a dump of all databases holds this lock
-            backup.sql("BEGIN; SELECT * FROM mysql.gtid_slave_pos")
+        with new.connect() as dump, new.connect() as backup:
+            dump.sql("BEGIN; SELECT * FROM mysql.gtid_slave_pos")
+            backup.sql("BACKUP STAGE START; BACKUP STAGE BLOCK_DDL")
             topology.switch(new)
     else:
         detach_by_hand(topology, new)

@@ -41,9 +41,6 @@ static const struct privilege {
     {"SLAVE MONITOR", EVERYTHING, NEVER, 100509, NEEDED_TO_PROMOTE},
     {"SET USER", EVERYTHING, NEVER, 100502, NEEDED_TO_SWITCH},
     {"UPDATE", "`mysql`.`event`", NEVER, 0, NEEDED_BY_LEADER},
-    /* The table does not exist, and without CREATE the server refuses to grant anything on it. */
-    {"CREATE", "`mysql`.`holdfast_commits_something`", NEVER, 0, NEEDED_TO_PROMOTE},
-    {"DROP", "`mysql`.`holdfast_commits_something`", NEVER, 0, NEEDED_TO_PROMOTE},
 };
 
 /* Is there a line "VERB NAME, NAME" with this privilege, which goes on with `on`? */

@@ -145,15 +145,15 @@ static void change_decide(struct source_change *c)
 }
 
 /* MariaDB: unless the server's binlog has reached this sequence number in the domain, logs a
- * transaction with the next number. It changes no data, and needs no lock that a backup could hold.
- */
+ * transaction with the next number. Its statement changes no data. Unlike DDL, it does not wait for
+ * mariadb-backup. */
 static void change_log_after(struct run *r, struct server *s, uint32_t domain, uint64_t number)
 {
     struct gtid newest;
     if (!gtid_set_newest(s->has, domain, &newest) || newest.gno < number) {
         server_change(r, s, "SET SESSION gtid_domain_id = %" PRIu32, domain);
         server_change(r, s, "SET SESSION gtid_seq_no = %" PRIu64, number + 1);
-        server_change(r, s, "DROP TABLE IF EXISTS mysql.holdfast_commits_something");
+        server_change(r, s, "FLUSH QUERY CACHE");
         server_ask(r, s, "SET SESSION gtid_domain_id = DEFAULT");
     }
 }
