@@ -196,6 +196,18 @@ def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dum
     topology.check_all_equal()
 
 
+@flavours(full=BOTH)
+def test_a_source_that_is_promoted_by_hand_must_drop_its_old_channel(world, topology):
+    old, new, _ = topology.servers
+    new.catch_up(old)
+    old.kill()
+    topology.cluster.holdfast("source", "stop", "--yes")
+    new.sql("STOP REPLICA; SET GLOBAL read_only = OFF")
+    topology.refused("still has its channel", "protect", new, "--yes")
+    new.sql("RESET REPLICA ALL")
+    topology.ops("protect", new, "--yes")
+
+
 # ---- a cluster that follows another one
 
 @flavours(full=BOTH)

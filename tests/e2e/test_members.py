@@ -411,8 +411,10 @@ def test_a_survivor_that_has_missed_a_source_change_does_not_open_the_old_source
     for node in cluster:
         if node is not survivor:
             node.kill()
+    new.pause()  # a server that does not answer may be the source
     recover_and_start(survivor)
     wait_until(lambda: "stays read-only" in survivor.log_text() or not old.read_only)
+    new.resume()
     assert old.read_only
 
     cluster.holdfast("source", "stop", "--yes")
@@ -437,16 +439,3 @@ def test_a_new_member_waits_quietly_while_the_only_copy_of_a_file_is_damaged(wor
     holds_for(lambda: new.log_text().count("fetching it again") < 50, 3)
     node.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
     wait_for(lambda: new.gtids(source), source.gtids())
-
-
-@flavours(full=MARIADB, soak=MYSQL)
-def test_a_source_is_reopened_although_it_has_a_channel_from_its_time_as_a_replica(world):
-    topology = Topology(world, gates=True).prepare()
-    old, new, _ = topology.servers
-    new.catch_up(old)
-    old.kill()
-    topology.cluster.holdfast("source", "stop", "--yes")
-    new.sql("STOP REPLICA; SET GLOBAL read_only = OFF")
-    topology.ops("protect", new, "--yes")
-    new.restart()
-    wait_until(lambda: not new.read_only, 20)

@@ -160,7 +160,15 @@ static void protect_check_is_complete(struct protection *p)
                             : NULL;
     p->replaces_source = run_status(r, STATUS_source)[0] && !server_is_source(r, s);
     p->was_replica = known_server_find(r, s->server_id).address[0] && !server_is_source(r, s);
-    if (doubt) {
+    if (p->replaces_source && s->channels &&
+        strtoul(run_status(r, STATUS_source_server_id), NULL, 10)) {
+        LOCAL_BUF(sql, RUN_TEXT_MAX);
+        replica_put_detach(s, &sql);
+        run_fail(
+            r,
+            "%s still has its channel to %s. A restart would start it, and old transactions could overwrite new ones. Run there first:\n%s",
+            s->name, s->source, buf_cstr(&sql));
+    } else if (doubt) {
         run_fail(
             r,
             "%s must not become the source: %s.\nChoose another server. Only if there is none, and you accept the loss, let the cluster forget that:\n"

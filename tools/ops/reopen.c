@@ -15,11 +15,13 @@
 #include "tools/ops/compare.h"
 #include "tools/ops/events.h"
 #include "tools/ops/known_servers.h"
+#include "tools/ops/replica.h"
 #include "tools/ops/semi_sync.h"
 #include "tools/ops/source_change.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* Needs no privilege on the server. */
 static bool reopen_is_needed(struct run *r, struct server *s)
@@ -56,24 +58,26 @@ static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
 }
 
 /* A cluster that was recovered from a lagging node may have missed a source change. Its source is
- * then a replica by now, and another server takes the writes. A channel alone proves nothing: it
- * may be left from a promotion by hand, or lead to another cluster. */
+ * then a replica of a node by now. But a real source may also read from a node, of another cluster.
+ * So it is opened if all other known servers prove to be replicas. */
 static void reopen_check_not_replaced(struct run *r, struct server *s)
 {
-    server_look_at_replication(r, s);
-    for (size_t i = 0; run_ok(r) && s->channels && i < r->n_servers; i++) {
+    char user[32];
+    replica_account_name(s, user);
+    if (!server_look_at_replication(r, s) || !s->channels || strcmp(s->source_user, user) != 0) {
+        return;
+    }
+    r->connect_quickly = true;
+    for (size_t i = 0; run_ok(r) && i < r->n_servers; i++) {
+        const struct known_server *k = &r->servers[i];
         LOCAL_SERVER(other);
-        if (r->servers[i].server_id == s->server_id || !r->servers[i].address[0]) {
-            continue;
-        }
-        r->connect_quickly = true;
-        if (!server_open(r, &other, r->servers[i].address)) {
+        if (k->server_id != s->server_id && k->address[0] &&
+            !(server_open(r, &other, k->address) && other.channels)) {
             run_recover(r, NULL);
-        } else if (other.server_id != s->server_id && !other.read_only && !other.channels) {
             run_fail(
                 r,
-                "%s stays read-only, because it is a replica, and %s is writable. If that is the source: holdfast source stop && holdfast source protect %s. Otherwise make it read-only",
-                s->name, other.name, other.name);
+                "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: holdfast source stop && holdfast source protect %s. Otherwise remove the channel",
+                s->name, k->address, k->address);
         }
     }
 }
