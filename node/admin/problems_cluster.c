@@ -20,8 +20,8 @@ enum {
     SHORT_TIMEOUT_S = 10,
     DISK_SLOW_MS = 50,
     STALLED_S = 3,
-    CHANGE_S =
-        30,     /* seconds after which a source change is overdue, even if somebody works on it */
+    /* seconds after which a source change is overdue, even if somebody works on it */
+    CHANGE_S = 30,
     HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
 };
 

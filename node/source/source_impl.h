@@ -107,7 +107,8 @@ struct source_peer {
     struct gtid_set *has;
     struct gtid_set *applied; /* MariaDB: its gtid_slave_pos, what it has as a replica */
     struct gtid_set *purged;  /* MySQL: its gtid_purged, until the cluster has its first file */
-    /* From a node of another cluster, for a new era: its @@holdfast_unlogged. */
+    /* From a node of another cluster, for a new era: the GTIDs that this era's source has, although
+     * its files do not show them. */
     struct gtid_set *unlogged;
     bool writable, read_only; /* its read_only is off, or on; neither: unknown */
     bool logs_own_only;       /* MariaDB's log_slave_updates=OFF */

@@ -51,7 +51,7 @@ struct gtid_set *source_probe_set(const struct source *s, enum flavour flavour)
     }
     struct gtid_set *set = gtid_set_copy(cluster_state(s->cluster)->executed);
     if (flavour == FLAVOUR_MYSQL && s->peer.unlogged) {
-        (void)gtid_set_union(set, s->peer.unlogged); /* no file could bring these */
+        (void)gtid_set_union(set, s->peer.unlogged); /* imported GTIDs are in no file */
     }
     return set;
 }

@@ -40,7 +40,7 @@ bool missed_gtids_went_back(struct run *r, const struct server *s);
 /* MySQL: the GTIDs that a source has got without logging them. The caller frees the set. Needs the
  * status. */
 struct gtid_set *missed_imported(struct run *r);
-/* Does the server lack some of these? Then appends a phrase about that to `finding`. */
+/* Does the server lack imported GTIDs? Then appends a phrase about that to `finding`. */
 bool missed_put_imported(struct run *r, const struct server *s, struct buf *finding);
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missed_has_cause(struct run *r, struct server *s);

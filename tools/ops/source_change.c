@@ -236,7 +236,7 @@ static void change_demote_old(struct source_change *c)
         run_say(r, "  as holdfast source rejoin %s does", s->name);
         return;
     }
-    known_servers_read(r); /* so that it counts as a replaced source */
+    known_servers_read(r); /* the old source is marked as replaced by now */
     replica_follow_node(r, s);
     events_disable_on_old_source(r, s); /* the new source may lack one */
     missed_mark_replicas_of(r, s);

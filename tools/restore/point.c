@@ -235,7 +235,7 @@ static bool point_check_backup(struct restore *x)
     LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
     LOCAL_GTIDS(own) = gtid_set_copy(x->backup);
     (void)gtid_set_keep_related(related, x->r->held);
-    LOCAL_GTIDS(imported) = missed_imported(x->r); /* they have no place in the binlog */
+    LOCAL_GTIDS(imported) = missed_imported(x->r); /* in no file, so never after the point */
     (void)gtid_set_subtract(imported, x->point.gtids);
     (void)gtid_set_subtract(related, imported);
     if (missed_put_imported(x->r, &x->server, &text)) {
