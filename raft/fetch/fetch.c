@@ -728,7 +728,8 @@ static void fetch_on_finished(struct fetch *f, bool right)
             return;
         }
         f->wrong_sums++;
-        /* If every member has sent it wrong, pause before each further attempt. */
+        /* If every member's copy of the file has had a wrong checksum, pause before each further
+         * attempt. */
         uint64_t ids[FETCH_PEERS];
         size_t n = f->handler->peers(f->owner, ids, FETCH_PEERS);
         for (size_t i = 0; i < n && f->wrong_sums > n; i++) {

@@ -241,9 +241,11 @@ static struct gtid_set *state_remaining_marks(const struct state *s)
 }
 
 /* MariaDB's FLUSH BINARY LOGS DELETE_DOMAIN_ID begins a file whose head lacks a domain. The cluster
- * keeps that domain, because a lagging replica or a restore may still need its transactions. The
- * domain gets a mark in *marks, because the source has applied it without showing it. It also gets
- * a peak, because a server's GTIDs no longer tell whether it has these transactions. */
+ * keeps that domain, because a lagging replica or a restore may still need its transactions.
+ *
+ * Adds the domain to *marks, which tell readers that the source's binlog does not show it. Also
+ * adds it to s->peaks, which block source changes: a candidate's GTIDs no longer tell whether it
+ * has the domain's transactions. */
 static void state_note_deleted_domains(struct state *s, const struct gtid_set *head,
                                        struct gtid_set **marks)
 {

@@ -67,9 +67,9 @@ struct state {
     struct gtid_set *logged;
     /* GTID state in the head of the newest file; NULL: the same as file.before */
     struct gtid_set *head;
-    /* MariaDB: for each domain whose sequence numbers have gone back, or that the source has
-     * deleted, the newest GTID before that. It stays until a higher number is logged. May be NULL.
-     */
+    /* MariaDB: a *peak* is the last GTID of a domain before the source repeated old sequence
+     * numbers there, or deleted the domain. It blocks unattended source changes until the source
+     * logs a higher number. May be NULL. */
     struct gtid_set *peaks;
     /* MySQL: the part of `executed` that a source got without logging it, as by SET GLOBAL
      * gtid_purged in a dump. No replica can get it from a node. Before the first file: the source's

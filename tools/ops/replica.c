@@ -174,7 +174,8 @@ static bool replica_check_position_is_clear(struct run *r, const struct server *
     for (size_t at = 0; gtid_set_next(s->has, &at, &logged, &newest);) {
         bool has_domain = gtid_set_newest(s->applied, logged.domain, &applied);
         bool is_ahead = has_domain ? logged.gno > applied.gno : !gtid_set_is_empty(s->applied);
-        /* It has been a source since it last replicated, so its binlog is right. */
+        /* A server that has written as a source since it last replicated has all that its binlog
+         * shows. */
         bool has_written_since = logged.server == s->server_id &&
                                  !(has_domain && applied.server == s->server_id);
         if (newest && is_ahead && !has_written_since) {
