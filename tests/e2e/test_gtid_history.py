@@ -1,9 +1,11 @@
 """Servers whose GTIDs differ from what their binlogs show: after a restore, an import, or RESET MASTER."""
 import re
+import shutil
 
 import pytest
 
 from harness import BOTH, MARIADB, MARIADB_11, MYSQL, OLDER, PASSWORD, Topology, flavours, holds_for, wait_for, wait_until
+from harness.unattended import Unattended
 
 ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance INT)"
 
@@ -137,6 +139,43 @@ def test_a_former_source_that_was_restored_beside_its_binlog_skips_no_commit(wor
     old.sql("RESET MASTER")
     topology.ops("rejoin", old)
     topology.check_all_equal()
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+@pytest.mark.parametrize("has_gate", [False, True], ids=["no_gate", "gate"])
+def test_a_dead_source_that_was_restored_beside_its_binlog_is_compared_in_full(world, has_gate):
+    """Its binlog shows a commit that its tables lack. The first 100 rows, which are always compared, agree."""
+    topology = Unattended(world) if has_gate else Topology(world).prepare()
+    old, new, third = topology.servers
+    backup = world.dir / "backup"
+    old.sql(f"{ACCOUNTS}; INSERT INTO bank.accounts SELECT seq, 0 FROM bank.seq_1_to_200")
+    third.catch_up(old)
+    third.stop()
+    world.run("cp", "-r", "--sparse=always", third.dir / "data", backup)
+    for name in "master.info", "relay-log.info":
+        (backup / name).unlink()
+    third.start()
+    third.sql("START REPLICA")
+    old.sql("INSERT INTO bank.accounts VALUES (201, 0)")
+    if has_gate:
+        topology.wait_whole()
+        topology.switch_off(old)
+        wait_for(lambda: topology.change()["step"], "done", 60)
+        topology.update_roles()
+    else:
+        topology.wait_rewindable()
+        old.kill()
+        topology.promote(new)
+    shutil.rmtree(old.dir / "data")
+    backup.rename(old.dir / "data")
+    old.start()
+    if has_gate:  # now only the gate can tell that this is a backup
+        old.sql("SET GLOBAL gtid_slave_pos = ''")
+    for _ in range(2):  # the first try overwrites the backup's gtid_slave_pos
+        topology.refused("accounts. differs", "rejoin", old)
+    old.locally("INSERT INTO bank.accounts VALUES (201, 0)")
+    topology.ops("rejoin", old)
+    topology.ops("prepare", old, "--yes")
 
 
 # ---- MySQL

@@ -119,8 +119,9 @@ struct rejoining {
     struct server *s;
     struct known_server known;
     enum compare_scope scope;
-    bool is_filtered; /* it has that mark, and this run is to remove it */
-    bool differs;     /* the run has failed, and trying again will not help */
+    bool may_be_restored; /* from a backup; it then gets the mark `filtered` (missed.h) */
+    bool is_filtered;     /* it has that mark, and this run is to remove it */
+    bool differs;         /* the run has failed, and trying again will not help */
 };
 
 static void rejoin_check_cluster(struct run *r, const struct server *s)
@@ -147,12 +148,36 @@ static void rejoin_check_unattended(struct rejoining *j)
     }
 }
 
+/* MariaDB: does gtid_slave_pos name one of the server's own commits, but not its last? That
+ * happens if a replica's backup is restored beside the server's binlog files. */
+static bool rejoin_position_looks_restored(const struct server *s)
+{
+    struct gtid applied, logged;
+    for (size_t at = 0; s->applied && gtid_set_next(s->applied, &at, &applied, NULL);) {
+        if (applied.server == s->server_id && gtid_set_newest(s->has, applied.domain, &logged) &&
+            logged.gno > applied.gno) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The short comparison of an old source assumes that it still has its own data directory. Its gate
+ * reports another one as a refusal. */
+static bool rejoin_may_be_restored(const struct rejoining *j)
+{
+    return j->known.replaced_by && !j->s->channels && !j->r->options.unattended &&
+           (j->known.refusal[0] || rejoin_position_looks_restored(j->s));
+}
+
 static void rejoin_choose_scope(struct rejoining *j)
 {
     struct run *r = j->r;
     const struct change *change = changes_that_replaced(&r->changes, j->s->server_id);
     j->is_filtered = r->options.unattended ? missed_check(r, j->s) == MISSED_MARKED
                                            : missed_check_before_move(r, j->s);
+    j->may_be_restored = !j->options->no_checksum && rejoin_may_be_restored(j);
+    j->is_filtered = j->is_filtered || j->may_be_restored;
     /* It may be meant to differ, and a comparison would stop its replication. */
     if (j->is_filtered && missed_has_cause(r, j->s)) {
         report_warn(
@@ -197,6 +222,11 @@ static void rejoin_replicate(struct rejoining *j)
         report_warn(
             "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast source check %s lists them",
             s->name, s->name);
+    }
+    /* Store the doubt, because the next steps remove the signs of a restore, and may then fail. */
+    if (j->may_be_restored && known_server_alter(r, s->server_id, "SET filtered = 1")) {
+        run_say(r, "%s may have been restored from a backup, so all tables have to be compared.",
+                s->name);
     }
     run_say(r, "Make %s a replica:", s->name);
     if (!s->channels) {
