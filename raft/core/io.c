@@ -670,7 +670,7 @@ int rio_open(struct env *loop, const char *dir, const struct rio_handler *handle
     }
     if (rio->found.torn) {
         env_log(loop, ENV_WARN,
-                "wal: removed an unfinished last write (it was never acknowledged) last_index=%llu",
+                "wal: removed a last write that was unfinished or damaged last_index=%llu",
                 (unsigned long long)rio->next_index - 1);
     }
     *out = rio;

@@ -5,7 +5,8 @@
  * block by block, for a record of a later write than the one that may be torn. If there is one,
  * acknowledged records were damaged: E_CORRUPT. Otherwise the log ends there, or a crash tore the
  * last write. A torn write was never acknowledged, and is zeroed. Then the file is synced, so that
- * everything that was kept is there at the next start too.
+ * everything that was kept is there at the next start too. Damage to the end of the log looks the
+ * same here; only a node that knows how long this log was can tell the difference.
  *
  * The directory is synced first. The node may have been killed after it had renamed a segment and
  * before it had synced that. Without this sync, a later power failure could take back the segment's
