@@ -491,6 +491,9 @@ static uint64_t read_highest_of_majority(const struct cluster *c, uint64_t round
 
 void cluster_read_look(struct cluster *c)
 {
+    if (c->closing) { /* storage takes no more work; cluster_report_close cancels the reads */
+        return;
+    }
     uint64_t now = env_now(c->loop);
     for (struct waiter *r = c->reports->reads.first, *next; r; r = next) {
         next = r->next;

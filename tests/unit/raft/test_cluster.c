@@ -29,6 +29,8 @@ struct rig {
     bool torn;          /* the last entry ends inside a transaction */
     uint64_t cut_after; /* ns; that transaction is cut this long after its entry was stored */
     bool cut;
+    bool reads_at_stop; /* a cluster_read begins just before the node stops */
+    int read_status;
 };
 
 /* The life of one process. After the process was killed, its callbacks must not count. */
@@ -202,6 +204,12 @@ static void closed(void *arg)
     sim_exit(process);
 }
 
+static void read_done(void *arg, int status)
+{
+    struct rig *rig = arg;
+    rig->read_status = status;
+}
+
 static void rig_stop(struct sim_process *process, void *arg)
 {
     struct life *life = sim_process_get(process);
@@ -209,6 +217,9 @@ static void rig_stop(struct sim_process *process, void *arg)
     if (life) {
         sim_process_set(process, NULL);
         env_timer_close(&life->cut);
+        if (life->rig->reads_at_stop) {
+            cluster_read(life->cluster, read_done, life->rig);
+        }
         cluster_close(life->cluster, closed, life);
     } else {
         sim_exit(process);
@@ -313,6 +324,21 @@ static void log_stays_small(void)
     mem_free(rig.history);
 }
 
+static void a_stop_cancels_a_waiting_read(void)
+{
+    struct rig rig = {.sim = sim_new(unit_seed()),
+                      .history = mem_new(BYTES_MAX),
+                      .left = 3,
+                      .reads_at_stop = true};
+    sim_on_failure(rig.sim, failure, NULL);
+    rig.host = sim_host_new(rig.sim, "a");
+    run(&rig);
+    UNIT_INT(rig.read_status, E_CANCELED);
+    UNIT_TRUE(!sim_failed(rig.sim));
+    sim_free(rig.sim);
+    mem_free(rig.history);
+}
+
 static bool is_cut(void *arg)
 {
     return ((struct rig *)arg)->cut;
@@ -364,4 +390,5 @@ static void a_manifest_does_not_name_what_was_cut(void)
 }
 
 UNIT_MAIN("cluster", UNIT_TEST(survives_crashes_at_any_file_call), UNIT_TEST(log_stays_small),
+          UNIT_TEST(a_stop_cancels_a_waiting_read),
           UNIT_TEST(a_manifest_does_not_name_what_was_cut))
