@@ -2,7 +2,7 @@
 import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, Haproxy, SickDisk, Topology,
-                     check_times, flavours, limit, now, rounds, wait_until)
+                     check_times, flavours, holds_for, limit, now, rounds, wait_until)
 
 
 def switch_under_load(world, count):
@@ -31,6 +31,17 @@ def test_clients_follow_a_switchover_through_haproxy(world):
 @flavours(full=MYSQL, soak=NEWEST)
 def test_a_switchover_stops_clients_for_a_fraction_of_a_second(world):
     check_times("longest pause of a client", switch_under_load(world, 10), median=0.5, worst=2)
+
+
+@flavours(full=MARIADB)
+def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world):
+    topology = Topology(world).prepare()
+    topology.cluster.holdfast("source", "stop", "--yes")
+    topology.refused("does not get the binlog", "switch", topology.heir)
+    switchover = world.background(topology.switch, topology.heir)
+    holds_for(lambda: not switchover.done(), 0.5)
+    topology.cluster.holdfast("source", "start")
+    switchover.result(60)
 
 
 @flavours(default=MYSQL, full=MARIADB, soak=NEWEST)

@@ -15,9 +15,20 @@
 #include <stdlib.h>
 
 enum {
+    CONNECT_S = 3,       /* for a new leader to connect to the source */
     CATCH_UP_S = 5,      /* for the new source to nearly catch up, before anything is changed */
     LONG_STATEMENT_S = 2 /* a statement that has run this long would delay read_only */
 };
+
+static bool switch_read_cluster(struct run *r)
+{
+    double until = clock_seconds() + CONNECT_S;
+    while (run_read_cluster(r) && run_source_phase(r) != SOURCE_STREAMING &&
+           clock_seconds() < until) {
+        clock_nap();
+    }
+    return run_ok(r);
+}
 
 static void switch_check_cluster(struct run *r, const char *from)
 {
@@ -152,7 +163,7 @@ void switch_source(struct run *r, const struct candidate_options *options)
     LOCAL_SOURCE_CHANGE(c) = {.r = r, .planned = true};
     LOCAL_CANDIDATES(candidates);
     struct env_addr node;
-    if (!server_prepare_login(r, options->named) || !run_read_cluster(r)) {
+    if (!server_prepare_login(r, options->named) || !switch_read_cluster(r)) {
         return;
     }
     snprintf(c.from, sizeof c.from, "%s", run_status(r, STATUS_source));
