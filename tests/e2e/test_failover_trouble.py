@@ -371,11 +371,14 @@ def test_a_candidate_that_cannot_reach_its_node_catches_up_from_another(world):
     topology = Topology(world, network=network).prepare()
     heir = topology.heir
     host = heir.replica_status()["Source_Host"]
+    other = next(node for node in topology.cluster if node.host != host)
+    topology.cluster.holdfast("setting", "set", "fastest_leader=off")
+    if topology.cluster.leader() is not other:  # the leader has to reach the candidate: see docs/limits.md
+        topology.cluster.holdfast("member", "lead", str(other.id))
     network.cut(heir, next(node for node in topology.cluster if node.host == host))
     topology.source.sql("CREATE DATABASE last")
     topology.wait_rewindable()
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    other = next(node for node in topology.cluster if node.host != host)
     other.holdfast(*topology.ops_words("promote", heir, "--wait", "30"))
     assert heir.sql("SHOW DATABASES LIKE 'last'")
