@@ -613,6 +613,14 @@ def test_a_generated_value_is_never_cut(shop):
         assert shop.undo(mistake, later, *APPLY)["ok"]
 
 
+@flavours(full=[MARIADB, MARIADB_11])
+def test_generated_values_come_back_if_the_mistake_begins_with_an_insert(shop):
+    """MariaDB 11.8 logs generated columns for an INSERT, but not for an UPDATE or a DELETE."""
+    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED); INSERT INTO t (id, a) VALUES (1, 1)")
+    for change in "UPDATE t SET a = 5", "DELETE FROM t WHERE id = 1":
+        shop.check_undone(f"BEGIN; INSERT INTO t (id, a) VALUES (2, 2); {change}; COMMIT")
+
+
 @flavours(full=[MYSQL, MYSQL_5_7])  # MariaDB does not log the stored value; see "Limits" on the page
 def test_a_generated_value_of_another_time_zone_is_right_or_refused(shop):
     shop.sql("SET GLOBAL time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KEY, at TIMESTAMP NULL, "

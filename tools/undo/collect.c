@@ -132,6 +132,7 @@ static bool check_images(struct undo *u, struct table *t, const struct log_item 
 {
     enum rows_kind kind = item->rows.kind;
     bool hides_cascades = !(item->rows.flags & (ROWS_NO_FOREIGN_KEY_CHECKS | ROWS_CASCADES_LOGGED));
+    generated_reconsider(u, t, &item->rows);
     generated_mark(u, t);
     t->has[kind] = true;
     t->has_unlogged_deletes = t->has_unlogged_deletes || (hides_cascades && kind == ROWS_DELETE);

@@ -20,7 +20,7 @@ static bool server_computes_them(const struct undo *u, const struct table *t,
     if (u->source.flavour == FLAVOUR_MYSQL) {
         return u->source.version >= 80020;
     }
-    /* The versions of MariaDB that compute them do not log them either. */
+    /* The versions of MariaDB that compute them leave them out of an UPDATE and a DELETE. */
     for (size_t i = 0; i < t->schema.n && i < rows->columns; i++) {
         if (t->columns[i].role == ROLE_DERIVED && in_image[i / 8] >> i % 8 & 1) {
             return false;
@@ -44,6 +44,7 @@ static void find_inputs(struct table *t, size_t column, const char *expression)
             }
         }
     }
+    mem_free(t->columns[column].inputs);
     t->columns[column].inputs = inputs;
 }
 
@@ -115,6 +116,7 @@ void generated_read(struct undo *u, struct table *t, const struct rows_event *fi
         table_note_refusal(t, "schema", "the columns of %s have just changed", t->label);
         return;
     }
+    t->sends_generated = false;
     for (size_t i = 0; i < t->schema.n; i++) {
         struct column_facts *c = &t->columns[i];
         const char *expression = rows_cell(rows, i, "GENERATION_EXPRESSION");
@@ -137,7 +139,19 @@ void generated_read(struct undo *u, struct table *t, const struct rows_event *fi
             }
         }
     }
+    mem_free(t->fits);
     t->fits = fits.len ? mem_str(buf_cstr(&fits)) : NULL;
+}
+
+void generated_reconsider(struct undo *u, struct table *t, const struct rows_event *rows)
+{
+    if (u->source.flavour == FLAVOUR_MARIADB && t->sends_generated && rows->kind != ROWS_INSERT &&
+        !t->has[ROWS_UPDATE] && !t->has[ROWS_DELETE] && server_computes_them(u, t, rows)) {
+        for (size_t i = 0; i < t->schema.n; i++) {
+            t->columns[i].is_involved = false;
+        }
+        generated_read(u, t, rows);
+    }
 }
 
 void generated_mark(struct undo *u, struct table *t)

@@ -258,6 +258,9 @@ void key_cascades_follow(struct undo *u, const struct log_item *item); /* later 
 /* ---- generated.c ---- */
 
 void generated_read(struct undo *u, struct table *t, const struct rows_event *first);
+/* On MariaDB an INSERT does not show whether the server computes generated columns. So this repeats
+ * generated_read if the table's first UPDATE or DELETE shows that it does. */
+void generated_reconsider(struct undo *u, struct table *t, const struct rows_event *rows);
 /* Sets is_involved of all columns, for the UPDATE in t->before and t->after. */
 void generated_mark(struct undo *u, struct table *t);
 
