@@ -192,7 +192,9 @@ def test_from_the_package_to_automatic_failover_without_an_editor(world):
     person, node1, node2 = Person(world, machines), machines["node1"], machines["node2"]
 
     screen = person.follow(printed("getting-started.md", "## From the package to automatic failover"))
-    assert screen.startswith("protected: yes\n") and re.search(r"failover: +ready", screen)
+    assert screen.startswith("protected: yes") and re.search(r"failover: +ready", screen)
+    # The source has just been restarted. The followers need a second to log in again, and to report that.
+    person.wait_status("^protected: yes\n")
     for name in NODES:
         check_services(machines[name])
     assert [machines[name].property(unit, "NRestarts") for name, unit in
