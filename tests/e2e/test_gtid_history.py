@@ -141,43 +141,6 @@ def test_a_former_source_that_was_restored_beside_its_binlog_skips_no_commit(wor
     topology.check_all_equal()
 
 
-@flavours(full=MARIADB, soak=MARIADB_11)
-@pytest.mark.parametrize("has_gate", [False, True], ids=["no_gate", "gate"])
-def test_a_dead_source_that_was_restored_beside_its_binlog_is_compared_in_full(world, has_gate):
-    """Its binlog shows a commit that its tables lack. The first 100 rows, which are always compared, agree."""
-    topology = Unattended(world) if has_gate else Topology(world).prepare()
-    old, new, third = topology.servers
-    backup = world.dir / "backup"
-    old.sql(f"{ACCOUNTS}; INSERT INTO bank.accounts SELECT seq, 0 FROM bank.seq_1_to_200")
-    third.catch_up(old)
-    third.stop()
-    world.run("cp", "-r", "--sparse=always", third.dir / "data", backup)
-    for name in "master.info", "relay-log.info":
-        (backup / name).unlink()
-    third.start()
-    third.sql("START REPLICA")
-    old.sql("INSERT INTO bank.accounts VALUES (201, 0)")
-    if has_gate:
-        topology.wait_whole()
-        topology.switch_off(old)
-        wait_for(lambda: topology.change()["step"], "done", 60)
-        topology.update_roles()
-    else:
-        topology.wait_rewindable()
-        old.kill()
-        topology.promote(new)
-    shutil.rmtree(old.dir / "data")
-    backup.rename(old.dir / "data")
-    old.start()
-    if has_gate:  # now only the gate can tell that this is a backup
-        old.sql("SET GLOBAL gtid_slave_pos = ''")
-    for _ in range(2):  # the first try overwrites the backup's gtid_slave_pos
-        topology.refused("accounts. differs", "rejoin", old)
-    old.locally("INSERT INTO bank.accounts VALUES (201, 0)")
-    topology.ops("rejoin", old)
-    topology.ops("prepare", old, "--yes")
-
-
 # ---- MySQL
 
 @flavours(default=MYSQL, soak=OLDER)
@@ -271,3 +234,54 @@ def test_a_second_cluster_learns_the_gtids_that_no_file_of_a_source_shows(world,
         topology.switch(source)
         source.sql(f"INSERT INTO bank.accounts VALUES ({row}, 100)")
         wait_for(replica.content, source.content(), 20)
+
+
+# ---- an old source that is restored beside its binlog files
+
+def copy_a_replica_and_commit(topology):
+    """Returns the copy. It lacks one row; the first 100 rows, which a rejoin always compares, are complete."""
+    source, _, replica = topology.servers
+    backup = topology.world.dir / "backup"
+    source.sql(f"{ACCOUNTS}; INSERT INTO bank.accounts VALUES " + ",".join(f"({n}, 0)" for n in range(200)))
+    replica.catch_up(source)
+    replica.stop()
+    topology.world.run("cp", "-r", "--sparse=always", replica.dir / "data", backup)
+    (backup / "auto.cnf").unlink(missing_ok=True)
+    replica.start()
+    replica.sql("START REPLICA")
+    source.sql("INSERT INTO bank.accounts VALUES (200, 0)")
+    return backup
+
+
+def check_restored_server_is_compared(topology, old, backup, reset):
+    shutil.rmtree(old.dir / "data")
+    backup.rename(old.dir / "data")
+    old.start()
+    old.sql(f"STOP REPLICA; {reset}")
+    for _ in range(2):  # the first try changes the position
+        topology.refused("accounts. differs", "rejoin", old)
+    old.locally("INSERT INTO bank.accounts VALUES (200, 0)")
+    topology.ops("rejoin", old)
+    topology.ops("prepare", old, "--yes")
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+@pytest.mark.parametrize("reset", ["RESET REPLICA", "RESET REPLICA ALL"], ids=["channel", "no_channel"])
+def test_the_position_of_a_restored_old_source_has_it_compared_in_full(world, reset):
+    topology = Topology(world).prepare()
+    old, backup = topology.source, copy_a_replica_and_commit(topology)
+    topology.wait_rewindable()
+    old.kill()
+    topology.promote(topology.heir)
+    check_restored_server_is_compared(topology, old, backup, reset)
+
+
+@flavours(full=MYSQL, soak=MARIADB)
+def test_the_gate_of_a_restored_old_source_has_it_compared_in_full(world):
+    topology = Unattended(world)
+    old, backup = topology.source, copy_a_replica_and_commit(topology)
+    topology.wait_whole()
+    topology.switch_off(old)
+    wait_for(lambda: topology.change()["step"], "done", 60)
+    topology.update_roles()
+    check_restored_server_is_compared(topology, old, backup, "RESET REPLICA")

@@ -35,7 +35,7 @@ bool known_server_check_uuid(struct run *r, const struct server *s);
  * this also stores that. */
 bool known_server_is_filtered(struct run *r, const struct server *s);
 #define KNOWN_SERVER_FILTERED \
-    "it may lack changes, because it or a server above it has replicated only some tables, was set to skip changes or not to log them, or may have skipped those with its own server_id"
+    "it may lack changes, because it or a server above it has replicated only some tables, was set to skip changes or not to log them, or may have skipped those with its own server_id, or have come from a backup"
 /* Needs the status. The role does not tell this during a source change, or without protection. */
 bool known_server_is_source(struct run *r, const struct known_server *k);
 

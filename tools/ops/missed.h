@@ -1,7 +1,8 @@
 /* missed.h: may a replica have missed or altered changes, although it has their GTIDs? That happens
  * through a replication filter, a setting such as replica_skip_errors, an account that is
  * limited to tables, or its own server_id (own_id.h); on the replica itself, or on a server above
- * it in a chain. A server above it may also leave changes out of its binlog.
+ * it in a chain. A server above it may also leave changes out of its binlog. And a backup may have
+ * been restored beside newer binlog files.
  *
  * Removing the cause does not bring the rows back. So whoever sees a cause stores the mark
  * `filtered`, and only a comparison of all tables or a rebuild removes it. */

@@ -155,19 +155,11 @@ static bool rejoin_position_looks_restored(const struct server *s)
     struct gtid applied, logged;
     for (size_t at = 0; s->applied && gtid_set_next(s->applied, &at, &applied, NULL);) {
         if (applied.server == s->server_id && gtid_set_newest(s->has, applied.domain, &logged) &&
-            logged.gno > applied.gno) {
+            logged.server == s->server_id && logged.gno > applied.gno) {
             return true;
         }
     }
     return false;
-}
-
-/* The short comparison of an old source assumes that it still has its own data directory. Its gate
- * reports another one as a refusal. */
-static bool rejoin_may_be_restored(const struct rejoining *j)
-{
-    return j->known.replaced_by && !j->s->channels && !j->r->options.unattended &&
-           (j->known.refusal[0] || rejoin_position_looks_restored(j->s));
 }
 
 static void rejoin_choose_scope(struct rejoining *j)
@@ -176,7 +168,8 @@ static void rejoin_choose_scope(struct rejoining *j)
     const struct change *change = changes_that_replaced(&r->changes, j->s->server_id);
     j->is_filtered = r->options.unattended ? missed_check(r, j->s) == MISSED_MARKED
                                            : missed_check_before_move(r, j->s);
-    j->may_be_restored = !j->options->no_checksum && rejoin_may_be_restored(j);
+    j->may_be_restored = !j->options->no_checksum && !r->options.unattended &&
+                         j->known.replaced_by && rejoin_position_looks_restored(j->s);
     j->is_filtered = j->is_filtered || j->may_be_restored;
     /* It may be meant to differ, and a comparison would stop its replication. */
     if (j->is_filtered && missed_has_cause(r, j->s)) {
