@@ -599,6 +599,15 @@ def test_ddl_that_changes_nothing_does_not_stop_an_undo(shop):
     assert shop.undo(mistake, *APPLY)["ok"]
 
 
+@flavours(full=HIDE_CASCADES)
+def test_an_inserted_row_that_a_cascade_has_moved_does_not_count_as_deleted(shop):
+    shop.sql("CREATE TABLE flags (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES orders (id) ON UPDATE CASCADE)")
+    mistake = shop.commit("INSERT INTO flags VALUES (1), (2), (3)")
+    shop.commit("UPDATE orders SET id = 20 WHERE id = 2")
+    shop.commit("DELETE FROM flags WHERE id = 3")
+    assert [conflict["reason"] for conflict in shop.check_refused("conflicts", mistake)["conflicts"]] == ["moved"]
+
+
 # ---- row events that a server applies wrongly, without an error
 
 @flavours(full=[*BOTH, MARIADB_11, MYSQL_8_4])
@@ -619,6 +628,14 @@ def test_generated_values_come_back_if_the_mistake_begins_with_an_insert(shop):
     shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED); INSERT INTO t (id, a) VALUES (1, 1)")
     for change in "UPDATE t SET a = 5", "DELETE FROM t WHERE id = 1":
         shop.check_undone(f"BEGIN; INSERT INTO t (id, a) VALUES (2, 2); {change}; COMMIT")
+
+
+@flavours(full=MARIADB_11)
+def test_the_input_of_a_generated_column_is_ignored_also_after_an_insert(shop):
+    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, v INT, g INT AS (v * 2) STORED); INSERT INTO t (id, a, v) VALUES (1, 1, 1)")
+    mistake = shop.commit("BEGIN; INSERT INTO t (id) VALUES (2); UPDATE t SET a = 5, v = 2 WHERE id = 1; COMMIT")
+    assert shop.undo(mistake, *APPLY, "--ignore-column", "v")["ok"]
+    assert shop.sql("SELECT * FROM t") == [(1, 1, 2, 4)]
 
 
 @flavours(full=[MYSQL, MYSQL_5_7])  # MariaDB does not log the stored value; see "Limits" on the page

@@ -148,6 +148,7 @@ void generated_reconsider(struct undo *u, struct table *t, const struct rows_eve
     if (u->source.flavour == FLAVOUR_MARIADB && t->sends_generated && rows->kind != ROWS_INSERT &&
         !t->has[ROWS_UPDATE] && !t->has[ROWS_DELETE] && server_computes_them(u, t, rows)) {
         for (size_t i = 0; i < t->schema.n; i++) {
+            t->columns[i].role = table_column_role(u, t, i);
             t->columns[i].is_involved = false;
         }
         generated_read(u, t, rows);

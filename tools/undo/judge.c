@@ -110,6 +110,10 @@ static void judge_by_source(struct undo *u, const struct chunk *chunk, size_t i)
     if (!is_found) {
         if (e.existed && !e.is_only_time) {
             add_conflict(u, t, row, &e, CONFLICT_DELETED, SIZE_MAX);
+        } else if (!e.existed && !row->was_deleted_later && t->key_follows_parent &&
+                   u->parent_key_changed) {
+            /* The inserted row may still be there, with the new key of its parent. */
+            add_conflict(u, t, row, &e, CONFLICT_MOVED, SIZE_MAX);
         }
         return;
     }

@@ -16,8 +16,7 @@
 enum { FREED_BITS = 1 << 26 };
 
 /* Watches the columns from which a cascade reaches this one, also through several tables. */
-static void watch_parents(struct undo *u, const struct table *t, size_t column,
-                          const struct table *moved)
+static void watch_parents(struct undo *u, const struct table *t, size_t column, struct table *moved)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     LOCAL_RESULT(rows);
@@ -38,6 +37,7 @@ static void watch_parents(struct undo *u, const struct table *t, size_t column,
     server_query(u->r, &u->source, buf_cstr(&sql), &rows);
     for (size_t i = 0; i < rows.nrows; i++) {
         struct table *parent = table_get(u, rows_cell(&rows, i, "Db"), rows_cell(&rows, i, "Name"));
+        moved->key_follows_parent = true;
         if (!parent->moves) {
             parent->moves = mem_array(parent->schema.n + 1, sizeof *parent->moves);
         }
@@ -51,7 +51,7 @@ static void watch_parents(struct undo *u, const struct table *t, size_t column,
     }
 }
 
-void key_cascades_watch(struct undo *u, const struct table *t)
+void key_cascades_watch(struct undo *u, struct table *t)
 {
     for (size_t i = 0; i < t->key.n; i++) {
         watch_parents(u, t, t->key.at[i], t);
@@ -86,6 +86,7 @@ static void follow_row(struct undo *u, const struct table *t, const struct log_i
                 "and the binlog does not show that.\nRestore the rows from a backup (holdfast restore), or by hand: holdfast log show prints them",
                 name, t->label, t->schema.columns[i].name, t->moves[i]->label);
         }
+        u->parent_key_changed = u->parent_key_changed || is_update;
         u->freed[from / 8] |= (uint8_t)(1 << from % 8);
     }
 }

@@ -80,7 +80,7 @@ static const char *next_item(const char *item)
     return comma ? comma + 1 : NULL;
 }
 
-static enum column_role column_role(const struct undo *u, const struct table *t, size_t column)
+enum column_role table_column_role(const struct undo *u, const struct table *t, size_t column)
 {
     if (column >= t->schema.n) {
         return ROLE_DERIVED;
@@ -168,7 +168,7 @@ void table_begin(struct undo *u, struct table *t, const struct log_item *first)
     t->before = mem_array(t->map.n, sizeof *t->before);
     t->after = mem_array(t->map.n, sizeof *t->after);
     for (size_t i = 0; i < t->map.n; i++) {
-        t->columns[i].role = column_role(u, t, i);
+        t->columns[i].role = table_column_role(u, t, i);
         if (i < t->schema.n && t->schema.columns[i].is_key && t->key.n < KEY_COLUMNS_MAX) {
             t->key.at[t->key.n++] = i;
             t->columns[i].is_fetched = true;

@@ -95,8 +95,9 @@ struct table {
     bool has[ROWS_KINDS];   /* the kinds of changes that the mistake has made */
     bool has_unlogged_deletes;
     bool has_triggers;
-    char *fits;           /* generated.c: a condition that no value was cut; NULL: none */
-    bool sends_generated; /* see generated.c */
+    bool key_follows_parent; /* by ON UPDATE CASCADE */
+    char *fits;              /* generated.c: a condition that no value was cut; NULL: none */
+    bool sends_generated;    /* see generated.c */
     struct constraint *constraints;
     char *checks; /* MariaDB: its CHECK constraints as one condition; NULL: none */
     struct row_counts counts;
@@ -210,7 +211,9 @@ struct undo {
     char own[LOG_NAME_SIZE]; /* MySQL: the last transaction of that connection */
 
     struct table *tables;
-    uint8_t *freed; /* key_cascades.c */
+    uint8_t *freed;          /* key_cascades.c */
+    bool parent_key_changed; /* key_cascades.c: since the mistake, with cascades that are not logged
+                              */
 
     /* mistake.c */
     int file; /* the images of all changes */
@@ -246,13 +249,15 @@ struct table *table_get(struct undo *u, const char *db, const char *name);
 void table_begin(struct undo *u, struct table *t, const struct log_item *first);
 void table_note_refusal(struct table *t, const char *reason, const char *fmt, ...) PRINTF_LIKE(3);
 bool table_check_ignored_columns(struct undo *u);
+/* The role of a column, unless a generated column needs it (generated.c). */
+enum column_role table_column_role(const struct undo *u, const struct table *t, size_t column);
 /* Keeps DDL away until the end of the transaction, and fails if the columns have changed. */
 bool table_lock_definition(struct undo *u, const struct table *t);
 void tables_free(struct undo *u);
 
 /* ---- key_cascades.c ---- */
 
-void key_cascades_watch(struct undo *u, const struct table *t);
+void key_cascades_watch(struct undo *u, struct table *t);
 void key_cascades_follow(struct undo *u, const struct log_item *item); /* later LOG_ROWS */
 
 /* ---- generated.c ---- */
