@@ -2,6 +2,7 @@
  * other, and logs each result that has changed. */
 #include "node/monitor/monitor_impl.h"
 
+#include "node/monitor/source_variables.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
@@ -73,6 +74,14 @@ void monitor_send_next_check(struct monitor *m)
     }
 }
 
+static void first_variables_answered(void *owner, int status, const struct result *r)
+{
+    if (!status) {
+        monitor_store_variables(owner, r);
+    }
+    monitor_send_next_check(owner);
+}
+
 void monitor_begin_check(struct monitor *m)
 {
     const struct client_auth_result *server = client_server(m->client);
@@ -95,5 +104,11 @@ void monitor_begin_check(struct monitor *m)
     m->link_since = link.since_wall;
     m->checking = true;
     monitor_mark_sent(m, MONITOR_CHECK);
-    monitor_send_next_check(m);
+    /* Until the source's variables are stored, nodes answer with defaults. A command that follows
+     * `source protect` would compare a replica's gtid_domain_id with such a default. */
+    if (link.phase == SOURCE_STREAMING && !source_variables_known(&state->records)) {
+        monitor_query(m, SOURCE_VARIABLES_QUERY, first_variables_answered);
+    } else {
+        monitor_send_next_check(m);
+    }
 }

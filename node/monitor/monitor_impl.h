@@ -119,6 +119,8 @@ void monitor_send_next_check(struct monitor *m);
 /* ---- monitor_sample.c */
 
 void monitor_begin_sample(struct monitor *m);
+/* Takes the answer to SOURCE_VARIABLES_QUERY, and replicates the values that have changed. */
+void monitor_store_variables(struct monitor *m, const struct result *r);
 
 /* ---- monitor_imported.c */
 

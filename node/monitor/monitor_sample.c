@@ -36,11 +36,19 @@ static uint32_t checksum_of_values(const struct result *r)
     return crc;
 }
 
+void monitor_store_variables(struct monitor *m, const struct result *r)
+{
+    struct record change;
+    size_t at = 0;
+    while (r->nrows &&
+           source_variables_changed(&cluster_state(m->cluster)->records, r, &at, &change)) {
+        monitor_propose_record(m, &change);
+    }
+}
+
 static void variables_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
-    struct record change;
-    size_t at = 0;
     const char *interval = status ? NULL
                                   : source_variables_answered(r, "innodb_flush_log_at_timeout");
     if (interval) {
@@ -50,9 +58,8 @@ static void variables_answered(void *owner, int status, const struct result *r)
         m->variables_crc = checksum_of_values(r);
         m->check_at = 0;
     }
-    while (!status && r->nrows &&
-           source_variables_changed(&cluster_state(m->cluster)->records, r, &at, &change)) {
-        monitor_propose_record(m, &change);
+    if (!status) {
+        monitor_store_variables(m, r);
     }
     monitor_next_step(m);
     monitor_look_for_imported(m);

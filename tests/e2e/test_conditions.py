@@ -462,6 +462,14 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
 
 
 @flavours(full=MARIADB)
+def test_the_cluster_knows_the_gtid_domain_as_soon_as_the_source_is_protected(world):
+    cluster, source = world.cluster(), world.server("db1", options=["--gtid-domain-id=5", "--read-only"])
+    source.add_admin()
+    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    assert cluster.leader().value("SELECT @@GLOBAL.gtid_domain_id") == 5
+
+
+@flavours(full=MARIADB)
 def test_a_replica_with_another_gtid_domain_does_not_become_the_source(world):
     topology = Topology(world, options=["--gtid-domain-id=5"]).prepare()
     heir = topology.heir
