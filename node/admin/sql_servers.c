@@ -190,7 +190,8 @@ static void note_start(const struct state *state, const struct server_change *ch
         snprintf(s->refusal, sizeof s->refusal,
                  "it has a new data directory, so a person has to finish its rebuild");
         s->not_started = false;
-        /* If its old binlog files are still there, its GTIDs do not show what its tables lack. */
+        /* Require a comparison of all tables. A backup that is restored while the old binlog
+         * files stay in place reports the GTIDs of transactions that it does not contain. */
         s->filtered = s->filtered || !(s->unfinished & UNFINISHED_BUILD);
     }
 }

@@ -1,11 +1,14 @@
-/* missed.h: may a replica have missed or altered changes, although it has their GTIDs? That happens
- * through a replication filter, a setting such as replica_skip_errors, an account that is
- * limited to tables, or its own server_id (own_id.h); on the replica itself, or on a server above
- * it in a chain. A server above it may also leave changes out of its binlog. And a backup may have
- * been restored beside newer binlog files.
+/* missed.h: detects replicas whose data may differ from the source's although their GTIDs match.
  *
- * Removing the cause does not bring the rows back. So whoever sees a cause stores the mark
- * `filtered`, and only a comparison of all tables or a rebuild removes it. */
+ * The causes, on the replica itself or on a server upstream of it:
+ * - a replication filter, or a setting such as replica_skip_errors
+ * - an account that is limited to some tables
+ * - events that were skipped because they had the server's own server_id (own_id.h)
+ * - an upstream server that leaves changes out of its binlog
+ * - a backup that was restored while newer binlog files stayed in place
+ *
+ * Removing the cause does not repair the data. So the server is marked `filtered` until all its
+ * tables have been compared, or it has been rebuilt. */
 #ifndef HOLDFAST_TOOLS_OPS_MISSED_H
 #define HOLDFAST_TOOLS_OPS_MISSED_H
 

@@ -216,7 +216,8 @@ static void rejoin_replicate(struct rejoining *j)
             "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast source check %s lists them",
             s->name, s->name);
     }
-    /* Store the doubt, because the next steps remove the signs of a restore, and may then fail. */
+    /* Mark the server first. The next steps erase the evidence of a restored backup, so if one of
+     * them fails, a second rejoin could not detect it. */
     if (j->may_be_restored && known_server_alter(r, s->server_id, "SET filtered = 1")) {
         run_say(r, "%s may have been restored from a backup, so all tables have to be compared.",
                 s->name);

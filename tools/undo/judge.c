@@ -112,7 +112,8 @@ static void judge_by_source(struct undo *u, const struct chunk *chunk, size_t i)
             add_conflict(u, t, row, &e, CONFLICT_DELETED, SIZE_MAX);
         } else if (!e.existed && !row->was_deleted_later && t->key_follows_parent &&
                    u->parent_key_changed) {
-            /* The inserted row may still be there, with the new key of its parent. */
+            /* No row has the inserted key. That does not prove a delete: ON UPDATE CASCADE may
+             * have changed the key, and cascades are not in the binlog. */
             add_conflict(u, t, row, &e, CONFLICT_MOVED, SIZE_MAX);
         }
         return;

@@ -249,7 +249,8 @@ struct table *table_get(struct undo *u, const char *db, const char *name);
 void table_begin(struct undo *u, struct table *t, const struct log_item *first);
 void table_note_refusal(struct table *t, const char *reason, const char *fmt, ...) PRINTF_LIKE(3);
 bool table_check_ignored_columns(struct undo *u);
-/* The role of a column, unless a generated column needs it (generated.c). */
+/* Returns how undo treats a column by default. generated.c may override this for the base columns
+ * of a generated column. */
 enum column_role table_column_role(const struct undo *u, const struct table *t, size_t column);
 /* Keeps DDL away until the end of the transaction, and fails if the columns have changed. */
 bool table_lock_definition(struct undo *u, const struct table *t);
@@ -263,8 +264,8 @@ void key_cascades_follow(struct undo *u, const struct log_item *item); /* later 
 /* ---- generated.c ---- */
 
 void generated_read(struct undo *u, struct table *t, const struct rows_event *first);
-/* On MariaDB an INSERT does not show whether the server computes generated columns. So this repeats
- * generated_read if the table's first UPDATE or DELETE shows that it does. */
+/* Call this with the table's first UPDATE or DELETE event. It runs generated_read again if needed,
+ * because MariaDB's INSERT events do not show whether the server recomputes generated columns. */
 void generated_reconsider(struct undo *u, struct table *t, const struct rows_event *rows);
 /* Sets is_involved of all columns, for the UPDATE in t->before and t->after. */
 void generated_mark(struct undo *u, struct table *t);
