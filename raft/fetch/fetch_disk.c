@@ -292,7 +292,6 @@ static void fetch_disk_read_for_peer(struct fetch_disk *d, struct fetch_task *t)
         d->serving_path = mem_str(path);
         t->status = env_open(d->env, path, ENV_READ, &d->serving, &d->em);
     }
-    buf_init(&t->data, BLOCK);
     if (!t->status) {
         uint8_t *to = message_piece_room(&t->data, t->wanted.ticket, t->wanted.n);
         fetch_disk_hint_next(d, t);
@@ -402,6 +401,12 @@ void fetch_disk_do(struct fetch_disk *d, const struct fetch_task *task)
     struct fetch_task *t = mem_dup(task, sizeof *task);
     t->msg.run = fetch_disk_run_task;
     t->disk = d;
+    if (t->kind == FETCH_READ) {
+        /* Allocate the buffer on this thread. malloc_trim does not shrink the heaps of other
+         * threads, so an idle node would keep these megabytes. */
+        buf_init(&t->data, BLOCK);
+        (void)buf_reserve(&t->data, 2 * MESSAGE_PIECE_MAX); /* for a piece and its header */
+    }
     d->tasks++;
     env_post(fetch_thread(d->loop, "fetch", &d->env), &t->msg);
 }
