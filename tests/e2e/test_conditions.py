@@ -288,6 +288,16 @@ def test_a_prepared_xa_transaction_prevents_a_switchover(world):
     topology.check_all_equal()
 
 
+@flavours(full=[*BOTH, MYSQL_5_7])
+def test_an_open_xa_transaction_cannot_commit_after_a_switchover(topology):
+    with topology.source.connect(user="app", password=PASSWORD) as client:
+        client.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, '')")
+        assert "not a replica" not in topology.switch(topology.heir).text
+        with pytest.raises(SqlError):
+            client.sql("XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'")
+    topology.check_all_equal()
+
+
 # ---- the list of candidates
 
 @flavours(full=MARIADB)

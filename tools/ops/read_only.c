@@ -9,7 +9,14 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SESSIONS_TEXT_MAX = 16 << 20 }; /* max bytes of the ids of all sessions */
+enum {
+    SESSIONS_TEXT_MAX = 16 << 20, /* max bytes of the ids of all sessions */
+    KILL_S = 3                    /* how long to keep trying to kill sessions */
+};
+
+#define CLIENT_SESSIONS \
+    "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() " \
+    "AND USER <> 'system user' AND COMMAND <> 'Daemon' AND COMMAND NOT LIKE 'Binlog Dump%%'"
 
 bool read_only_set(struct run *r, struct server *s)
 {
@@ -31,23 +38,48 @@ bool read_only_stop_all_writes(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)
+/* Kills the sessions that the last query has listed. `which` describes them for the output. */
+static bool kill_listed(struct run *r, struct server *s, const char *which)
 {
     LOCAL_BUF(list, SESSIONS_TEXT_MAX);
-    server_ask(
-        r, s,
-        "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND TIME >= %u "
-        "AND USER <> 'system user' AND COMMAND <> 'Daemon' AND COMMAND NOT LIKE 'Binlog Dump%%'",
-        seconds);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
         buf_printf(&list, "%s,", rows_cell(&r->rows, i, "ID"));
     }
     LOCAL_STR(ids) = mem_str(buf_cstr(&list));
-    run_show(r, s->name, "KILL ..., for each client");
+    run_show(r, s->name, "KILL ..., for each %s", which);
     for (char *rest = ids, *id; !r->options.dry_run && run_ok(r) && (id = strsep(&rest, ","));) {
         if (id[0] && !server_ask(r, s, "KILL %s", id) && s->conn) {
             run_recover(r, NULL); /* that client has just left */
         }
+    }
+    return run_ok(r);
+}
+
+bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)
+{
+    server_ask(r, s, CLIENT_SESSIONS " AND TIME >= %u", seconds);
+    return kill_listed(r, s, "client");
+}
+
+static bool list_open_writers(struct run *r, struct server *s)
+{
+    return server_ask(
+               r, s,
+               CLIENT_SESSIONS
+               " AND COMMAND <> 'Killed' AND ID IN "
+               "(SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0)") &&
+           r->rows.nrows;
+}
+
+bool read_only_end_open_writes(struct run *r, struct server *s)
+{
+    struct waiting w = {.began = clock_seconds(), .timeout = KILL_S};
+    while (list_open_writers(r, s) && kill_listed(r, s, "client with uncommitted changes") &&
+           !r->options.dry_run) {
+        run_wait(
+            r, &w,
+            "%s has open transactions that KILL does not end; information_schema.INNODB_TRX lists them",
+            s->name);
     }
     return run_ok(r);
 }

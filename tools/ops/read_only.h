@@ -11,6 +11,8 @@ bool read_only_set(struct run *r, struct server *s);
 bool read_only_stop_all_writes(struct run *r, struct server *s);
 /* Kills the client sessions that have been in their present state for at least `seconds`. */
 bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds);
+/* Kills the client sessions that have uncommitted changes. */
+bool read_only_end_open_writes(struct run *r, struct server *s);
 bool read_only_unlock(struct run *r, struct server *s);
 bool read_only_allow_writes(struct run *r, struct server *s);
 
