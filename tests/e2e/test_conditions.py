@@ -265,6 +265,24 @@ def test_protect_does_not_claim_success_beside_another_semi_sync_replica(world):
         world.ledger.wait_commits()
 
 
+@flavours(full=[MARIADB, MARIADB_11])
+def test_a_routine_that_ignores_read_only_prevents_a_source_change(topology):
+    old = topology.source
+    old.sql("CREATE FUNCTION hf_load.tidy(updated TEXT) RETURNS TEXT DETERMINISTIC RETURN REPLACE(updated, ' ', ''); "
+            "CREATE USER locked ACCOUNT LOCK; CREATE ROLE strong; GRANT ALL ON *.* TO locked, strong")
+    topology.enable_failover()
+    for definer in ("locked", "strong", "CURRENT_USER"):
+        old.sql(f"CREATE OR REPLACE DEFINER = {definer} PROCEDURE hf_load.put() "
+                "insert into hf_load.commits values (1, 0, '')")
+        topology.refused("definer is an administrator: hf_load.put", "switch", topology.heir, "--yes")
+    wait_until(lambda: "definers" in topology.conditions(old) and topology.cluster.variable("failover") != "ready")
+
+    old.sql("ALTER PROCEDURE hf_load.put SQL SECURITY INVOKER; GRANT EXECUTE ON hf_load.* TO app")
+    topology.switch(topology.heir)
+    with pytest.raises(SqlError, match="read-only"):
+        old.sql("CALL hf_load.put()", user="app", password=PASSWORD)
+
+
 # ---- XA
 
 @flavours(full=BOTH, soak=[*NEWEST, MYSQL_5_7])

@@ -596,8 +596,9 @@ static void ask_starts_read_only(struct question *q)
     }
 }
 
-/* Appends a query for the User and Host of each account that read_only does not stop. */
-static void put_administrators(const struct server *s, struct buf *sql)
+/* Appends a query for the User and Host of each account that read_only does not stop. On MariaDB,
+ * `can_log_in` leaves out locked accounts and roles. */
+static void put_administrators(const struct server *s, bool can_log_in, struct buf *sql)
 {
     if (s->flavour == FLAVOUR_MYSQL || s->version < 100500) {
         buf_str(sql, "SELECT User, Host FROM mysql.user WHERE Super_priv = 'Y'");
@@ -609,17 +610,27 @@ static void put_administrators(const struct server *s, struct buf *sql)
         "WITH RECURSIVE strong AS (SELECT User, Host FROM mysql.global_priv "
         "WHERE CAST(JSON_VALUE(Priv, '$.access') AS UNSIGNED) & (1 << 33 | IF(JSON_VALUE(Priv, '$.version_id') >= 101100, 0, 1 << 15)) "
         "UNION SELECT m.User, m.Host FROM mysql.roles_mapping m JOIN strong ON m.Role = strong.User AND strong.Host = '') "
-        "SELECT User, Host FROM strong JOIN mysql.global_priv USING (User, Host) "
-        "WHERE NOT IFNULL(JSON_VALUE(Priv, '$.account_locked') IN ('1', 'true'), 0) AND (Host <> '' OR User = 'PUBLIC')");
+        "SELECT User, Host FROM strong JOIN mysql.global_priv USING (User, Host) ");
+    if (can_log_in) {
+        buf_str(
+            sql,
+            "WHERE NOT IFNULL(JSON_VALUE(Priv, '$.account_locked') IN ('1', 'true'), 0) AND (Host <> '' OR User = 'PUBLIC')");
+    }
 }
 
 /* MySQL's super_read_only stops every account, but MySQL 5.7 starts with it only through the gate.
- * Accounts that can log in only on the server's own machine are not those of an application. */
+ */
+static bool has_super_read_only(const struct question *q)
+{
+    return q->s->flavour == FLAVOUR_MYSQL && (q->s->persists || q->known.gate);
+}
+
+/* Accounts that can log in only on the server's own machine are not those of an application. */
 static void ask_administrators(struct question *q)
 {
     struct run *r = q->r;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    if (q->s->flavour == FLAVOUR_MYSQL && (q->s->persists || q->known.gate)) {
+    if (has_super_read_only(q)) {
         return;
     }
     run_sql(r, "SHOW REPLICA STATUS");
@@ -628,7 +639,7 @@ static void ask_administrators(struct question *q)
                                     r->options.user ? r->options.user : "root",
                                     rows_either(&r->rows, "Source_User", "Master_User"));
     buf_str(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (");
-    put_administrators(q->s, &sql);
+    put_administrators(q->s, true, &sql);
     /* While the account for failovers is being replaced, there are two. */
     LOCAL_STR(ours) = failover_account_name(r, 1);
     sql_literal(&sql, ") a WHERE INSTR(User, ", ours);
@@ -644,6 +655,31 @@ static void ask_administrators(struct question *q)
             accounts,
             q->s->flavour == FLAVOUR_MARIADB && q->s->version >= 100500 ? "READ_ONLY ADMIN"
                                                                         : "SUPER");
+    }
+}
+
+/* The server checks read_only against the privileges of a routine's definer, not of its caller. A
+ * routine counts as writing if its text has the keyword of a statement that may write. */
+static void ask_definers(struct question *q)
+{
+    LOCAL_BUF(accounts, RUN_TEXT_MAX);
+    if (has_super_read_only(q)) {
+        return;
+    }
+    put_administrators(q->s, false, &accounts);
+    const char *routines = server_value(
+        q->r, q->s,
+        "SELECT GROUP_CONCAT(db, '.', name ORDER BY db, name SEPARATOR ', ') FROM mysql.proc "
+        "WHERE security_type = 'DEFINER' AND db <> 'sys' AND UPPER(CONVERT(body USING latin1)) REGEXP "
+        "'[[:<:]](INSERT|UPDATE|DELETE|REPLACE|TRUNCATE|CREATE|ALTER|DROP|RENAME|GRANT|REVOKE|CALL|EXECUTE)[^(_[:alnum:]]' "
+        "AND BINARY TRIM(TRAILING '@' FROM definer) IN "
+        "(SELECT BINARY CONCAT_WS('@', User, NULLIF(Host, '')) FROM (%s) a)",
+        buf_cstr(&accounts));
+    if (routines[0]) {
+        found(
+            q,
+            "read_only does not stop these stored routines, because their definer is an administrator: %.150s",
+            routines);
     }
 }
 
