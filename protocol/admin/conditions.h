@@ -100,6 +100,7 @@ enum {
     C(privileges, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "a statement that is denied during a source change could leave clients without a source", "Grant what is missing") \
     C(failover_account, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "a node may be unable to log in there, to change the source, or to compare a server", "Run holdfast source account; if you have made the account yourself, grant what is missing") \
     C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Let it replicate the cluster's account, or create that account there") \
+    C(transaction_read_only, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it would refuse the writes of clients", "Switch it off, also in the configuration file; read_only is enough for a replica") \
     C(closed_login, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "the gate closes a source that has crashed, and it stays closed until the cluster has read its binlog", "Run that statement on the source") \
     C(backup_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its replication cannot be stopped meanwhile", "Wait until the backup has ended") \
     C(read_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "as the source it could not commit meanwhile", "Wait until the backup has ended") \

@@ -283,6 +283,15 @@ def test_a_routine_that_ignores_read_only_prevents_a_source_change(topology):
         old.sql("CALL hf_load.put()", user="app", password=PASSWORD)
 
 
+@flavours(full=[MARIADB, MYSQL_8_4])
+def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
+    topology.heir.sql("SET GLOBAL TRANSACTION READ ONLY")
+    topology.refused("(tx|transaction)_read_only = ON", "switch", topology.heir, "--yes")
+    topology.heir.sql("SET GLOBAL TRANSACTION READ WRITE")
+    topology.switch(topology.heir)
+    insert(topology.source, 1)
+
+
 # ---- XA
 
 @flavours(full=BOTH, soak=[*NEWEST, MYSQL_5_7])

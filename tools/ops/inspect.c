@@ -683,6 +683,14 @@ static void ask_definers(struct question *q)
     }
 }
 
+static void ask_transaction_read_only(struct question *q)
+{
+    const char *name = q->s->persists ? "transaction_read_only" : "tx_read_only";
+    if (value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.%s", name))) {
+        found(q, "it runs with %s = ON", name);
+    }
+}
+
 static void ask_released(struct question *q)
 {
     if (release_mark_is_on(q->r, q->s)) {
