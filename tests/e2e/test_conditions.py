@@ -325,6 +325,18 @@ def test_an_open_xa_transaction_cannot_commit_after_a_switchover(topology):
     topology.check_all_equal()
 
 
+@flavours(full=BOTH)
+def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(topology):
+    old = topology.source
+    with old.connect(user="app", password=PASSWORD) as client:
+        client.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, '')")
+        topology.ops("promote", topology.heir, "--force", "--yes")
+        topology.ops("rejoin", old)
+        with pytest.raises(SqlError):
+            client.sql("XA END 'x'; XA PREPARE 'x'")
+    assert not old.sql("XA RECOVER")
+
+
 # ---- the list of candidates
 
 @flavours(full=MARIADB)

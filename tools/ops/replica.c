@@ -336,10 +336,9 @@ bool replica_follow_node(struct run *r, struct server *s)
         nodes_choose(r, s, &nodes, &node);
     }
     read_only_set(r, s);
-    /* MySQL's super_read_only does not stop an open XA transaction from being prepared and
+    /* A read-only server still lets an open XA transaction be prepared, and on MySQL also
      * committed. On a former source only semi-sync prevents that, and it is switched off next. */
-    if (s->flavour == FLAVOUR_MYSQL && !s->channels && s->semi_sync_on &&
-        semi_sync_check_no_waiting(r, s)) {
+    if (!s->channels && s->semi_sync_on && semi_sync_check_no_waiting(r, s)) {
         read_only_end_open_writes(r, s);
     }
     semi_sync_check_no_waiting(r, s);
