@@ -271,6 +271,8 @@ def test_a_routine_that_ignores_read_only_prevents_a_source_change(topology):
     old.sql("CREATE FUNCTION hf_load.tidy(updated TEXT) RETURNS TEXT DETERMINISTIC RETURN REPLACE(updated, ' ', ''); "
             "CREATE USER locked ACCOUNT LOCK; CREATE ROLE strong; GRANT ALL ON *.* TO locked, strong")
     topology.enable_failover()
+    old.sql("CREATE SEQUENCE hf_load.ids; CREATE PROCEDURE hf_load.put() SELECT NEXTVAL(hf_load.ids)")
+    topology.refused("definer is an administrator: hf_load.put", "switch", topology.heir, "--yes")
     for definer in ("locked", "strong", "CURRENT_USER"):
         old.sql(f"CREATE OR REPLACE DEFINER = {definer} PROCEDURE hf_load.put() "
                 "insert into hf_load.commits values (1, 0, '')")

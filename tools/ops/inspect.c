@@ -671,7 +671,8 @@ static void ask_definers(struct question *q)
         q->r, q->s,
         "SELECT GROUP_CONCAT(db, '.', name ORDER BY db, name SEPARATOR ', ') FROM mysql.proc "
         "WHERE security_type = 'DEFINER' AND db <> 'sys' AND UPPER(CONVERT(body USING latin1)) REGEXP "
-        "'[[:<:]](INSERT|UPDATE|DELETE|REPLACE|TRUNCATE|CREATE|ALTER|DROP|RENAME|GRANT|REVOKE|CALL|EXECUTE)[^(_[:alnum:]]' "
+        "'[[:<:]](INSERT|UPDATE|DELETE|REPLACE|TRUNCATE|CREATE|ALTER|DROP|RENAME|GRANT|REVOKE|CALL|EXECUTE"
+        "|ANALYZE|OPTIMIZE|REPAIR|FLUSH)[^(_[:alnum:]]|NEXTVAL|SETVAL|NEXT[[:space:]]+VALUE|SET[[:space:]]+PASSWORD' "
         "AND BINARY TRIM(TRAILING '@' FROM definer) IN "
         "(SELECT BINARY CONCAT_WS('@', User, NULLIF(Host, '')) FROM (%s) a)",
         buf_cstr(&accounts));
