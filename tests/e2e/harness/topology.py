@@ -100,7 +100,8 @@ class Topology:
         read_only = ["--start-read-only", "--yes"] if self.source.has_old_words else []
         self.ops("prepare", self.heir, self.third, *read_only)
         # The leader stores the settings that protect has made a moment after that command has ended.
-        wait_until(lambda: "not endless" not in self.cluster.variable("source_fenced_reason"))
+        not_stored = re.compile("not endless|not been checked")
+        wait_until(lambda: not not_stored.search(self.cluster.variable("source_fenced_reason")))
         return self
 
     def enable_failover(self):
