@@ -412,6 +412,7 @@ def test_a_node_with_old_events_acknowledges_a_commit_that_waits(world):
 
 # ---- very large transactions
 
+@pytest.mark.alone
 @pytest.mark.timeout(1800)
 @flavours(full=MARIADB, soak=ALL)
 def test_a_transaction_of_1_gb_is_stored_and_served_with_little_memory(world):
