@@ -98,6 +98,8 @@ class Held:
 
     def __init__(self, shop, spare, point):
         self.session = spare.server.connect()
+        # A restore detects a restart by the server's start time, which has only whole seconds.
+        wait_until(lambda: int(self.session.sql("SHOW GLOBAL STATUS LIKE 'Uptime'")[0][1]) > 0)
         self.session.sql(f"SET sql_log_bin = 0; BEGIN; INSERT INTO shop.orders VALUES ({orders(spare) + 2}, 'lock')")
         before = orders(spare)
         self.process = shop.world.start(*spare.command(*point), log="restore.log")
