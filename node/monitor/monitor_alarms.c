@@ -215,8 +215,11 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
         .read_only = m->last.read_only,
         .open = open != NULL,
         .caught_up = caught_up};
-    if (m->proposals) {
-        return; /* our proposed entries must be applied first; try at the next sample */
+    /* Skip the sample while a proposed entry may still open or close a loss window. Never skip the
+     * first one: later counters are compared with it, so a commit without an ACK could be missed.
+     */
+    if (m->proposals && (m->loss.protected_once || open)) {
+        return;
     }
     if (m->counters.known && m->off_seen == m->counters.on) {
         m->off_seen = !m->counters.on;

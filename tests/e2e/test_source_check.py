@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness import ALL, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, Pair, flavours, wait_for, wait_until
+from harness import ALL, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, Pair, SickDisk, flavours, wait_for, wait_until
 from harness.sql import Session
 
 pytestmark = flavours(full=[MARIADB, MYSQL, MYSQL_5_7], soak=ALL)
@@ -122,6 +122,22 @@ def test_another_semi_sync_replica_is_an_alarm_until_the_statement_of_the_check_
     wait_state(node, "other_clients", "ok")
     wait_for(lambda: [alarm["state"] for alarm in alarms(node, "other_client")], ["ended"])
     node.holdfast("alarm", "ack", alarms(node, "other_client")[0]["id"])
+
+
+def test_a_node_with_a_slow_disk_counts_commits_without_an_ack_from_its_first_check(world):
+    pair = Pair(world)
+    source, node = pair.source, pair.node
+    disk = SickDisk(world, node)
+    pair.restart_node()
+    disk.slow(0.05)
+    pair.follow()
+    wait_checks_pass(node)
+    pair.insert(4)
+    source.sql("SET GLOBAL rpl_semi_sync_source_timeout = 100")
+    node.pause()
+    pair.insert(5)
+    node.resume()
+    wait_until(lambda: alarms(node, "loss_window"), 10)
 
 
 def test_each_commit_without_an_ack_is_named_by_an_alarm_until_that_is_acknowledged(world):
