@@ -6,8 +6,7 @@
  * it.
  *
  * Failure modes: a wrong checksum, a wrong length or trailing bytes are E_CORRUPT; another format
- * version is E_VERSION. Both stop the start of the daemon, because the files cannot be brought to a
- * state from which the log continues. */
+ * version is E_VERSION. */
 #include "storage/checkpoint.h"
 
 #include "protocol/base/buf.h"
@@ -66,6 +65,16 @@ static bool checkpoint_is_plausible(const struct checkpoint *cp)
            cp->list_bytes <= LIST_MAX && cp->n < cp->list_bytes;
 }
 
+/* Would the checksum be right if the file had this program's version? */
+static bool has_damaged_version(const uint8_t *data, size_t n)
+{
+    uint8_t bytes[CHECKPOINT_SIZE] = {0};
+    memcpy(bytes, data, n < sizeof bytes ? n : sizeof bytes);
+    le_put(bytes + 4, CHECKPOINT_VERSION, 2);
+    struct cur sum = cur_of(bytes + sizeof bytes - 4, 4);
+    return cur_u32(&sum) == crc32c_of(0, bytes, sizeof bytes - 4);
+}
+
 int checkpoint_decode(struct checkpoint *cp, const void *data, size_t n, struct errmsg *em)
 {
     *cp = (struct checkpoint){0};
@@ -75,7 +84,7 @@ int checkpoint_decode(struct checkpoint *cp, const void *data, size_t n, struct 
     struct cur c = cur_of(data, n);
     cur_skip(&c, 4);
     uint16_t version = cur_u16(&c);
-    if (version != CHECKPOINT_VERSION) {
+    if (version != CHECKPOINT_VERSION && !has_damaged_version(data, n)) {
         return err_set(
             em, E_VERSION,
             "format version %u, but this holdfastd supports %d; install the holdfastd that wrote it",

@@ -1,10 +1,11 @@
 /* damage.c: remembers which binlog files of this node do not hold what was written.
  *
  * Damage is found by a reader on its worker, by the making of an index, by the start of the daemon,
- * or by CHECK BINARY LOGS. Each of them reports it to the loop. The loop logs the first report for
- * a file and keeps it, for the status and for the other members. The intact part before the damage
- * is still served. The report is dropped when the file is found sound or is purged. A reader may
- * still have a purged file open and find damage in it; such a report is ignored.
+ * by the scrubber, or by CHECK BINARY LOGS. Each of them reports it to the loop. The loop logs the
+ * first report for a file and keeps it, for the status and for the other members. The intact part
+ * before the damage is still served. The report is dropped when the file is found sound or is
+ * purged. A reader may still have a purged file open and find damage in it; such a report is
+ * ignored.
  *
  * Failure modes: reports for more than DAMAGES_MAX files are logged but not kept. */
 #include "protocol/base/check.h"
@@ -26,7 +27,7 @@ static bool damage_is_of(const struct store_damage *d, uint64_t era, const char 
     return d->era == era && strcmp(d->name, name) == 0;
 }
 
-void store_add_damage(struct store *store, const struct store_damage *damage)
+static void store_add_damage(struct store *store, const struct store_damage *damage)
 {
     for (size_t i = 0; i < store->n_damages; i++) {
         if (damage_is_of(&store->damages[i], damage->era, damage->name)) {
@@ -35,19 +36,25 @@ void store_add_damage(struct store *store, const struct store_damage *damage)
     }
     env_log(
         store->loop, ENV_ERROR,
-        "binlog file damaged, nothing from there on is served; replace the member (holdfast member replace ID) file=%llu/%s why=\"%s\"",
+        "binlog file damaged, nothing from there on is served until it is repaired file=%llu/%s why=\"%s\"",
         (unsigned long long)damage->era, damage->name, damage->text);
     if (store->n_damages < DAMAGES_MAX) {
         store->damages[store->n_damages++] = *damage;
     }
 }
 
-/* Is the damaged file older than the file `name` of `era`? */
-static bool damage_is_before(const struct store_damage *d, uint64_t era, const char *name)
+int store_compare_names(uint64_t era, const char *name, uint64_t other_era, const char *other)
 {
     /* a longer name is newer: mysql-bin.1000000 follows mysql-bin.999999 */
-    size_t a = strlen(d->name), b = strlen(name);
-    return d->era < era || (d->era == era && (a == b ? strcmp(d->name, name) < 0 : a < b));
+    size_t a = strlen(name), b = strlen(other);
+    return era != other_era ? (era < other_era ? -1 : 1)
+           : a != b         ? (a < b ? -1 : 1)
+                            : strcmp(name, other);
+}
+
+static bool damage_is_before(const struct store_damage *d, uint64_t era, const char *name)
+{
+    return store_compare_names(d->era, d->name, era, name) < 0;
 }
 
 static void damage_reported(struct env_msg *msg)
@@ -58,6 +65,14 @@ static void damage_reported(struct env_msg *msg)
         store_add_damage(r->store, &r->damage);
     }
     mem_free(r);
+}
+
+void store_note_damage(struct store *store, uint64_t era, const char *name, const char *text)
+{
+    struct store_damage damage = {.era = era};
+    snprintf(damage.name, sizeof damage.name, "%s", name);
+    snprintf(damage.text, sizeof damage.text, "%s", text);
+    store_add_damage(store, &damage);
 }
 
 void damage_report_file(struct store *store, uint64_t era, const char *name,

@@ -5,6 +5,7 @@
  *
  *     store.c                      creates the jobs and runs them
  *     install.c, recover.c         put fetched files in place; restore files at the start
+ *     writer_repair.c              prepares a damaged file for its repair
  *     reset.c                      moves all files away
  *     purge.c                      removes the oldest files
  *     writer.c                     writes the newest file
@@ -47,7 +48,10 @@ enum job_kind {
     JOB_RESET,
     JOB_INSTALL,
     JOB_CHECKPOINT,
-    JOB_DRAIN,
+    JOB_DRAIN, /* this kind and the following ones have no raft index */
+    JOB_BEGIN_REPAIR,
+    JOB_END_REPAIR,
+    JOB_REMOVE_SALVAGED,
     JOB_OLDER,
     JOB_CLOSE
 };
@@ -74,6 +78,7 @@ struct store_job {
     struct store_age_search *older; /* JOB_OLDER: owned by the caller */
     /* JOB_RESET: name of the directory in binlog/old that gets the files */
     char keep[STORE_KEEP_SIZE];
+    char *path; /* JOB_REMOVE_SALVAGED; the job frees it */
     void (*done)(void *arg);
     void *arg;
 };
@@ -167,6 +172,7 @@ struct store {
     /* The next members are constant after store_open. */
     char *index_dir, *cache_dir;
     struct store_options options;
+    bool is_repairable;
     /* The next members are used on any thread. */
     /* Number of jobs that are posted and not started. While it is not 0, the write buffer
      * (writer.run) need not be flushed, because a later job will do that. */
@@ -247,6 +253,14 @@ int purge_load_list(struct env *env, const char *binlog_dir, uint64_t list, stru
 int purge_resume(struct writer *w, uint64_t list, const struct filelist *files, bool *torn,
                  struct errmsg *em);
 
+/* ---- writer_repair.c ---- */
+
+/* Creates the file if it is missing, and truncates or extends it to `size`. */
+int writer_restore_size(struct writer *w, uint64_t era, const char *path, uint64_t size,
+                        struct errmsg *em);
+void writer_begin_repair(struct writer *w, const struct catalog_file *file);
+void writer_end_repair(struct writer *w, const struct catalog_file *file);
+
 /* ---- reset.c ---- */
 
 void writer_reset(struct writer *w, const struct store_job *job);
@@ -280,6 +294,8 @@ void writer_index_close(struct writer *w);
  * subscribers that are not paused are woken when the index exists or cannot be made. Asking twice
  * is fine. Returns false if an earlier attempt has failed, mostly because the file is damaged. */
 bool rebuild_ask(struct store *store, struct catalog_file *file, uint64_t size);
+/* The same on the storage thread, even if an earlier attempt has failed. */
+void rebuild_again(struct store *store, struct catalog_file *file, uint64_t size);
 void rebuild_drop_all(struct writer *w);
 
 /* ---- recover.c: at the start, on the loop ---- */

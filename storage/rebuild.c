@@ -172,3 +172,15 @@ bool rebuild_ask(struct store *store, struct catalog_file *file, uint64_t size)
     env_post_run(store->env, &job->msg, rebuild_enqueue);
     return true;
 }
+
+void rebuild_again(struct store *store, struct catalog_file *file, uint64_t size)
+{
+    for (size_t i = 0; i < DAMAGED_MAX; i++) {
+        if (atomic_load(&store->damaged[i]) == file->ordinal) {
+            atomic_store(&store->damaged[i], 0);
+        }
+    }
+    rebuild_enqueue(
+        &MEM_NEW(struct rebuild, .store = store, .file = catalog_file_ref(file), .size = size)
+             ->msg);
+}

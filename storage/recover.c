@@ -12,9 +12,9 @@
  *
  * Failure modes: the newest file that the checkpoint names is missing or too short; the list is
  * damaged; or the checkpoint is missing although binlog/ has directories of eras. Then the data of
- * this node is damaged, the daemon must not start, and nothing is changed. A crash never leaves
- * eras without a checkpoint, because the checkpoint is written when binlog/ is created, before any
- * era. */
+ * this node is damaged. A repairable store returns to the last snapshot, or has the newest file
+ * repaired; any other does not open, and nothing is changed. A crash never leaves eras without a
+ * checkpoint, because the checkpoint is written when binlog/ is created, before any era. */
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 #include "storage/dirs.h"
@@ -65,9 +65,8 @@ static int check_newest(struct writer *w, const struct filelist *files, uint64_t
     LOCAL_STR(path) = dirs_file(w->binlog_dir, newest.era, newest.name);
     int rv = env_open(w->env, path, ENV_READ | ENV_WRITE, &f, em);
     if (rv == E_NOTFOUND) {
-        return err_set(em, E_CORRUPT,
-                       "%s is missing; it had %llu bytes according to the checkpoint", path,
-                       (unsigned long long)expected);
+        rv = err_set(em, E_CORRUPT, "%s is missing; it had %llu bytes according to the checkpoint",
+                     path, (unsigned long long)expected);
     }
     rv = rv ? rv : env_size(f, &size, em);
     if (!rv && size < expected) {
@@ -79,6 +78,10 @@ static int check_newest(struct writer *w, const struct filelist *files, uint64_t
                 (unsigned long long)size, (unsigned long long)expected);
         rv = env_truncate(f, expected, em);
         rv = rv ? rv : env_sync(f, em);
+    }
+    if (rv == E_CORRUPT && w->store->is_repairable) {
+        store_note_damage(w->store, newest.era, newest.name, em->text);
+        rv = writer_restore_size(w, newest.era, path, expected, em);
     }
     return rv;
 }
@@ -139,7 +142,8 @@ static int cut_names(struct writer *w, const char *path, const struct buf *want,
     LOCAL_FILE(f);
     LOCAL_BUF(have, PURGE_NAMES_MAX);
     int rv = env_read_file(w->env, path, &have, em);
-    rv = rv == E_NOTFOUND || rv == E_TOOBIG ? E_CORRUPT : rv;
+    bool is_unreadable = rv == E_IO && w->store->is_repairable;
+    rv = rv == E_NOTFOUND || rv == E_TOOBIG || is_unreadable ? E_CORRUPT : rv;
     if (!rv && (have.len < want->len || memcmp(have.data, want->data, want->len) != 0)) {
         rv = E_CORRUPT;
     }
@@ -156,6 +160,8 @@ static int mend_names(struct writer *w, const struct filelist *files, struct err
     int rv = 0;
     for (size_t at = filelist_first_local(files); at < filelist_count(files) && !rv;) {
         LOCAL_BUF(names, PURGE_NAMES_MAX);
+        struct filelist_file first;
+        filelist_get(files, at, &first);
         LOCAL_STR(path) = purge_list_names(w->binlog_dir, files, &at, &names);
         rv = names.err ? err_set(em, names.err, "%s: %s", path, err_text(names.err))
                        : cut_names(w, path, &names, em);
@@ -163,7 +169,8 @@ static int mend_names(struct writer *w, const struct filelist *files, struct err
             env_log(w->env, ENV_WARN,
                     "the list of binlog file names was missing or damaged; rewrote it file=%s",
                     path);
-            rv = dirs_replace(w->env, path, &names, em);
+            rv = dirs_make_era(w->env, w->binlog_dir, first.era, em);
+            rv = rv ? rv : dirs_replace(w->env, path, &names, em);
         }
     }
     return rv;
@@ -240,11 +247,51 @@ static int sweep_all(struct writer *w, const char *parent, const struct filelist
 
 static int sweep(struct writer *w, const struct filelist *files, struct errmsg *em)
 {
-    env_log(
-        w->env, ENV_WARN,
-        "the list of files is damaged after the part that the checkpoint covers; looking for newer files to remove");
     int rv = sweep_all(w, w->binlog_dir, files, "", em);
     return rv ? rv : sweep_all(w, w->store->index_dir, files, ".idx", em);
+}
+
+/* ---- a checkpoint that cannot be used ---- */
+
+/* The checkpoint goes first and comes back last, so an interrupted attempt is repeated. */
+static int return_to_snapshot(struct writer *w, const struct install *snapshot, struct errmsg *em)
+{
+    struct checkpoint cp = {
+        .index = snapshot->index, .boundary = snapshot->boundary, .size = snapshot->size};
+    LOCAL_NAMES(names);
+    checkpoint_name_files(&cp, CHECKPOINT_FIRST_LIST, snapshot->files);
+    int rv = dirs_unlink(w->env, mem_printf("%s/checkpoint", w->binlog_dir), em);
+    rv = rv ? rv : env_sync_dir(w->env, w->binlog_dir, em);
+    rv = rv ? rv : dirs_list(w->env, w->binlog_dir, &names, em);
+    for (size_t i = 0; i < names.n && !rv; i++) {
+        if (!strncmp(names.name[i], "files.", 6)) {
+            rv = dirs_unlink(w->env, mem_printf("%s/%s", w->binlog_dir, names.name[i]), em);
+        }
+    }
+    rv = rv ? rv : sweep(w, snapshot->files, em);
+    rv = rv ? rv : checkpoint_put_list(w->env, w->binlog_dir, cp.list, snapshot->files, em);
+    return rv ? rv : checkpoint_save(w->env, w->binlog_dir, &cp, em);
+}
+
+static int load_usable_checkpoint(struct writer *w, struct checkpoint *cp, struct filelist **files,
+                                  struct filelist **later, bool *torn, struct errmsg *em)
+{
+    const struct store_options *o = &w->store->options;
+    int rv = recover_load_checkpoint(w, cp, files, later, torn, em);
+    if (!rv && o->snapshot && (cp->index < o->snapshot->index || cp->index > o->log_end)) {
+        rv = err_set(em, E_CORRUPT, "the checkpoint's entry %llu is not in the log",
+                     (unsigned long long)cp->index);
+    }
+    if (!o->snapshot || (rv != E_CORRUPT && rv != E_IO)) {
+        return rv;
+    }
+    env_log(w->env, ENV_WARN, "rebuilding the checkpoint from the last snapshot why=\"%s\"",
+            em->text);
+    filelist_unref(*files);
+    filelist_unref(*later);
+    *files = *later = NULL;
+    rv = return_to_snapshot(w, o->snapshot, em);
+    return rv ? rv : recover_load_checkpoint(w, cp, files, later, torn, em);
 }
 
 /* ---- all of it ---- */
@@ -259,7 +306,7 @@ int recover(struct writer *w, struct checkpoint *cp, struct filelist **files, st
     rv = rv ? rv : env_make_dir(w->env, w->data_dir, "index", em);
     /* A crash may have come between creating a directory and syncing its parent. */
     rv = rv ? rv : env_sync_dir(w->env, w->data_dir, em);
-    rv = rv ? rv : recover_load_checkpoint(w, cp, files, &later, &torn, em);
+    rv = rv ? rv : load_usable_checkpoint(w, cp, files, &later, &torn, em);
     /* The crash may also have come before the directory of a new checkpoint file was synced. */
     rv = rv ? rv : env_sync_dir(w->env, w->binlog_dir, em);
     if (!rv && cp->n) {
@@ -269,6 +316,9 @@ int recover(struct writer *w, struct checkpoint *cp, struct filelist **files, st
     rv = rv ? rv : reset_resume(w, cp->list, em);
     rv = rv ? rv : purge_resume(w, cp->list, *files, &torn, em);
     if (!rv && torn) {
+        env_log(
+            w->env, ENV_WARN,
+            "the list of files is damaged after the part that the checkpoint covers; looking for newer files to remove");
         rv = sweep(w, *files, em);
     }
     rv = rv ? rv : mend_names(w, *files, em);

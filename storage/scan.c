@@ -28,7 +28,8 @@ enum {
 struct scan {
     struct env_file *file;
     char *path;
-    struct index_builder *builder;
+    struct index_builder *builder; /* NULL: the scan fills in `found` instead */
+    struct scan_found *found;
     uint64_t at, to;
     bool grows;   /* more bytes will come after `to` */
     bool trusted; /* the checksums of events are not checked */
@@ -130,11 +131,21 @@ static int scan_check_event(struct scan *s, const struct event_header *h, const 
     if (!rv && h->type == EVENT_FORMAT_DESCRIPTION) {
         rv = event_format_read(event, h->size, &s->format, em);
     }
-    if (!rv && h->log_pos && h->log_pos != (uint32_t)end) {
+    if (!rv && s->builder && h->log_pos && h->log_pos != (uint32_t)end) {
         rv = err_set(em, E_CORRUPT, "the event names %lu as its end, but it ends at %llu",
                      (unsigned long)h->log_pos, (unsigned long long)end);
     }
     return rv;
+}
+
+static void scan_note_transaction(struct scan *s)
+{
+    struct scan_found *found = s->found;
+    found->end = s->at;
+    if (s->txn.gtid.flavour != FLAVOUR_NONE) {
+        found->gtids = found->gtids ? found->gtids : gtid_set_new(s->txn.gtid.flavour);
+        (void)gtid_set_add(found->gtids, &s->txn.gtid);
+    }
 }
 
 static int scan_next_event(struct scan *s, struct errmsg *em)
@@ -151,6 +162,13 @@ static int scan_next_event(struct scan *s, struct errmsg *em)
         bool damage = where == E_MALFORMED || where == E_UNSUPPORTED || where == E_INVALID;
         return err_wrap(em, damage ? E_CORRUPT : where, "%s at %llu", s->path,
                         (unsigned long long)s->at);
+    }
+    if (!s->builder) {
+        s->at += h.size;
+        if (where == TXN_END) {
+            scan_note_transaction(s);
+        }
+        return 0;
     }
     uint64_t had = index_builder_at(s->builder);
     size_t skip = had < s->at ? 0 : had - s->at < h.size ? (size_t)(had - s->at) : h.size;
@@ -232,13 +250,34 @@ int scan_open(struct env *env, const char *path, struct index_builder *b, uint64
     if (!rv) {
         buf_reset(&s->window.bytes);
         s->at = s->window.at = from;
-        rv = scan_raw(s->file, path, b, from, em);
+        rv = b ? scan_raw(s->file, path, b, from, em) : 0;
     }
     if (rv) {
         scan_close(s);
     } else {
         *out = s;
     }
+    return rv;
+}
+
+int scan_transactions(struct env *env, const char *path, uint64_t from, struct scan_found *found,
+                      struct errmsg *em)
+{
+    struct scan *s;
+    found->head = found->end = 0;
+    int rv = scan_open(env, path, NULL, STORE_MAGIC, 0, &s, em);
+    if (rv) {
+        return rv;
+    }
+    s->found = found;
+    rv = env_size(s->file, &s->to, em);
+    rv = rv ? rv : scan_next_event(s, em);
+    found->head = s->at;
+    s->at = from > s->at ? from : s->at;
+    while (!rv && s->at < s->to) {
+        rv = scan_next_event(s, em);
+    }
+    scan_close(s);
     return rv;
 }
 

@@ -49,6 +49,19 @@ uint32_t scan_sum(const struct scan *scan);
 int scan_raw(struct env_file *file, const char *path, struct index_builder *builder, uint64_t to,
              struct errmsg *em);
 
+/* ---- the transactions in a file that may end anywhere ---- */
+
+struct scan_found {
+    uint64_t head;          /* end of the format description */
+    uint64_t end;           /* end of the last complete transaction; 0: there is none */
+    struct gtid_set *gtids; /* the scan adds to this set, or creates it; the caller frees it */
+};
+
+/* Reads from the transaction boundary `from` up to the first invalid event. `found` is valid after
+ * an error too. Events need not be at their original offsets. */
+int scan_transactions(struct env *env, const char *path, uint64_t from, struct scan_found *found,
+                      struct errmsg *em);
+
 /* ---- the index of a file that is still being fetched ---- */
 
 /* The bytes are read from the file while it grows, or given by the caller that writes them. The

@@ -16,6 +16,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/gtid.h"
 #include "storage/cache.h"
+#include "storage/dirs.h"
 #include "storage/impl.h"
 
 #include <string.h>
@@ -69,7 +70,9 @@ int store_open(struct env *loop, const char *data_dir, const struct store_option
     o->index_step = o->index_step ? o->index_step : INDEX_STEP;
     o->index_block = o->index_block ? o->index_block : INDEX_BLOCK;
     o->walk_max = o->walk_max ? o->walk_max : STORE_WALK_MAX;
+    store->is_repairable = o->snapshot != NULL;
     int rv = store_open_files(store, &cp, em);
+    o->snapshot = NULL;
     if (!rv) {
         rv = env_spawn(loop, "storage", &store->env);
         if (rv) {
@@ -150,6 +153,14 @@ static bool is_done_already(struct writer *w, const struct store_job *job)
     return job->index <= w->opened_index;
 }
 
+static void remove_salvaged(struct writer *w, char *path)
+{
+    writer_flush(w);
+    if (dirs_unlink(w->env, path, &w->em)) {
+        env_log(w->env, ENV_WARN, "storage: %s", w->em.text);
+    }
+}
+
 static void store_run_job(struct env_msg *msg)
 {
     struct store_job *job = CONTAINER_OF(msg, struct store_job, msg);
@@ -157,7 +168,7 @@ static void store_run_job(struct env_msg *msg)
     job->next = NULL;
     job->msg.run = store_job_done; /* runs when the writer sends the job back to the loop */
     atomic_fetch_sub(&job->store->queued, 1);
-    bool indexed = job->kind != JOB_DRAIN && job->kind != JOB_OLDER && job->kind != JOB_CLOSE;
+    bool indexed = job->kind < JOB_DRAIN;
     if (job->kind == JOB_CHECKPOINT && job->index < w->last_index) {
         /* The files already hold the later entries, so the checkpoint must be for the last of
          * them. */
@@ -177,6 +188,9 @@ static void store_run_job(struct env_msg *msg)
         case JOB_RESET: writer_reset(w, job); break;
         case JOB_CHECKPOINT: writer_checkpoint(w, job->index); break;
         case JOB_DRAIN: writer_flush(w); break;
+        case JOB_BEGIN_REPAIR: writer_begin_repair(w, job->file); break;
+        case JOB_END_REPAIR: writer_end_repair(w, job->file); break;
+        case JOB_REMOVE_SALVAGED: remove_salvaged(w, job->path); break;
         case JOB_OLDER: writer_find_older(w, job->older); break;
         case JOB_CLOSE: writer_close(w); break;
         }
@@ -307,6 +321,26 @@ void store_checkpoint(struct store *store, uint64_t index, void (*done)(void *ar
 void store_drain(struct store *store, void (*done)(void *arg), void *arg)
 {
     store_do(store, &(struct store_job){.kind = JOB_DRAIN, .done = done, .arg = arg});
+}
+
+void store_begin_repair(struct store *store, uint64_t era, const char *name,
+                        void (*done)(void *arg), void *arg)
+{
+    struct catalog_file *file = catalog_file_new(store->writer.binlog_dir, era, name, NULL);
+    store_do(store,
+             &(struct store_job){.kind = JOB_BEGIN_REPAIR, .file = file, .done = done, .arg = arg});
+}
+
+void store_end_repair(struct store *store, uint64_t era, const char *name)
+{
+    struct catalog_file *file = catalog_file_new(store->writer.binlog_dir, era, name, NULL);
+    store_drop_damage(store, era, name);
+    store_do(store, &(struct store_job){.kind = JOB_END_REPAIR, .file = file});
+}
+
+void store_remove_salvaged(struct store *store, const char *path)
+{
+    store_do(store, &(struct store_job){.kind = JOB_REMOVE_SALVAGED, .path = mem_str(path)});
 }
 
 void store_close(struct store *store, void (*closed)(void *arg), void *arg)

@@ -53,9 +53,15 @@ struct store_txns {
 
 /* ---- open ---- */
 
-/* Sizes that tests with small files can set. 0: the default. If the struct is NULL, all sizes are
- * the defaults. */
+struct install;
+
+/* 0, or a NULL struct: the default. The sizes are for tests with small files. */
 struct store_options {
+    /* The files as the last snapshot describes them; only store_open reads this. With it the store
+     * is *repairable*: the snapshot replaces a damaged checkpoint, and a damaged newest file is
+     * reported (store_damages) instead of preventing the start. */
+    const struct install *snapshot;
+    uint64_t log_end; /* the snapshot also replaces a checkpoint whose index is above this one */
     /* min distance in the binlog file between two offsets that the index has */
     uint32_t index_step;
     uint32_t index_block; /* bytes of the file that one hash covers */
@@ -69,9 +75,10 @@ struct store_options {
  * created after it. It also finishes a purge or a reset that was interrupted. Then it starts the
  * storage thread.
  *
- * E_CORRUPT: the checkpoint or the list of files is damaged, or the newest file that the checkpoint
- * names is missing or too short. (Older files are checked when they are read.) E_VERSION: a program
- * with another checkpoint format wrote the checkpoint. In both cases nothing has been changed. */
+ * E_CORRUPT, unless the store is repairable: the checkpoint or the list of files is damaged, or the
+ * newest file that the checkpoint names is missing or too short. (Older files are checked when they
+ * are read.) E_VERSION: a program with another checkpoint format wrote the checkpoint. In both
+ * cases nothing has been changed. */
 int store_open(struct env *loop, const char *data_dir, const struct store_options *options,
                struct store **out, struct errmsg *em);
 
@@ -90,6 +97,8 @@ bool store_name_ok(const char *name);
  * second form is never the name of a real file, because servers cut the base name of their binlog
  * files at the first dot. */
 const char *store_split_name(const char *name, uint64_t *era);
+/* Orders files by their age, as strcmp does. */
+int store_compare_names(uint64_t era, const char *name, uint64_t other_era, const char *other);
 
 /* Creates a file, which is the newest from now on. The file before it is synced and sealed: nothing
  * is appended to it any more. That file must end with a whole transaction: call store_cut first if
@@ -123,7 +132,6 @@ void store_purge(struct store *store, uint64_t index, uint64_t era, const char *
  * that this node has already must have the same bytes as the new one, but may end earlier. Call
  * install_mark before. The bytes of all earlier jobs are written first. At the end, the job writes
  * a checkpoint. `install` must stay valid until done(arg) runs. */
-struct install;
 void store_install(struct store *store, const struct install *install, void (*done)(void *arg),
                    void *arg);
 
@@ -173,9 +181,19 @@ struct store_damage {
 /* Oldest finding first. The array is valid until the loop runs its next callback. */
 size_t store_damages(const struct store *store, const struct store_damage **damages);
 /* does nothing if the file is already known as damaged */
-void store_add_damage(struct store *store, const struct store_damage *damage);
+void store_note_damage(struct store *store, uint64_t era, const char *name, const char *text);
 /* call this when the file was checked and is sound */
 void store_drop_damage(struct store *store, uint64_t era, const char *name);
+
+/* The jobs before and after the repair of a file (storage/repair.h). The first creates the file if
+ * it is missing, and gives it its size. The second rebuilds its index, which may have hashes of the
+ * damaged bytes. Both ignore a file that has been purged. */
+void store_begin_repair(struct store *store, uint64_t era, const char *name,
+                        void (*done)(void *arg), void *arg);
+void store_end_repair(struct store *store, uint64_t era, const char *name);
+
+/* Deletes a file in salvage/ (storage/salvage.h), on the storage thread. */
+void store_remove_salvaged(struct store *store, const char *path);
 
 /* Bytes given to store_write whose done() has not run yet. Used for back-pressure. */
 uint64_t store_pending(const struct store *store);

@@ -100,10 +100,8 @@ static enum verify_verdict compare_indexes(const struct file_check *c, const str
             uint64_t from = (b.hashes - (y.kind == INDEX_HASH)) * b.block;
             if (x.hash && y.hash && x.kind == y.kind &&
                 memcmp(x.hash, y.hash, INDEX_HASH_SIZE) != 0) {
-                (void)err_set(
-                    em, E_CORRUPT,
-                    "%s: checksum mismatch from byte %llu on; replace the member (holdfast member replace ID)",
-                    c->path, (unsigned long long)from);
+                (void)err_set(em, E_CORRUPT, "%s: checksum mismatch from byte %llu on", c->path,
+                              (unsigned long long)from);
                 return VERIFY_DAMAGED;
             }
         }
@@ -170,11 +168,6 @@ static enum verify_verdict judge_file(struct file_check *c, int rv, struct errms
 {
     uint64_t size = 0;
     if (rv == E_CORRUPT || rv == E_NOTFOUND) {
-        LOCAL_STR(what) = mem_str(em->text);
-        (void)err_set(
-            em, rv,
-            "%s; the file is not served beyond that: replace the member (holdfast member replace ID)",
-            what);
         return VERIFY_DAMAGED;
     }
     if (rv) {
@@ -190,17 +183,12 @@ static enum verify_verdict judge_file(struct file_check *c, int rv, struct errms
         return VERIFY_UNREADABLE;
     }
     if (size != c->file->size) {
-        (void)err_set(
-            em, E_CORRUPT,
-            "%s has %llu bytes, expected %llu; replace the member (holdfast member replace ID)",
-            c->path, (unsigned long long)size, (unsigned long long)c->file->size);
+        (void)err_set(em, E_CORRUPT, "%s has %llu bytes, expected %llu", c->path,
+                      (unsigned long long)size, (unsigned long long)c->file->size);
         return VERIFY_DAMAGED;
     }
     if (c->file->sum && c->file->sum != scan_sum(c->scan)) {
-        (void)err_set(
-            em, E_CORRUPT,
-            "%s: checksum mismatch with the cluster's manifest; replace the member (holdfast member replace ID)",
-            c->path);
+        (void)err_set(em, E_CORRUPT, "%s: checksum mismatch with the cluster's manifest", c->path);
         return VERIFY_DAMAGED;
     }
     return check_index(c, em);

@@ -41,9 +41,9 @@ static const char *writer_newest_path(struct writer *w)
 static void open_newest(struct writer *w)
 {
     if (!w->newest) {
-        writer_die_if(
-            w, env_open(w->env, writer_newest_path(w), ENV_READ | ENV_WRITE, &w->newest, &w->em),
-            "open", writer_newest_path(w));
+        int flags = ENV_READ | ENV_WRITE | (w->store->is_repairable ? ENV_CREATE : 0);
+        writer_die_if(w, env_open(w->env, writer_newest_path(w), flags, &w->newest, &w->em), "open",
+                      writer_newest_path(w));
     }
 }
 

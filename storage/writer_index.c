@@ -12,13 +12,11 @@
  * Failure modes: a failed call on the index ends the process, as it does for the file itself. If
  * the index is missing or torn, or does not fit its file, it is made again at the start. If the
  * events of the file are damaged, the file has no index; this is logged, and readers read up to the
- * damage. If the file cannot be read, the start fails. */
+ * damage. The same holds for a file that cannot be read, if the store is repairable. */
 #include "protocol/base/mem.h"
 #include "storage/dirs.h"
 #include "storage/impl.h"
 #include "storage/scan.h"
-
-#include <stdio.h>
 
 /* if resuming the index has to read more bytes than this, a line is logged */
 enum { LONG_LOOK = 256 << 20 };
@@ -225,10 +223,7 @@ static void add_file_damage(struct writer *w, const struct catalog_file *file,
         damage_report_file(w->store, file->era, file->name, em);
         return;
     }
-    struct store_damage damage = {.era = file->era};
-    snprintf(damage.name, sizeof damage.name, "%s", file->name);
-    snprintf(damage.text, sizeof damage.text, "%s", em ? em->text : "");
-    store_add_damage(w->store, &damage);
+    store_note_damage(w->store, file->era, file->name, em ? em->text : "");
 }
 
 int writer_index_resume(struct writer *w, const struct catalog_file *file,
@@ -243,7 +238,7 @@ int writer_index_resume(struct writer *w, const struct catalog_file *file,
     if (!rv) {
         x->builder = load_or_begin_index(w, file, cp, bytes, &kept);
         rv = scan_rest_of_file(w, file->path, bytes, cp, em);
-        if (rv == E_CORRUPT) {
+        if (rv == E_CORRUPT || (rv == E_IO && w->store->is_repairable)) {
             add_file_damage(w, file, em);
             index_builder_free(x->builder);
             x->builder = NULL;

@@ -118,10 +118,7 @@ static void file_verified(void *owner, const struct verify_result *result)
     /* If the file was purged while it was being read, an error means nothing. */
     bool purged = !filelist_find_local(files, result->file->era, result->file->name, &at);
     if (result->verdict == VERIFY_DAMAGED && !purged) {
-        struct store_damage damage = {.era = result->file->era};
-        snprintf(damage.name, sizeof damage.name, "%s", result->file->name);
-        snprintf(damage.text, sizeof damage.text, "%s", result->text);
-        store_add_damage(store, &damage);
+        store_note_damage(store, result->file->era, result->file->name, result->text);
     } else if (result->verdict != VERIFY_UNREADABLE) {
         store_drop_damage(store, result->file->era, result->file->name);
     }

@@ -61,7 +61,7 @@ static int open_direct(struct env *env, const struct env_file *f, int oflags, in
     if (*fd < 0 && errno != EINVAL) {
         return errno;
     }
-    if (*fd < 0) {
+    if (*fd < 0 && (oflags & O_ACCMODE) != O_RDONLY) {
         env_log(env, ENV_INFO, "no direct I/O here, using fdatasync path=%s", f->path);
     }
     return 0;

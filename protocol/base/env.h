@@ -107,7 +107,7 @@ enum {
     ENV_TRUNC = 16,
     /* Each pwrite is on stable storage when it returns (O_DIRECT|O_DSYNC if the file system
      * supports it, else fdatasync). For each pread and pwrite, the address of the data, the offset
-     * and the length must be multiples of ENV_BLOCK. */
+     * and the length must be multiples of ENV_BLOCK. With O_DIRECT, reads bypass the page cache. */
     ENV_DURABLE = 32,
     /* If the address of the data, the offset and the length of a pwrite are multiples of ENV_BLOCK,
      * it bypasses the page cache (if the file system supports that). So the data is not copied, and

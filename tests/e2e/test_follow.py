@@ -519,7 +519,7 @@ def test_a_damaged_file_is_named_and_not_served_until_it_is_whole_again(world):
     replica = world.server("replica")
     replica.replicate_from(node)
     wait_until(lambda: f"binlog file {file.name} of era 1 is damaged" in node.holdfast("status", quiet=True).out)
-    assert re.search(f"binlog file damaged, nothing from there on is served; replace the member .*{file.name}",
+    assert re.search(f"binlog file damaged, nothing from there on is served until it is repaired .*{file.name}",
                      node.log_text())
     wait_until(lambda: "binlog file of this Holdfast node is damaged" in replica.log.read_text(errors="replace"))
     node.refused(f"(?m)^{file.name}: .* damaged", "log", "verify")

@@ -743,7 +743,7 @@ static void verify_makes_indexes_again(void)
     flip(path, 300, 1);
     flip(f.path, 100, 1);
     UNIT_INT(verify_one(&f, &sealed, true, &events, &em), VERIFY_DAMAGED);
-    UNIT_TRUE(strstr(em.text, path) && strstr(em.text, "replace the member"));
+    UNIT_TRUE(strstr(em.text, path));
     UNIT_TRUE(binlog_read(f.loop, &after, "%s", f.path));
     UNIT_TRUE(after.len == before.len && memcmp(after.data, before.data, after.len) != 0);
     buf_free(&after);
