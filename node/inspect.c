@@ -308,7 +308,9 @@ static int print_snapshot(struct env *env, const char *path)
     struct snapshot s = {0};
     struct errmsg em;
     parent_directory(path, dir, sizeof dir);
-    if (snapshot_read(env, dir, &s, &em)) {
+    if (snapshot_read(env, dir,
+                      strstr(path, SNAPSHOT_COPY_FILE) ? SNAPSHOT_COPY_FILE : SNAPSHOT_FILE, &s,
+                      &em)) {
         return damaged(em.text);
     }
     printf("snapshot index=%" PRIu64 " term=%" PRIu64 " members_since=%" PRIu64 " members", s.index,
@@ -409,7 +411,7 @@ static int print_by_kind(struct env *env, const char *path, const struct buf *b)
     if (begins_with(b, INDEX_MAGIC, 4)) {
         return print_index(b);
     }
-    if (strcmp(name, "snapshot") == 0) {
+    if (!strcmp(name, SNAPSHOT_FILE) || !strcmp(name, SNAPSHOT_COPY_FILE)) {
         return print_snapshot(env, path);
     }
     if (strncmp(name, "files.", 6) == 0) {

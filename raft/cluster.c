@@ -9,7 +9,6 @@
  * process. */
 #include "raft/cluster_impl.h"
 
-#include "raft/level.h"
 #include "raft/new_cluster.h"
 
 #include "protocol/base/check.h"
@@ -118,6 +117,10 @@ static void cluster_pump(void *owner)
         env_fatal(c->loop, "raft has stopped after an error: %s; this node stops, start it again",
                   core_error(c->core));
     }
+    if (c->reported_health != rio_health(c->rio)) {
+        c->reported_health = rio_health(c->rio);
+        net_report(c, 0);
+    }
     cluster_note_leader(c);
     cluster_read_look(c);
     cluster_members_tell_network(c);
@@ -133,6 +136,7 @@ static void cluster_pump(void *owner)
         if (c->noop_term) { /* this node has lost the lead and won it again since the last call */
             cluster_lose_lead(c);
         }
+        cluster_losses_elected(c);
         cluster_propose_noop(c);
     }
     if (cluster_proposals_queued(c) || cluster_proposals_in_flight(c)) {
@@ -153,6 +157,15 @@ static void cluster_pump(void *owner)
     cluster_propose_queued(c);
 }
 
+void cluster_tick(struct cluster *c)
+{
+    if (c->started && !c->closing) {
+        cluster_scrub_tick(c);
+        cluster_refetch_tick(c);
+        cluster_losses_tick(c);
+    }
+}
+
 /* ---- a new cluster gets its identity towards the source ---- */
 
 static void cluster_begin_leading(struct cluster *c)
@@ -162,6 +175,7 @@ static void cluster_begin_leading(struct cluster *c)
     c->leading = true;
     env_log(c->loop, ENV_INFO, "raft: leading term=%llu index=%llu",
             (unsigned long long)core_term(c->core), (unsigned long long)c->state->index);
+    cluster_losses_raise(c, c->id, cluster_losses_report(c)); /* before any failover */
     c->handler->leading(c->owner, true);
     if (cluster_find_member(c, c->id, &self)) {
         /* this node may have another address than when it joined */
@@ -262,6 +276,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
             (unsigned long long)index, (unsigned long long)effect.head.node);
     }
     cluster_give_to_store(c, index, &effect);
+    cluster_losses_applied(c);
     cluster_report_compare(c);
     size_t raw = effect.events.unpacked ? buf->len - effect.events.packed + effect.events.n
                                         : buf->len;
@@ -281,8 +296,10 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 
 /* ---- open and close ---- */
 
-static const struct rio_handler rio_handler = {
-    .turned = cluster_pump, .send = net_send, .loaded = cluster_address_loaded};
+static const struct rio_handler rio_handler = {.turned = cluster_pump,
+                                               .send = net_send,
+                                               .loaded = cluster_address_loaded,
+                                               .diverged = cluster_diverged};
 
 /* Writes the first entry of the log: the configuration with all members. Its bytes are the same on
  * every node. */
@@ -312,27 +329,11 @@ static int cluster_open_parts(struct cluster *c, const struct cluster_options *o
     if (!rv && !o->forgets) {
         rv = rio_remember(c->rio, em);
     }
-    rv = rv ? rv : cluster_fetch_resume(c, o->data_dir, em);
-    rv = rv ? rv : store_open(c->loop, o->data_dir, NULL, &c->store, em);
-    if (rv) {
-        return rv;
+    rv = rv ? rv : cluster_start_storage(c, o, em);
+    if (!rv) {
+        rio_set_store(c->rio, c->store);
     }
-    rio_set_store(c->rio, c->store);
-    if (rio_last_index(c->rio) < store_checkpoint_index(c->store)) {
-        return err_set(
-            em, E_CORRUPT,
-            "%s: the log ends with entry %llu, but the binlog files hold entry %llu: the log has lost entries; replace the member (holdfast member replace ID)",
-            o->data_dir, (unsigned long long)rio_last_index(c->rio),
-            (unsigned long long)store_checkpoint_index(c->store));
-    }
-    if (store_checkpoint_index(c->store) < rio_snapshot_index(c->rio)) {
-        return err_set(
-            em, E_CORRUPT,
-            "%s: the snapshot is at entry %llu, but the binlog files' checkpoint only at %llu; replace the member (holdfast member replace ID)",
-            o->data_dir, (unsigned long long)rio_snapshot_index(c->rio),
-            (unsigned long long)store_checkpoint_index(c->store));
-    }
-    return 0;
+    return rv ? rv : cluster_losses_open(c, o->data_dir, em);
 }
 
 static int cluster_init_raft(struct cluster *c, struct errmsg *em)
@@ -400,7 +401,8 @@ static int cluster_check_formation(struct cluster *c, const struct cluster_optio
     if (c->formation.phase == FORMATION_JOINED && rio_last_index(c->rio)) {
         formation_formed(&c->formation);
     }
-    if (c->formation.phase == FORMATION_FORMED && !rio_last_index(c->rio)) {
+    if (c->formation.phase == FORMATION_FORMED && !rio_last_index(c->rio) &&
+        rio_health(c->rio) != LOG_SHORT) {
         return err_set(
             em, E_CORRUPT,
             "%s: the raft log is missing, but this node is a member of cluster %s; replace the member (holdfast member replace ID)",
@@ -423,7 +425,6 @@ static int cluster_open_formation(struct cluster *c, const struct cluster_option
     if (!rv && c->formation.phase == FORMATION_REMOVED) {
         return err_set(em, E_INVALID, "%s: %s", o->data_dir, c->formation.removed);
     }
-    rv = rv ? rv : level_check(c->rio, o->data_dir, c->level, em);
     rv = rv ? rv : recover_finish(c->rio, &c->formation, em);
     rv = rv ? rv : formation_check_bar(&c->formation, em);
     return rv ? rv : cluster_check_formation(c, o, em);
@@ -478,6 +479,8 @@ int cluster_open(const struct cluster_options *o, const struct cluster_handler *
     }
     if (!rv) {
         cluster_fetch_open(c, o->data_dir);
+        cluster_scrub_open(c, o->data_dir);
+        cluster_refetch_open(c, o->data_dir);
     }
     if (!rv && start) {
         rv = cluster_start_raft(c, em);
@@ -501,9 +504,10 @@ static void cluster_on_core_closed(void *owner)
     state_free(c->state);
     cluster_address_free(c);
     flow_free(c);
-    void *parts[] = {c->proposals, c->snapshots,  c->reports, c->questions,
-                     c->election,  c->installing, c->members, c->admission,
-                     c->joining,   c->net,        c->costs,   c->succession};
+    cluster_losses_free(c);
+    void *parts[] = {c->proposals,  c->snapshots,  c->reports,   c->questions, c->election,
+                     c->installing, c->members,    c->admission, c->joining,   c->net,
+                     c->costs,      c->succession, c->scrub,     c->refetch};
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
         mem_free(parts[i]);
     }
@@ -522,6 +526,8 @@ static void cluster_on_store_closed(void *arg)
     struct cluster *c = arg;
     fetch_close(c->fetch); /* not earlier: storage may have been installing the fetched files */
     c->fetch = NULL;
+    cluster_scrub_close(c);
+    cluster_refetch_close(c);
     cluster_ask_close(c);
     cluster_report_close(c);
     cluster_election_close(c);
@@ -573,6 +579,33 @@ int cluster_transfer(struct cluster *c, uint64_t to)
     const struct cluster_speed *speed = cluster_speed_of(c, to);
     /* it could not take over, and commits would wait for the attempt */
     return speed && speed->stalled_ms ? E_IO : cluster_begin_transfer(c, to);
+}
+
+int cluster_accept_loss(struct cluster *c, bool dry_run, struct errmsg *em)
+{
+    enum log_health health = rio_health(c->rio);
+    size_t up, others;
+    if (!c->started || (health != LOG_SHORT && health != LOG_BEST_WINS)) {
+        return err_set(
+            em, E_INVALID,
+            "the log of node %llu lacks no entries; holdfast status says on which node to run this command",
+            (unsigned long long)c->id);
+    }
+    if (cluster_leader(c)) {
+        return err_set(
+            em, E_INVALID,
+            "nothing is lost: the cluster has a leader, from which this node is fetching its entries");
+    }
+    cluster_majority_without(c, c->id, &up, &others);
+    if (!cluster_server(c, c->id) || up + cluster_self_votes(c) <= cluster_voters(c) / 2) {
+        return err_set(em, E_INVALID,
+                       "no leader could be elected even then; start more nodes first");
+    }
+    if (!dry_run) {
+        rio_accept_loss(c->rio);
+        cluster_pump_later(c);
+    }
+    return 0;
 }
 
 void cluster_trim(struct cluster *c)

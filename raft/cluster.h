@@ -13,13 +13,14 @@
 #include "protocol/admin/states.h"
 #include "protocol/base/env.h"
 #include "protocol/base/latency.h"
+#include "raft/core/floor.h"
 #include "raft/peers/peers.h"
 #include "raft/state/state.h"
 #include "storage/store.h"
 
 struct cluster;
 
-enum { CLUSTER_MEMBERS_MAX = 16, CLUSTER_SITE_SIZE = SITE_SIZE };
+enum { CLUSTER_MEMBERS_MAX = 16, CLUSTER_SITE_SIZE = SITE_SIZE, CLUSTER_LOSS_SIZE = 400 };
 
 enum cluster_role {
     CLUSTER_VOTER,
@@ -126,6 +127,9 @@ struct cluster_member_info {
     uint64_t files_sum; /* state_files_sum after the entry `applied`; 0: the member does not say */
     /* The member reaches a majority of the voters even without this node. */
     bool does_without_us;
+    uint8_t log_health;           /* enum log_health */
+    char loss[CLUSTER_LOSS_SIZE]; /* why the member asks for the alarm commits_lost; "": it does not
+                                   */
     /* Only on the leader, of itself: for how long no other voter has said that, although the leader
      * reaches enough of them, in ns. */
     uint64_t only_link_for;
@@ -266,6 +270,10 @@ void cluster_trim(struct cluster *cluster); /* frees buffers that large messages
 /* The lead is being handed over. The transfer ends after one election timeout at the latest,
  * whether it has succeeded or not. */
 bool cluster_transferring(const struct cluster *cluster);
+
+/* Lets this node vote by what is left of its damaged log, although commits may be lost. Refused
+ * unless that is all that an election waits for. */
+int cluster_accept_loss(struct cluster *cluster, bool dry_run, struct errmsg *em);
 
 /* On the leader: checks a plan for a member (`wish`: verb PLAN, id, goal, fresh, again, address).
  * Returns 0 and the entry to propose (*plan, for entry_put_member), or an error with a text for the

@@ -175,6 +175,13 @@ void cluster_election_process_gone(struct cluster *c, uint64_t id)
     }
 }
 
+void cluster_election_renew(struct cluster *c)
+{
+    c->election->gone_at = env_now(c->loop);
+    c->election->tries = 0;
+    env_timer_start(&c->election->timer, 0);
+}
+
 void cluster_election_look(struct cluster *c)
 {
     uint64_t now = env_now(c->loop), before = c->election->looked_at;

@@ -69,7 +69,7 @@ static const char *cluster_fetch_address_of(const struct cluster *c, uint64_t id
 
 static bool cluster_fetch_may_install(const struct cluster *c)
 {
-    return !c->closing && c->started && rio_may_install(c->rio);
+    return !c->closing && c->started && !cluster_has_diverged(c) && rio_may_install(c->rio);
 }
 
 /* Storage has written everything that was applied when the checkpoint was begun. Hands the offer to
@@ -107,6 +107,7 @@ static const struct fetch_handler fetch_handler = {.send = cluster_fetch_send,
                                                    .snapshot = cluster_fetch_own_snapshot,
                                                    .fetching = cluster_fetch_set_leader,
                                                    .whole = cluster_fetch_on_whole,
+                                                   .diverged = cluster_diverged,
                                                    .has_room = cluster_fetch_has_room};
 
 /* The state machine was restored from a leader's snapshot, which may also have changed the
@@ -185,35 +186,8 @@ void cluster_fetch_heard(struct cluster *c, uint64_t from, enum message_kind kin
         fetch_on_request(c->fetch, from, &f);
     } else if (kind == MESSAGE_PIECE && !message_piece_get(body, &p)) {
         fetch_on_piece(c->fetch, from, &p);
+        cluster_refetch_on_piece(c, from, &p);
     }
-}
-
-/* Installs fetched files if their snapshot was stored, but the process ended before all of them
- * were in place. */
-int cluster_fetch_resume(struct cluster *c, const char *data_dir, struct errmsg *em)
-{
-    const struct snapshot *s = rio_snapshot(c->rio);
-    struct state *state;
-    uint64_t marked;
-    int rv = install_marked(c->loop, data_dir, &marked, em);
-    if (rv || !s || !marked || marked != s->index) {
-        return rv;
-    }
-    struct cur cur = cur_of(s->data.data, s->data.len);
-    rv = state_decode(&cur, &state);
-    if (rv) {
-        return err_set(
-            em, rv,
-            "%s: cannot read the manifest in the snapshot: %s; replace the member (holdfast member replace ID)",
-            data_dir, err_text(rv));
-    }
-    struct install install = {.index = s->index,
-                              .boundary = state->boundary,
-                              .size = state->file.size,
-                              .files = state->files};
-    rv = install_resume(c->loop, data_dir, &install, em);
-    state_free(state);
-    return rv;
 }
 
 void cluster_fetch_report(const struct cluster *c, struct cluster_member_info *report)

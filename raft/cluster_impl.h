@@ -1,5 +1,5 @@
 /* cluster_impl.h: the struct of cluster.h, and the functions that the files cluster*.c, net.c and
- * those in members/ share. Owner and thread: see cluster.h. */
+ * those in members/ and repair/ share. Owner and thread: see cluster.h. */
 #ifndef HOLDFAST_RAFT_CLUSTER_IMPL_H
 #define HOLDFAST_RAFT_CLUSTER_IMPL_H
 
@@ -9,6 +9,7 @@
 #include "raft/peers/formation.h"
 #include "raft/core/io.h"
 #include "raft/peers/peers.h"
+#include "storage/repair.h"
 
 struct cluster {
     struct env *loop;
@@ -42,6 +43,7 @@ struct cluster {
     uint64_t drained_until; /* see cluster_drain_for */
     uint64_t chosen_term;   /* see struct cluster_member_info */
     bool closing;
+    enum log_health reported_health;
     uint64_t led_by;
     uint64_t leaderless_since;
     struct cluster_log_bytes log_bytes;
@@ -59,6 +61,9 @@ struct cluster {
     struct joining *joining;       /* members/joining.c */
     struct costs *costs;           /* cluster_cost.c */
     struct succession *succession; /* cluster_succession.c */
+    struct scrub *scrub;           /* repair/scrub.c */
+    struct refetch *refetch;       /* repair/refetch.c */
+    struct losses *losses;         /* repair/lost_commits.c */
     struct net *net;               /* net.c */
     struct flow *flow;             /* flow.c */
     struct fetch *fetch;
@@ -77,6 +82,8 @@ void cluster_refused(struct cluster *c, const char *text);
 int cluster_begin_transfer(struct cluster *c, uint64_t to);
 /* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
 void cluster_pump_later(struct cluster *c);
+/* Called each second, before this node sends its reports. */
+void cluster_tick(struct cluster *c);
 
 /* cluster_propose.c */
 void cluster_propose_open(struct cluster *c);
@@ -173,10 +180,37 @@ void cluster_join_begin(struct cluster *c); /* begins to send requests to join t
 void cluster_join_invited(struct cluster *c, const char *address);
 void cluster_join_close(struct cluster *c);
 
+/* repair/start.c: makes the log writable and opens the store, whatever damage they have */
+int cluster_start_storage(struct cluster *c, const struct cluster_options *o, struct errmsg *em);
+
+/* repair/scrub.c */
+void cluster_scrub_open(struct cluster *c, const char *data_dir);
+void cluster_scrub_close(struct cluster *c);
+void cluster_scrub_tick(struct cluster *c);
+/* Size and checksum of file number `at`, up to its last transaction. False: they are unknown. */
+bool cluster_file_facts(const struct cluster *c, size_t at, struct repair_file *file);
+
+/* repair/refetch.c */
+void cluster_refetch_open(struct cluster *c, const char *data_dir);
+void cluster_refetch_close(struct cluster *c);
+void cluster_refetch_tick(struct cluster *c);
+void cluster_refetch_on_piece(struct cluster *c, uint64_t from, const struct message_piece *p);
+
+/* repair/lost_commits.c */
+int cluster_losses_open(struct cluster *c, const char *data_dir, struct errmsg *em);
+void cluster_losses_free(struct cluster *c);
+void cluster_losses_tick(struct cluster *c);
+void cluster_losses_applied(struct cluster *c); /* after each entry */
+void cluster_losses_elected(struct cluster *c); /* this node has just won an election */
+/* The text of the alarm that this node asks the leader for; "": none. */
+const char *cluster_losses_report(const struct cluster *c);
+void cluster_losses_raise(struct cluster *c, uint64_t id, const char *text);
+/* This node's files have commits that the cluster lacks. The node takes no more part in Raft, and
+ * stops soon. `owner` is the struct cluster. */
+void cluster_diverged(void *owner);
+bool cluster_has_diverged(const struct cluster *c);
+
 /* cluster_fetch.c */
-/* If the process ended while fetched files were being installed, finishes that. Call it before
- * storage is opened. */
-int cluster_fetch_resume(struct cluster *c, const char *data_dir, struct errmsg *em);
 void cluster_fetch_open(struct cluster *c, const char *data_dir);
 void cluster_fetch_heard(struct cluster *c, uint64_t from, enum message_kind kind,
                          struct cur *body);
@@ -223,6 +257,10 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body);
 void cluster_report_compare(struct cluster *c);
 /* The member's last status report. NULL: none has come from its current data directory. */
 const struct cluster_member_info *cluster_report_of(const struct cluster *c, uint64_t id);
+/* Has this node applied all that the present leader had applied at its last report? */
+bool cluster_has_caught_up(const struct cluster *c);
+/* The state of a reachable member's log, by its last report. The member may be this node. */
+enum log_health cluster_health_of(const struct cluster *c, uint64_t id);
 /* Is the member drained, by its last report? The member may be this node. */
 enum drain_state cluster_drain_of(const struct cluster *c, uint64_t id);
 /* Index of the last entry that this member has on disk, by its last report; 0: unknown. The member
@@ -250,6 +288,8 @@ void cluster_election_open(struct cluster *c);
 void cluster_election_close(struct cluster *c);
 /* A member's process has ended. If it was the leader, begins an election. */
 void cluster_election_process_gone(struct cluster *c, uint64_t id);
+/* A member with a damaged log has ended this leader's term: asks for votes at once. */
+void cluster_election_renew(struct cluster *c);
 /* Called often while this node does not lead: begins an election if the leader is silent. */
 void cluster_election_look(struct cluster *c);
 /* Adapts the election timeout to the distance and the disks of the voters. */

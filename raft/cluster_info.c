@@ -93,8 +93,9 @@ bool cluster_stays_a_majority(const struct cluster *c, uint64_t id)
 static bool is_reliable(const struct cluster *c, uint64_t id)
 {
     const struct cluster_member_info *report = cluster_report_of(c, id);
-    return !cluster_drain_of(c, id) && !(report && (report->to_fetch || report->speed.stalled_ms ||
-                                                    report->need.disk.is_out_of_room));
+    return !cluster_drain_of(c, id) && cluster_health_of(c, id) == LOG_INTACT &&
+           !(report &&
+             (report->to_fetch || report->speed.stalled_ms || report->need.disk.is_out_of_room));
 }
 
 bool cluster_majority_stays_without(const struct cluster *c, uint64_t id, size_t *up,

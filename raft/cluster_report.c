@@ -25,11 +25,12 @@
  * malformed report is ignored. */
 #include "raft/cluster_impl.h"
 
+#include "raft/mutation.h"
+
 #include "protocol/base/check.h"
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 enum {
@@ -51,7 +52,7 @@ struct reports {
     /* The leader had this state_files_sum after the entry `index`. It is compared when this node
      * gets there. */
     struct {
-        uint64_t index, files_sum, leader;
+        uint64_t index, files_sum;
     } expected;
 };
 
@@ -84,6 +85,7 @@ static const struct field lead_fields[] = {F(u8, drain), F(u64, chosen_term)};
 static const struct field release_fields[] = {F(u32, released)};
 static const struct field history_fields[] = {F(u64, files_sum)};
 static const struct field link_fields[] = {F(flag, does_without_us)};
+static const struct field repair_fields[] = {F(u8, log_health), F(text, loss)};
 #undef F
 /* clang-format on */
 
@@ -100,7 +102,9 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
         .stored = core_stored(c->core),
         .leader_id = cluster_leader(c),
         .drain = cluster_drain_of(c, c->id),
+        .log_health = (uint8_t)rio_health(c->rio),
         .chosen_term = c->chosen_term};
+    snprintf(r->loss, sizeof r->loss, "%s", cluster_losses_report(c));
     snprintf(r->version, sizeof r->version, "%s", c->version);
     snprintf(r->serves_at, sizeof r->serves_at, "%s", c->serves_at);
     snprintf(r->site, sizeof r->site, "%s", c->site);
@@ -140,6 +144,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(release_fields));
     fields_put(b, &r, FIELDS(history_fields));
     fields_put(b, &r, FIELDS(link_fields));
+    fields_put(b, &r, FIELDS(repair_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -169,16 +174,10 @@ void cluster_poll_wake(struct cluster *c)
  * the checksum of the binlog files shows that, and n1 then stops. */
 void cluster_report_compare(struct cluster *c)
 {
-    if (c->reports->expected.index != c->state->index || !c->reports->expected.files_sum ||
-        c->reports->expected.files_sum == state_files_sum(c->state)) {
-        return;
+    if (c->reports->expected.index == c->state->index && c->reports->expected.files_sum &&
+        c->reports->expected.files_sum != state_files_sum(c->state) && !MUTATED(DIVERGED)) {
+        cluster_diverged(c);
     }
-    LOCAL_STR(text) = mem_printf(
-        "the binlog files of node %" PRIu64 " differ from those of the leader, node %" PRIu64
-        ". Was another member restored from an old disk image? Then commits may be lost that only this node has: keep a copy of its data directory. After that, on any member run: holdfast member replace %" PRIu64
-        "; then empty the data directory and start this node",
-        c->id, c->reports->expected.leader, c->id);
-    net_give_up_for_good(c, text);
 }
 
 static void cluster_expect_files(struct cluster *c, const struct cluster_member_info *r)
@@ -187,7 +186,6 @@ static void cluster_expect_files(struct cluster *c, const struct cluster_member_
     if (r->id == cluster_leader(c) && c->reports->expected.index <= c->state->index) {
         c->reports->expected.index = r->applied;
         c->reports->expected.files_sum = r->files_sum;
-        c->reports->expected.leader = r->id;
         cluster_report_compare(c);
     }
 }
@@ -225,6 +223,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(link_fields));
     }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(repair_fields));
+    }
     r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);
     r.at = env_now(c->loop);
@@ -241,6 +242,7 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
         r.round = r.round ? r.round : before;
         *place = r;
         cluster_expect_files(c, &r);
+        cluster_losses_raise(c, id, r.loss);
         cluster_members_wake(c);
         if (r.round != before) {
             net_report(c, id);
@@ -267,6 +269,23 @@ uint64_t cluster_reported_leader(const struct cluster *c)
         }
     }
     return best ? best->id : 0;
+}
+
+bool cluster_has_caught_up(const struct cluster *c)
+{
+    const struct cluster_member_info *leader = c->led_by ? cluster_report_of(c, c->led_by) : NULL;
+    uint64_t term = core_term(c->core);
+    return c->leading ||
+           (leader && leader->term == term && leader->leader_id == leader->id &&
+            rio_term_at(c->rio, c->state->index) == term && c->state->index >= leader->applied);
+}
+
+enum log_health cluster_health_of(const struct cluster *c, uint64_t id)
+{
+    const struct cluster_member_info *r = cluster_last_report(c, id);
+    return id == c->id                                  ? rio_health(c->rio)
+           : r && r->log_health && cluster_is_up(c, id) ? (enum log_health)r->log_health
+                                                        : LOG_INTACT;
 }
 
 uint64_t cluster_stored_by(const struct cluster *c, uint64_t id)
@@ -480,7 +499,7 @@ static uint64_t read_highest_of_majority(const struct cluster *c, uint64_t round
     for (size_t i = 0; i < n; i++) {
         if (infos[i].role == CLUSTER_VOTER) {
             voters++;
-            if (infos[i].self || infos[i].answered >= round) {
+            if ((infos[i].self || infos[i].answered >= round) && infos[i].log_health != LOG_SHORT) {
                 answers++;
                 highest = infos[i].stored > highest ? infos[i].stored : highest;
             }

@@ -108,6 +108,18 @@ static bool cluster_has_become_quiet(struct cluster *c)
     return quiet;
 }
 
+/* Such a member needs a new entry, after which it takes the snapshot that replaces the file. */
+static bool cluster_has_damaged_log_file(const struct cluster *c)
+{
+    const struct raft_configuration *members = core_members(c->core);
+    bool any = false;
+    for (unsigned i = 0; i < members->n; i++) {
+        uint64_t id = members->servers[i].id;
+        any = any || cluster_health_of(c, id) == LOG_REWRITING;
+    }
+    return any;
+}
+
 /* A member that tries to fetch bytes that were cut or purged has to wait for a new manifest.
  * Whether a snapshot is due is checked only when an entry is applied (cluster_snapshot_count), and
  * perhaps nobody writes now. The NOOP changes nothing, because it is proposed only while no
@@ -122,6 +134,7 @@ void cluster_snapshot_renew(struct cluster *c)
     }
     /* Clients wait during a source change, and a snapshot would add its writes to that pause. */
     bool is_overdue = s->manifest_old || s->in_memory || s->quiet ||
+                      cluster_has_damaged_log_file(c) ||
                       (s->configuration_old && !handover_unfinished(c->state));
     if (is_overdue || cluster_has_become_quiet(c)) {
         LOCAL_BUF(b, ENTRY_MAX);
@@ -168,8 +181,10 @@ void cluster_snapshot_count(struct cluster *c, size_t n, const struct state_effe
         s->quiet = true;
         s->bytes_at_quiet = s->bytes_total;
     }
-    s->configuration_old = s->configuration_old || effect->configures;
-    bool due = s->bytes_since >= s->every || s->quiet ||
+    /* A node whose log is damaged knows only the members in its snapshot. */
+    s->configuration_old = s->configuration_old || effect->configures ||
+                           effect->head.kind == ENTRY_MEMBER;
+    bool due = s->bytes_since >= s->every || s->quiet || rio_health(c->rio) == LOG_REWRITING ||
                (s->configuration_old && effect->head.kind == ENTRY_NOOP) ||
                (s->in_memory && !cluster_in_large_transaction(c));
     if (due && !cluster_change_is_open(c) && !core_takes_snapshot(c->core)) {
@@ -197,7 +212,8 @@ static void cluster_set_trailing(struct cluster *c)
 static bool cluster_snapshot_can_wait(const struct cluster *c)
 {
     const struct snapshots *s = c->snapshots;
-    return cluster_in_large_transaction(c) && s->in_memory < IN_MEMORY_MAX && !s->manifest_old;
+    return cluster_in_large_transaction(c) && s->in_memory < IN_MEMORY_MAX && !s->manifest_old &&
+           rio_health(c->rio) != LOG_REWRITING;
 }
 
 int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)

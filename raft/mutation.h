@@ -45,7 +45,22 @@
     X(COMMIT_BACK, "a short message takes the commit index back") \
     X(LOOK_BEFORE, "another source begins where the heads of its files say") \
     X(ERA_CLOSED, "an era takes more transactions after it was closed") \
-    X(PREDECESSOR, "a replaced member takes the role that its old data directory has in the log")
+    X(PREDECESSOR, "a replaced member takes the role that its old data directory has in the log") \
+    X(END_MARKER, "the end marker is no evidence of lost entries") \
+    X(BINLOG_EVIDENCE, "binlog files that are ahead of the log are no evidence of lost entries") \
+    X(CLEAN_STOP, "a clean shutdown does not record where the log ends") \
+    X(TORN_WRITE, "a torn last write counts as damage") \
+    X(FLOOR, "a node that has lost entries votes by the log that is left") \
+    X(FLOOR_STORED, "a restart forgets that entries were lost") \
+    X(FLOOR_LEADER, "a node that has lost entries does not trust its last leader") \
+    X(FLOOR_TERM, "a node that has lost entries follows its leader in the old term") \
+    X(BEST_LOG, "the best log does not win although all voters take part") \
+    X(ALL_VOTERS, "the best log wins although a voter is missing") \
+    X(SALVAGE, "commits that the cluster lacks are not kept") \
+    X(DIVERGED, "a node whose checkpoint has commits that the cluster lacks goes on") \
+    X(SNAPSHOT_COPY, "the second copy of the snapshot is not used") \
+    X(SCRUB_LOG, "the log is not scrubbed") \
+    X(SCRUB_FILES, "binlog files are not scrubbed")
 
 enum mutation {
 #define MUTATION_ENUM(name, text) MUTATION_##name,

@@ -80,7 +80,7 @@ static void net_fill_hello(void *owner, uint64_t to, struct message_hello *h)
     snprintf(h->cluster, sizeof h->cluster, "%s", net_name(c));
     h->list = c->formation.list;
     h->term = rio_term(c->rio);
-    h->last_stored = rio_last_index(c->rio);
+    h->last_stored = rio_protected_index(c->rio);
     const struct formation_member *self = net_find_member(c, c->id);
     snprintf(h->address, sizeof h->address, "%s", net_is_formed(c) && self ? self->address : "");
 }
@@ -334,6 +334,8 @@ static void net_on_peer_up(void *owner, uint64_t id)
     flow_forget(c, id);
     if (!net_is_formed(c)) {
         net_tell_formation(c, id);
+    } else if (rio_health(c->rio) != LOG_INTACT && !c->closing) {
+        net_report(c, id); /* before any message of libraft: see net_on_append_result */
     }
 }
 
@@ -350,13 +352,19 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
         }
         net_give_up(c, why->text);
         break;
-    /* This node has lost entries that it had acknowledged. Store the refusal: after a restart, the
-     * node might meet only members that do not know of the loss, and vote with them. */
+    /* This node has forgotten a term, so its disk is an old image. Store the refusal: after a
+     * restart, the node might meet only members that do not know of the loss, and vote with them.
+     */
     case REFUSAL_LOST:
         if (net_is_formed(c) && !strcmp(why->cluster, c->formation.cluster)) {
             net_give_up_for_good(c, why->text);
         } else {
             net_give_up(c, why->text);
+        }
+        break;
+    case REFUSAL_SHORT_LOG:
+        if (c->started && !strcmp(why->cluster, c->formation.cluster)) {
+            rio_told_of_loss(c->rio, why->text);
         }
         break;
     case REFUSAL_RECOVERED: net_give_up_for_good(c, why->text); break;
@@ -371,6 +379,17 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
         }
         break;
     default: break;
+    }
+}
+
+/* A member with a damaged log ends the leader's term (raft/core/io_floor.c). Commits should not
+ * wait for an election timeout then. */
+static void net_on_append_result(struct cluster *c, struct raft_message *m)
+{
+    bool led = core_leads(c->core) && !core_is_transferring(c->core);
+    flow_receive(c, m);
+    if (led && !core_leads(c->core) && cluster_health_of(c, m->server_id) >= LOG_SHORT) {
+        cluster_election_renew(c);
     }
 }
 
@@ -395,7 +414,7 @@ static void net_on_raft(struct cluster *c, uint64_t id, enum message_kind kind, 
         return;
     }
     if (message.type == RAFT_APPEND_ENTRIES_RESULT) {
-        flow_receive(c, &message);
+        net_on_append_result(c, &message);
     } else {
         rio_receive(c->rio, &message);
     }
@@ -404,7 +423,7 @@ static void net_on_raft(struct cluster *c, uint64_t id, enum message_kind kind, 
 static void net_on_message(void *owner, uint64_t id, enum message_kind kind, struct cur *body)
 {
     struct cluster *c = owner;
-    if (c->net->ended) {
+    if (c->net->ended || cluster_has_diverged(c)) {
         return;
     }
     switch (kind) {
@@ -436,7 +455,7 @@ static void net_on_receiving(void *owner, uint64_t id, const uint8_t *frame, siz
     struct cluster *c = owner;
     const struct formation_member *m = net_find_member(c, id);
     char address[FORMATION_ADDRESS + 32];
-    if (!m || c->net->ended || c->closing || !c->started ||
+    if (!m || c->net->ended || cluster_has_diverged(c) || c->closing || !c->started ||
         message_peek_append_term(frame, n) != core_term(c->core)) {
         return;
     }
@@ -513,6 +532,7 @@ static void net_report_to_all(struct env_timer *timer)
 {
     struct cluster *c = CONTAINER_OF(timer, struct net, report)->cluster;
     env_timer_start(timer, REPORT_MS * ENV_MS);
+    cluster_tick(c);
     net_report(c, 0);
 }
 

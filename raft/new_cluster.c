@@ -145,6 +145,12 @@ int recover_open(struct env *loop, const char *data_dir, uint64_t id, uint64_t i
     rv = rv ? rv : formation_open(loop, dir, id, incarnation, NULL, 0, &r->formation, em);
     rv = rv == E_INVALID ? E_CORRUPT : rv;
     rv = rv ? rv : level_check(r->rio, data_dir, FEATURE_LEVEL, em);
+    if (!rv && rio_damage(r->rio)) {
+        rv = err_set(em, E_CORRUPT,
+                     "%s; start holdfastd once, so that it saves what is left of its data",
+                     rio_damage(r->rio));
+    }
+    rv = rv ? rv : rio_resume(r->rio, em);
     rv = rv ? rv : recover_read_log(r, em);
     if (rv) {
         recover_close(r);

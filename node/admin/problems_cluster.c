@@ -85,6 +85,41 @@ static void find_sick_disk(const struct control *control, const struct cluster_m
     }
 }
 
+static void find_damaged_logs(const struct control *control,
+                              const struct cluster_member_info *infos, size_t n,
+                              struct problem_list *list)
+{
+    bool is_blocked = !cluster_leader(control->cluster) && quorum_is_blocked(infos, n);
+    LOCAL_BUF(missing, 1024);
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        if (m->role == CLUSTER_VOTER && !m->up) {
+            buf_printf(&missing, "%s%" PRIu64,
+                       missing.len ? " and node " : "; the cluster waits for node ", m->id);
+        }
+    }
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        struct node_subject node = problem_node(m->id);
+        if (!m->up || m->log_health == LOG_INTACT) {
+            continue;
+        }
+        if (is_blocked && m->role == CLUSTER_VOTER && quorum_lacks_entries(m)) {
+            problem_advise(
+                problem_add(list, PROBLEM_election_blocked, node.text,
+                            "the Raft log of %s is damaged, so an election could lose commits%s",
+                            node.text, buf_cstr(&missing)),
+                missing.len
+                    ? "Start the missing node. Only if it is lost for good, accept the loss by running on the damaged node"
+                    : "No other node can supply the lost entries. To accept the loss, run on the damaged node",
+                "holdfast member accept-loss");
+        } else {
+            problem_add(list, PROBLEM_member_repairing, node.text, "the Raft log of %s is damaged",
+                        node.text)
+                ->action =
+                "The node repairs its log automatically while the cluster has a leader. Check the health of its disk";
+        }
+    }
+}
+
 static void find_member_problems(const struct control *control, struct problem_list *list)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
@@ -145,6 +180,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                 "HOST");
         }
     }
+    find_damaged_logs(control, infos, n, list);
     if (hung && voters - missing - hung <= voters / 2) {
         problem_advise(
             problem_add(list, PROBLEM_majority_cannot_write, "cluster",
@@ -337,6 +373,11 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
         problem_advise(p,
                        "Repair the archive, take a new base backup, and then acknowledge the alarm",
                        "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->kind == ALARM_COMMITS_LOST) {
+        problem_advise(
+            p,
+            "If the source has changed, look for missing transactions in the old source's binlog and in the nodes' salvage directories (mysqlbinlog). No old source is rewound until you acknowledge the alarm",
+            "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->kind == ALARM_HOLD_GIVEN_UP) {
         problem_advise(
             p,

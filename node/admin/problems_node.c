@@ -22,11 +22,12 @@ static void find_damaged_files(const struct control *control, const char *node,
         snprintf(more, sizeof more, " (and %zu more)", n - 1);
     }
     if (n) {
-        problem_advise(problem_add(list, PROBLEM_damaged_file, node,
-                                   "binlog file %s of era %" PRIu64 " is damaged%s",
-                                   damages[0].name, damages[0].era, more),
-                       "Replace the node's data directory; the other nodes have the same files",
-                       "holdfast member replace %" PRIu64, cluster_id(control->cluster));
+        problem_advise(
+            problem_add(list, PROBLEM_damaged_file, node,
+                        "binlog file %s of era %" PRIu64 " is damaged%s", damages[0].name,
+                        damages[0].era, more),
+            "The node repairs the file automatically from a member with an intact copy. If this lasts, read the node's log, and check the other copies by running on each node",
+            "holdfast log verify");
     }
 }
 

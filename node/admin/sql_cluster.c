@@ -376,3 +376,12 @@ void sql_change_member(struct sql_call *call)
         reply_plan_steps(call, &plan);
     }
 }
+
+void sql_accept_loss(struct sql_call *call)
+{
+    struct errmsg em;
+    bool dry_run = sql_match(call, "DRY RUN");
+    if (sql_expect_end(call) && cluster_accept_loss(call->control->cluster, dry_run, &em)) {
+        sql_fail(call, "%s", em.text);
+    }
+}

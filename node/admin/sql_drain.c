@@ -51,6 +51,7 @@ static const char *member_trouble(const struct cluster_member_info *m, uint64_t 
            : !m->self && m->answered < round    ? "does not answer"
            : m->speed.stalled_ms                ? "has a disk that hangs"
            : m->need.disk.is_out_of_room        ? "has no room on its disk"
+           : m->log_health != LOG_INTACT        ? "is repairing its Raft log"
            : m->to_fetch                        ? "is fetching missing files"
            : m->goal && m->goal != MEMBER_VOTER ? "is being removed or demoted"
                                                 : NULL;

@@ -27,6 +27,11 @@ static const char *doubt_about_end(const struct cluster *cluster, const struct e
             return "the cluster has followed that server again since this change";
         }
     }
+    for (size_t i = 0; end->era && i < state->n_alarms; i++) {
+        if (state->alarms[i].kind == ALARM_COMMITS_LOST && !state->alarms[i].acknowledged) {
+            return "the cluster may lack acknowledged commits (alarm commits_lost)";
+        }
+    }
     return end->doubt;
 }
 

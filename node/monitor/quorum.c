@@ -63,8 +63,9 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
         buf_printf(&b, "the cluster is being formed: %zu of %zu members answer", up, n);
         add_missing_voters(&b, infos, n);
     } else if (up > voters / 2) {
-        buf_printf(&b, "no leader%s: %zu of %zu voters answer, an election is running", when, up,
-                   voters);
+        buf_printf(&b, "no leader%s: %zu of %zu voters answer, %s", when, up, voters,
+                   quorum_is_blocked(infos, n) ? "but a damaged Raft log blocks the election"
+                                               : "an election is running");
     } else {
         buf_printf(&b, "quorum lost%s: %zu of %zu voters answer%s", when, up, voters,
                    up == 1 ? "s" : "");
@@ -79,6 +80,22 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
 bool quorum_is_missing(const struct cluster_member_info *m)
 {
     return m->role != CLUSTER_INVITED && !m->up && (!m->reported || m->age >= RESTART_S * ENV_S);
+}
+
+bool quorum_lacks_entries(const struct cluster_member_info *m)
+{
+    return m->log_health == LOG_SHORT || m->log_health == LOG_BEST_WINS;
+}
+
+bool quorum_is_blocked(const struct cluster_member_info *infos, size_t n)
+{
+    size_t voters = 0, up = 0, intact = 0;
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        voters += m->role == CLUSTER_VOTER;
+        up += m->role == CLUSTER_VOTER && m->up;
+        intact += m->role == CLUSTER_VOTER && m->up && !quorum_lacks_entries(m);
+    }
+    return up > voters / 2 && intact <= voters / 2;
 }
 
 bool quorum_disk_hangs(const struct cluster_member_info *m)

@@ -37,4 +37,9 @@ bool quorum_depends_on_leader(const struct cluster_member_info *infos, size_t n)
  * leader, commits would stop. */
 bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_t which);
 
+/* Has the member's log lost entries that it has not fetched again yet? */
+bool quorum_lacks_entries(const struct cluster_member_info *m);
+/* Are the reachable voters a majority only with such members? */
+bool quorum_is_blocked(const struct cluster_member_info *infos, size_t n);
+
 #endif

@@ -242,7 +242,7 @@ void dump_drop(struct dump *d, int code, const struct errmsg *em)
     if (code == READER_CORRUPT && !d->left) {
         put_err(
             d->session->wire, ER_UNKNOWN, NULL,
-            "A binlog file of this Holdfast node is damaged: %.300s. Nothing from there on is sent. Use another member of the cluster until this one is replaced (holdfast member replace ID)",
+            "A binlog file of this Holdfast node is damaged: %.300s. Nothing from there on is sent until the node has repaired the file. Retry, or use another member of the cluster",
             em->text);
     } else if (code == READER_UNAVAILABLE && !d->left) {
         put_err(d->session->wire, ER_UNKNOWN, NULL, "%.480s", em->text);

@@ -59,7 +59,9 @@ enum problem_scope {
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and waits for no ACK, so clients can commit on two servers") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
-    K(damaged_file, URGENT, NODE, 0, "a node's disk returned wrong data for a binlog file; replicas get none of that data") \
+    K(election_blocked, URGENT, CLUSTER, 10, "a voter's Raft log has lost entries, and no leader is elected until a node that may have them returns") \
+    K(commits_lost, URGENT, CLUSTER, 0, "the cluster lacks, or may lack, commits that it had acknowledged, because Raft logs were damaged; stays until it is acknowledged") \
+    K(damaged_file, URGENT, NODE, 60, "a node's disk returned wrong data for a binlog file; replicas get none of that data until the node has repaired the file") \
     K(archive_gap, URGENT, CLUSTER, 0, "binlog files were purged before they were archived, so older backups cannot be restored beyond them; stays until it is acknowledged") \
     K(archive_differs, URGENT, CLUSTER, 0, "the archive has other bytes than the cluster for the same binlog file, so nothing more is archived") \
     K(archive_paused, URGENT, CLUSTER, 0, "the cluster was recovered from one node, and only reads its archive until that is set again") \
@@ -68,6 +70,7 @@ enum problem_scope {
     K(disk_hangs, WEAKENED, CLUSTER, 0, "a write to a member's disk has not returned for two seconds or more; the member stores no commits") \
     K(disk_slow, WEAKENED, CLUSTER, 15, "small writes to a member's disk usually take 50 ms or more; so does each commit that needs this member") \
     K(member_behind, WEAKENED, CLUSTER, 15, "a voter has not kept up with the binlog for five seconds or more; a commit that needs it has to wait") \
+    K(member_repairing, WEAKENED, CLUSTER, 60, "a member's Raft log is damaged, and the member is repairing it") \
     K(two_voters, WEAKENED, CLUSTER, 15, "the cluster has two voters, so the failure of either one stops commits") \
     K(voters_cut_off, WEAKENED, CLUSTER, 5, "the other voters reach the leader but not each other, so commits stop if the leader fails") \
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \

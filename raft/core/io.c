@@ -26,7 +26,9 @@ static void rio_turned(struct rio *rio)
     if (core_leads(core_of(&rio->io))) {
         rio->leader_gone =
             false; /* or a follower that is merely deaf would get the leader's vote */
+        rio_knew_leader(rio, rio->ballot.term, core_id(core_of(&rio->io)));
     }
+    rio_floor_look(rio);
     rio_start_batch(rio);
     rio->handler->turned(rio->owner);
 }
@@ -222,6 +224,17 @@ uint64_t rio_held(const struct rio *rio, uint64_t id, const char *address)
     return m ? m->held : 0;
 }
 
+void rio_limit_held(struct rio *rio)
+{
+    for (size_t i = 0; i < GUARD_PEERS; i++) {
+        uint64_t *held = &rio->matched[i].held;
+        *held = *held < rio_last_index(rio) ? *held : rio_last_index(rio);
+    }
+    if (rio->known_logs) {
+        known_logs_limit(rio->known_logs, rio_last_index(rio));
+    }
+}
+
 static void rio_deliver(struct rio *rio, struct raft_message *m)
 {
     if (m->type == RAFT_APPEND_ENTRIES_RESULT) {
@@ -288,6 +301,7 @@ void rio_written(struct rio *rio)
         rio->recv(&rio->io, &held);
     }
     rio_note_held(rio);
+    rio_floor_look(rio);
     rio->handler->turned(rio->owner); /* it may propose entries for the next batch */
     rio_start_batch(rio);
     rio_release_timeout_now(rio);
@@ -304,19 +318,21 @@ static void rio_deliver_vote(struct rio *rio, struct raft_message *m)
 {
     struct core *core = core_of(&rio->io);
     const struct raft_server *self = configuration_find(core_members(core), core_id(core));
-    if (!self || self->role != RAFT_STANDBY) {
+    bool may_vote = rio_floor_allows_vote(rio, m);
+    if (!self || self->role == RAFT_SPARE) {
         rio_deliver(rio, m);
         return;
     }
-    core_act_as(core, RAFT_VOTER);
+    int role = core_act_as(core, may_vote ? RAFT_VOTER : RAFT_STANDBY);
     rio_deliver(rio, m); /* libraft changes no configuration during this call */
-    core_act_as(core, RAFT_STANDBY);
+    core_act_as(core, role);
 }
 
 void rio_receive(struct rio *rio, struct raft_message *m)
 {
     const struct core *core = core_of(&rio->io);
-    if (rio->closing || !rio->recv) {
+    if (rio->closing || !rio->recv || !rio_floor_receive(rio, m) ||
+        (m->type == RAFT_APPEND_ENTRIES && rio_contradicts_commit(rio, &m->append_entries))) {
         message_raft_free(m);
         return;
     }
@@ -334,7 +350,10 @@ void rio_receive(struct rio *rio, struct raft_message *m)
         core_state(core) != RAFT_CANDIDATE) {
         return;
     }
-    if (m->type == RAFT_REQUEST_VOTE && rio->leader_gone) {
+    /* If our own leader asks for votes in a new term, it has stepped down. */
+    if (m->type == RAFT_REQUEST_VOTE &&
+        (rio->leader_gone ||
+         (m->server_id == core_leader(core) && m->request_vote.term > core_term(core)))) {
         m->request_vote.disrupt_leader = true;
     }
     if (m->type == RAFT_APPEND_ENTRIES && m->append_entries.term >= core_term(core)) {
@@ -393,7 +412,9 @@ void rio_leader_gone(struct rio *rio)
 static bool rio_may_not_lead(const struct rio *rio)
 {
     const struct core *core = core_of(&rio->io);
-    return rio->leaving || core_is_predecessor_in(core, core_members(core));
+    /* the only voter would become the leader without a vote, to which the floor could apply */
+    bool lost_alone = rio->ballot.floor.term && configuration_voters(core_members(core)) == 1;
+    return rio->leaving || lost_alone || core_is_predecessor_in(core, core_members(core));
 }
 
 bool rio_start_election(struct rio *rio)
@@ -455,7 +476,7 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
     }
     wal_found_free(found);
     bool is_predecessor, is_alone = rio_leads_alone(rio, &is_predecessor);
-    if (is_predecessor) {
+    if (is_predecessor || rio->ballot.floor.term) {
         core_start_as_follower(core_of(io));
     } else if (is_alone && !MUTATED(ALONE)) {
         /* Begins a new term if this node is the only voter. libraft would make it leader at once,
@@ -464,7 +485,8 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
          * Example: n1 is the only voter, n2 a standby. In term 5, n1 sends entry 10 to n2 and loses
          * power before its own disk has it. If n1 led in term 5 again, it would write a different
          * entry 10, and n2 would keep the old one. */
-        rio_store_ballot_now(rio, (struct ballot){rio->ballot.term + 1, core_id(core_of(io))});
+        rio_store_ballot_now(
+            rio, (struct ballot){.term = rio->ballot.term + 1, .id = core_id(core_of(io))});
     }
     *term = rio->ballot.term;
     *voted_for = rio->ballot.id;
@@ -567,7 +589,8 @@ static void rio_on_closed(struct env_msg *msg)
 
 void rio_finish_close(struct rio *rio)
 {
-    if (rio->batch.busy || rio->probe.busy || rio->put.busy || rio->sends || rio->finished) {
+    if (rio->batch.busy || rio->probe.busy || rio->put.busy || rio->scrub.busy || rio->sends ||
+        rio->finished) {
         return;
     }
     rio->finished = true;
@@ -585,62 +608,6 @@ static void io_close(struct raft_io *io, raft_io_close_cb cb)
 }
 
 /* ---- open ---- */
-
-static int rio_check_continuity(struct rio *rio, struct errmsg *em)
-{
-    const struct wal_found *found = &rio->found;
-    uint64_t last = found->n ? found->first + found->n - 1 : 0;
-    uint64_t covered = rio->has_snapshot ? rio->snapshot.index : 0;
-    rio->next_index = (last > covered ? last : covered) + 1;
-    if (found->n && found->first > covered + 1) {
-        return err_set(
-            em, E_CORRUPT,
-            "%s: the log begins with entry %llu, but the snapshot ends with %llu: entries are missing; replace the member (holdfast member replace ID)",
-            rio->dir, (unsigned long long)found->first, (unsigned long long)covered);
-    }
-    bool other = found->n && covered >= found->first && covered <= last &&
-                 found->records[covered - found->first].term != rio->snapshot.term;
-    if ((other || last < covered) && rio->snapshot.replaces_log) {
-        /* A leader's snapshot has to replace this log, but the node stopped before that was done.
-         * So the log is dropped now. */
-        wal_found_free(&rio->found);
-        rio->next_index = covered + 1;
-        return wal_reset(rio->wal, rio->next_index, em);
-    }
-    if (last < covered) {
-        return err_set(
-            em, E_CORRUPT,
-            "%s: the log ends with entry %llu, but the snapshot with %llu: entries are missing; replace the member (holdfast member replace ID)",
-            rio->dir, (unsigned long long)last, (unsigned long long)covered);
-    }
-    return 0;
-}
-
-static int rio_open_files(struct rio *rio, struct errmsg *em)
-{
-    int rv = snapshot_read(rio->loop, rio->dir, &rio->snapshot, em);
-    rio->has_snapshot = rv == 0;
-    if (rv && rv != E_NOTFOUND) {
-        return rv;
-    }
-    rv = vote_open(rio->loop, rio->dir, &rio->vote, em);
-    if (!rv) {
-        rio->ballot = rio->stored_ballot = (struct ballot){vote_term(rio->vote),
-                                                           vote_for(rio->vote)};
-    }
-    env_timer_open(rio->loop, &rio->ticker, rio_on_tick);
-    rv = rv ? rv : env_spawn(rio->loop, "wal", &rio->wal_env);
-    rv = rv ? rv : env_spawn(rio->loop, "wal-spare", &rio->spare_env);
-    rio->spare.file.env = rio->spare_env;
-    rv = rv ? rv : wal_open(rio->wal_env, rio->dir, &rio->wal, &rio->found, em);
-    if (!rv && rio->ballot.term == 0 && (rio->found.n || rio->has_snapshot)) {
-        rv = err_set(
-            em, E_CORRUPT,
-            "%s: the file vote is missing, but there is a raft log: this node could vote twice; replace the member (holdfast member replace ID)",
-            rio->dir);
-    }
-    return rv ? rv : rio_check_continuity(rio, em);
-}
 
 int rio_open(struct env *loop, const char *dir, const struct rio_handler *handler, void *owner,
              struct rio **out, struct errmsg *em)
@@ -663,15 +630,14 @@ int rio_open(struct env *loop, const char *dir, const struct rio_handler *handle
                                .snapshot_get = rio_snapshot_get,
                                .time = io_time,
                                .random = io_random};
-    int rv = rio_open_files(rio, em);
+    env_timer_open(loop, &rio->ticker, rio_on_tick);
+    int rv = env_spawn(loop, "wal", &rio->wal_env);
+    rv = rv ? rv : env_spawn(loop, "wal-spare", &rio->spare_env);
+    rio->spare.file.env = rio->spare_env;
+    rv = rv ? rv : rio_read_files(rio, em);
     if (rv) {
         rio_free(rio);
         return rv;
-    }
-    if (rio->found.torn) {
-        env_log(loop, ENV_WARN,
-                "wal: removed a last write that was unfinished or damaged last_index=%llu",
-                (unsigned long long)rio->next_index - 1);
     }
     *out = rio;
     return 0;
@@ -703,7 +669,7 @@ bool rio_is_empty(const struct rio *rio)
     /* Term 1 counts as empty too: a node that forms a new cluster may crash after it has stored
      * that term and before it has written the first entry. */
     return !rio->has_snapshot && rio->next_index == 1 && rio->ballot.term <= 1 &&
-           rio->ballot.id == 0;
+           rio->ballot.id == 0 && !rio->ballot.floor.term;
 }
 
 int rio_remember(struct rio *rio, struct errmsg *em)
@@ -721,6 +687,7 @@ static void rio_close_wal(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, wal_close_msg);
     if (rio->wal) {
+        rio_mark_clean_stop(rio);
         wal_close(rio->wal);
         rio->wal = NULL;
     }

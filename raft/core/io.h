@@ -9,6 +9,7 @@
 
 #include "protocol/base/env.h"
 #include "protocol/base/latency.h"
+#include "raft/core/floor.h"
 #include "raft/core/snapshot.h"
 #include "raft/wal/wal.h"
 #include "storage/store.h"
@@ -27,12 +28,23 @@ struct rio_handler {
     /* Called for each command in the log that is read at the start. The command may be uncommitted.
      * May be NULL. */
     void (*loaded)(void *owner, const void *data, size_t n);
+    /* The leader contradicts an entry that the store's checkpoint includes. NULL: the process ends.
+     */
+    void (*diverged)(void *owner);
 };
 
 /* Reads the log, the vote and the snapshot in `dir`, which must exist. Call this at the start,
- * because it blocks. */
+ * because it blocks. A damaged log is read as far as possible, and is not changed yet. */
 int rio_open(struct env *loop, const char *dir, const struct rio_handler *handler, void *owner,
              struct rio **rio, struct errmsg *em);
+
+/* Between rio_open and rio_resume: the caller has evidence that the log was longer than it is. */
+void rio_note_loss(struct rio *rio, const char *evidence);
+/* Says that node `id` was the leader of `term`. */
+void rio_knew_leader(struct rio *rio, uint64_t term, uint64_t id);
+const char *rio_damage(const struct rio *rio); /* what was wrong at the start; NULL: nothing */
+/* Makes the log writable. If it has lost entries, a floor is stored first (floor.h). Blocks. */
+int rio_resume(struct rio *rio, struct errmsg *em);
 
 struct raft_io *rio_raft_io(struct rio *rio);
 /* There is no entry, no snapshot and no vote yet, so the first entry of a new cluster may be
@@ -69,6 +81,18 @@ enum rio_snapshot_kind {
 };
 /* Sets the kind of the snapshot that libraft is taking now. */
 void rio_snapshot_kind(struct rio *rio, enum rio_snapshot_kind kind);
+
+/* ---- a damaged log ---- */
+
+enum log_health rio_health(const struct rio *rio);
+/* The index up to which this node's votes protect entries. Other members compare it with what the
+ * node has acknowledged. */
+uint64_t rio_protected_index(const struct rio *rio);
+/* Another member remembers that this node had acknowledged more than rio_protected_index. */
+void rio_told_of_loss(struct rio *rio, const char *evidence);
+void rio_accept_loss(struct rio *rio); /* removes the floor */
+/* Begins to check the next file of the log on disk. False: a pass is complete. */
+bool rio_scrub_next(struct rio *rio);
 
 /* ---- installing a leader's snapshot (raft/fetch/fetch.h) ---- */
 
@@ -122,6 +146,9 @@ uint64_t rio_matched(const struct rio *rio, uint64_t id, const char *address);
 /* The index up to which that member is known to have the committed entries. We know it from the
  * member's answers while we led, or from its commit index while it led. */
 uint64_t rio_held(const struct rio *rio, uint64_t id, const char *address);
+/* This log has all committed entries. Forgets that any member had more: the cluster has lost those.
+ */
+void rio_limit_held(struct rio *rio);
 
 /* Opens the file that remembers how far the other members' logs reach (raft/core/known_logs.h).
  * rio_known_logs returns NULL before this call. */

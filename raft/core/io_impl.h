@@ -1,10 +1,9 @@
-/* io_impl.h: what io.c (messages, time, open and close), io_write.c (appends and truncations),
- * io_vote.c (term and vote), io_log_terms.c (terms and changes of members in the log),
- * io_speed.c (the disk's speed) and io_snapshot.c share. Owner and thread: see io.h. */
+/* io_impl.h: what io.c and the files io_*.c share. Owner and thread: see io.h. */
 #ifndef HOLDFAST_RAFT_IO_IMPL_H
 #define HOLDFAST_RAFT_IO_IMPL_H
 
 #include "protocol/base/recent.h"
+#include "raft/core/end_marker.h"
 #include "raft/core/guard.h"
 #include "raft/core/io.h"
 #include "raft/core/known_logs.h"
@@ -14,6 +13,7 @@
 
 struct ballot { /* a term, and the node that got our vote in it; id 0: none did */
     uint64_t term, id;
+    struct floor floor;
 };
 
 enum { UNSENT_MAX = 3 * GUARD_PEERS };
@@ -39,6 +39,7 @@ struct item {
 struct batch { /* the items that the wal env is writing now; there is only one batch at a time */
     struct env_msg msg;
     struct item *items;
+    struct end_marker marker; /* to be written after the items */
     uint64_t began;
     uint64_t took; /* on the wal env, ns */
     bool busy;
@@ -66,7 +67,18 @@ struct put { /* the snapshot that is being stored; there is only one at a time *
     /* the fetched files of a leader's snapshot; they belong to the caller of rio_install */
     const struct install *install;
     bool busy;
+    bool is_stored;     /* the snapshot is on disk */
+    bool leaves_damage; /* the log still has a damaged segment */
     int status;
+};
+
+struct log_scrub { /* the check of one file; there is only one at a time */
+    struct env_msg msg;
+    struct wal_segment segment; /* epoch 0: the snapshot, which ends a pass */
+    unsigned files;             /* checked in this pass; limited, because a busy log grows faster */
+    bool busy, expects_snapshot;
+    int rv;
+    struct errmsg em;
 };
 
 /* a file that is being filled with zeros, to become a later file of the log; only one at a time */
@@ -114,7 +126,21 @@ struct rio {
     struct known_logs *known_logs;
     struct wal_found found; /* the log as it was read; empty after io_load */
     struct snapshot snapshot;
-    bool has_snapshot;
+    bool has_snapshot, has_snapshot_file;
+    /* from rio_open, for rio_resume */
+    struct end_marker found_marker;
+    struct errmsg damage;         /* "": the log is intact */
+    struct log_position lost_end; /* where the damaged log had ended; zeros: unknown */
+    const char *stale_snapshot;   /* the copy that has to be written again; NULL: none */
+    struct env_file *marker_file; /* used on the wal env; NULL before rio_resume */
+    struct term_leader last_leader;
+    uint64_t start_term; /* this node's term at its start */
+    /* the logs of the voters that have asked for votes since a leader was last heard */
+    struct voter_log candidates[GUARD_PEERS];
+    enum log_health overruled; /* how the floor was set aside in this election, or LOG_INTACT */
+    bool loss_is_settled;      /* since the start, a loss of entries was repaired or accepted */
+    struct log_scrub scrub;
+    bool has_damaged_file; /* the scrubber has found damage, and no snapshot has replaced it yet */
     uint64_t next_index;
     /* items for the next batch; `tail` is valid only while `first` is not NULL */
     struct item *first, **tail;
@@ -165,7 +191,27 @@ void rio_finish_close(struct rio *rio);
  * the next batch. */
 void rio_written(struct rio *rio);
 
+/* io_open.c */
+int rio_read_files(struct rio *rio, struct errmsg *em);
+struct end_marker rio_marker(const struct rio *rio);
+/* On the wal env: writes the marker, with the log's last write in it. */
+void rio_mark_end(struct rio *rio, struct end_marker marker);
+void rio_mark_clean_stop(struct rio *rio);
+
+/* io_floor.c */
+/* The floor of this node if its log had reached `end`; zeros: the end is unknown. */
+struct floor rio_floor_for(const struct rio *rio, struct log_position end);
+/* Call this before libraft gets a message. False: the message is to be dropped. */
+bool rio_floor_receive(struct rio *rio, const struct raft_message *m);
+bool rio_floor_allows_vote(struct rio *rio, const struct raft_message *request);
+void rio_floor_look(struct rio *rio); /* removes the floor when the log has reached it */
+
+/* io_scrub.c */
+void rio_scrub_snapshot_stored(struct rio *rio, bool leaves_damage);
+
 /* io_vote.c */
+void rio_set_floor(struct rio *rio, struct floor floor);
+int rio_write_ballot(struct rio *rio, struct ballot ballot, struct errmsg *em); /* blocks */
 int rio_set_term(struct raft_io *io, raft_term term);
 int rio_set_vote(struct raft_io *io, raft_id id);
 /* Blocks, so call it only before libraft is started. */
@@ -206,9 +252,9 @@ void rio_log_free(struct rio *rio);
 /* True if this node's id is the only voter in the newest configuration of the log.
  * *is_predecessor: see core_is_predecessor_in. */
 bool rio_leads_alone(const struct rio *rio, bool *is_predecessor);
-/* Call this before libraft gets an append. If the append contradicts an entry that is committed
- * here, ends the process. If it contradicts an uncommitted one, makes sure that libraft does not
- * apply that. */
+/* True if the append contradicts an entry that is committed here. The owner has then been told. */
+bool rio_contradicts_commit(struct rio *rio, const struct raft_append_entries *a);
+/* If the append contradicts an uncommitted entry, makes sure that libraft does not apply that. */
 void rio_check_contradiction(struct rio *rio, struct raft_append_entries *a);
 
 /* io_snapshot.c */

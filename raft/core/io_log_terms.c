@@ -3,12 +3,13 @@
  *
  * A leader's entries are compared with these terms before libraft gets them. If the leader has
  * another entry at some index than this node, ours was never committed by the cluster, and libraft
- * replaces it. But if ours is committed here, one of the two logs is wrong, and this node ends.
+ * replaces it. But if ours is committed here, the cluster has lost commits, and this node ends.
  *
  * The changes of members tell at the start whether this node is the only voter. */
 #include "raft/core/io_impl.h"
 
 #include "raft/core/configuration.h"
+#include "raft/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -124,15 +125,46 @@ bool rio_leads_alone(const struct rio *rio, bool *is_predecessor)
     return alone;
 }
 
+/* Terms only grow along a log. So a leader's entry up to `committed` with a higher term than ours
+ * there is a contradiction, even where our log has been compacted. Returns its index, or 0. */
+static uint64_t rio_find_newer_term(const struct rio *rio, const struct raft_append_entries *a,
+                                    uint64_t committed)
+{
+    uint64_t ours = rio_term_at(rio, committed);
+    for (unsigned i = 0; ours && i <= a->n_entries && a->prev_log_index + i <= committed; i++) {
+        if ((i ? a->entries[i - 1].term : a->prev_log_term) > ours) {
+            return a->prev_log_index + i;
+        }
+    }
+    return 0;
+}
+
+bool rio_contradicts_commit(struct rio *rio, const struct raft_append_entries *a)
+{
+    const struct core *core = core_of(&rio->io);
+    uint64_t durable = rio->store ? store_checkpoint_index(rio->store) : 0;
+    uint64_t committed = core_commit(core) > durable ? core_commit(core) : durable;
+    if (a->term < core_term(core) || core_installs(core) || MUTATED(DIVERGED)) {
+        return false;
+    }
+    uint64_t from = rio_find_newer_term(rio, a, committed);
+    from = from ? from : rio_find_contradiction(rio, a);
+    if (!from || from > committed) {
+        return false;
+    }
+    if (from > durable || !rio->handler->diverged) {
+        env_fatal(
+            rio->loop,
+            "raft: the leader of term %llu sent an entry %llu that contradicts the one committed here; this node stops. Start it again: it will save the commits that the cluster lacks, and raise an alarm",
+            (unsigned long long)a->term, (unsigned long long)from);
+    }
+    rio->handler->diverged(rio->owner);
+    return true;
+}
+
 void rio_check_contradiction(struct rio *rio, struct raft_append_entries *a)
 {
     uint64_t from = rio_find_contradiction(rio, a);
-    if (from && from <= core_commit(core_of(&rio->io))) {
-        env_fatal(
-            rio->loop,
-            "raft: the leader of term %llu sent an entry %llu that contradicts the one committed here; this node stops to protect its data. Was one of the members restored from an old disk image? Keep this data directory until you know which one",
-            (unsigned long long)a->term, (unsigned long long)from);
-    }
     if (from && a->leader_commit >= from) {
         /* our entries from there on are not the ones that the leader has committed */
         a->leader_commit = from - 1;

@@ -1,6 +1,6 @@
 /* io_snapshot.c: raft_io's snapshots.
  *
- * Happy path: storage writes its checkpoint first. Then the snapshot is stored on the wal env, and
+ * Happy path: storage writes its checkpoint first. Then both copies of the snapshot are stored, and
  * the log gives back its oldest segments. When libraft asks for the last snapshot, it gets a copy
  * from memory. A leader's snapshot comes here only when all its files have been fetched
  * (raft/fetch/fetch.h).
@@ -26,6 +26,10 @@ static void snapshot_put_finished(struct env_msg *msg)
     put->snapshot = (struct snapshot){0};
     put->busy = false;
     put->install = NULL;
+    if (put->is_stored) {
+        rio->has_snapshot_file = true;
+        rio_scrub_snapshot_stored(rio, put->leaves_damage);
+    }
     if (put->replaces_log && !put->status) {
         rio_log_free(rio);
         /* remember the term of the snapshot's last entry: the leader's next append refers to it */
@@ -52,10 +56,14 @@ static void snapshot_put_write(struct env_msg *msg)
     struct rio *rio = CONTAINER_OF(msg, struct rio, put.msg);
     struct put *put = &rio->put;
     struct errmsg em;
-    int rv = snapshot_write(rio->wal_env, rio->dir, &put->snapshot, &em);
+    int rv = snapshot_write(rio->wal_env, rio->dir, SNAPSHOT_FILE, &put->snapshot, &em);
     if (!rv && !put->replaces_log) {
-        rv = wal_compact(rio->wal, put->compact_to, &em);
+        /* libraft has the trailing entries in memory, so they need not keep a damaged segment */
+        rv = wal_compact(
+            rio->wal, wal_has_condemned(rio->wal) ? put->snapshot.index - 1 : put->compact_to, &em);
     }
+    put->is_stored = true;
+    put->leaves_damage = !put->replaces_log && wal_has_condemned(rio->wal);
     if (rv) {
         env_fatal(rio->wal_env, "cannot store the snapshot: %s; this node stops", em.text);
     }
@@ -100,10 +108,27 @@ static void snapshot_put_files(struct env_msg *msg)
     store_install(rio->store, rio->put.install, snapshot_put_installed, rio);
 }
 
+/* Runs on the spare env, so that no commit waits for these syncs. */
+static void snapshot_put_copy(struct env_msg *msg)
+{
+    struct rio *rio = CONTAINER_OF(msg, struct rio, put.msg);
+    struct errmsg em;
+    if (snapshot_write(rio->spare_env, rio->dir, SNAPSHOT_COPY_FILE, &rio->put.snapshot, &em)) {
+        env_fatal(rio->spare_env, "cannot store the snapshot: %s; this node stops", em.text);
+    }
+    env_post_run(rio->wal_env, msg, snapshot_put_write);
+}
+
+/* Runs on the wal env, after a new term that came with a leader's snapshot has been stored. */
+static void snapshot_put_after_term(struct env_msg *msg)
+{
+    env_post_run(CONTAINER_OF(msg, struct rio, put.msg)->spare_env, msg, snapshot_put_copy);
+}
+
 static void snapshot_put_begin(void *arg)
 {
     struct rio *rio = arg;
-    env_post_run(rio->wal_env, &rio->put.msg, snapshot_put_write);
+    env_post_run(rio->wal_env, &rio->put.msg, snapshot_put_after_term);
 }
 
 static void snapshot_put_drained(void *arg)
@@ -125,6 +150,7 @@ int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snaps
     CHECK(!put->busy && rio->store);
     put->busy = true;
     put->status = 0;
+    put->is_stored = false;
     put->req = req;
     req->cb = cb;
     put->replaces_log = trailing == 0;

@@ -17,7 +17,9 @@
 
 static bool ballots_equal(struct ballot a, struct ballot b)
 {
-    return a.term == b.term && a.id == b.id;
+    return a.term == b.term && a.id == b.id && a.floor.term == b.floor.term &&
+           a.floor.leader == b.floor.leader && a.floor.end.term == b.floor.end.term &&
+           a.floor.end.index == b.floor.end.index && a.floor.members_lost == b.floor.members_lost;
 }
 
 static void rio_want_ballot(struct rio *rio, struct ballot ballot)
@@ -38,7 +40,7 @@ int rio_set_term(struct raft_io *io, raft_term term)
 {
     struct rio *rio = rio_of(io);
     if (term != rio->ballot.term) {
-        rio_want_ballot(rio, (struct ballot){.term = term});
+        rio_want_ballot(rio, (struct ballot){term, 0, rio->ballot.floor});
     }
     return 0;
 }
@@ -46,14 +48,25 @@ int rio_set_term(struct raft_io *io, raft_term term)
 int rio_set_vote(struct raft_io *io, raft_id id)
 {
     struct rio *rio = rio_of(io);
-    rio_want_ballot(rio, (struct ballot){.term = rio->ballot.term, .id = id});
+    rio_want_ballot(rio, (struct ballot){rio->ballot.term, id, rio->ballot.floor});
     return 0;
+}
+
+void rio_set_floor(struct rio *rio, struct floor floor)
+{
+    rio_want_ballot(rio, (struct ballot){rio->ballot.term, rio->ballot.id, floor});
+}
+
+int rio_write_ballot(struct rio *rio, struct ballot ballot, struct errmsg *em)
+{
+    vote_set_floor(rio->vote, ballot.floor);
+    return vote_store(rio->vote, ballot.term, ballot.id, em);
 }
 
 void rio_store_ballot_now(struct rio *rio, struct ballot ballot)
 {
     struct errmsg em;
-    if (!ballots_equal(ballot, rio->ballot) && vote_store(rio->vote, ballot.term, ballot.id, &em)) {
+    if (!ballots_equal(ballot, rio->ballot) && rio_write_ballot(rio, ballot, &em)) {
         env_fatal(rio->loop, "%s; this node stops", em.text);
     }
     rio->ballot = rio->stored_ballot = ballot;

@@ -28,7 +28,7 @@ static void rio_write_items(struct rio *rio, struct item *items)
             n = 0;
         }
         if (item->kind == ITEM_BALLOT) {
-            if (!rv && vote_store(rio->vote, item->ballot.term, item->ballot.id, &em)) {
+            if (!rv && rio_write_ballot(rio, item->ballot, &em)) {
                 env_fatal(rio->wal_env, "%s; this node stops", em.text);
             }
             continue;
@@ -135,7 +135,9 @@ static void rio_write_batch(struct env_msg *msg)
     rio_write_items(rio, rio->batch.items);
     rio->batch.took = env_now(rio->wal_env) - began;
     rio_tend_spares(rio);
+    struct end_marker marker = rio->batch.marker;
     env_post_run(rio->loop, msg, rio_on_batch_written);
+    rio_mark_end(rio, marker); /* last, so that the ACK does not wait for it */
 }
 
 void rio_start_batch(struct rio *rio)
@@ -144,6 +146,7 @@ void rio_start_batch(struct rio *rio)
         return;
     }
     rio->batch.items = rio->first;
+    rio->batch.marker = rio_marker(rio);
     rio->batch.busy = true;
     rio->batch.began = env_now(rio->loop);
     rio->first = NULL;

@@ -190,6 +190,16 @@ void known_logs_take(struct known_logs *m, const struct known_log *rows, size_t 
     m->n = n;
 }
 
+void known_logs_limit(struct known_logs *m, uint64_t index)
+{
+    for (size_t i = 0; i < m->n; i++) {
+        if (m->rows[i].held > index) {
+            m->rows[i].held = index;
+            m->changed = true;
+        }
+    }
+}
+
 /* Runs on the writer env. */
 static void known_logs_write_slot(struct env_msg *msg)
 {

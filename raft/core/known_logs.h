@@ -33,6 +33,8 @@ void known_logs_close(struct known_logs *known);
 /* `rows`: the members, and what each is known to have now. If more is remembered of a member
  * already, that stays. Nodes that are not in the list are forgotten. */
 void known_logs_take(struct known_logs *known, const struct known_log *rows, size_t n);
+/* Forgets that any member had entries after `index`. */
+void known_logs_limit(struct known_logs *known, uint64_t index);
 /* If there is something new, lets the writer env write the file, and does not wait for it. If the
  * write fails, the process ends. */
 void known_logs_store(struct known_logs *known);

@@ -184,7 +184,7 @@ void message_refusal_put(struct buf *b, const struct message_refusal *r)
 int message_refusal_get(struct cur *c, struct message_refusal *r)
 {
     fields_get(c, r, FIELDS(refusal_fields));
-    r->why = r->why >= REFUSAL_OTHER && r->why <= REFUSAL_RECOVERED ? r->why : REFUSAL_OTHER;
+    r->why = r->why >= REFUSAL_OTHER && r->why <= REFUSAL_SHORT_LOG ? r->why : REFUSAL_OTHER;
     return cur_done(c) ? 0 : E_MALFORMED;
 }
 

@@ -25,10 +25,11 @@
  * (level_check in raft/level.h). */
 /* a test builds a program with the next level ("make holdfastd-next") */
 #ifndef HOLDFAST_FEATURE_LEVEL
-#define HOLDFAST_FEATURE_LEVEL 1
+#define HOLDFAST_FEATURE_LEVEL 2
 #endif
 
 enum { FEATURE_LEVEL = HOLDFAST_FEATURE_LEVEL };
+enum { LEVEL_REPAIR = 2 }; /* has REFUSAL_SHORT_LOG and ALARM_COMMITS_LOST */
 
 enum {
     /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot
@@ -90,7 +91,7 @@ struct message_hello {
      * cluster */
     uint64_t list;
     uint64_t term;
-    uint64_t last_stored;
+    uint64_t last_stored; /* see rio_protected_index */
     /* The address that the cluster has for `from`; "" while it is unknown. */
     char address[MESSAGE_ADDRESS_SIZE];
 };
@@ -110,11 +111,14 @@ enum refusal {
     /* The sender was removed, or its data directory was replaced. This is committed, and
      * final. */
     REFUSAL_REMOVED,
-    REFUSAL_LOST,    /* the sender's log lacks entries that it once acknowledged */
+    REFUSAL_LOST,    /* the sender has lost data in a way that it cannot repair */
     REFUSAL_LEVEL,   /* the sender's feature level is below the cluster's */
     REFUSAL_UNHEARD, /* the log of this node does not say yet that the sender is a member */
     /* This node has left the sender's cluster by a recovery, and has replaced the source since. */
     REFUSAL_RECOVERED,
+    /* The sender's log lacks entries that it once acknowledged. It has to store a floor, and retry.
+     */
+    REFUSAL_SHORT_LOG,
 };
 
 struct message_refusal {

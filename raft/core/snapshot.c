@@ -1,6 +1,5 @@
 /* snapshot.c: see snapshot.h. The file: magic, version, CRC32C of everything after it, then the
- * fields. If it is damaged (E_CORRUPT), this node cannot go on: its log no longer has the entries
- * that the snapshot covers. */
+ * fields. Reads bypass the page cache, so that the scrubber sees what is on the disk. */
 #include "raft/core/snapshot.h"
 
 #include "raft/core/configuration.h"
@@ -27,7 +26,8 @@ void snapshot_free(struct snapshot *s)
     *s = (struct snapshot){0};
 }
 
-int snapshot_write(struct env *env, const char *dir, const struct snapshot *s, struct errmsg *em)
+int snapshot_write(struct env *env, const char *dir, const char *name, const struct snapshot *s,
+                   struct errmsg *em)
 {
     LOCAL_BUF(b, SNAPSHOT_MAX);
     buf_u64(&b, SNAPSHOT_MAGIC);
@@ -42,7 +42,7 @@ int snapshot_write(struct env *env, const char *dir, const struct snapshot *s, s
     } else {
         buf_put_u32(&b, SNAPSHOT_HEAD - 4,
                     crc32c_of(0, b.data + SNAPSHOT_HEAD, b.len - SNAPSHOT_HEAD));
-        rv = env_replace_file(env, dir, "snapshot", b.data, b.len, em);
+        rv = env_replace_file(env, dir, name, b.data, b.len, em);
     }
     return rv;
 }
@@ -58,13 +58,27 @@ static bool snapshot_read_fields(struct cur *c, struct snapshot *s)
     return cur_done(c) && !s->data.err;
 }
 
-int snapshot_read(struct env *env, const char *dir, struct snapshot *s, struct errmsg *em)
+static int snapshot_load(struct env *env, const char *path, struct buf *b, struct errmsg *em)
+{
+    _Alignas(ENV_BLOCK) uint8_t chunk[16 * ENV_BLOCK];
+    size_t got = sizeof chunk;
+    LOCAL_FILE(file);
+    int rv = env_open(env, path, ENV_READ | ENV_DURABLE, &file, em);
+    while (!rv && !b->err && got == sizeof chunk) {
+        rv = env_pread(file, chunk, sizeof chunk, b->len, &got, em);
+        buf_bytes(b, chunk, rv ? 0 : got);
+    }
+    return rv;
+}
+
+int snapshot_read(struct env *env, const char *dir, const char *name, struct snapshot *s,
+                  struct errmsg *em)
 {
     char path[PATH_BYTES];
     LOCAL_BUF(b, SNAPSHOT_MAX);
     *s = (struct snapshot){0};
-    snprintf(path, sizeof path, "%s/snapshot", dir);
-    int rv = env_read_file(env, path, &b, em);
+    snprintf(path, sizeof path, "%s/%s", dir, name);
+    int rv = snapshot_load(env, path, &b, em);
     if (rv) {
         return rv;
     }
@@ -77,8 +91,7 @@ int snapshot_read(struct env *env, const char *dir, struct snapshot *s, struct e
     } else if (!cur_ok(&c) || magic != SNAPSHOT_MAGIC || version == 0 ||
                crc != crc32c_of(0, c.p, cur_left(&c)) || !snapshot_read_fields(&c, s)) {
         snapshot_free(s);
-        rv = err_set(em, E_CORRUPT,
-                     "%s is damaged; replace the member (holdfast member replace ID)", path);
+        rv = err_set(em, E_CORRUPT, "%s is damaged", path);
     }
     return rv;
 }

@@ -23,9 +23,15 @@ struct snapshot {
     struct buf data;
 };
 
+/* The log is useless without the snapshot, so there are two copies. The second is written first. */
+#define SNAPSHOT_FILE "snapshot"
+#define SNAPSHOT_COPY_FILE "snapshot-copy"
+
 void snapshot_free(struct snapshot *s);
-int snapshot_write(struct env *env, const char *dir, const struct snapshot *s, struct errmsg *em);
+int snapshot_write(struct env *env, const char *dir, const char *name, const struct snapshot *s,
+                   struct errmsg *em);
 /* Returns E_NOTFOUND if `dir` has no snapshot. */
-int snapshot_read(struct env *env, const char *dir, struct snapshot *s, struct errmsg *em);
+int snapshot_read(struct env *env, const char *dir, const char *name, struct snapshot *s,
+                  struct errmsg *em);
 
 #endif

@@ -1,6 +1,7 @@
 /* vote.c: see vote.h. The file has two copies of term and vote, called slots. Each change is
  * written to both. A slot is one block: magic, version, a counter that grows with each change,
- * term, vote, CRC32C. */
+ * term, vote, CRC32C. While there is a floor, the version is 2, and the floor and a second CRC32C
+ * follow. So Holdfast 0.2, which would ignore the floor, refuses to start. */
 #include "raft/core/vote.h"
 
 #include "raft/mutation.h"
@@ -9,13 +10,14 @@
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/cursor.h"
+#include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { VOTE_VERSION = 1, SLOT_BYTES = 40, SLOTS = 2, PATH_BYTES = 4096 };
+enum { VOTE_VERSION = 1, FLOOR_VERSION = 2, SLOT_BYTES = 40, SLOTS = 2, PATH_BYTES = 4096 };
 
 #define DURABLE (MUTATED(VOTE_NO_SYNC) ? 0 : ENV_DURABLE)
 #define VOTE_MAGIC 0x314554564f4c4448ull /* "HDLOVTE1" */
@@ -26,18 +28,29 @@ struct vote {
     uint64_t number; /* sequence number of the last change of term or vote */
     uint64_t term;
     uint64_t voted_for;
+    struct floor floor;
 };
+
+#define F(type, name) FIELD(type, struct floor, name)
+static const struct field floor_fields[] = {F(u64, term), F(u64, leader), F(u64, end.term),
+                                            F(u64, end.index), F(flag, members_lost)};
+#undef F
 
 static int vote_write_slots(struct vote *vote, uint64_t first, struct errmsg *em)
 {
     vote->number++;
     memset(vote->block, 0, ENV_BLOCK);
     le_put(vote->block, VOTE_MAGIC, 8);
-    le_put(vote->block + 8, VOTE_VERSION, 4);
+    le_put(vote->block + 8, vote->floor.term ? FLOOR_VERSION : VOTE_VERSION, 4);
     le_put(vote->block + 12, vote->number, 8);
     le_put(vote->block + 20, vote->term, 8);
     le_put(vote->block + 28, vote->voted_for, 8);
     le_put(vote->block + 36, crc32c_of(0, vote->block, SLOT_BYTES - 4), 4);
+    if (vote->floor.term) {
+        struct buf b = {.data = vote->block, .len = SLOT_BYTES, .cap = ENV_BLOCK, .max = ENV_BLOCK};
+        fields_put(&b, &vote->floor, FIELDS(floor_fields));
+        buf_u32(&b, crc32c_of(0, b.data, b.len));
+    }
     uint64_t slots = MUTATED(VOTE_SLOT) && vote->number > 1 ? 1 : SLOTS;
     for (uint64_t i = 0; i < slots; i++) {
         int rv = env_pwrite(vote->file, vote->block, ENV_BLOCK, (first + i) % SLOTS * ENV_BLOCK,
@@ -62,13 +75,22 @@ static int vote_read_slot(struct vote *vote, const uint8_t *block, size_t n, uin
     if (!cur_ok(&c) || magic != VOTE_MAGIC || crc != crc32c_of(0, block, SLOT_BYTES - 4)) {
         return E_CORRUPT;
     }
-    if (version > VOTE_VERSION) {
+    if (version > FLOOR_VERSION) {
         return E_VERSION;
+    }
+    struct floor floor = {0};
+    if (version == FLOOR_VERSION) {
+        fields_get(&c, &floor, FIELDS(floor_fields));
+        crc = crc32c_of(0, block, n - cur_left(&c));
+        if (cur_u32(&c) != crc || !cur_ok(&c)) {
+            return E_CORRUPT;
+        }
     }
     if (*number > vote->number) {
         vote->number = *number;
         vote->term = term;
         vote->voted_for = voted_for;
+        vote->floor = MUTATED(FLOOR_STORED) ? (struct floor){0} : floor;
     }
     return 0;
 }
@@ -79,11 +101,12 @@ static int vote_read_slots(struct env *env, struct vote *vote, const char *path,
     uint64_t number[SLOTS], newest = 0;
     size_t got = 0;
     for (uint64_t slot = 0; slot < SLOTS; slot++) {
-        int rv = env_pread(vote->file, vote->block, ENV_BLOCK, slot * ENV_BLOCK, &got, em);
-        if (rv) {
-            return rv;
+        struct errmsg why;
+        if (env_pread(vote->file, vote->block, ENV_BLOCK, slot * ENV_BLOCK, &got, &why)) {
+            env_log(env, ENV_WARN, "vote: %s", why.text);
+            got = 0;
         }
-        rv = vote_read_slot(vote, vote->block, got, &number[slot]);
+        int rv = vote_read_slot(vote, vote->block, got, &number[slot]);
         if (rv == E_VERSION) {
             return err_set(
                 em, rv, "%s was written by a newer version of holdfastd; install that one", path);
@@ -160,6 +183,16 @@ uint64_t vote_term(const struct vote *vote)
 uint64_t vote_for(const struct vote *vote)
 {
     return vote->voted_for;
+}
+
+struct floor vote_floor(const struct vote *vote)
+{
+    return vote->floor;
+}
+
+void vote_set_floor(struct vote *vote, struct floor floor)
+{
+    vote->floor = floor;
 }
 
 int vote_store(struct vote *vote, uint64_t term, uint64_t id, struct errmsg *em)

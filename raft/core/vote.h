@@ -10,6 +10,7 @@
 #define HOLDFAST_RAFT_VOTE_H
 
 #include "protocol/base/env.h"
+#include "raft/core/floor.h"
 
 struct vote;
 
@@ -18,7 +19,9 @@ void vote_close(struct vote *vote);
 uint64_t vote_term(const struct vote *vote);
 /* id of the node that got our vote in this term; 0: we have not voted */
 uint64_t vote_for(const struct vote *vote);
+struct floor vote_floor(const struct vote *vote);
 
+void vote_set_floor(struct vote *vote, struct floor floor); /* the next vote_store writes it */
 int vote_store(struct vote *vote, uint64_t term, uint64_t id, struct errmsg *em);
 
 #endif

@@ -21,6 +21,7 @@
 
 #include "raft/fetch/fetch_disk.h"
 #include "raft/fetch/fetch_index.h"
+#include "raft/mutation.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
@@ -587,6 +588,15 @@ static void fetch_on_manifest(struct fetch *f)
                 "raft: node %" PRIu64 " sent an invalid manifest; waiting for another one",
                 f->offer.leader);
         fetch_end(f);
+        return;
+    }
+    const struct state *here = f->handler->state(f->owner);
+    struct binlog_end own = state_end(here);
+    if (f->handler->diverged && target->index > here->index &&
+        state_holds(target, &own) == HOLDS_NO && !MUTATED(DIVERGED)) {
+        state_free(target);
+        fetch_end(f);
+        f->handler->diverged(f->owner);
         return;
     }
     f->target = target;

@@ -41,6 +41,8 @@ struct fetch_handler {
     /* Has the disk room for the fetch to go on? `done` bytes have been fetched, and `missing` ones
      * have not. Up to `next` bytes are written before the next call. May be NULL. */
     bool (*has_room)(void *owner, uint64_t done, uint64_t missing, uint64_t next);
+    /* The snapshot lacks commits that this node has, so it is not fetched. May be NULL. */
+    void (*diverged)(void *owner);
 };
 
 struct fetch_progress {

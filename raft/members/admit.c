@@ -102,6 +102,14 @@ static bool admit_still_has_log(const struct cluster *c, const struct message_he
     if ((h->last_stored >= log.held && h->term >= log.term) || MUTATED(LOST)) {
         return true;
     }
+    if (h->term >= log.term && h->level >= LEVEL_REPAIR) {
+        return message_refuse(
+            why, REFUSAL_SHORT_LOG,
+            "node %" PRIu64
+            " has lost entries that it had acknowledged: its log ends with entry %" PRIu64
+            ", but node %" PRIu64 " knows that it had entry %" PRIu64,
+            h->from, h->last_stored, c->id, log.held);
+    }
     return message_refuse(
         why, REFUSAL_LOST,
         "node %" PRIu64 " has lost data that it had acknowledged (its log ends with entry %" PRIu64
@@ -127,6 +135,9 @@ void cluster_remember_logs(struct cluster *c)
         }
     }
     known_logs_take(rio_known_logs(c->rio), rows, n);
+    if (cluster_has_caught_up(c)) {
+        rio_limit_held(c->rio);
+    }
     known_logs_store(rio_known_logs(c->rio));
 }
 

@@ -201,7 +201,8 @@ struct entry_reset {
     X(ERRANT_REPLICA, 3, errant_replica) \
     X(FILES_HELD, 4, files_held) \
     X(ARCHIVE_GAP, 5, archive_gap) \
-    X(HOLD_GIVEN_UP, 6, hold_given_up)
+    X(HOLD_GIVEN_UP, 6, hold_given_up) \
+    X(COMMITS_LOST, 7, commits_lost)
 
 enum alarm_kind {
 #define ALARM_ENUM(name, number, text) ALARM_##name = number,

@@ -12,6 +12,7 @@
 #include "raft/state/records.h"
 #include "raft/state/state_members.h"
 #include "storage/filelist.h"
+#include "storage/salvage.h"
 
 enum { STATE_ALARMS_MAX = 64 };
 
@@ -131,6 +132,13 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
 /* A checksum of where the binlog files end, and of the newest one. Never 0. It is the same on all
  * members after the same entry. */
 uint64_t state_files_sum(const struct state *s);
+
+/* Where the last complete transaction ends. The GTIDs belong to the state. */
+struct binlog_end state_end(const struct state *s);
+/* Has this state the transactions up to `end`? UNKNOWN: a reset or a purge has removed every trace.
+ */
+enum state_holds { HOLDS_NO, HOLDS_YES, HOLDS_UNKNOWN };
+enum state_holds state_holds(const struct state *s, const struct binlog_end *end);
 
 void state_encode(const struct state *s, struct buf *b);
 int state_decode(struct cur *c, struct state **s); /* E_MALFORMED, E_VERSION */

@@ -12,6 +12,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "storage/dirs.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -129,17 +130,20 @@ int wal_open_file(struct wal *wal, const char *path, struct errmsg *em)
 static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
 {
     char path[WAL_PATH_MAX];
-    int rv = 0;
-    if (wal->n_spares) {
+    int rv = E_NOTFOUND;
+    while (rv == E_NOTFOUND && wal->n_spares) {
         memcpy(name, wal->spares[--wal->n_spares], WAL_NAME_MAX);
         wal_path(wal, name, path, sizeof path);
-    } else {
+        rv = wal_open_file(wal, path, em);
+    }
+    if (rv == E_NOTFOUND) {
         wal_spare_name(wal, name, path);
         rv = wal_make_spare(wal->env, path, wal->block, em);
+        rv = rv ? rv : wal_open_file(wal, path, em);
     }
     wal->spare_failed = wal->shrinks = false;
     wal->rolls++;
-    return rv ? rv : wal_open_file(wal, path, em);
+    return rv;
 }
 
 /* Begins a new segment. */
@@ -167,7 +171,8 @@ static int wal_roll(struct wal *wal, struct errmsg *em)
         return rv;
     }
     wal->segments = mem_grow(wal->segments, wal->n_segments + 1, sizeof *wal->segments);
-    wal->segments[wal->n_segments++] = (struct wal_segment){.epoch = epoch};
+    wal->segments[wal->n_segments++] =
+        (struct wal_segment){.epoch = epoch, .next_write = wal->write_no, .chain = wal->chain};
     wal->end = ENV_BLOCK;
     return 0;
 }
@@ -221,7 +226,9 @@ static int wal_write_records(struct wal *wal, const struct wal_record *records, 
         return rv;
     }
     wal->end += padded;
-    wal->write_no++;
+    wal->mark = (struct wal_mark){wal->write_no++, wal->chain};
+    wal_current_segment(wal)->next_write = wal->write_no;
+    wal_current_segment(wal)->chain = wal->chain;
     return 0;
 }
 
@@ -254,13 +261,19 @@ int wal_reset(struct wal *wal, uint64_t index, struct errmsg *em)
     return rv ? rv : wal_compact(wal, UINT64_MAX, em);
 }
 
+static void wal_forget_oldest(struct wal *wal)
+{
+    wal->n_segments--;
+    memmove(wal->segments, wal->segments + 1, wal->n_segments * sizeof *wal->segments);
+}
+
 /* The oldest file of the log is kept for reuse (as a spare file), or is deleted. */
 static int wal_retire_oldest(struct wal *wal, struct errmsg *em)
 {
     char path[WAL_PATH_MAX], spare[WAL_PATH_MAX], name[WAL_NAME_MAX];
     int rv;
     wal_segment_path(wal, wal->segments[0].epoch, path, sizeof path);
-    if (wal->n_spares + wal->spare_begun < WAL_SPARES_MAX) {
+    if (!wal->segments[0].condemned && wal->n_spares + wal->spare_begun < WAL_SPARES_MAX) {
         wal_spare_name(wal, name, spare);
         rv = env_rename(wal->env, path, spare, em);
         if (!rv) {
@@ -269,11 +282,11 @@ static int wal_retire_oldest(struct wal *wal, struct errmsg *em)
     } else {
         rv = env_unlink(wal->env, path, em);
     }
-    if (!rv) {
-        wal->n_segments--;
-        memmove(wal->segments, wal->segments + 1, wal->n_segments * sizeof *wal->segments);
+    if (rv && rv != E_NOTFOUND) {
+        return rv;
     }
-    return rv;
+    wal_forget_oldest(wal);
+    return 0;
 }
 
 int wal_compact(struct wal *wal, uint64_t index, struct errmsg *em)
@@ -288,24 +301,119 @@ int wal_compact(struct wal *wal, uint64_t index, struct errmsg *em)
     return before == wal->n_segments ? 0 : env_sync_dir(wal->env, wal->dir, em);
 }
 
-int wal_open(struct env *env, const char *dir, struct wal **out, struct wal_found *found,
-             struct errmsg *em)
+struct wal_mark wal_last_write(const struct wal *wal)
+{
+    return wal->mark;
+}
+
+/* ---- damage that is found while the log is in use ---- */
+
+bool wal_segment_after(const struct wal *wal, uint64_t after, struct wal_segment *segment)
+{
+    for (size_t i = 0; i < wal->n_segments; i++) {
+        if (wal->segments[i].epoch > after && !wal->segments[i].condemned) {
+            *segment = wal->segments[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+int wal_condemn(struct wal *wal, uint64_t epoch, struct errmsg *em)
+{
+    for (size_t i = 0; i < wal->n_segments; i++) {
+        if (wal->segments[i].epoch == epoch) {
+            wal->segments[i].condemned = true;
+            return i + 1 == wal->n_segments ? wal_roll(wal, em) : 0;
+        }
+    }
+    return E_NOTFOUND;
+}
+
+bool wal_has_condemned(const struct wal *wal)
+{
+    bool any = false;
+    for (size_t i = 0; i < wal->n_segments; i++) {
+        any = any || wal->segments[i].condemned;
+    }
+    return any;
+}
+
+/* ---- open and close ---- */
+
+int wal_read(struct env *env, const char *dir, struct wal_mark mark, struct wal **out,
+             struct wal_found *found, struct wal_damage *damage, struct errmsg *em)
 {
     struct wal *wal = MEM_NEW(struct wal, .env = env, .dir = mem_str(dir), .write_no = 1,
                               .spares = mem_array(WAL_SPARES_MAX, WAL_NAME_MAX));
     *found = (struct wal_found){0};
+    *damage = (struct wal_damage){.why = {""}};
     wal_renew_block(wal);
-    int rv = wal_recover(wal, found, em);
-    if (!rv && !wal->n_segments) {
-        rv = wal_roll(wal, em);
-    }
+    int rv = wal_recover(wal, mark, found, damage, em);
     if (rv) {
         wal_found_free(found);
+        wal_found_free(&damage->rest);
         wal_close(wal);
         return err_wrap(em, rv, "cannot open the write-ahead log in %s", dir);
     }
     *out = wal;
     return 0;
+}
+
+/* The final sync makes sure that every record that was read is there at the next start too. */
+int wal_resume(struct wal *wal, struct errmsg *em)
+{
+    char path[WAL_PATH_MAX];
+    if (!wal->n_segments) {
+        return wal_roll(wal, em);
+    }
+    wal_segment_path(wal, wal_current_segment(wal)->epoch, path, sizeof path);
+    int rv = wal_open_file(wal, path, em);
+    if (!rv && wal->has_leftovers) {
+        rv = wal_zero(wal->file, wal->end, wal->block, em);
+    }
+    return rv ? rv : env_sync(wal->file, em);
+}
+
+static int wal_remove_files(struct wal *wal, const char *prefix, struct errmsg *em)
+{
+    LOCAL_NAMES(names);
+    int rv = dirs_list(wal->env, wal->dir, &names, em);
+    for (size_t i = 0; i < names.n && !rv; i++) {
+        if (!strncmp(names.name[i], prefix, strlen(prefix))) {
+            rv = dirs_unlink(wal->env, mem_printf("%s/%s", wal->dir, names.name[i]), em);
+        }
+    }
+    return rv;
+}
+
+int wal_remove_damaged(struct wal *wal, struct errmsg *em)
+{
+    return wal_remove_files(wal, "damaged-", em);
+}
+
+int wal_rewrite(struct wal *wal, const struct wal_found *kept, struct errmsg *em)
+{
+    struct wal_record reset = {.index = kept->first, .type = WAL_TYPE_RESET};
+    size_t old = wal->n_segments;
+    /* If segments were deleted, their epochs are used again, and old records in a spare file could
+     * pass for new ones. */
+    int rv = wal_remove_files(wal, "spare-", em);
+    wal->n_spares = 0;
+    /* The gap in the numbers makes a start after an interrupted rewrite find damage again. */
+    wal->write_no++;
+    rv = rv ? rv : wal_roll(wal, em);
+    rv = rv ? rv : wal_append(wal, &reset, 1, em);
+    rv = rv ? rv : wal_append(wal, kept->records, kept->n, em);
+    for (; old && !rv; old--) {
+        char from[WAL_PATH_MAX];
+        unsigned long long epoch = wal->segments[0].epoch;
+        LOCAL_STR(to) = mem_printf("%s/damaged-%016llx", wal->dir, epoch);
+        wal_segment_path(wal, epoch, from, sizeof from);
+        rv = env_rename(wal->env, from, to, em);
+        wal_forget_oldest(wal);
+    }
+    return rv ? rv : env_sync_dir(wal->env, wal->dir, em);
 }
 
 void wal_found_free(struct wal_found *found)

@@ -12,9 +12,9 @@
  * segment, the number of its write, and the checksum of the record before it. So leftovers in a
  * recycled segment are never taken for records.
  *
- * At open, a bad record in the last write is a torn tail: it is cut, and the rest is zeroed. A bad
- * record that is followed by a valid one of a later write is corruption: E_CORRUPT with file and
- * offset, and nothing is changed. */
+ * Opening takes two steps, so that the caller can record a loss before anything is repaired.
+ * wal_read changes no segment. Then wal_resume continues an intact log, and zeroes a torn last
+ * write; or wal_rewrite replaces a damaged log. */
 #ifndef HOLDFAST_RAFT_WAL_H
 #define HOLDFAST_RAFT_WAL_H
 
@@ -33,17 +33,37 @@ struct wal_record {
     size_t len;
 };
 
-/* The records that wal_open has read. Their data belongs to the caller, one mem block each (NULL
+/* The records that wal_read has read. Their data belongs to the caller, one mem block each (NULL
  * when empty). Free it with wal_found_free. */
 struct wal_found {
     uint64_t first; /* log index of records[0]; valid only if n > 0 */
     struct wal_record *records;
     size_t n;
-    bool torn; /* an unfinished last write was cut */
+    bool torn; /* the last write is unfinished */
 };
 
-int wal_open(struct env *env, const char *dir, struct wal **wal, struct wal_found *found,
-             struct errmsg *em);
+/* Identifies a write that has reached stable storage. All zeros: none. */
+struct wal_mark {
+    uint64_t write_no;
+    uint32_t chain; /* checksum of the write's last record */
+};
+
+struct wal_damage {
+    struct errmsg why;     /* the first damage, with file and offset; "": the log is intact */
+    struct wal_found rest; /* the records after the last damage, if they are the end of the log */
+};
+
+/* Reads the log, which is known to have had the write `mark`. `found` gets the records before the
+ * first damage. Damage is not an error. The caller frees `found` and damage->rest. */
+int wal_read(struct env *env, const char *dir, struct wal_mark mark, struct wal **wal,
+             struct wal_found *found, struct wal_damage *damage, struct errmsg *em);
+int wal_resume(struct wal *wal, struct errmsg *em);
+/* Writes a new log that begins at index kept->first and has these records. The old segments are
+ * renamed to damaged-EPOCH: they may hold the last copy of an entry. */
+int wal_rewrite(struct wal *wal, const struct wal_found *kept, struct errmsg *em);
+/* Deletes the files damaged-EPOCH that an earlier wal_rewrite has left. */
+int wal_remove_damaged(struct wal *wal, struct errmsg *em);
+struct wal_mark wal_last_write(const struct wal *wal);
 void wal_found_free(struct wal_found *found);
 void wal_close(struct wal *wal);
 
@@ -60,6 +80,29 @@ int wal_reset(struct wal *wal, uint64_t index, struct errmsg *em);
 /* Drops the oldest files (segments) of the log, as long as they have no record above `index`. The
  * newest one always stays. Dropped files are kept for reuse, or deleted. */
 int wal_compact(struct wal *wal, uint64_t index, struct errmsg *em);
+
+/* ---- scrubbing ---- */
+
+struct wal_segment {
+    uint64_t epoch;
+    uint64_t max_index;  /* highest index of its records; 0: it has none */
+    uint64_t next_write; /* number of the first write that is not in this segment */
+    uint32_t chain;      /* checksum of its last record, or of its header */
+    bool condemned;
+};
+
+/* Copies the oldest segment whose epoch is above `after`. False: there is none. */
+bool wal_segment_after(const struct wal *wal, uint64_t after, struct wal_segment *segment);
+/* Reads the segment from the disk. May run on any env while the log is being written. E_CORRUPT:
+ * the segment is damaged, or has left the log meanwhile. */
+int wal_check_segment(struct env *env, const char *dir, const struct wal_segment *segment,
+                      struct errmsg *em);
+/* Stops writing to a damaged segment. wal_compact deletes it instead of reusing it. E_NOTFOUND: it
+ * has left the log. */
+int wal_condemn(struct wal *wal, uint64_t epoch, struct errmsg *em);
+bool wal_has_condemned(const struct wal *wal);
+
+/* ---- spare files ---- */
 
 /* Says that little is being written. The log frees its buffer, and needs only one spare file until
  * it grows again. */

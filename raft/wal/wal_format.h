@@ -28,11 +28,6 @@ static inline size_t wal_round_up(size_t n) /* rounds up to a whole block */
     return (n + ENV_BLOCK - 1) / ENV_BLOCK * ENV_BLOCK;
 }
 
-struct wal_segment {
-    uint64_t epoch;
-    uint64_t max_index; /* highest index of its records; 0: it has none */
-};
-
 struct wal {
     struct env *env;
     char *dir;
@@ -42,7 +37,7 @@ struct wal {
     char (*spares)[WAL_NAME_MAX];
     size_t n_spares;
     bool spare_begun; /* a spare file is being made or deleted */
-    size_t rolls;     /* segments that were begun since wal_open or wal_shrink */
+    size_t rolls;     /* segments that were begun since wal_read or wal_shrink */
     bool shrinks;     /* spare files beyond the first are being deleted */
     /* making a spare file failed; the next attempt comes when the next segment begins */
     bool spare_failed;
@@ -52,7 +47,9 @@ struct wal {
     /* Checksum of the last record, or of the segment's header if that has no record yet. The next
      * record contains it. */
     uint32_t chain;
-    uint8_t *block; /* buffer for writes, aligned; room for WAL_WRITE_MAX and one block */
+    struct wal_mark mark; /* the last complete write */
+    bool has_leftovers;   /* wal_read found bytes after `end` that wal_resume has to zero */
+    uint8_t *block;       /* buffer for writes, aligned; room for WAL_WRITE_MAX and one block */
 };
 
 struct wal_head { /* a record's header, decoded */
@@ -97,7 +94,8 @@ int wal_open_file(struct wal *wal, const char *path, struct errmsg *em);
  * WAL_ZERO_CHUNK bytes, and is zeroed too. */
 int wal_zero(struct env_file *file, uint64_t from, uint8_t *zeros, struct errmsg *em);
 
-/* Reads all segments and spare files, and fills in `wal` and `found`. */
-int wal_recover(struct wal *wal, struct wal_found *found, struct errmsg *em);
+/* Reads all segments and spare files, and fills in `wal`; see wal_read. */
+int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,
+                struct wal_damage *damage, struct errmsg *em);
 
 #endif

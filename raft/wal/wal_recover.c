@@ -1,12 +1,12 @@
-/* wal_recover.c: reads the log at the start.
+/* wal_recover.c: reads the log, at the start and for the scrubber. It changes no segment.
  *
- * The files of the log (segments) are read in the order of their numbers (epochs). Where no valid
- * record follows, the log ends or is damaged. To tell which, the rest of the segment is searched,
- * block by block, for a record of a later write than the one that may be torn. If there is one,
- * acknowledged records were damaged: E_CORRUPT. Otherwise the log ends there, or a crash tore the
- * last write. A torn write was never acknowledged, and is zeroed. Then the file is synced, so that
- * everything that was kept is there at the next start too. Damage to the end of the log looks the
- * same here; only a node that knows how long this log was can tell the difference.
+ * The segments are read in the order of their epochs. Where no valid record follows, the log ends
+ * or is damaged. It is damaged if the missing write is known to have been synced: a later write or
+ * segment follows, or the caller's mark names the write. Otherwise the log ends there, perhaps in a
+ * write that a crash tore and that was never acknowledged.
+ *
+ * After damage the scan continues at the next valid record. Such a record could also be the content
+ * of a user's row, so the records from there on count only if they include the caller's mark.
  *
  * The directory is synced first. The node may have been killed after it had renamed a segment and
  * before it had synced that. Without this sync, a later power failure could take back the segment's
@@ -16,9 +16,15 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum {
+    UNREADABLE = 0xee,  /* stands in for the bytes of a block that the disk cannot read */
+    UNREADABLE_MAX = 64 /* with more such blocks in one segment, the whole disk counts as failed */
+};
 
 struct wal_listing {
     uint64_t *epochs;
@@ -71,9 +77,10 @@ static void wal_check_spare(void *arg, const char *name)
     }
 }
 
-/* Applies a record to `found`: it appends, replaces, truncates or resets. */
-static int wal_take_record(struct wal_found *found, const struct wal_head *head,
-                           const uint8_t *data, struct errmsg *em)
+/* Applies a record to `found`: it appends, replaces, truncates or resets. False: entries are
+ * missing before the record. */
+static bool wal_take_record(struct wal_found *found, const struct wal_head *head,
+                            const uint8_t *data)
 {
     uint64_t next = found->first + found->n;
     if (head->type == WAL_TYPE_RESET || !found->first) {
@@ -81,10 +88,7 @@ static int wal_take_record(struct wal_found *found, const struct wal_head *head,
         found->first = next = head->index;
     }
     if (head->index > next) {
-        return err_set(
-            em, E_CORRUPT,
-            "entries are missing: entry %llu follows entry %llu; replace the member (holdfast member replace ID)",
-            (unsigned long long)head->index, (unsigned long long)next - 1);
+        return false;
     }
     if (head->index < found->first) { /* the record replaces everything that was read before */
         found->first = head->index;
@@ -93,7 +97,7 @@ static int wal_take_record(struct wal_found *found, const struct wal_head *head,
         mem_free((void *)(uintptr_t)found->records[--found->n].data);
     }
     if (head->type >= WAL_TYPE_TRUNCATE) {
-        return 0;
+        return true;
     }
     if ((found->n & (found->n - 1)) == 0) { /* the array grows at powers of two */
         found->records = mem_grow(found->records, found->n ? found->n * 2 : 1,
@@ -105,22 +109,7 @@ static int wal_take_record(struct wal_found *found, const struct wal_head *head,
                                                      .data = head->len ? mem_dup(data, head->len)
                                                                        : NULL,
                                                      .len = head->len};
-    return 0;
-}
-
-/* The writes to the log are numbered, and each begins at a new block. Does any block from offset
- * `from` on begin with a valid record of write `write_no` or of a later one? */
-static bool wal_has_later_write(const uint8_t *bytes, size_t from, size_t n, uint64_t epoch,
-                                uint64_t write_no)
-{
-    struct wal_head head;
-    const uint8_t *data;
-    for (size_t at = from; at < n; at += ENV_BLOCK) {
-        if (wal_record_get(bytes + at, n - at, epoch, &head, &data) && head.write_no >= write_no) {
-            return true;
-        }
-    }
-    return false;
+    return true;
 }
 
 /* Does any block from offset `from` on begin with a record, complete or not? Only records with this
@@ -143,153 +132,250 @@ static bool wal_is_all_zero(const uint8_t *bytes, size_t n)
     return n == 0 || (bytes[0] == 0 && !memcmp(bytes, bytes + 1, n - 1));
 }
 
-struct segment_scan {
-    struct wal *wal;
-    struct wal_found *found;
-    const char *path;
-    const uint8_t *bytes;
-    size_t n;
-    uint64_t epoch;
-    bool last; /* the newest segment */
+struct log_scan {
+    struct wal *wal;         /* its chain and write_no follow the scan */
+    struct wal_found *found; /* gets the records; NULL: they are only checked */
+    struct wal_damage *damage;
+    struct wal_mark mark;
+    bool has_mark; /* the records since the last damage include `mark` */
+    /* the current segment */
+    struct wal_segment segment;
+    char path[WAL_PATH_MAX];
+    uint8_t *bytes;
+    size_t n, at;
+    unsigned unreadable; /* blocks */
+    bool inside;         /* the record before `at` was not the last of its write */
 };
 
-/* Reads the record at `at`. True: it is valid, and it continues the previous record. `inside`: the
- * previous record was not the last of its write, so this one must belong to the same write. */
-static bool wal_next_record(const struct segment_scan *s, size_t at, bool inside,
-                            struct wal_head *head, const uint8_t **data)
+__attribute__((format(printf, 2, 3))) static void wal_note_damage(struct log_scan *s,
+                                                                  const char *fmt, ...)
+{
+    if (!s->damage->why.text[0]) {
+        va_list args;
+        va_start(args, fmt);
+        vsnprintf(s->damage->why.text, sizeof s->damage->why.text, fmt, args);
+        va_end(args);
+    }
+    wal_found_free(&s->damage->rest);
+    s->found = &s->damage->rest;
+    s->has_mark = false;
+}
+
+/* Reads the record at `at`. True: it is valid, and it continues the previous record. `inside`: it
+ * must belong to the same write. */
+static bool wal_next_record(const struct log_scan *s, size_t at, bool inside, struct wal_head *head,
+                            const uint8_t **data)
 {
     uint64_t write_no = inside ? s->wal->write_no - 1 : s->wal->write_no;
-    return at < s->n && wal_record_get(s->bytes + at, s->n - at, s->epoch, head, data) &&
+    return at < s->n && wal_record_get(s->bytes + at, s->n - at, s->segment.epoch, head, data) &&
            head->prev == s->wal->chain && head->write_no == write_no;
 }
 
-/* Reads record after record. Sets *end to the offset after the last valid record, and sets *inside
- * if the write that contained this record had more records, which are missing. */
-static int wal_scan_records(struct segment_scan *s, struct wal_segment *segment, size_t *end,
-                            bool *inside, struct errmsg *em)
+/* Takes the record at s->at. False: no valid record follows there. */
+static bool wal_scan_record(struct log_scan *s)
 {
     struct wal_head head;
     const uint8_t *data;
-    size_t at = ENV_BLOCK;
-    *inside = false;
-    for (;;) {
-        bool good = wal_next_record(s, at, *inside, &head, &data);
-        if (!good && *inside) {
-            /* an earlier start may have cut a torn write here; the next write then began at the
-             * next block */
-            good = wal_next_record(s, wal_round_up(at), false, &head, &data);
-            at = good ? wal_round_up(at) : at;
+    if (!wal_next_record(s, s->at, s->inside, &head, &data)) {
+        /* an earlier start may have cut a torn write here; the next write then began at the next
+         * block */
+        if (!s->inside || !wal_next_record(s, wal_round_up(s->at), false, &head, &data)) {
+            return false;
         }
-        if (!good) {
-            *end = at;
-            return 0;
-        }
-        int rv = wal_take_record(s->found, &head, data, em);
-        if (rv) {
-            return err_wrap(em, rv, "%s at offset %zu", s->path, at);
-        }
-        if (head.type < WAL_TYPE_TRUNCATE && head.index > segment->max_index) {
-            segment->max_index = head.index;
-        }
-        s->wal->chain = head.crc;
-        s->wal->write_no = head.write_no + 1;
-        *inside = !(head.flags & WAL_LAST_OF_WRITE);
-        at += WAL_RECORD_HEAD + head.len;
-        at = *inside ? at : wal_round_up(at);
+        s->at = wal_round_up(s->at);
     }
+    if (s->found && !wal_take_record(s->found, &head, data)) {
+        wal_note_damage(s, "%s: entries are missing before offset %zu", s->path, s->at);
+    }
+    if (head.type < WAL_TYPE_TRUNCATE && head.index > s->segment.max_index) {
+        s->segment.max_index = head.index;
+    }
+    s->wal->chain = head.crc;
+    s->wal->write_no = head.write_no + 1;
+    s->inside = !(head.flags & WAL_LAST_OF_WRITE);
+    s->at += WAL_RECORD_HEAD + head.len;
+    if (!s->inside) {
+        s->at = wal_round_up(s->at);
+        s->wal->mark = (struct wal_mark){head.write_no, head.crc};
+        s->has_mark |= head.write_no == s->mark.write_no && head.crc == s->mark.chain;
+    }
+    return true;
 }
 
-/* Sets wal->end to the first block after the last valid record. */
-static int wal_scan_segment(struct segment_scan *s, struct wal_segment *segment, struct errmsg *em)
+/* Each write begins at a new block. Moves the scan to the next one that has the number `write_no`
+ * or a higher one. False: there is none. */
+static bool wal_skip_to_write(struct log_scan *s, uint64_t write_no)
 {
-    size_t at = 0;
-    bool inside = false;
-    int rv = wal_scan_records(s, segment, &at, &inside, em);
-    if (rv) {
-        return rv;
+    struct wal_head head;
+    const uint8_t *data;
+    for (size_t at = wal_round_up(s->at); at < s->n; at += ENV_BLOCK) {
+        if (wal_record_get(s->bytes + at, s->n - at, s->segment.epoch, &head, &data) &&
+            head.write_no >= write_no) {
+            s->wal->chain = head.prev;
+            s->wal->write_no = head.write_no;
+            s->at = at;
+            s->inside = false;
+            return true;
+        }
     }
-    size_t block = wal_round_up(at);
-    uint64_t torn_write = inside ? s->wal->write_no - 1 : s->wal->write_no;
-    if (wal_has_later_write(s->bytes, block, s->n, s->epoch, torn_write + 1)) {
-        return err_set(
-            em, E_CORRUPT,
-            "%s: damaged at offset %zu, and acknowledged records follow; this node's log cannot be trusted: replace the member (holdfast member replace ID)",
-            s->path, at);
-    }
-    s->wal->end = block;
-    if (s->last && (inside || !wal_is_all_zero(s->bytes + block, s->n - block))) {
-        /* a torn write, or leftovers from an earlier use of the file */
-        s->found->torn = inside || wal_has_any_record(s->bytes, block, s->n, s->epoch);
-        return wal_zero(s->wal->file, block, s->wal->block, em);
+    return false;
+}
+
+/* One bad sector fails the whole read, so the blocks are then read one by one. */
+static int wal_load_blocks(struct log_scan *s, struct env_file *file, struct errmsg *em)
+{
+    size_t got = ENV_BLOCK;
+    for (s->n = 0; s->n < WAL_SEGMENT && got == ENV_BLOCK; s->n += got) {
+        int rv = env_pread(file, s->bytes + s->n, ENV_BLOCK, s->n, &got, em);
+        if (rv && (rv != E_IO || ++s->unreadable > UNREADABLE_MAX)) {
+            return rv;
+        }
+        if (rv) {
+            memset(s->bytes + s->n, UNREADABLE, ENV_BLOCK);
+            got = ENV_BLOCK;
+        }
     }
     return 0;
 }
 
-static int wal_read_segment(struct segment_scan *s, uint8_t *bytes, struct errmsg *em)
+static int wal_load_segment(struct log_scan *s, uint64_t epoch, struct errmsg *em)
 {
-    struct wal *wal = s->wal;
-    char path[WAL_PATH_MAX];
-    struct wal_header header;
-    wal_segment_path(wal, s->epoch, path, sizeof path);
-    s->path = path;
-    s->bytes = bytes;
-    int rv = wal_open_file(wal, path, em);
-    rv = rv ? rv : env_pread(wal->file, bytes, WAL_SEGMENT, 0, &s->n, em);
-    if (rv) {
-        return rv;
+    LOCAL_FILE(file);
+    struct errmsg why;
+    s->segment = (struct wal_segment){.epoch = epoch};
+    s->at = ENV_BLOCK;
+    s->inside = false;
+    s->unreadable = 0;
+    wal_segment_path(s->wal, epoch, s->path, sizeof s->path);
+    int rv = env_open(s->wal->env, s->path, ENV_READ | ENV_DURABLE, &file, em);
+    if (!rv && env_pread(file, s->bytes, WAL_SEGMENT, 0, &s->n, &why)) {
+        env_log(s->wal->env, ENV_WARN, "wal: %s; retrying block by block", why.text);
+        rv = wal_load_blocks(s, file, em);
     }
-    if (!wal_header_get(bytes, s->n, &header) || header.epoch != s->epoch || s->n != WAL_SEGMENT) {
-        return err_set(
-            em, E_CORRUPT,
-            "%s: the segment's header or size is damaged; replace the member (holdfast member replace ID)",
-            path);
-    }
-    if (header.version > WAL_VERSION) {
-        return err_set(em, E_VERSION,
-                       "%s was written by a newer version of holdfastd; install that one", path);
-    }
-    if (wal->n_segments && (header.prev != wal->chain || header.write_no != wal->write_no)) {
-        return err_set(
-            em, E_CORRUPT,
-            "%s: records are missing at the end of the previous segment; replace the member (holdfast member replace ID)",
-            path);
-    }
-    wal->write_no = header.write_no;
-    wal->chain = header.crc;
-    wal->segments = mem_grow(wal->segments, wal->n_segments + 1, sizeof *wal->segments);
-    wal->segments[wal->n_segments++] = (struct wal_segment){.epoch = s->epoch};
-    rv = wal_scan_segment(s, &wal->segments[wal->n_segments - 1], em);
-    if (!rv && s->last) {
-        return env_sync(wal->file, em);
-    }
-    env_close(wal->file);
-    wal->file = NULL;
     return rv;
 }
 
-int wal_recover(struct wal *wal, struct wal_found *found, struct errmsg *em)
+static int wal_scan_header(struct log_scan *s, struct errmsg *em)
+{
+    struct wal *wal = s->wal;
+    struct wal_header header;
+    if (!wal_header_get(s->bytes, s->n, &header) || header.epoch != s->segment.epoch) {
+        wal_note_damage(s, "%s: the segment's header is damaged", s->path);
+        wal_skip_to_write(s, 0);
+        return 0;
+    }
+    if (header.version > WAL_VERSION) {
+        return err_set(em, E_VERSION,
+                       "%s was written by a newer version of holdfastd; install that one", s->path);
+    }
+    if (wal->n_segments && (header.prev != wal->chain || header.write_no != wal->write_no)) {
+        wal_note_damage(s, "%s: records are missing at the end of the previous segment", s->path);
+    }
+    wal->mark = (struct wal_mark){header.write_no - 1, header.prev};
+    wal->write_no = header.write_no;
+    wal->chain = header.crc;
+    return 0;
+}
+
+/* Looks at the bytes after the last valid record of the newest segment. */
+static void wal_scan_end(struct log_scan *s)
+{
+    size_t block = s->wal->end = wal_round_up(s->at);
+    if (s->n != WAL_SEGMENT) {
+        wal_note_damage(s, "%s: the segment's size is damaged", s->path);
+        return;
+    }
+    /* a torn write, or leftovers from an earlier use of the file */
+    s->wal->has_leftovers = s->inside || !wal_is_all_zero(s->bytes + block, s->n - block);
+    s->found->torn = s->inside || wal_has_any_record(s->bytes, block, s->n, s->segment.epoch);
+    if (s->unreadable && (s->found->torn || (block < s->n && s->bytes[block] == UNREADABLE))) {
+        wal_note_damage(s, "%s: the disk cannot read the end of the log at offset %zu", s->path,
+                        s->at);
+    }
+}
+
+static int wal_scan_segment(struct log_scan *s, uint64_t epoch, struct errmsg *em)
+{
+    struct wal *wal = s->wal;
+    int rv = wal_load_segment(s, epoch, em);
+    rv = rv ? rv : wal_scan_header(s, em);
+    if (rv) {
+        return rv;
+    }
+    for (;;) {
+        size_t at = s->at;
+        if (wal_scan_record(s)) {
+            continue;
+        }
+        uint64_t broken_write = s->inside ? wal->write_no - 1 : wal->write_no;
+        if (!wal_skip_to_write(s, broken_write + 1)) {
+            break;
+        }
+        wal_note_damage(s, "%s: damaged at offset %zu, and acknowledged records follow", s->path,
+                        at);
+    }
+    s->segment.next_write = wal->write_no;
+    s->segment.chain = wal->chain;
+    wal->segments = mem_grow(wal->segments, wal->n_segments + 1, sizeof *wal->segments);
+    wal->segments[wal->n_segments++] = s->segment;
+    return 0;
+}
+
+int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,
+                struct wal_damage *damage, struct errmsg *em)
 {
     struct wal_listing l = {0};
+    struct log_scan s = {.wal = wal, .found = found, .damage = damage, .mark = mark};
     int rv = env_sync_dir(wal->env, wal->dir, em);
     rv = rv ? rv : env_list_dir(wal->env, wal->dir, wal_list_segment, &l, em);
     rv = rv ? rv : env_list_dir(wal->env, wal->dir, wal_check_spare, wal, em);
-    uint8_t *bytes = l.n ? aligned_alloc(ENV_BLOCK, WAL_SEGMENT) : NULL;
-    CHECK(!l.n || bytes);
+    s.bytes = l.n ? aligned_alloc(ENV_BLOCK, WAL_SEGMENT) : NULL;
+    CHECK(!l.n || s.bytes);
+    /* the names are zero-padded and listed in ascending order, so the epochs ascend, too */
     for (size_t i = 0; i < l.n && !rv; i++) {
-        /* the names are listed in ascending order and zero-padded, so the file numbers (epochs)
-         * ascend, too */
         if (i && l.epochs[i] != l.epochs[i - 1] + 1) {
-            rv = err_set(
-                em, E_CORRUPT,
-                "%s: segment wal-%016llx is missing; replace the member (holdfast member replace ID)",
-                wal->dir, (unsigned long long)l.epochs[i - 1] + 1);
-            break;
+            wal_note_damage(&s, "%s: segment wal-%016llx is missing", wal->dir,
+                            (unsigned long long)l.epochs[i - 1] + 1);
         }
-        struct segment_scan s = {
-            .wal = wal, .found = found, .epoch = l.epochs[i], .last = i + 1 == l.n};
-        rv = wal_read_segment(&s, bytes, em);
+        rv = wal_scan_segment(&s, l.epochs[i], em);
     }
-    free(bytes);
+    if (!rv && l.n) {
+        wal_scan_end(&s);
+    }
+    if (wal->mark.write_no < mark.write_no) {
+        wal_note_damage(&s, "%s: the log ends with write %llu, but write %llu had been synced",
+                        l.n ? s.path : wal->dir, (unsigned long long)wal->mark.write_no,
+                        (unsigned long long)mark.write_no);
+        wal->write_no = mark.write_no + 1;
+    }
+    if (!s.has_mark) {
+        wal_found_free(&damage->rest);
+    }
+    free(s.bytes);
     mem_free(l.epochs);
     return rv;
+}
+
+int wal_check_segment(struct env *env, const char *dir, const struct wal_segment *segment,
+                      struct errmsg *em)
+{
+    LOCAL_STR(own_dir) = mem_str(dir);
+    struct wal wal = {.env = env, .dir = own_dir};
+    struct log_scan s = {.wal = &wal, .bytes = aligned_alloc(ENV_BLOCK, WAL_SEGMENT)};
+    struct wal_header header;
+    CHECK(s.bytes);
+    int rv = wal_load_segment(&s, segment->epoch, em);
+    if (!rv && (s.n != WAL_SEGMENT || s.unreadable || !wal_header_get(s.bytes, s.n, &header))) {
+        rv = err_set(em, E_CORRUPT, "%s is unreadable, or its header or size is damaged", s.path);
+    } else if (!rv) {
+        wal.write_no = header.write_no;
+        wal.chain = header.crc;
+    }
+    while (!rv && (wal.write_no != segment->next_write || wal.chain != segment->chain)) {
+        if (!wal_scan_record(&s)) {
+            rv = err_set(em, E_CORRUPT, "%s: damaged at offset %zu", s.path, s.at);
+        }
+    }
+    free(s.bytes);
+    return rv == E_NOTFOUND || rv == E_IO ? E_CORRUPT : rv;
 }

@@ -19,6 +19,7 @@
 #include "protocol/base/mem.h"
 #include "raft/wal/wal.h"
 #include "raft/wal/wal_format.h"
+#include "tests/wal_open.h"
 
 #include <ftw.h>
 #include <stdio.h>

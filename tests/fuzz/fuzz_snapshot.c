@@ -13,8 +13,8 @@ enum { HEAD = 16 };
 static void check_snapshot_round_trip(struct env *env, const struct snapshot *s)
 {
     struct snapshot again;
-    MUST(snapshot_write(env, "/d", s, NULL) == 0);
-    MUST(snapshot_read(env, "/d", &again, NULL) == 0);
+    MUST(snapshot_write(env, "/d", SNAPSHOT_FILE, s, NULL) == 0);
+    MUST(snapshot_read(env, "/d", SNAPSHOT_FILE, &again, NULL) == 0);
     MUST(again.index == s->index && again.term == s->term &&
          again.configuration_index == s->configuration_index);
     MUST(again.members.n == s->members.n && again.data.len == s->data.len);
@@ -42,7 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         le_put(file + HEAD - 4, crc32c_of(0, file + HEAD, n - HEAD), 4);
     }
     memory_env_put(env, "/d/snapshot", file, n, n);
-    int rc = snapshot_read(env, "/d", &s, &em);
+    int rc = snapshot_read(env, "/d", SNAPSHOT_FILE, &s, &em);
     if (rc) {
         MUST(em.text[0] && (rc == E_CORRUPT || rc == E_VERSION));
         MUST(!s.members.servers && !s.data.data);

@@ -15,6 +15,7 @@
 #include "raft/wal/wal_format.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
+#include "tests/wal_open.h"
 
 enum {
     STORED_MAX = 48 << 10, /* bytes; the rest of a segment is zero */

@@ -7,6 +7,7 @@
  *     cluster ... --handover           the same, but eras are closed, and old sources may live on
  *     cluster ... --sick               slow disks and distance; commits go on in time, see
  *                                      cluster_sick.c
+ *     cluster ... --damage             disks lose synced data, see cluster_damage.c
  *     cluster ... --members [--old]    members come and go, see cluster_members.c; the old
  *                                      machines stay alive, see cluster_old.c
  *     mutant  ... [--mutations] [--mutate NAME]
@@ -266,8 +267,8 @@ static void cluster_run_seed(uint64_t seed, const struct world_options *options)
     for (unsigned i = 0; i < w.n_nodes; i++) {
         loop_calls[i] = sim_loop_file_calls(w.node_hosts[i]);
     }
-    if (options->sick) {
-        cluster_sicknesses(&w);
+    if (options->sick || options->damage) {
+        (options->sick ? cluster_sicknesses : cluster_damage_stories)(&w);
         transactions = w.history->n_txns + 20;
     }
     source_sim_load(w.source, transactions);
@@ -290,11 +291,11 @@ static void cluster_run_seed(uint64_t seed, const struct world_options *options)
         source_sim_load(w.source, enough < transactions ? enough : transactions);
     }
     cluster_settle(&w);
-    if (options->calm && !options->sick) {
+    if (options->calm && !options->sick && !options->damage) {
         cluster_check_loops(&w, loop_calls);
     }
-    cluster_check_without_source(&w);
-    if (!w.members) {
+    (options->damage ? cluster_lose_commits : cluster_check_without_source)(&w);
+    if (!w.members && !options->damage) {
         cluster_check_wiped_node(&w);
     }
     printf(
@@ -319,7 +320,7 @@ static void cluster_print_usage(FILE *to)
     fprintf(
         to,
         "usage: cluster [--seed] N [--count K] [--nodes 3|5] [--flavour mysql|mariadb] [--transactions T] [--calm] [--loss] [--handover]\n"
-        "               [--sick] [--members] [--old] [--memory] [--archive] [-v]\n"
+        "               [--sick] [--damage] [--members] [--old] [--memory] [--archive] [-v]\n"
         "Runs the simulated cluster of seed N (1), or of K seeds from N on. Exit 1: a property does not hold.\n");
 }
 
@@ -388,6 +389,7 @@ static struct plan cluster_read_options(int argc, char **argv)
                                           {"transactions", required_argument, NULL, 't'},
                                           {"calm", no_argument, NULL, 'q'},
                                           {"sick", no_argument, NULL, 'i'},
+                                          {"damage", no_argument, NULL, 'd'},
                                           {"members", no_argument, NULL, 'j'},
                                           {"archive", no_argument, NULL, 'r'},
                                           {"memory", no_argument, NULL, 'y'},
@@ -409,6 +411,10 @@ static struct plan cluster_read_options(int argc, char **argv)
         case 't': p.world.transactions = (size_t)cluster_parse_number(optarg); break;
         case 'q': p.world.calm = true; break;
         case 'i': p.world.sick = p.world.calm = true; break;
+        case 'd':
+            p.world.damage = p.world.calm = true;
+            p.world.nodes = 3;
+            break;
         case 'r': p.world.archive = true; break;
         case 'j': p.world.members = true; break;
         case 'y': p.world.memory = true; break;

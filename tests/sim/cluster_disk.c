@@ -3,9 +3,9 @@
  * The node must log the fault (faults.h). Then it ends, or continues without harm. Later the disk
  * is repaired and the node started again.
  *
- * The node must find a changed bit when it starts: it refuses to start, names the file, says what
- * to do, and changes nothing. This does not hold for data that is not used any more, nor for binlog
- * files. A changed bit in a binlog file must not be served; the replicas check that. */
+ * The node repairs a changed bit. Or, in the files that identify it, it refuses to start, names the
+ * file, says what to do, and changes nothing. A changed bit in a binlog file must not be served;
+ * the replicas check that. */
 #include "tests/sim/cluster_world.h"
 #include "tests/sim/faults.h"
 
@@ -66,11 +66,24 @@ void cluster_bad_disk(struct world *w)
     cluster_start_again(w, i);
 }
 
+/* May a log lose entries now? Only if there are three voters, and nothing else is wrong. */
+static bool has_redundancy(struct world *w)
+{
+    bool all = cluster_is_repaired(w) && cluster_voters(world_leader(w)->cluster) >= 3 &&
+               !world_leader(w)->cluster->state->members.n_plans &&
+               !cluster_proposals_queued(world_leader(w)->cluster);
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        all = all && !w->nodes[i].lost && !w->nodes[i].away;
+    }
+    return all;
+}
+
 void cluster_rot(struct world *w)
 {
     size_t i = cluster_any_node(w);
     struct sim_host *host = w->node_hosts[i];
     struct rot rot;
+    bool may_lose_entries = has_redundancy(w);
     if (w->nodes[i].lost) {
         return;
     }
@@ -82,6 +95,12 @@ void cluster_rot(struct world *w)
     sim_crash(host, cluster_any_crash(w));
     world_run(w, rng_between(w->rng, ENV_MS, 100 * ENV_MS));
     rot_strike(host, &rot);
+    bool is_log = strstr(rot.path, "/wal-");
+    if (is_log && may_lose_entries) {
+        ledger_damaged(w->ledger, i);
+    } else if (is_log) {
+        rot_mend(host, &rot);
+    }
     w->rots += rot.done;
     w->nodes[i].may_fail = true;
     sim_forget_words(host);
@@ -103,4 +122,7 @@ void cluster_rot(struct world *w)
     }
     w->nodes[i].may_fail = false;
     cluster_start_again(w, i);
+    if (is_log && may_lose_entries && !world_until(w, cluster_is_repaired, 300 * ENV_S)) {
+        sim_fail(w->sim, "node%zu has not repaired its log", i + 1);
+    }
 }

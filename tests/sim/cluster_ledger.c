@@ -382,6 +382,11 @@ static void ledger_keep_committed(struct ledger *l, const struct node_log *log)
     }
 }
 
+void ledger_damaged(struct ledger *l, size_t node)
+{
+    ledger_set_back(l, node, UINT64_MAX);
+}
+
 void ledger_wiped(struct ledger *l, size_t node)
 {
     ledger_set_back(l, node, 0);

@@ -35,6 +35,8 @@ void ledger_wiped(struct ledger *ledger, size_t node); /* the node has got an em
 /* The node has got an old image of its disk, whose snapshot ends with this entry. The entries after
  * it are read at the next start. */
 void ledger_set_back(struct ledger *ledger, size_t node, uint64_t snapshot);
+/* The node's log is about to be damaged. A leader may still count its entries. */
+void ledger_damaged(struct ledger *ledger, size_t node);
 /* Sets the voters, with one element for each node. A majority of the previous voters counts too.
  * Before the first call all nodes are voters. */
 void ledger_voters(struct ledger *ledger, const bool *votes);

@@ -169,7 +169,8 @@ static void members_restart_others(struct world *w, size_t i)
 }
 
 /* Replaces the disk of the node by an old image. If another node knows that this node had entries
- * which the image lacks, the node must be refused. Otherwise it may be accepted. */
+ * which the image lacks, the node must be refused, or learn of its loss. Otherwise it may be
+ * accepted. */
 static void members_set_disk_back(struct world *w, size_t i)
 {
     struct sim_host *host = w->node_hosts[i];
@@ -209,12 +210,13 @@ static void members_set_disk_back(struct world *w, size_t i)
             sim_fail(w->sim, "node%zu was set back to an old disk and ended with: %s", i + 1,
                      sim_last_words(host));
         }
-    } else if (known > had) {
+    } else if (known > had && !(w->nodes[i].cluster &&
+                                rio_protected_index(w->nodes[i].cluster->rio) == UINT64_MAX)) {
         sim_fail(w->sim,
                  "node%zu was set back to an old disk, whose log ended with entry %" PRIu64
                  "; it had entry %" PRIu64 ", and is not refused",
                  i + 1, had, known);
-    } else { /* the image lacks no entry that another node knows this node to have */
+    } else {
         sim_crash(host, SIM_KILL);
         world_run(w, ENV_MS);
     }

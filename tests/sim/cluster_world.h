@@ -29,6 +29,7 @@ struct world_options {
     bool handover; /* cluster_loss.c: the sources change as with holdfast source promote */
     bool sick;     /* cluster_sick.c: slow disks and distance, and limits for the pauses */
     bool archive;  /* cluster_archive.c: purged files are read from an archive */
+    bool damage;   /* cluster_damage.c: disks lose data that they had synced */
     bool verbose;
     unsigned fate; /* 0: all kinds of faults; otherwise only kind fate - 1 (cluster_misfortune) */
 };
@@ -221,6 +222,12 @@ void cluster_settle_old(struct world *w);
 /* cluster_archive.c */
 void cluster_play_archive(void *world); /* goes on by itself */
 bool cluster_has_archive(struct world *w);
+
+/* cluster_damage.c */
+void cluster_damage_stories(struct world *w);
+bool cluster_is_repaired(struct world *w); /* there is a leader, and no member knows of damage */
+/* Ends a run: a majority forgets commits, and the node that still has them returns. */
+void cluster_lose_commits(struct world *w);
 
 /* cluster_disk.c: faults of one node's disk */
 void cluster_bad_disk(struct world *w); /* it is full, read-only, or fails */

@@ -355,6 +355,10 @@ static void change_bit(struct world *w)
     sim_run(w->sim, rng_between(rng, ENV_MS, 100 * ENV_MS));
     w->node_crashes++;
     rot_strike(w->node_host, &w->rot);
+    if (strstr(w->rot.path, "/wal-")) {
+        /* the only node would wait for an operator; cluster_damage.c has the damaged logs */
+        rot_mend(w->node_host, &w->rot);
+    }
     w->rots += w->rot.done;
     node_sim_may_fail(w->node, true);
     sim_forget_words(w->node_host);

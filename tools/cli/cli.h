@@ -210,7 +210,7 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
     X(server_leave) \
     X(init) X(join) X(token_create) X(token_list) X(token_revoke) \
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
-    X(member_demote) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
+    X(member_demote) X(member_accept_loss) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
     X(replica_watch) X(replica_move) X(replica_add) X(topology) \
     X(log_find) X(log_show) X(undo) X(restore) X(archive_pull) \
     X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \

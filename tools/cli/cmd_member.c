@@ -323,6 +323,19 @@ static void member_print_leader(struct cli *cli, const char *id)
     json_end(&j, '}');
 }
 
+int cmd_member_accept_loss(struct cli *cli)
+{
+    int rv = cli_change(cli, "ALTER NODE ACCEPT LOSS DRY RUN");
+    if (rv || cli->options.run.dry_run) {
+        return cli_done(cli, rv,
+                        "The cluster would elect a leader that may lack acknowledged commits.");
+    }
+    report_warn("unless the source is alive, acknowledged commits may be lost");
+    rv = cli_confirm_on_terminal(cli, "Elect a leader without the missing log entries?");
+    return cli_done(cli, rv ? rv : cli_change(cli, "ALTER NODE ACCEPT LOSS"),
+                    "This node votes again; holdfast status shows the result.");
+}
+
 int cmd_member_lead(struct cli *cli)
 {
     LOCAL_RESULT(r);

@@ -349,7 +349,7 @@ const struct command COMMANDS_TABLE[] = {
      "", 2, 2, cmd_member_add, 0},
     {"member replace", TASK_MEMBERS, NULL, "ID [ADDRESS] [--wait DURATION | --no-wait] [--dry-run]",
      "replace the data directory of a member, or its machine",
-     "For a member whose data directory is lost, damaged or an old image. "
+     "For a member whose data directory is lost or an old image; a node repairs damaged files automatically. "
      "The cluster refuses the old data directory from then on; a node that still runs with it stops. "
      "Then run holdfast join there, or start holdfastd with an empty one as for member add. The ID stays the same. "
      "ADDRESS is needed only if the address changes.\n",
@@ -385,6 +385,15 @@ const struct command COMMANDS_TABLE[] = {
      "Run the command on a node. From another machine it needs --ssl-ca, for example with the previous file. "
      "It ends with status 1 if the file does not verify every member: one is down, or has a certificate from a CA.\n",
      "holdfast member certificates >holdfast-ca.pem\n", "", 0, 0, cmd_member_certificates, 0},
+    {"member accept-loss", TASK_MEMBERS, "elect a leader despite a damaged log", "[--dry-run] [--yes]",
+     "let a node with a damaged log vote, although commits may be lost",
+     "A node whose Raft log has lost entries does not help to elect a leader that may lack them. "
+     "If the node that has them is down, the cluster waits, and holdfast status shows election_blocked. "
+     "Only if that node is lost for good, run this command on the damaged node.\n"
+     "\n"
+     "A source that is still alive sends the lost commits again; otherwise a failover continues without them. "
+     "The cluster raises the alarm commits_lost.\n",
+     "holdfast member accept-loss --dry-run\n", "", 0, 0, cmd_member_accept_loss, 0},
     {"recover", TASK_MEMBERS, "start anew from one node, without a majority",
      "--data-dir DIR --force-new-cluster [--yes]",
      "make one node a new cluster, after a majority was lost for good",
@@ -485,7 +494,7 @@ const struct command COMMANDS_TABLE[] = {
      "The command allows a slow disk enough time for each file; --timeout adds to that.\n"
      "\n"
      "A damaged index loses no data: it is rebuilt when a replica needs it, or now with --rebuild. "
-     "A damaged file is served only up to the damage: replace the member (holdfast member replace).\n",
+     "A damaged file is served only up to the damage, until the node has repaired it from another member.\n",
      "holdfast log verify\nholdfast --timeout 600 log verify --rate 50 --rebuild\n", "", 0, 0,
      cmd_log_verify, 0},
     {"undo", TASK_BINLOG, "take a wrong transaction back",

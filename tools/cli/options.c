@@ -212,10 +212,10 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define ARCHIVE_ACCESS "archive set, archive pull, " READS_ARCHIVE
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 #define HAS_DRY_RUN \
-    "compensate, source fill, source protect, source release, source rewind, source drill, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, " CHANGES_ROLES \
+    "compensate, source fill, source protect, source release, source rewind, source drill, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, member accept-loss, " CHANGES_ROLES \
     ", " ACCOUNT ", " MEMBER_CHANGES ", " INSTALLS
 #define ASKS \
-    "compensate, source check, source fill, source protect, source release, source stop, source reset, source drill, server open, log purge, undo, restore, archive off, archive forget, recover, " CHANGES_ROLES
+    "compensate, source check, source fill, source protect, source release, source stop, source reset, source drill, server open, log purge, undo, restore, archive off, archive forget, recover, member accept-loss, " CHANGES_ROLES
 
 const struct option_row OPTIONS[] = {
     {'h', "host", "HOST[:PORT],...", "nodes to try in this order; the first that answers is used",

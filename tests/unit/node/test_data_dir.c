@@ -16,6 +16,7 @@
 #include "tests/unit/storage/binlogs.h"
 #include "tests/unit/storage/env_test.h"
 #include "tests/unit/unit.h"
+#include "tests/wal_open.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -109,7 +110,7 @@ static void put_snapshot(struct env *env)
     struct errmsg em;
     buf_init(&s.data, SNAPSHOT_DATA_MAX);
     state_encode(state, &s.data);
-    UNIT_INT(snapshot_write(env, inspected, &s, &em), 0);
+    UNIT_INT(snapshot_write(env, inspected, SNAPSHOT_FILE, &s, &em), 0);
     state_free(state);
     snapshot_free(&s);
 }

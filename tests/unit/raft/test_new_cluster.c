@@ -139,7 +139,7 @@ static void put_snapshot(struct env *env, const char *dir, struct rio *rio)
     }
     buf_init(&s.data, SNAPSHOT_DATA_MAX);
     state_encode(state, &s.data);
-    UNIT_INT(snapshot_write(env, dir, &s, &em), 0);
+    UNIT_INT(snapshot_write(env, dir, SNAPSHOT_FILE, &s, &em), 0);
     snapshot_free(&s);
     state_free(state);
 }
@@ -159,6 +159,7 @@ static void prepare_in(struct env *env, const char *dir, const struct variation 
         snprintf(members[i].address, sizeof members[i].address, "10.0.0.%u:4307", (unsigned)i + 1);
     }
     UNIT_REQUIRE(rio_open(env, raft, &no_handler, NULL, &rio, &em) == 0);
+    UNIT_REQUIRE(rio_resume(rio, &em) == 0);
     UNIT_REQUIRE(formation_open(env, raft, SELF, RANDOM_PART, members, 3, &f, &em) == 0);
     if (v->phase != FORMATION_EMPTY) {
         formation_joined(&f, OLD_CLUSTER, members, 3);

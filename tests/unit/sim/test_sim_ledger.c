@@ -8,6 +8,7 @@
 #include "raft/wal/wal_format.h"
 #include "tests/sim/cluster_ledger.h"
 #include "tests/sim/env_sim.h"
+#include "tests/wal_open.h"
 
 #include <string.h>
 

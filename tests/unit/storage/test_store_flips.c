@@ -345,21 +345,21 @@ static void no_flipped_bit_of_a_snapshot_is_taken(void)
     UNIT_INT(raft_configuration_add(&s.members, 1, "10.0.0.1:4307/1", RAFT_VOTER), 0);
     buf_init(&s.data, 1000);
     buf_str(&s.data, "the manifest");
-    UNIT_REQUIRE(snapshot_write(env, dir, &s, &em) == 0);
+    UNIT_REQUIRE(snapshot_write(env, dir, SNAPSHOT_FILE, &s, &em) == 0);
     UNIT_TRUE(binlog_read(env, &file, "%s", path));
     unsigned taken = 0, untold = 0;
     for (size_t bit = 0; bit < file.len * 8; bit++) {
         file.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
         UNIT_REQUIRE(env_replace_file(env, dir, "snapshot", file.data, file.len, &em) == 0);
         file.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        int rv = snapshot_read(env, dir, &back, &em);
+        int rv = snapshot_read(env, dir, SNAPSHOT_FILE, &back, &em);
         taken += rv != E_CORRUPT && rv != E_VERSION;
         untold += strstr(em.text, path) == NULL ||
-                  (rv == E_CORRUPT && !strstr(em.text, "replace the member"));
+                  (rv == E_CORRUPT && !strstr(em.text, "is damaged"));
     }
     for (size_t n = 0; n < file.len; n += 3) {
         UNIT_REQUIRE(env_replace_file(env, dir, "snapshot", file.data, n, &em) == 0);
-        taken += snapshot_read(env, dir, &back, &em) != E_CORRUPT;
+        taken += snapshot_read(env, dir, SNAPSHOT_FILE, &back, &em) != E_CORRUPT;
     }
     UNIT_UINT(taken, 0);
     UNIT_UINT(untold, 0);

@@ -78,6 +78,7 @@ static void start(struct sim_process *process, struct env *env, void *arg)
     *n = (struct node){.env = env, .process = process};
     UNIT_INT(env_make_dir(env, "/", "d", &em), 0);
     UNIT_INT(rio_open(env, "/d", &handler, n, &n->rio, &em), 0);
+    UNIT_INT(rio_resume(n->rio, &em), 0);
     struct raft_io *io = rio_raft_io(n->rio);
     io->data = &n->core;
     n->core.raft.state = RAFT_FOLLOWER;

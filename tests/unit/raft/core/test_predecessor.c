@@ -34,6 +34,7 @@ static void start(struct sim_process *process, struct env *env, void *arg)
     UNIT_INT(raft_configuration_add(&members, 1, FIRST, RAFT_VOTER), 0);
     UNIT_INT(env_make_dir(env, "/", "d", &em), 0);
     UNIT_INT(rio_open(env, "/d", &handler, n, &n->rio, &em), 0);
+    UNIT_INT(rio_resume(n->rio, &em), 0);
     UNIT_INT(core_init(n->core, rio_raft_io(n->rio), &n->fsm, 1, n->address), 0);
     UNIT_INT(core_bootstrap(n->core, &members), 0);
     UNIT_INT(core_start(n->core), 0);

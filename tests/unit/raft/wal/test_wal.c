@@ -13,6 +13,7 @@
 #include "raft/wal/wal_format.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/env_sim.h"
+#include "tests/wal_open.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -17,6 +17,7 @@
 #include "raft/wal/wal_format.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/env_sim.h"
+#include "tests/wal_open.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -155,10 +156,10 @@ static void must_be_found(struct env *env, struct sim_host *host, uint64_t at)
     bool torn;
     flip(host, SEGMENT, at);
     int rv = open_log(env, &torn, &em);
-    if (rv != E_CORRUPT || !strstr(em.text, SEGMENT) || !strstr(em.text, "replace the member")) {
+    if (rv != E_CORRUPT || !strstr(em.text, SEGMENT)) {
         printf("# byte %llu turned: %d %s\n", (unsigned long long)at, rv, em.text);
     }
-    UNIT_TRUE(rv == E_CORRUPT && strstr(em.text, SEGMENT) && strstr(em.text, "replace the member"));
+    UNIT_TRUE(rv == E_CORRUPT && strstr(em.text, SEGMENT));
     flip(host, SEGMENT, at);
 }
 

@@ -7,6 +7,7 @@
 #include "raft/core/vote.h"
 #include "raft/wal/wal.h"
 #include "raft/wal/wal_format.h"
+#include "tests/wal_open.h"
 
 #include <ftw.h>
 #include <stdio.h>
