@@ -92,6 +92,24 @@ def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
 
 
 @flavours(full=MARIADB)
+def test_a_replica_may_crash_before_its_first_start_through_the_gate(world):
+    site = Site(world, size=1)
+    site.ops("account")
+    replica, token = site.add_replica(7), site.token("--uses", "1")
+    site.install(token, server=replica, server_id=7)
+    replica.kill()
+    replica.gate_file = site.credentials(7)
+    replica.start()
+    row = site.cluster.any().rows("SHOW SERVERS 7")[0]
+    assert (int(row["Starts"]), row["Refusal"], row["Filtered"]) == (1, "", "no")
+
+    last = replica.dir / "data/holdfast-gate.last"
+    before = last.read_text()
+    site.install(token, server=replica, server_id=7)
+    assert last.read_text() == before  # it has the password that `server leave` needs
+
+
+@flavours(full=MARIADB)
 def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     site = Site(world, size=1)
     cluster, source = site.cluster, site.source

@@ -180,6 +180,10 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
         (is_missing || install_check_access(r, s, absolute, X_OK))) {
         enrol_finish(r, s, &e);
     }
+    /* Otherwise the first gate would report a new data directory. */
+    if (!r->options.dry_run && !local_server_is_remembered(s)) {
+        local_server_remember(r, s);
+    }
     install_finish(r, s, NULL);
 }
 

@@ -102,16 +102,21 @@ void local_news_put(struct start_news news, struct buf *words)
     buf_printf(words, "%s%s", news.crashed ? CRASHED : "", news.new_data ? NEW_DATA : "");
 }
 
+bool local_server_is_remembered(const struct local_server *s)
+{
+    LOCAL_SECRET(last, TEXT_MAX);
+    LOCAL_STR(own) = mem_printf("\nserver_id=%" PRIu32 "\n", s->server_id);
+    return strstr(local_read(s, GATE_LAST_FILE, &last), own);
+}
+
 struct start_news local_news_read(const struct local_server *s)
 {
     LOCAL_BUF(text, TEXT_MAX);
-    LOCAL_SECRET(last, TEXT_MAX);
-    LOCAL_STR(own) = mem_printf("\nserver_id=%" PRIu32 "\n", s->server_id);
     const char *words = local_read(s, GATE_NEWS_FILE, &text);
     return (struct start_news){.untold = words[0],
                                .crashed = strstr(words, CRASHED),
                                .new_data = strstr(words, NEW_DATA) ||
-                                           !strstr(local_read(s, GATE_LAST_FILE, &last), own)};
+                                           !local_server_is_remembered(s)};
 }
 
 bool local_news_keep(struct run *r, const struct local_server *s, const struct start_news *news)
@@ -323,7 +328,7 @@ bool local_server_connect(struct run *r, const struct local_server *s, struct se
 bool local_server_log_in(struct run *r, const struct local_server *s, struct server *session)
 {
     if (!s->password[0]) {
-        return run_fail(r, "%s/" GATE_LAST_FILE " is missing: no gate has started this server",
+        return run_fail(r, "no password in %s/" GATE_LAST_FILE ": no gate has started this server",
                         s->dir);
     }
     r->options.user = GATE_LOCAL_USER;

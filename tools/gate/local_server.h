@@ -51,6 +51,8 @@ bool local_server_find(struct run *r, const struct local_options *options, bool 
                        struct local_server *s);
 /* Stores what later commands need of `s`. */
 bool local_server_remember(struct run *r, const struct local_server *s);
+/* Has that been done in this data directory, for this server_id? */
+bool local_server_is_remembered(const struct local_server *s);
 
 /* ---- the process ---- */
 
