@@ -1,7 +1,8 @@
 /* tail.c: see tail.h.
  *
  * Happy path: each client of the dead source has left at most one transaction, which changes rows
- * and ends with an XID event. The last transaction of the tail may be incomplete.
+ * and ends with an XID event. The tail may be torn; everything from the first unreadable event on
+ * is then cut too.
  *
  * Failure modes: the tail must not be cut if the server has committed one of its transactions, or
  * would not roll one of them back. Each error below names one sign of these two cases. */
@@ -211,6 +212,12 @@ static int tail_begin_file(struct tail *t, const uint8_t *file, size_t n, struct
     if (rv) {
         return rv;
     }
+    if (t->bad_checksum) {
+        return err_set(em, E_CORRUPT,
+                       "checksum mismatch at position %" PRIu64
+                       " of a binlog file that is not the last one",
+                       t->torn_at);
+    }
     t->restarted = t->restarted || (t->files && t->format.created);
     t->server_id = t->files++ ? t->server_id : h.server_id;
     t->in_use = h.flags & EVENT_FLAG_IN_USE;
@@ -229,6 +236,16 @@ static int tail_begin_file(struct tail *t, const uint8_t *file, size_t n, struct
     return 0;
 }
 
+static bool tail_is_zeros(struct cur c)
+{
+    while (cur_left(&c)) {
+        if (cur_u8(&c)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from, struct errmsg *em)
 {
     struct cur c = cur_of(file, n);
@@ -238,8 +255,13 @@ int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from,
     cur_skip(&c, from);
     while (!rv && (event = tail_next_event(&c, &h))) {
         uint64_t offset = (uint64_t)(event - file);
-        rv = event_crc_check(&t->format, event, h.size, em);
-        if (!rv && txn_feed(&t->txn, &t->format, event, h.size, em) < 0) {
+        if (event_crc_check(&t->format, event, h.size, NULL)) {
+            t->bad_checksum = true;
+            t->torn_at = offset;
+            t->tables_unknown = !tail_is_zeros(c);
+            return 0;
+        }
+        if (txn_feed(&t->txn, &t->format, event, h.size, em) < 0) {
             rv = E_MALFORMED;
         }
         if (!rv && event_is_gtid(h.type)) {
@@ -254,11 +276,27 @@ int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from,
             t->list(t->list_arg, &t->format, event, offset);
         }
     }
+    if (!rv) {
+        t->torn_at = cur_left(&c) ? n - cur_left(&c) : 0;
+        /* An event that is merely incomplete hides no other events, but an invalid header may. */
+        t->tables_unknown = h.size < EVENT_HEADER_SIZE && cur_bytes(&c, EVENT_HEADER_SIZE) &&
+                            !tail_is_zeros(c);
+    }
     return rv;
 }
 
-int tail_end(const struct tail *t, struct errmsg *em)
+int tail_end(struct tail *t, struct errmsg *em)
 {
+    if (t->torn_at && !t->found) {
+        if (txn_is_open(&t->txn)) {
+            return err_set(em, E_CORRUPT,
+                           "a transaction that the cluster holds is damaged at position %" PRIu64,
+                           t->torn_at);
+        }
+        t->found = true;
+        t->file = t->files - 1;
+        t->offset = t->torn_at;
+    }
     if (t->found && !t->in_use) {
         return err_set(
             em, E_CONTRADICTION,
@@ -270,6 +308,46 @@ int tail_end(const struct tail *t, struct errmsg *em)
         return err_set(em, E_TOOBIG, "too many sessions wrote transactions");
     }
     return t->tables.err ? err_set(em, E_TOOBIG, "too many tables were changed") : 0;
+}
+
+int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t *end,
+                         struct errmsg *em)
+{
+    struct cur c = cur_of(file, n);
+    struct event_format format;
+    struct event_header h = {0};
+    struct txn txn;
+    size_t events = 0;
+    int rv = tail_read_head(file, n, &h, em);
+    rv = rv ? rv : event_format_read(file + EVENT_MAGIC_SIZE, h.size, &format, em);
+    if (rv) {
+        return rv;
+    }
+    /* In a file with another history, whatever is at `held` would look like damage. */
+    cur_skip(&c, EVENT_MAGIC_SIZE);
+    while (n - cur_left(&c) < held && tail_next_event(&c, &h)) {
+        events++;
+    }
+    if (n - cur_left(&c) != held) {
+        return err_set(em, E_CONTRADICTION,
+                       "it differs from the cluster's copy before position %" PRIu64, held);
+    }
+    *end = held;
+    txn_init(&txn);
+    for (const uint8_t *event;
+         (event = tail_next_event(&c, &h)) && !event_crc_check(&format, event, h.size, NULL);
+         events++) {
+        int place = txn_feed(&txn, &format, event, h.size, em);
+        if (place < 0) {
+            return place;
+        }
+        *end = place == TXN_INSIDE ? *end : n - cur_left(&c);
+    }
+    /* Crash recovery needs the format description, the GTID state and MariaDB's checkpoint. */
+    if (*end < n && events < (format.flavour == FLAVOUR_MARIADB ? 3u : 2u)) {
+        return err_set(em, E_CORRUPT, "its first events are damaged");
+    }
+    return 0;
 }
 
 void tail_print_gtids(const struct tail *t, struct buf *out)

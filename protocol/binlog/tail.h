@@ -5,6 +5,9 @@
  * next start, InnoDB rolls them back. This works only for some kinds of transactions, and only if
  * the server has crashed. The functions here return an error at any sign that it would not work.
  *
+ * A power cut can also leave the last write torn: the file is too short, or some of its blocks are
+ * zeros, possibly with intact blocks after them.
+ *
  * The functions do no I/O. The caller owns the struct, and frees its content with tail_free. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_TAIL_H
 #define HOLDFAST_PROTOCOL_BINLOG_TAIL_H
@@ -21,6 +24,7 @@ struct tail {
     uint64_t transactions; /* number of transactions to cut off */
     /* tables that the transactions to cut off change: a line "database<TAB>table" for each */
     struct buf tables;
+    bool tables_unknown; /* the tail has unreadable events, so `tables` may be incomplete */
     /* called for each event to cut off; may be NULL */
     void (*list)(void *arg, const struct event_format *f, const uint8_t *event, uint64_t offset);
     void *list_arg;
@@ -36,6 +40,8 @@ struct tail {
     size_t files;
     uint32_t server_id;
     bool in_use, restarted, session_known;
+    uint64_t torn_at;  /* offset of the first unreadable event in the newest file; 0: none */
+    bool bad_checksum; /* that event is complete, so the server's recovery may accept it */
 };
 
 /* `held` has the GTIDs that the cluster holds. The set must stay valid until tail_free. */
@@ -45,9 +51,15 @@ void tail_free(struct tail *t);
 /* Reads the events of a binlog file from offset `from` on; `file` has all n bytes of the file. Call
  * this for each file in order, and then tail_end. An error says why the tail must not be cut. */
 int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from, struct errmsg *em);
-int tail_end(const struct tail *t, struct errmsg *em);
+int tail_end(struct tail *t, struct errmsg *em);
 /* Appends the GTIDs to cut off as text, in the format that gtid_find_cut reads. */
 void tail_print_gtids(const struct tail *t, struct buf *out);
+
+/* For a crashed server that remains the source: sets *end to the last transaction boundary before
+ * the first incomplete or damaged event, or to n if the file is intact. The cluster holds the file
+ * up to `held`, and *end is never less than that. After an error the file must not be truncated. */
+int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t *end,
+                         struct errmsg *em);
 
 /* Reads the header of a file's first event, which is its format description. */
 int tail_read_head(const uint8_t *file, size_t n, struct event_header *h, struct errmsg *em);

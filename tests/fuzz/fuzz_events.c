@@ -180,6 +180,9 @@ static void check_tail(enum flavour flavour, const struct buf *file)
     tail_init(&tail, held);
     MUST(!tail_read_file(&tail, bytes, file->len, EVENT_MAGIC_SIZE, &em) || em.text[0]);
     MUST(tail.offset < file->len);
+    uint64_t end;
+    MUST(tail_find_intact_end(bytes, file->len, EVENT_MAGIC_SIZE, &end, NULL) ||
+         (end >= EVENT_MAGIC_SIZE && end <= file->len));
     tail_print_gtids(&tail, &gtids);
     tail_free(&tail);
     free(bytes);

@@ -436,7 +436,9 @@ static void rewind_cut(struct rewind *w)
     sql_literal(&sql, "CUT ", buf_cstr(&gtids));
     /* "*" makes the rejoin compare all tables */
     sql_literal(&sql, " TABLES ",
-                w->tail.tables.len > TABLES_MAX ? "*" : buf_cstr(&w->tail.tables));
+                w->tail.tables_unknown || w->tail.tables.len > TABLES_MAX
+                    ? "*"
+                    : buf_cstr(&w->tail.tables));
     if (!run_sql(w->r, "ALTER SERVER %" PRIu32 " %s", w->change->server_id, buf_cstr(&sql))) {
         w->unanswered = !w->r->failure.number || admin_error_passes(w->r->failure.number);
     }

@@ -407,6 +407,9 @@ static void tail_is(enum flavour flavour, const char *script, const char *wanted
             history_stop(h, wall);
         } else if (*c == '~') {
             history_newest(h)->bytes.len -= 40;
+        } else if (*c == '0') { /* zeros over the last checksum */
+            struct buf *bytes = &history_newest(h)->bytes;
+            memset(bytes->data + bytes->len - EVENT_CRC_SIZE, 0, EVENT_CRC_SIZE);
         } else {
             size_t i = history_txn(h,
                                    *c == 'd'   ? HISTORY_DDL
@@ -441,6 +444,10 @@ static void only_what_is_rolled_back_is_cut(void)
     for (enum flavour f = FLAVOUR_MYSQL; f <= FLAVOUR_MARIADB; f++) {
         tail_is(f, "H.!", "nothing");
         tail_is(f, "/r~", f == FLAVOUR_MYSQL ? ":1" : "0-1-1..1");
+        tail_is(f, "r0", f == FLAVOUR_MYSQL ? ":1" : "0-1-1..1");
+        tail_is(f, "r0.", "shut down in order");
+        tail_is(f, "H0", "that the cluster holds is damaged");
+        tail_is(f, "H0r!", "not the last one");
         tail_is(f, "m", "without transactions");
         tail_is(f, "d", "not roll");
         tail_is(f, "r.", "shut down in order");
