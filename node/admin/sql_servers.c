@@ -60,6 +60,12 @@ static void put_server(struct table *table, const struct control *control,
              s->checked_start, yes_no(s->relaxed), yes_no(s->starts_read_only),
              s->max_user_connections, s->accepted, s->uuid);
     TABLE_3(table, yes_no(s->filtered), s->unfinished, s->compared);
+    /* No commit beyond this position has returned, so the gate may truncate a torn binlog there. */
+    const struct state *state = cluster_state(control->cluster);
+    bool known = role == SERVER_SOURCE && state_file(state) &&
+                 state_era(state)->origin.server_id == s->server_id &&
+                 failover_holds_all_commits(control->failover);
+    TABLE_2(table, known ? state_file(state)->name : "", known ? state->boundary : 0);
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -76,7 +82,8 @@ void sql_show_servers(struct sql_call *call)
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
-        "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared");
+        "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
+        "#Acked_position");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {

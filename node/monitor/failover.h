@@ -35,6 +35,9 @@ const char *failover_fence_fault(struct failover *f);
 /* Call it when the source's era is closed. Fills in end->cluster, end->doubt and end->fenced_until,
  * which later decide whether that source may be rewound. */
 void failover_judge_end(const struct failover *f, struct era_end *end);
+/* Is it known that the source has committed nothing that the cluster lacks, other than by its crash
+ * recovery? A rewind relies on the same facts. */
+bool failover_holds_all_commits(const struct failover *f);
 /* Why might a rewind be refused if the source crashed now? "": no reason is known. Valid until the
  * next call. */
 const char *failover_rewind_risk(struct failover *f);

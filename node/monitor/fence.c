@@ -210,6 +210,13 @@ void failover_judge_end(const struct failover *f, struct era_end *end)
     end->fenced_until = (f->fence_seen > r.seen ? f->fence_seen : r.seen) + r.timeout;
 }
 
+bool failover_holds_all_commits(const struct failover *f)
+{
+    struct era_end end;
+    failover_judge_end(f, &end);
+    return !end.doubt[0] && env_wall(f->loop) / 1000000 < end.fenced_until;
+}
+
 const char *failover_rewind_risk(struct failover *f)
 {
     struct record_fence r = fence_judge(f);

@@ -120,6 +120,9 @@ bool ask_state(struct asker *a, struct standing *state)
                                .gate = value_is_yes(rows_cell(&answer, 0, "Gate")),
                                .crashed = value_is_yes(rows_cell(&answer, 0, "Crashed")),
                                .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
+    snprintf(state->acked_file, sizeof state->acked_file, "%s",
+             rows_cell(&answer, 0, "Acked_file"));
+    state->acked_position = strtoull(rows_cell(&answer, 0, "Acked_position"), NULL, 10);
     return true;
 }
 

@@ -3,7 +3,8 @@
  * Happy path: tell the cluster that the server starts, and ask a majority what it is now.
  *
  *     the source               read-only; after a crash also closed, because the cluster has to
- *                              take its last transactions before anybody reads them
+ *                              take its last transactions before anybody reads them; a torn end
+ *                              of its binlog is removed first
  *     a replica                read-only
  *     a replaced source        closed; after a crash it is rewound first
  *     unmanaged                as the user has configured it
@@ -143,6 +144,10 @@ static bool gate_ask_cluster(struct gate *g)
     case SERVER_UNMANAGED: g->start = (struct start){START_CONFIGURED, false}; break;
     case SERVER_REPLICA: g->start = (struct start){START_REPLICA, false}; break;
     case SERVER_SOURCE:
+        if (g->crashed && state.acked_file[0] && local_marker_read(g->s) != MARKER_WRITABLE) {
+            local_binlog_cut_torn_end(g->r, g->s, state.acked_file, state.acked_position);
+            run_recover(g->r, "the server starts with its binlog as it is");
+        }
         /* An orderly restart of the closed server does not make its tail acknowledged. */
         g->start = (struct start){g->crashed || state.crashed ? START_CLOSED : START_READABLE,
                                   true};

@@ -1,4 +1,4 @@
-/* local_binlog.c: reads how the binlog of the server on this machine ends.
+/* local_binlog.c: reads how the binlog of the server on this machine ends, and removes a torn end.
  *
  * Failure modes: the binlog may be missing, encrypted or torn. None of these is an error, because
  * the server may well be able to start. Such a binlog cannot be rewound, so waiting for the cluster
@@ -8,9 +8,12 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
 #include "tools/client/input.h"
+#include "tools/ops/release_mark.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <inttypes.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -23,6 +26,7 @@ struct binlog_walk {
     struct buf index; /* the lines of the files that are still to come */
     uint8_t *bytes;   /* the present file (mmap); NULL: it is empty, or cannot be read */
     size_t n;
+    char *path; /* of the present file */
 };
 
 static void walk_unmap(struct binlog_walk *w)
@@ -38,6 +42,7 @@ static void walk_end(struct binlog_walk *w)
 {
     walk_unmap(w);
     buf_free(&w->index);
+    mem_free(w->path);
 }
 
 #define LOCAL_WALK(name, s) \
@@ -89,9 +94,10 @@ static bool walk_to_older_file(struct binlog_walk *w)
         return false;
     }
     const char *all = buf_cstr(index), *newline = strrchr(all, '\n');
-    LOCAL_STR(path) = server_config_path(w->server->dir, newline ? newline + 1 : all, "");
+    mem_free(w->path);
+    w->path = server_config_path(w->server->dir, newline ? newline + 1 : all, "");
     index->len = newline ? (size_t)(newline - all) : 0;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = open(w->path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return true;
     }
@@ -160,4 +166,85 @@ bool local_binlog_ends_with_own(const struct local_server *s)
         }
     }
     return false;
+}
+
+/* ---- a torn end ---- */
+
+static const char *walk_file_name(const struct binlog_walk *w)
+{
+    return strrchr(w->path, '/') + 1;
+}
+
+/* Fails unless the binlog includes the cluster's position, and has no mark of a release after it.
+ * The cluster may never have heard of a release without a majority. */
+static bool torn_check_unacked(struct run *r, const struct local_server *s, const char *acked_file,
+                               uint64_t acked_position)
+{
+    LOCAL_WALK(w, s);
+    while (walk_to_older_file(&w) && w.bytes) {
+        bool is_acked_file = !strcmp(walk_file_name(&w), acked_file);
+        struct cur c = cur_of(w.bytes, w.n);
+        cur_skip(&c, is_acked_file ? acked_position : 0);
+        if (!cur_ok(&c)) {
+            break;
+        }
+        if (memmem(c.p, cur_left(&c), RELEASED_USER, strlen(RELEASED_USER))) {
+            return run_fail(r, "its torn end may contain commits, because the source was released");
+        }
+        if (is_acked_file) {
+            return true;
+        }
+    }
+    return run_fail(r, "it is torn, and lacks %s:%" PRIu64 ", where the cluster's copy ends",
+                    acked_file, acked_position);
+}
+
+/* The gate may run as root, and the server's user can write any path into the index. So the file
+ * has to belong to that user. */
+static void torn_truncate(struct run *r, const struct binlog_walk *w, uint64_t end)
+{
+    const struct local_server *s = w->server;
+    const char *name = walk_file_name(w);
+    LOCAL_STR(saved) = mem_printf("%.*storn-%" PRIu64 "-%s", (int)(name - w->path), w->path, end,
+                                  name);
+    LOCAL_BUF(removed, SIZE_MAX);
+    struct stat st;
+    buf_bytes(&removed, w->bytes + end, w->n - end);
+    int fd = open(w->path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        run_fail(r, "cannot open %s: %s", w->path, strerror(errno));
+        return;
+    }
+    if (fstat(fd, &st) || st.st_uid != s->uid) {
+        run_fail(r, "%s does not belong to the owner of the data directory", w->path);
+    } else if (removed.err) {
+        run_fail(r, "cannot save the end of %s: out of memory", w->path);
+    } else if (!local_file_write(r, saved, &removed, s->uid, s->gid, 0600)) {
+        LOCAL_STR(partial) = mem_printf("%s.new", saved);
+        (void)unlink(partial); /* it may have filled the disk */
+    } else if (ftruncate(fd, (off_t)end) || fsync(fd)) {
+        run_fail(r, "cannot truncate %s: %s", w->path, strerror(errno));
+    }
+    close(fd);
+    run_say(r,
+            "Truncated the torn binlog file %s at position %" PRIu64
+            ". The removed bytes were never acknowledged, and are saved in %s.",
+            name, end, saved);
+}
+
+void local_binlog_cut_torn_end(struct run *r, const struct local_server *s, const char *acked_file,
+                               uint64_t acked_position)
+{
+    LOCAL_WALK(w, s);
+    struct errmsg em;
+    uint64_t end;
+    if (!walk_to_older_file(&w)) {
+        return;
+    }
+    uint64_t held = strcmp(walk_file_name(&w), acked_file) ? EVENT_MAGIC_SIZE : acked_position;
+    if (tail_find_intact_end(w.bytes, w.n, held, &end, &em)) {
+        run_fail(r, "cannot check the end of %s: %s", w.path, em.text);
+    } else if (end < w.n && torn_check_unacked(r, s, acked_file, acked_position)) {
+        torn_truncate(r, &w, end);
+    }
 }

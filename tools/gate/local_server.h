@@ -120,5 +120,12 @@ bool local_binlog_has_crashed(const struct local_server *s);
 /* Has this server itself written the last transaction? False if that cannot be read. May read
  * whole files. */
 bool local_binlog_ends_with_own(const struct local_server *s);
+/* If the newest binlog file is torn, truncates it after its last intact transaction, and saves the
+ * removed bytes beside it. The server must have committed nothing beyond the given position.
+ *
+ * Left to itself, the server would commit a transaction with a bad checksum, which nobody can
+ * replicate. MariaDB may also recover an older GTID state from a torn file, and reuse GTIDs. */
+void local_binlog_cut_torn_end(struct run *r, const struct local_server *s, const char *acked_file,
+                               uint64_t acked_position);
 
 #endif
