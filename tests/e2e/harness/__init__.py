@@ -6,6 +6,7 @@ from .fleet import Fleet
 from .haproxy import Clients, Haproxy
 from .pages import Reader, printed, printed_file, printed_line, substitute
 from .pair import Pair
+from .power import DEFAULT_RECOVERY, Power
 from .process import CommandFailed
 from .programs import BUILD, SOURCES, need, need_program
 from .server import PASSWORD
@@ -21,7 +22,7 @@ from .world import World
 __all__ = [
     "ALL", "BOTH", "BUILD", "Browser", "BusySource", "Clients", "CommandFailed", "Fleet", "Haproxy", "MARIADB", "MARIADB_11",
     "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "Pair", "Reader", "SOURCES",
-    "SickDisk", "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
+    "DEFAULT_RECOVERY", "Power", "SickDisk", "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
     "check_times", "flavours", "holds_for",
     "limit", "need", "need_program", "now", "printed", "printed_file", "printed_line", "rounds", "substitute",
     "wait_for", "wait_until", "with_slack",

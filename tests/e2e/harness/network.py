@@ -2,12 +2,14 @@
 
 The test itself stays outside. It reaches servers and nodes through their Unix sockets.
 """
+import contextlib
 import ctypes
 import os
 import shutil
 import subprocess
 from collections import namedtuple
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -62,16 +64,43 @@ class Network:
         `distance` is the round trip to the router, in seconds. Nodes and servers in one place are near each other.
         """
         self.count += 1
-        net, link = f"10.77.{self.count}", f"to{self.count}"
+        place = self.wire(self.count, distance)
+        self.bring_up(place)
+        return place
+
+    def wire(self, number, distance=0):
+        """Makes a place that does not answer yet."""
+        net, link = f"10.77.{number}", f"to{number}"
         pid, enter = self.new_namespace()
         if distance:
             self.long_line(distance, link, pid, enter)
         else:
             self.ip(self.router, f"link add {link} type veth peer name eth0 netns {pid}")
         self.ip(self.router, f"address add {net}.1/24 dev {link}", f"link set {link} up")
-        self.ip(enter, "link set lo up", f"address add {net}.2/24 dev eth0", "link set eth0 up",
-                f"route add default via {net}.1")
+        self.ip(enter, "link set lo up", "link set eth0 up")
         return Place(f"{net}.2", enter)
+
+    def bring_up(self, place):
+        self.ip(place.enter, f"address add {place.host}/24 dev eth0", f"route add default via {place.host[:-1]}1")
+
+    @contextlib.contextmanager
+    def replacing(self, machine):
+        """Unplugs a node or server. After the block it has a new place, which knows none of its old connections."""
+        number = machine.host.split(".")[2]
+        self.ip(self.router, f"link del to{number}")
+        yield
+        machine.place = self.wire(number)
+
+    def processes(self, place):
+        """The ids of the processes in a place, except the one that keeps the namespace alive."""
+        path = Path(place.enter[1].removeprefix("--net="))
+        namespace, pids = os.readlink(path), set()
+        assert namespace != os.readlink("/proc/self/ns/net")
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):  # it has just ended
+                if process / "ns/net" != path and os.readlink(process / "ns/net") == namespace:
+                    pids.add(int(process.name))
+        return pids
 
     def long_line(self, distance, link, pid, enter):
         line = self.world.start(built("tests/e2e/delay_line"), int(distance * 500_000),

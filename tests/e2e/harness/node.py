@@ -29,8 +29,7 @@ def shared_rsa_key():
 class Node(Cli, SqlEndpoint):
     def __init__(self, world, number, place=LOOPBACK, http=False):
         self.world, self.id, self.place = world, number, place
-        self.dir = world.dir / f"node{number}"
-        self.dir.mkdir()
+        self.dir = world.machine_dir(f"node{number}", "holdfastd.log")
         self.socket, self.log = self.dir / "sock", self.dir / "holdfastd.log"
         self.host, self.port = place.host, world.port()
         self.address, self.raft_address = f"{self.host}:{self.port}", f"{self.host}:{world.port()}"

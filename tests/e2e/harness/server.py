@@ -36,9 +36,8 @@ class Server(SqlEndpoint):
         self.bin = need(flavour) / "bin"  # mysql and mysqlbinlog, under these names for every flavour
         self.host, self.port = place.host, world.port()
         self.address = f"{self.host}:{self.port}"  # for nodes and commands; a cable puts its own here
-        self.dir = world.dir / name
+        self.dir = world.machine_dir(name, "error.log")
         self.socket, self.config, self.log = self.dir / "sock", self.dir / "my.cnf", self.dir / "error.log"
-        self.dir.mkdir()
         self.config.write_text(
             f"[mysqld]\ndatadir = {self.dir}/data\nlog-bin = {self.dir}/binlog/mysql-bin\n{config}\n")
         self.command = world.run(E2E / "servers/server", flavour, self.dir, self.port, quiet=True).out.splitlines()

@@ -37,6 +37,7 @@ class World:
         self.ledger = Ledger()
         self.servers, self.nodes, self.processes, self.command_faults = [], [], [], []
         self.hosts = {}
+        self.power = None  # see Power
         self.cleanup = contextlib.ExitStack()
         self.closing, self.supervisors = threading.Event(), []
 
@@ -135,6 +136,13 @@ class World:
         port = ports.take()
         self.cleanup.callback(ports.release, port)
         return port
+
+    def machine_dir(self, name, log):
+        """Makes the directory of a node or a server. `log` is the name of the log file in it."""
+        (self.dir / name).mkdir()
+        if self.power:
+            self.power.add_disk(self.dir / name, log)
+        return self.dir / name
 
     def file(self, name, text, mode=0o600):
         path = self.dir / name
