@@ -156,6 +156,13 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
         int on = 1;
         /* if this fails, the connection is only slower */
         (void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+        /* Some answers may take an hour. A peer that has lost power meanwhile resets the connection
+         * only when it gets a packet. Silence alone ends it after ten minutes. */
+        int seconds = 5, probes = 120;
+        (void)setsockopt(c->fd, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof seconds);
+        (void)setsockopt(c->fd, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof seconds);
+        (void)setsockopt(c->fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
+        (void)setsockopt(c->fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
     }
     return rv;
 }
