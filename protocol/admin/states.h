@@ -68,7 +68,7 @@ enum server_role {
     SERVER_ROLES
 };
 
-/* Work that `replica move` or `replica add` has begun on a server, and has not finished: the bits
+/* Work that a procedure such as `replica add` has begun on a server, and has not finished: the bits
  * of Unfinished in SHOW SERVERS. They let the command go on after it was killed. */
 enum unfinished_work {
     UNFINISHED_MOVE = 1,       /* its replication ran, and may have been stopped for the move */
@@ -77,8 +77,18 @@ enum unfinished_work {
     UNFINISHED_PLUGIN = 8,     /* the CLONE plugin was installed for a copy */
     UNFINISHED_WRITES = 16,    /* super_read_only was switched off */
     UNFINISHED_SCHEDULER = 32, /* the event scheduler was switched off for a copy */
+    UNFINISHED_RESTART = 64,   /* its channel was stopped or reset, and has to run again */
     UNFINISHED_BUILD = UNFINISHED_COPY | UNFINISHED_PROOF
 };
+
+/* The higher bits of the same field: what a replica may forget about its channel in a power cut
+ * (tools/ops/channel_repair.c). Version 0.2 keeps them, but could not read a new field. */
+enum channel_note {
+    CHANNEL_IS_STANDARD = 128, /* it reads from a node, with the options that Holdfast sets */
+    CHANNEL_IS_STOPPED = 256,  /* an operator has stopped a thread */
+    CHANNEL_DELAY_UNIT = 512   /* the remaining bits are its delay in seconds, up to 97 days */
+};
+#define CHANNEL_NOTES (~(CHANNEL_IS_STANDARD - 1u))
 
 /* The switchover that a source has asked for before its shutdown: Leaving in SHOW SERVERS. */
 enum leave_state { LEAVE_NONE, LEAVE_RUNNING, LEAVE_DONE, LEAVE_FAILED, LEAVE_STATES };

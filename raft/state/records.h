@@ -82,7 +82,7 @@ struct record_server {
     bool not_started;  /* `refusal` comes from its gate, which decides again at the next start */
     char refusal[400]; /* why it was not started, or did not rejoin; "": it was not refused */
 
-    uint32_t unfinished; /* bits of enum unfinished_work */
+    uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */
 };
 
 /* A condition (protocol/admin/conditions.h) that a server did not meet when it was last asked. */

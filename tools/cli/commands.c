@@ -683,7 +683,7 @@ const struct command COMMANDS_TABLE[] = {
     {"replica watch", TASK_OTHER, NULL, "",
      "measure the lag of the known replicas, and move those of a dead node",
      "With an account for failovers, every node runs this command by itself. It tells its node every second what each replica has applied. "
-     "On the leader it also moves replicas whose node is gone, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
+     "On the leader it also moves replicas whose node is gone, repairs replication after a power cut, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
      "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch, COMMAND_INTERNAL},
     {"archive push", TASK_OTHER, NULL, "--data-dir DIR",
      "upload for one member; each node runs this by itself", "",

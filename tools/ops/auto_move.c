@@ -6,7 +6,10 @@
  * settings of the applier stay as they are. MySQL goes on applying, and keeps its relay log.
  * MariaDB has to stop both threads, and reads its relay log again from the new node.
  *
- * A replica is left alone if
+ * If the node is back before that, but has lost the connection, the receiver is only restarted.
+ * Damage on the replica's side is left to channel_repair.c.
+ *
+ * A replica is not moved if
  * - one of its threads is stopped, or it was started with UNTIL: a DBA wants that;
  * - it does not read by GTID, or has several channels;
  * - MariaDB: the nodes could not give it everything that is in its relay log;
@@ -17,17 +20,25 @@
  * wait until it runs again. */
 #include "tools/ops/auto_move.h"
 
+#include "tools/ops/channel_repair.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/replica.h"
 
-#include <signal.h>
+#include <stdio.h>
 #include <string.h>
 
-enum { CHANGE_S = 60 }; /* timeout of the statements between STOP and START, which write to disk */
+enum {
+    UNSEEN_MS = 900,    /* for a replica that has just connected to appear in its node's list */
+    REPAIR_PAUSE_S = 1, /* between two repairs */
+    DOUBLINGS = 6,      /* both times double so often while the remedy does not help */
+    REPAIR_S = 60       /* for the statements of a repair, and for its cause to show again */
+};
 
 enum move_task {
     MOVE_NOTHING,
+    MOVE_REPAIR,
     MOVE_TO_OTHER_NODE,
+    MOVE_RECONNECT,
     MOVE_RENEW_LIST,
     MOVE_END_LIST /* a DBA has pointed it elsewhere, and the list would bring it back */
 };
@@ -46,9 +57,38 @@ static bool move_may_restart(const struct server *s)
     return s->receives && s->applies && s->by_gtid && !s->has_until;
 }
 
-static enum move_task move_choose_task(struct run *r, struct server *s, const struct nodes *nodes)
+/* A node that loses power closes no connection, and a replica sends nothing that would reveal that.
+ * The node lists the replicas that have left it, too. So it has no row for this one only if it has
+ * restarted since the replica connected. */
+static void move_look_for_connection(struct run *r, const struct server *s,
+                                     const struct nodes *nodes, struct auto_move *m)
 {
-    if (!nodes->self_leads || !nodes->n || s->channels != 1 || !move_source_is_calm(r)) {
+    const struct node_place *node = nodes_find(nodes, s->source);
+    bool is_idle = s->read_position ==
+                   m->read_position; /* otherwise spare the nodes the question */
+    m->read_position = s->read_position;
+    m->reconnects = is_idle ? m->reconnects : 0;
+    bool is_unseen = is_idle && nodes->self_leads && node && node->serves && move_may_restart(s) &&
+                     (s->connected || !s->io_errno) && run_try(r, "SHOW CLUSTER REPLICAS");
+    for (struct row_reader in = {.rows = &r->rows}; is_unseen && in.row < r->rows.nrows; in.row++) {
+        if (row_number(&in, "Server_id") == s->server_id && row_number(&in, "Node") == node->id) {
+            is_unseen = false;
+            m->reconnects = 0;
+        }
+    }
+    m->unseen_since = !is_unseen ? 0 : m->unseen_since > 0 ? m->unseen_since : clock_seconds();
+}
+
+static enum move_task move_choose_task(struct run *r, struct server *s, const struct nodes *nodes,
+                                       const struct auto_move *m)
+{
+    if (!nodes->self_leads || !nodes->n || !move_source_is_calm(r)) {
+        return MOVE_NOTHING;
+    }
+    if (clock_seconds() >= m->next_repair_at && channel_needs_attention(r, s)) {
+        return MOVE_REPAIR;
+    }
+    if (s->channels != 1) {
         return MOVE_NOTHING;
     }
     const struct node_place *node = nodes_find(nodes, s->source);
@@ -59,6 +99,10 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
          (node->status == MEMBER_IS_FORMER && !s->running))) {
         return MOVE_TO_OTHER_NODE;
     }
+    if (move_may_restart(s) && m->unseen_since > 0 &&
+        clock_seconds() - m->unseen_since >= (UNSEEN_MS << m->reconnects) / 1000.0) {
+        return MOVE_RECONNECT;
+    }
     struct source_list_state list = source_list_look(r, s, nodes);
     char user[32];
     replica_account_name(s, user);
@@ -68,61 +112,16 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
     return list.is_ours && !list.is_current ? MOVE_RENEW_LIST : MOVE_NOTHING;
 }
 
-/* Fails if the relay log has a transaction that the nodes never had, or have purged. */
-static bool move_check_relay_log(struct run *r, const struct server *s)
-{
-    if (s->flavour == FLAVOUR_MYSQL || !run_ok(r)) {
-        return run_ok(r);
-    }
-    LOCAL_GTIDS(purged) = replica_purged_on_nodes(r);
-    LOCAL_GTIDS(unapplied) = replica_unapplied(s);
-    LOCAL_GTIDS(needed) = gtid_lacking(purged, s->has, s->applied);
-    if (!gtid_set_is_empty(needed) || !gtid_set_subset(unapplied, r->held)) {
-        run_fail(
-            r,
-            "its relay log would be deleted, and the nodes lack transactions that it has not applied yet");
-    }
-    return run_ok(r);
-}
-
-/* Changes options of the connection. The server must be claimed. */
-static void move_change_receiver(struct run *r, struct server *s, const char *options)
-{
-    const char *thread = s->flavour == FLAVOUR_MYSQL ? " IO_THREAD" : "";
-    sigset_t all, before;
-    if (!run_ok(r)) {
-        return;
-    }
-    sigfillset(&all);
-    sigprocmask(SIG_BLOCK, &all, &before);
-    r->must_finish = true;
-    s->extra_time = CHANGE_S;
-    server_change(r, s, "STOP %s%s", server_replica_word(s), thread);
-    server_change(r, s, "CHANGE %s TO %s", s->replica_words ? "REPLICATION SOURCE" : "MASTER",
-                  options);
-    struct failure failure = r->failure;
-    run_recover(r, NULL);
-    /* A source change ends our connection when it takes the server. Then the server is its own. */
-    if (s->conn || (server_reconnect(r, s) && !server_is_claimed(r, s))) {
-        server_change(r, s, "START %s%s", server_replica_word(s), thread);
-    }
-    r->failure = run_ok(r) ? failure : r->failure;
-    s->extra_time = 0;
-    r->must_finish = false;
-    sigprocmask(SIG_SETMASK, &before, NULL);
-}
-
 static void move_to_node(struct run *r, struct server *s, const struct env_addr *node)
 {
     const char *p = s->replica_words ? "SOURCE" : "MASTER";
     LOCAL_BUF(options, RUN_TEXT_MAX);
-    move_check_relay_log(r, s);
     run_say(r, "The node of %s (%s) is gone, or its disk hangs:", s->name, s->source);
     buf_printf(&options, "%s_HOST=", p);
     sql_literal(&options, "", node->host);
     buf_printf(&options, ", %s_PORT=%u%s", p, (unsigned)node->port,
                s->flavour == FLAVOUR_MARIADB ? ", MASTER_USE_GTID=slave_pos" : "");
-    move_change_receiver(r, s, buf_cstr(&options));
+    channel_restart_receiver(r, s, buf_cstr(&options));
 }
 
 /* Without a list, our small retry count would stop the replica at the first outage. MySQL switches
@@ -135,25 +134,47 @@ static void move_end_list(struct run *r, struct server *s)
     source_list_clear(r, s);
     if (s->retry_count == SOURCE_LIST_RETRY_COUNT && move_may_restart(s)) {
         source_list_put_options(s, SOURCE_LIST_UNTOUCHED, &options);
-        move_change_receiver(r, s, buf_cstr(&options));
+        channel_restart_receiver(r, s, buf_cstr(&options));
     }
 }
 
-void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes)
+static void move_repair(struct run *r, struct server *s, struct auto_move *m)
+{
+    s->extra_time = REPAIR_S;
+    if (channel_repair(r, s) || !run_ok(r)) {
+        m->next_repair_at = clock_seconds() + (REPAIR_PAUSE_S << m->repairs);
+        m->repairs += m->repairs < DOUBLINGS;
+    }
+    s->extra_time = 0;
+    snprintf(m->repair_error, sizeof m->repair_error, "%.299s", run_ok(r) ? "" : r->failure.text);
+}
+
+void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, struct auto_move *m)
 {
     struct env_addr node;
-    enum move_task task = move_choose_task(r, s, nodes);
-    if (!task || !run_ok(r) ||
-        (task == MOVE_TO_OTHER_NODE &&
-         !(known_servers_read(r) && nodes_choose(r, s, nodes, &node))) ||
-        server_is_claimed(r, s) || !server_claim(r, s, false)) {
+    if (s->running) {
+        m->repair_error[0] = 0;
+        m->repairs = clock_seconds() > m->next_repair_at + REPAIR_S ? 0 : m->repairs;
+    }
+    move_look_for_connection(r, s, nodes, m);
+    enum move_task task = move_choose_task(r, s, nodes, m);
+    if (!task || !known_servers_read(r) ||
+        (task == MOVE_TO_OTHER_NODE && !nodes_choose(r, s, nodes, &node)) ||
+        !server_end_stale_claim(r, s) || server_is_claimed(r, s) || !server_claim(r, s, false)) {
         return;
     }
     /* Decide again: a source change that begins from now on has to take the server from us. */
     run_read_status_and_gtids(r);
-    if (server_look(r, s) && move_choose_task(r, s, nodes) == task) {
-        if (task == MOVE_TO_OTHER_NODE) {
+    if (server_look(r, s) && !server_is_source(r, s) && move_choose_task(r, s, nodes, m) == task) {
+        if (task == MOVE_REPAIR) {
+            move_repair(r, s, m);
+        } else if (task == MOVE_TO_OTHER_NODE) {
             move_to_node(r, s, &node);
+        } else if (task == MOVE_RECONNECT) {
+            run_say(r, "The node of %s (%s) does not know its connection:", s->name, s->source);
+            channel_restart_receiver(r, s, NULL);
+            m->unseen_since = 0;
+            m->reconnects += m->reconnects < DOUBLINGS;
         } else if (task == MOVE_END_LIST) {
             move_end_list(r, s);
         } else {

@@ -18,6 +18,7 @@
 #include "tools/ops/procedures.h"
 
 #include "tools/ops/advice.h"
+#include "tools/ops/channel_repair.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/missed.h"
 #include "tools/ops/own_id.h"
@@ -208,7 +209,11 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
     struct env_addr node;
     bool dry = r->options.dry_run;
     own_id_check_may_replicate(r, s);
-    compensate_check_replica(r, s);
+    server_claim(r, s, true); /* as in a failover; the leader may be repairing the server */
+    bool has_lost_channel = server_look(r, s) && !s->channels && channel_is_broken(r, s);
+    if (!has_lost_channel) {
+        compensate_check_replica(r, s);
+    }
     replica_find_node(r, s, &r->node->conn_addr, &node);
     server_find_plugin(r, s);
     if (d->diverges && !dry &&
@@ -221,7 +226,9 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
         semi_sync_switch_off(r, s);
     }
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
-    if (replica_point(r, s, &node, NULL) && !dry && !replica_catch_up(r, s, &w, false)) {
+    bool is_pointed = has_lost_channel ? run_read_cluster(r) && replica_follow_node(r, s)
+                                       : replica_point(r, s, &node);
+    if (is_pointed && server_release(r, s) && !dry && !replica_catch_up(r, s, &w, false)) {
         run_explain(r, "It stays a replica of %s. To keep waiting, run this command again",
                     node.host);
     }

@@ -9,6 +9,7 @@
 #include "protocol/admin/checks.h"
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
+#include "tools/ops/channel_repair.h"
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/events.h"
@@ -122,7 +123,7 @@ static void ask_replication(struct question *q)
     if (!s->channels && inspect_has_global_filters(q->r, q->s)) {
         found(q, "it has replication filters");
     }
-    if (s->apply_failed) {
+    if (s->apply_failed && !channel_is_unreadable(s)) { /* a failover repairs a relay log */
         found(q, "it does not replicate: %s", s->stop_error);
     }
     if (own_id_find_gap(q->r, q->s) == OWN_ID_WOULD_SKIP) {
@@ -157,7 +158,8 @@ static void ask_filtered(struct question *q)
 static void ask_replicates(struct question *q)
 {
     const struct server *s = q->s;
-    if (!s->apply_failed && !(q->in->urgent ? s->applies : s->running)) {
+    if ((!s->apply_failed || channel_is_unreadable(s)) &&
+        !(q->in->urgent ? s->applies : s->running)) {
         found(q, "it does not replicate%s%s", s->stop_error[0] ? ": " : "", s->stop_error);
     }
 }

@@ -70,6 +70,11 @@ bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k
     return run_sql(r, "SHOW SERVERS %" PRIu32, server_id) && known_server_parse(r, 0, k);
 }
 
+bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k)
+{
+    return run_sql(r, "SHOW LOCAL SERVERS %" PRIu32, server_id) && known_server_parse(r, 0, k);
+}
+
 struct known_server known_server_find(const struct run *r, uint32_t server_id)
 {
     for (size_t i = 0; i < r->n_servers; i++) {

@@ -12,7 +12,7 @@ struct known_server {
     bool candidate, gate, must_end, interrupted, crashed, relaxed, starts_read_only, filtered;
     enum leave_state leaving;
     uint32_t priority, version, max_user_connections;
-    uint32_t unfinished; /* bits of enum unfinished_work */
+    uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */
     uint64_t replaced_by, starts, checked_start;
     char refusal[400], accepted[256], compared[256], uuid[UUID_TEXT_SIZE];
 };
@@ -23,6 +23,7 @@ bool known_servers_read(struct run *r);
 bool known_servers_read_local(struct run *r);
 /* Asks for one server, which need not be known. An account with the role `gate` may do that. */
 bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k);
+bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k);
 /* Returns a server of r->servers. If it is not known, only its server_id and its role are set. */
 struct known_server known_server_find(const struct run *r, uint32_t server_id);
 /* Returns another server of r->servers that has the server_uuid of `s`, as a copy of its data

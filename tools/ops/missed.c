@@ -67,7 +67,7 @@ static bool missed_binlog_has_gaps(struct run *r, struct server *s)
 
 /* The replica may reach a node by another name, or through a proxy, and that node may be down. Then
  * the server_id and the account have to tell. */
-static bool missed_reads_from_node(struct run *r, const struct server *s)
+bool missed_reads_from_node(struct run *r, const struct server *s)
 {
     struct nodes nodes;
     if (s->source_id - NODE_SERVER_ID_FIRST >= NODE_SERVER_IDS || !nodes_read(r, s, &nodes)) {

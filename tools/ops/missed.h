@@ -48,5 +48,7 @@ struct gtid_set *missed_imported(struct run *r);
 bool missed_put_imported(struct run *r, const struct server *s, struct buf *finding);
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missed_has_cause(struct run *r, struct server *s);
+/* Is the source to which the server has last connected a node of this cluster? */
+bool missed_reads_from_node(struct run *r, const struct server *s);
 
 #endif

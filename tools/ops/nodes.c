@@ -24,6 +24,7 @@ static bool nodes_ask(struct run *r, const struct server *s, const char *how, st
         snprintf(node->name, sizeof node->name, "%s", row_text(&in, "Address"));
         node->status = (enum member_status)row_state(&in, "State", MEMBER_STATUS_NAMES,
                                                      MEMBER_STATUSES);
+        node->id = row_number(&in, "Id");
         node->serves = row_is_yes(&in, "Serves");
         node->disk_hangs = row_is_yes(&in, "Disk_hangs");
         node->applied = row_number(&in, "Applied");

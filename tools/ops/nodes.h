@@ -10,6 +10,7 @@ enum { NODES_MAX = 48 }; /* members, and former addresses */
 struct node_place {
     char name[SERVER_NAME_SIZE]; /* host:port */
     struct env_addr addr;
+    uint64_t id;
     enum member_status status;
     bool serves;     /* it is reachable, has the binlog files, and is not being removed */
     bool disk_hangs; /* it answers, but has nothing new for its replicas */

@@ -15,6 +15,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/ops/candidate.h"
+#include "tools/ops/channel_repair.h"
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/events.h"
@@ -244,6 +245,10 @@ static void rejoin_restore_replica(struct rejoining *j)
     if ((j->known.interrupted || j->scope != COMPARE_NOTHING) && !j->s->running) {
         replica_start(j->r, j->s);
     }
+    /* Fail early if it cannot connect: nobody can repair the server while this run holds it. */
+    if (j->scope != COMPARE_NOTHING) {
+        replica_await_running(j->r, j->s, j->r->node->timeout);
+    }
 }
 
 static void rejoin_prove(struct rejoining *j, bool keeps_source)
@@ -253,7 +258,7 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     if (!s->delay && (!keeps_source || j->scope != COMPARE_NOTHING)) {
         replica_catch_up(r, s, &w, false);
-        j->differs = j->differs || s->apply_failed;
+        j->differs = j->differs || (s->apply_failed && !channel_is_unreadable(s));
     }
     const struct change *change = j->known.replaced_by
                                       ? changes_that_replaced(&r->changes, s->server_id)
@@ -300,6 +305,9 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     }
     semi_sync_check_no_waiting(r, s);
     rejoin_choose_scope(&j);
+    if (r->options.unattended) {
+        (void)channel_repair(r, s);
+    }
     bool keeps_source = r->options.unattended && !j.known.replaced_by && s->channels;
     if (keeps_source) {
         rejoin_restore_replica(&j);
@@ -350,5 +358,6 @@ void rejoin_server(struct run *r, const struct rejoin_options *options)
     server_open(r, &s, options->named.addresses[0]);
     json_str(&r->json, "server", s.name);
     server_claim(r, &s, false);
+    server_look(r, &s); /* the leader may have repaired it meanwhile */
     rejoin_open_server(r, &s, options);
 }

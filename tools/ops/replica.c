@@ -1,6 +1,7 @@
 /* replica.c: makes a server a replica of a node, and waits until it has caught up. */
 #include "tools/ops/replica.h"
 
+#include "tools/ops/channel_repair.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/missed.h"
 #include "tools/ops/own_id.h"
@@ -165,7 +166,7 @@ static void replica_put_position(const struct server *s, const struct gtid_set *
  * them. */
 static bool replica_check_position_is_clear(struct run *r, const struct server *s)
 {
-    if (!run_ok(r) || !s->applied || s->channels ||
+    if (!run_ok(r) || !s->applied || s->channels || s->has_lost_channel ||
         known_server_find(r, s->server_id).replaced_by) {
         return run_ok(r);
     }
@@ -224,44 +225,35 @@ static bool replica_check_gtids_complete(struct run *r, const struct server *s)
     return run_ok(r);
 }
 
-/* Appends the statements of replica_point, each with a newline. */
-static void replica_put_point(struct run *r, const struct server *s, const struct env_addr *node,
-                              const struct replica_account *account, struct buf *sql)
-{
-    if (s->channels) {
-        buf_printf(sql, "STOP %s\n", server_replica_word(s));
-    } else if (s->flavour == FLAVOUR_MARIADB) {
-        replica_put_position(s, known_server_find(r, s->server_id).replaced_by ? r->held : NULL,
-                             sql);
-        buf_str(sql, "\n");
-    }
-    replica_put_source(s, node, account, sql);
-    buf_printf(sql, "\nSTART %s\n", server_replica_word(s));
-}
-
-bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
-                   const struct replica_account *account)
+/* Leaves the replication stopped. */
+static bool replica_set_source(struct run *r, struct server *s, const struct env_addr *node,
+                               const struct replica_account *account)
 {
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
     struct replica_account hidden = account ? *account : (struct replica_account){0};
     hidden.password = "...";
-    /* With an account, replica_follow_node has asked before it changed anything. */
-    if (!run_ok(r) ||
-        (!account && !(replica_check_gtids_complete(r, s) && replica_confirm_relay_log(r, s)))) {
-        return false;
-    }
     if (!s->channels && s->flavour == FLAVOUR_MARIADB && !server_look(r, s)) {
         return false;
     }
-    replica_put_point(r, s, node, account, &sql);
-    replica_put_point(r, s, node, account ? &hidden : NULL, &shown);
-    buf_u8(&sql, 0);
-    buf_u8(&shown, 0);
-    for (char *rest = (char *)sql.data, *rest_shown = (char *)shown.data; rest[0];) {
-        server_change_secret(r, s, strsep(&rest, "\n"), strsep(&rest_shown, "\n"));
+    if (s->channels) {
+        replica_stop(r, s);
+    } else if (s->flavour == FLAVOUR_MARIADB && !s->has_lost_channel) {
+        LOCAL_BUF(position, RUN_TEXT_MAX);
+        replica_put_position(s, known_server_find(r, s->server_id).replaced_by ? r->held : NULL,
+                             &position);
+        server_change(r, s, "%s", buf_cstr(&position));
     }
-    return run_ok(r);
+    replica_put_source(s, node, account, &sql);
+    replica_put_source(s, node, account ? &hidden : NULL, &shown);
+    return server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown));
+}
+
+bool replica_point(struct run *r, struct server *s, const struct env_addr *node)
+{
+    return replica_check_gtids_complete(r, s) && channel_reset_if_damaged(r, s) &&
+           replica_confirm_relay_log(r, s) && replica_set_source(r, s, node, NULL) &&
+           replica_start(r, s) && channel_end_change(r, s, 0);
 }
 
 void replica_put_detach(const struct server *s, struct buf *sql)
@@ -281,26 +273,44 @@ bool replica_make_password(struct run *r, char password[64])
     return run_ok(r);
 }
 
+/* `verb` is followed by the account, and by its password unless that is NULL. */
+static bool replica_change_account(struct run *r, struct server *on, const char *verb,
+                                   const char *user, const char *password)
+{
+    LOCAL_SECRET(sql, RUN_TEXT_MAX);
+    LOCAL_BUF(shown, RUN_TEXT_MAX);
+    buf_printf(&sql, "%s '%s'", verb, user);
+    buf_str(&shown, buf_cstr(&sql));
+    if (password) {
+        const char *expiry = on ? password_never_expires(on->flavour == FLAVOUR_MARIADB) : "";
+        buf_printf(&sql, " IDENTIFIED BY '%s'%s", password, expiry);
+        buf_printf(&shown, " IDENTIFIED BY '...'%s", expiry);
+    }
+    return on ? server_change_secret(r, on, buf_cstr(&sql), buf_cstr(&shown))
+              : run_change_secret(r, buf_cstr(&sql), buf_cstr(&shown));
+}
+
+/* An account that exists keeps its password. */
+static bool replica_create_account(struct run *r, struct server *on, const char *user,
+                                   const char *password)
+{
+    replica_change_account(r, on, "CREATE USER IF NOT EXISTS", user, password);
+    return replica_change_account(r, on, "GRANT REPLICATION SLAVE ON *.* TO", user, NULL);
+}
+
 bool replica_make_account(struct run *r, struct server *on, const char *user, const char *password)
 {
-    static const char *const statements[] = {"CREATE USER IF NOT EXISTS", "ALTER USER",
-                                             "GRANT REPLICATION SLAVE ON *.* TO"};
-    enum { WITH_PASSWORD = 2 }; /* the first two */
-    for (size_t i = 0; i < sizeof statements / sizeof *statements; i++) {
-        LOCAL_SECRET(sql, RUN_TEXT_MAX);
-        LOCAL_BUF(shown, RUN_TEXT_MAX);
-        buf_printf(&sql, "%s '%s'", statements[i], user);
-        buf_str(&shown, buf_cstr(&sql));
-        if (i < WITH_PASSWORD) {
-            const char *expiry = on ? password_never_expires(on->flavour == FLAVOUR_MARIADB) : "";
-            buf_printf(&sql, " IDENTIFIED BY '%s'%s", password, expiry);
-            buf_printf(&shown, " IDENTIFIED BY '...'%s", expiry);
-        }
-        if (on) {
-            server_change_secret(r, on, buf_cstr(&sql), buf_cstr(&shown));
-        } else {
-            run_change_secret(r, buf_cstr(&sql), buf_cstr(&shown));
-        }
+    replica_create_account(r, on, user, password);
+    return replica_change_account(r, on, "ALTER USER", user, password);
+}
+
+bool replica_set_password_on_nodes(struct run *r, const struct server *s, const char *user,
+                                   const char *password)
+{
+    struct nodes nodes;
+    struct env_addr node;
+    if (replica_change_account(r, NULL, "ALTER USER", user, password)) {
+        nodes_choose(r, s, &nodes, &node); /* waits until that node has the password */
     }
     return run_ok(r);
 }
@@ -324,14 +334,15 @@ bool replica_follow_node(struct run *r, struct server *s)
     struct nodes nodes = {.n = 0};
     replica_account_name(s, user);
     if (!own_id_check_may_replicate(r, s) || !replica_check_gtids_complete(r, s) ||
-        !replica_check_position_is_clear(r, s) || !replica_confirm_relay_log(r, s)) {
+        !channel_reset_if_damaged(r, s) || !replica_check_position_is_clear(r, s) ||
+        !replica_confirm_relay_log(r, s)) {
         return false;
     }
     replica_find_node(r, s, NULL, &node);
     /* A former source has no account on the nodes. That of a direct replica may exist only on the
      * dead source. */
     replica_make_password(r, password);
-    replica_make_account(r, NULL, user, password);
+    replica_create_account(r, NULL, user, password);
     if (!r->options.via) {
         nodes_choose(r, s, &nodes, &node);
     }
@@ -351,8 +362,15 @@ bool replica_follow_node(struct run *r, struct server *s)
         server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
     }
     enum source_list_use list = source_list_set(r, s, &nodes);
-    replica_point(r, s, &node,
-                  &(struct replica_account){.user = user, .password = password, .list = list});
+    if (s->applies) {
+        channel_begin_change(r, s);
+    }
+    replica_set_source(r, s, &node,
+                       &(struct replica_account){.user = user, .password = password, .list = list});
+    /* The old password stays valid until the server has accepted the new one. */
+    replica_set_password_on_nodes(r, s, user, password);
+    replica_start(r, s);
+    channel_end_change(r, s, s->has_ca || s->filters_ids ? 0 : CHANNEL_IS_STANDARD);
     if (list == SOURCE_LIST_ON) {
         run_say(
             r,
@@ -375,6 +393,17 @@ static bool replica_start_applier(struct run *r, struct server *s)
     return server_change(r, s, "START %s SQL_THREAD", server_replica_word(s));
 }
 
+/* The leader may be repairing or moving the server, and a failover cannot wait for that. */
+static bool replica_point_to_catch_up(struct run *r, struct server *s, struct catch_up *c)
+{
+    if (server_claim(r, s, true) && server_look(r, s) && replica_follow_node(r, s)) {
+        server_release(r, s);
+    }
+    c->may_point = false;
+    c->pointed_at = clock_seconds();
+    return run_ok(r) && r->options.dry_run;
+}
+
 bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
 {
     /* Seconds without progress after which the server's source counts as dead, even if the
@@ -390,7 +419,13 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
         c->moved_at = clock_seconds();
     }
     c->lacks = d.n_lacking;
-    if (s->apply_failed || (!c->may_point && s->stop_error[0] && !gtid_set_is_empty(d.lacking))) {
+    /* Without its channel, MariaDB may seem to lack nothing: see difference_add_unapplied. */
+    if (c->may_point && (d.n_lacking || applying || s->apply_failed || !s->channels) &&
+        channel_is_broken(r, s)) {
+        return replica_point_to_catch_up(r, s, c);
+    }
+    if (!run_ok(r) || s->apply_failed ||
+        (!c->may_point && s->stop_error[0] && !gtid_set_is_empty(d.lacking))) {
         return run_fail(r, "the replication of %s has stopped: %s", s->name, s->stop_error);
     }
     if (c->may_point && applying && !s->applies) {
@@ -406,11 +441,8 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
     if (applying || !(stalls || misses_node)) {
         return false;
     }
-    c->may_point = false;
     s->nodes_missed += misses_node;
-    replica_follow_node(r, s);
-    c->pointed_at = clock_seconds();
-    return run_ok(r) && r->options.dry_run;
+    return replica_point_to_catch_up(r, s, c);
 }
 
 bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool may_point)

@@ -29,13 +29,15 @@ bool replica_make_password(struct run *r, char password[64]);
 /* Creates or renews an account that may replicate: on the server `on`, or on the nodes if that is
  * NULL. */
 bool replica_make_account(struct run *r, struct server *on, const char *user, const char *password);
+/* Changes only the password of the server's account on the nodes. */
+bool replica_set_password_on_nodes(struct run *r, const struct server *s, const char *user,
+                                   const char *password);
 
-/* Points the server at a node, and starts its replication, always by GTID. `account` NULL: the
- * server keeps the account and the other options that it has. Switch semi-sync off before: nobody
- * acknowledges what a replica applies, so it would wait and apply nothing more. */
-bool replica_point(struct run *r, struct server *s, const struct env_addr *node,
-                   const struct replica_account *account);
-/* Appends only the CHANGE statement among them, without a newline. */
+/* Points the server at a node, and starts its replication, always by GTID. The server keeps its
+ * account and its other options. Switch semi-sync off before: nobody acknowledges what a replica
+ * applies, so it would wait and apply nothing more. */
+bool replica_point(struct run *r, struct server *s, const struct env_addr *node);
+/* Appends the CHANGE statement for that, without a newline. `account` may be NULL. */
 void replica_put_source(const struct server *s, const struct env_addr *node,
                         const struct replica_account *account, struct buf *sql);
 /* Appends the options for TLS, each after a comma; nothing if the server has a CA. */

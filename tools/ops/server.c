@@ -202,6 +202,7 @@ static void server_read_replica(struct server *s, const struct result *r)
         gtid_set_free(s->received);
         s->received = NULL;
         s->running = s->connected = s->receives = s->applies = s->apply_failed = false;
+        s->has_relay_position = false;
         s->stop_error[0] = 0;
         return;
     }
@@ -236,6 +237,14 @@ static void server_read_replica(struct server *s, const struct result *r)
     s->behind = strtoul(rows_either(r, "Seconds_Behind_Source", "Seconds_Behind_Master"), NULL, 10);
     snprintf(s->source_user, sizeof s->source_user, "%s",
              rows_either(r, "Source_User", "Master_User"));
+    s->read_position = strtoull(rows_either(r, "Read_Source_Log_Pos", "Read_Master_Log_Pos"), NULL,
+                                10);
+    s->sql_errno = (unsigned)strtoul(rows_cell(r, 0, "Last_SQL_Errno"), NULL, 10);
+    s->has_relay_position = rows_cell(r, 0, "Relay_Log_File")[0];
+    s->channel_opens |= s->receives || s->applies;
+    s->filters_ids = rows_cell(r, 0, "Replicate_Ignore_Server_Ids")[0] ||
+                     rows_cell(r, 0, "Replicate_Do_Domain_Ids")[0] ||
+                     rows_cell(r, 0, "Replicate_Ignore_Domain_Ids")[0];
     s->filters = false;
     for (size_t i = 0; i < r->ncols; i++) {
         const char *name = result_column_name(r, i);
@@ -534,7 +543,7 @@ bool server_limit_lock_waits(struct run *r, struct server *s, unsigned seconds)
 
 bool server_reconnect(struct run *r, struct server *s)
 {
-    s->locked = false;
+    s->locked = s->channel_opens = false;
     return server_log_in(r, s) &&
            (!s->lock_wait_s || server_limit_lock_waits(r, s, s->lock_wait_s));
 }
@@ -654,6 +663,34 @@ bool server_scan(struct run *r, struct server *s, const char *sql, const char *t
     return true;
 }
 
+static uint64_t server_current_term(struct run *r)
+{
+    run_sql(r, "SHOW CLUSTER STATUS LIKE '%s'", STATUS_NAMES[STATUS_term]);
+    return strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10);
+}
+
+/* If a leader loses power, the server keeps the sessions of its jobs, and their locks, for hours.
+ * So a job takes two more locks, whose names say that it is a job, and of which term. */
+bool server_end_stale_claim(struct run *r, struct server *s)
+{
+    unsigned long job =
+        strtoul(server_value(r, s, "SELECT NULLIF(IS_USED_LOCK('holdfast_job'), CONNECTION_ID())"),
+                NULL, 10);
+    if (!job) {
+        return run_ok(r);
+    }
+    bool is_stale = value_is_yes(server_value(r, s,
+                                              "SELECT IS_FREE_LOCK('holdfast_term_%" PRIu64
+                                              "') AND IS_USED_LOCK('holdfast_job') = %lu",
+                                              server_current_term(r), job));
+    /* The runner of a source change outlives an election. `source resume` replaces a dead one. */
+    if (is_stale && run_read_changes(r) && !changes_unfinished(&r->changes) &&
+        !server_change(r, s, "KILL %lu", job)) {
+        run_recover(r, NULL); /* that connection may have ended by itself */
+    }
+    return run_ok(r);
+}
+
 /* A runner that was only suspended must not continue after another one has taken over. Each runner
  * holds a named lock on the server, so its successor can find and kill its connection. */
 bool server_claim(struct run *r, struct server *s, bool by_force)
@@ -669,7 +706,17 @@ bool server_claim(struct run *r, struct server *s, bool by_force)
     if (other && by_force && run_check_interrupt(r) && !server_change(r, s, "KILL %lu", other)) {
         run_recover(r, NULL); /* that connection may have ended by itself */
     }
-    if (!value_is_yes(server_value(r, s, "SELECT GET_LOCK('holdfast_role', 3)"))) {
+    if (other && !by_force) {
+        server_end_stale_claim(r, s);
+    }
+    char job_locks[128] = "";
+    if (r->options.unattended) {
+        s->claim_term = server_current_term(r);
+        snprintf(job_locks, sizeof job_locks,
+                 " AND GET_LOCK('holdfast_term_%" PRIu64 "', 3) AND GET_LOCK('holdfast_job', 3)",
+                 s->claim_term);
+    }
+    if (!value_is_yes(server_value(r, s, "SELECT GET_LOCK('holdfast_role', 3)%s", job_locks))) {
         run_fail(r, "another holdfast command is working on %s", s->name);
     }
     r->change.recorded_at = 0;
@@ -683,5 +730,8 @@ bool server_is_claimed(struct run *r, struct server *s)
 
 bool server_release(struct run *r, struct server *s)
 {
-    return server_ask(r, s, "DO RELEASE_LOCK('holdfast_role')");
+    return server_ask(r, s,
+                      "DO RELEASE_LOCK('holdfast_job'), RELEASE_LOCK('holdfast_term_%" PRIu64
+                      "'), RELEASE_LOCK('holdfast_role')",
+                      s->claim_term);
 }

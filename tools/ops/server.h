@@ -34,6 +34,7 @@ struct server {
     char uuid[UUID_TEXT_SIZE]; /* set with server_id; MariaDB: "" */
     bool lacks_tls; /* set by server_open: it cannot speak a version of TLS that nodes accept */
     bool locked;    /* this connection holds FLUSH TABLES WITH READ LOCK */
+    uint64_t claim_term; /* the Raft term in which a node's job has claimed it; 0: none has */
 
     /* set by server_find_plugin */
     const char *plugin; /* rpl_semi_sync_source or rpl_semi_sync_master; NULL: not installed */
@@ -70,6 +71,14 @@ struct server {
     unsigned long retry_count; /* MySQL: attempts to connect, before it gives up */
     char source_user[100];     /* its account on its source */
     bool has_ca;               /* it has a CA with which it can verify its source */
+    bool filters_ids;          /* it has a filter by server_id or GTID domain */
+    bool has_relay_position;   /* false: it could not read the file that also has its delay */
+    uint64_t read_position;    /* of its receiver, in its source's binlog file */
+    unsigned sql_errno;        /* the number of its applier's last error */
+
+    /* see channel_repair.h */
+    bool channel_opens;    /* the server has been able to open its replication files */
+    bool has_lost_channel; /* it is a replica without a channel, so its position is valid */
 };
 
 #define LOCAL_SERVER(name) \
@@ -124,6 +133,9 @@ bool server_scan(struct run *r, struct server *s, const char *sql, const char *t
 /* Takes a named lock on the server, so that no other holdfast process changes the server's role.
  * by_force: if another process holds the lock, kills its connection. */
 bool server_claim(struct run *r, struct server *s, bool by_force);
+/* Kills the connection that holds the lock if it belongs to a job of a former leader. server_claim
+ * does that, too. */
+bool server_end_stale_claim(struct run *r, struct server *s);
 bool server_is_claimed(struct run *r, struct server *s); /* does any process hold that lock? */
 bool server_release(struct run *r, struct server *s);
 

@@ -51,6 +51,7 @@ struct watched {
     uint32_t upstream_id; /* server_id of its source at the last missed_check */
     bool had_filters;     /* at that time */
     double missed_checked_at;
+    struct auto_move move;
     double next_move_at;
     char last_error[512]; /* of a move; it is logged once */
 };
@@ -58,6 +59,7 @@ struct watched {
 static bool watched_open(struct watched *w)
 {
     struct server *s = &w->server;
+    w->move = (struct auto_move){0};
     if (server_open(w->r, s, w->known->address) && s->server_id != w->known->server_id) {
         run_fail(w->r, "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
                  s->server_id, w->known->server_id);
@@ -96,13 +98,13 @@ static enum replication_state watched_look(struct watched *w)
     }
     w->connected_at = s->running ? clock_seconds() : w->connected_at;
     bool reconnects = w->connected_at > 0 && clock_seconds() - w->connected_at < RECONNECT_S;
-    return !s->channels   ? REPLICATION_NONE
-           : !s->applies  ? REPLICATION_APPLIER_STOPPED
-           : !s->receives ? REPLICATION_RECEIVER_STOPPED
-           : closed       ? REPLICATION_CLOSED
-           : s->running   ? REPLICATION_RUNS
-           : reconnects   ? REPLICATION_RECONNECTING
-                          : REPLICATION_DISCONNECTED;
+    return !s->channels && !w->move.repair_error[0] ? REPLICATION_NONE
+           : !s->applies                            ? REPLICATION_APPLIER_STOPPED
+           : !s->receives                           ? REPLICATION_RECEIVER_STOPPED
+           : closed                                 ? REPLICATION_CLOSED
+           : s->running                             ? REPLICATION_RUNS
+           : reconnects                             ? REPLICATION_RECONNECTING
+                                                    : REPLICATION_DISCONNECTED;
 }
 
 /* The lag is measured against the cluster. That says nothing once the source commits without it, as
@@ -133,7 +135,9 @@ static void watched_report(struct watched *w, enum replication_state state)
                    s->delay, s->version);
         sql_literal(&sql, " FROM ", s->source);
         sql_literal(&sql, " ERROR ",
-                    state == REPLICATION_DISCONNECTED ? s->io_error : s->stop_error);
+                    state == REPLICATION_DISCONNECTED        ? s->io_error
+                    : !s->applies && w->move.repair_error[0] ? w->move.repair_error
+                                                             : s->stop_error);
     }
     run_recover(r, NULL);
     run_try(r, buf_cstr(&sql));
@@ -147,7 +151,7 @@ static void watched_move(struct watched *w)
         return;
     }
     if (nodes_read(r, &w->server, &nodes)) {
-        auto_move_if_needed(r, &w->server, &nodes);
+        auto_move_if_needed(r, &w->server, &nodes, &w->move);
     }
     if (!run_ok(r) && strncmp(r->failure.text, w->last_error, sizeof w->last_error - 1) != 0) {
         report_warn("cannot keep %s below a node: %s", w->known->address, r->failure.text);
