@@ -2,6 +2,7 @@
 
 A round has one to three faults that overlap. Then all of them end, and the cluster has to heal without a person.
 HOLDFAST_SEED repeats the choice of faults, but not their timing. HOLDFAST_MINUTES is the length of each long run.
+HOLDFAST_CUTS is the number of machines that lose power in test_power_cuts, for each flavour.
 """
 import contextlib
 import itertools
@@ -13,18 +14,19 @@ import time
 
 import pytest
 
-from harness import (MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, PASSWORD, SqlError, Unattended, flavours, limit, now,
-                     wait_for, wait_until)
+from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, PASSWORD, Power, SqlError,
+                     Unattended, flavours, limit, now, wait_for, wait_until)
 
 MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 7.5))  # the eight long runs take an hour
+CUTS = int(os.environ.get("HOLDFAST_CUTS", 40))
 STEPS = ["begun", "closed", "following", "final", "writable", "done"]
 
 
 class Faults:
     """Each fault is a generator. It yields seconds, or a condition, to wait for; the others go on meanwhile."""
 
-    def __init__(self, topology, network):
-        self.topology, self.world, self.network = topology, topology.world, network
+    def __init__(self, topology, power):
+        self.topology, self.world, self.power, self.network = topology, topology.world, power, power.network
         self.nodes, self.servers = list(topology.cluster), topology.servers
         self.busy = set()  # the processes that a fault is working on
         self.partitions = 0
@@ -33,7 +35,7 @@ class Faults:
     # ---- victims; the cluster may be unable to answer
 
     def source(self):
-        return self.world.ledger.commits(now() - 120)[-1].target
+        return self.world.ledger.commits(now() - limit(150))[-1].target
 
     def replica(self, dice):
         return dice.choice([server for server in self.servers if server is not self.source()])
@@ -92,6 +94,21 @@ class Faults:
             self.killed.setdefault(server, began)
         yield seconds
         self.topology.switch_on(server)
+
+    def outage(self, waits):
+        """Cuts the power of several machines at once. Each returns after its wait, counted from the one before."""
+        victims = [victim for victim in waits if victim not in self.busy]
+        self.busy.update(victims)
+        for victim in victims:
+            self.killed.setdefault(victim, now())
+        self.power.cut(*victims)
+        for victim in victims:
+            yield waits[victim]
+            self.power.restore(victim)
+            self.busy.remove(victim)
+
+    def in_any_order(self, dice, machines):
+        return {machine: dice.uniform(0, 2) for machine in dice.sample(machines, len(machines))}
 
     def partition(self, seconds, *pairs):
         self.partitions += 1
@@ -196,13 +213,35 @@ class Faults:
             self.topology.kill_runners("promote", "resume")
         yield from down
 
+    def server_loses_power(self, dice):
+        yield from self.outage({self.any_server(dice): self.seconds(dice)})
+
+    def replica_loses_power(self, dice):
+        yield from self.outage({self.replica(dice): self.seconds(dice)})
+
+    def node_loses_power(self, dice):
+        yield from self.outage({self.any_node(dice): self.seconds(dice)})
+
+    def several_lose_power(self, dice):
+        everything = self.nodes + self.servers
+        yield from self.outage(self.in_any_order(dice, dice.choice(
+            [self.nodes, everything, [self.source(), self.leader()], dice.sample(everything, 3)])))
+
+    def all_lose_power_and_the_source_stays_down(self, dice):
+        """The source returns only when another one takes writes, so it cannot have supplied any commit."""
+        old = self.source()
+        old.sql("FLUSH BINARY LOGS")  # the replicas rotate their relay logs, and do not sync that
+        yield dice.uniform(0, 2)
+        waits = self.in_any_order(dice, [other for other in self.nodes + self.servers if other is not old])
+        yield from self.outage({**waits, old: lambda: self.source() is not old})
+
+    POWER_KINDS = [server_loses_power, replica_loses_power, node_loses_power, several_lose_power]
     KINDS = [server_crashes, server_crashes, server_is_down, server_freezes, server_reboots, node_crashes,
              node_freezes, server_is_cut_off, node_is_cut_off, site_is_cut_off, packets_go_one_way, leader_changes,
-             operator_switches, switchover_is_hit_at_a_step, failover_is_hit_at_a_step]
+             operator_switches, switchover_is_hit_at_a_step, failover_is_hit_at_a_step, *POWER_KINDS]
 
-    def play_round(self, dice):
+    def play_round(self, dice, kinds):
         """Each fault has dice of its own, so that the timing does not change what a seed means."""
-        kinds = dice.choices(self.KINDS, k=dice.randint(1, 3))
         self.world.note("the faults:", ", ".join(kind.__name__ for kind in kinds))
         self.killed, began = {}, now()
         waits = {kind(self, random.Random(dice.random())): began + dice.uniform(0, 2 * n) for n, kind in enumerate(kinds)}
@@ -242,11 +281,15 @@ class Clients:
 
 
 class Nemesis:
-    def __init__(self, world, mixed):
+    def __init__(self, world, mixed=False, file_system="ext4"):
         """`mixed`: clients also write to a MyISAM table, and run DDL. Then a server may need a rebuild."""
-        self.world, self.mixed, self.network = world, mixed, world.network()
-        self.topology = Unattended(world, network=self.network)
-        self.faults = Faults(self.topology, self.network)
+        self.world, self.mixed, self.power = world, mixed, Power(world, file_system)
+        self.network = self.power.network
+        self.topology = Unattended(world, network=self.network, options=DEFAULT_RECOVERY)
+        self.power.sync()
+        self.faults = Faults(self.topology, self.power)
+        self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
+        self.dice, self.rounds = random.Random(self.seed), 0
         self.read = {}  # the id of each row that a client has read, and where
         self.backup, self.rebuilds = None, 0
 
@@ -291,6 +334,7 @@ class Nemesis:
         self.backup.stop()
         topology.switch_off(server)
         server.copy_data_from(self.backup)
+        self.power.sync()
         topology.switch_on(server)
         server.wait_up()
         wait_until(lambda: topology.ops("rejoin", server, "--no-checksum"), limit(30))
@@ -308,10 +352,12 @@ class Nemesis:
             replica.catch_up(topology.source)
             wait_for(replica.content, topology.source.content(), 10, f"{replica} equals {topology.source}")
 
-    def play_round(self, dice):
-        topology = self.topology
+    def play_round(self, kinds, most=1):
+        topology, dice = self.topology, self.dice
+        self.rounds += 1
+        self.world.note(f"==== round {self.rounds} of HOLDFAST_SEED={self.seed}")
         clients = self.start_clients()
-        self.faults.play_round(dice)
+        self.faults.play_round(dice, dice.choices(kinds, k=dice.randint(1, most)))
         healed = now()
         topology.wait_writes()
         self.world.note(f"clients write again after {now() - healed:.1f} s")
@@ -333,18 +379,36 @@ class Nemesis:
             self.rebuild(server)
         topology.wait_whole()
 
+    def print_counts(self):
+        print(f"HOLDFAST_SEED={self.seed}: {self.world.flavour}, {self.rounds} rounds, {self.power.cuts} power cuts on "
+              f"{self.power.file_system}, {self.topology.number} source changes, {len(self.world.ledger.commits())} "
+              f"commits, {len(self.read)} rows read, {self.rebuilds} rebuilds")
+
 
 def play(world, mixed, seconds):
-    seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
-    print(f"HOLDFAST_SEED={seed}")
-    nemesis, dice, began = Nemesis(world, mixed), random.Random(seed), now()
-    for number in itertools.count(1):
-        world.note(f"==== round {number} of HOLDFAST_SEED={seed}")
-        nemesis.play_round(dice)
-        if now() > began + seconds:
-            break
-    print(f"HOLDFAST_SEED={seed}: {number} rounds, {nemesis.topology.number} source changes, "
-          f"{len(world.ledger.commits())} commits, {len(nemesis.read)} rows read, {nemesis.rebuilds} rebuilds")
+    nemesis, began = Nemesis(world, mixed), now()
+    while now() < began + seconds:
+        # A power cut corrupts MyISAM tables, with or without Holdfast.
+        nemesis.play_round([kind for kind in Faults.KINDS if not (mixed and kind in Faults.POWER_KINDS)], most=3)
+    nemesis.print_counts()
+
+
+@flavours(default=BOTH)
+def test_all_machines_lose_power_and_a_replica_takes_over(world):
+    Nemesis(world).play_round([Faults.all_lose_power_and_the_source_stays_down])
+
+
+@pytest.mark.timeout(CUTS * 40 + 600)
+@pytest.mark.parametrize("file_system", ["ext4", "xfs"])
+@flavours(soak=BOTH)
+def test_power_cuts(world, file_system):
+    nemesis = Nemesis(world, file_system=file_system)
+    while nemesis.power.cuts < CUTS * {"ext4": 0.75, "xfs": 0.25}[file_system]:
+        if nemesis.rounds % 4 == 1:
+            nemesis.play_round([Faults.all_lose_power_and_the_source_stays_down])
+        else:
+            nemesis.play_round(Faults.POWER_KINDS, most=3)
+    nemesis.print_counts()
 
 
 @pytest.mark.timeout(600)
