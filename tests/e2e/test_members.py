@@ -189,6 +189,8 @@ def test_a_voter_with_an_old_or_empty_disk_is_refused_until_it_is_replaced(site)
     node.stop()
     shutil.copytree(data, old)
     node.start()
+    lead(cluster, cluster[1])  # the old image lacks these terms, so the node could vote twice
+    lead(cluster, cluster[2])
     ledger.wait_commits(20)
     time.sleep(2)  # the others note only now and then how far a node is, and nothing shows when they have
     node.kill()
@@ -331,26 +333,26 @@ def test_the_feature_level_rises_when_the_last_node_is_upgraded_and_then_keeps_o
 
     cluster.wait_protected()
     commit_under(first)
-    assert levels() == {"1"}
+    assert levels() == {"2"}
     install(new, second)
     commit_under(second)  # an upgraded node leads two old ones
     install(new, third)
     commit_under(first)  # an old node leads two upgraded ones
-    holds_for(lambda: levels() == {"1"}, 2)  # the nodes report their levels every second
+    holds_for(lambda: levels() == {"2"}, 2)  # the nodes report their levels every second
     install(old, third)  # so far there is a way back
 
     install(new, third)
     install(new, first)
-    wait_for(levels, {"2"}, 30)
-    assert cluster.log_text().count("feature level to 2: all members") == 1
+    wait_for(levels, {"3"}, 30)
+    assert cluster.log_text().count("feature level to 3: all members") == 1
     ledger.wait_commits(200)
     commit_under(third)
 
     second.stop()
     second.program = old
-    check_start_fails(second, "the cluster uses feature level 2, this holdfastd supports only 1: "
+    check_start_fails(second, "the cluster uses feature level 3, this holdfastd supports only 2: "
                               "install the one that ran here before, or a newer one")
-    check_recover_fails(second, "feature level 2", "--yes")
+    check_recover_fails(second, "feature level 3", "--yes")
     ledger.wait_commits(200)
     second.program = new
     second.start()
@@ -360,8 +362,8 @@ def test_the_feature_level_rises_when_the_last_node_is_upgraded_and_then_keeps_o
     fourth = cluster.new_node(4, first)
     first.holdfast("member", "add", 4, fourth.raft_address, "--no-wait")
     assert fourth.wait_exit() == 2
-    assert "node 4 supports only feature level 1, cluster" in fourth.log_text()
-    assert "uses level 2: install a newer holdfastd" in fourth.log_text()
+    assert "node 4 supports only feature level 2, cluster" in fourth.log_text()
+    assert "uses level 3: install a newer holdfastd" in fourth.log_text()
     fourth.program = new
     fourth.start()
     wait_for(lambda: voters(first), [1, 2, 3, 4])

@@ -10,6 +10,7 @@ import pytest
 
 from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
                      flavours, holds_for, wait_for, wait_until)
+from harness.damage import damage_end_of_log, flip
 
 raises = pytest.mark.raises_problems
 
@@ -529,6 +530,23 @@ def test_replicas_with_trouble(world, outputs):
     outputs.expect("errant_replica", command="holdfast source check")
 
 
+@flavours(full=MARIADB)
+@raises("member_repairing", "election_blocked", "commits_lost")
+def test_a_damaged_log(world, outputs):
+    cluster = outputs.new_cluster()
+    world.protected_source(cluster)
+    leader, (damaged, third) = cluster.leader(), cluster.followers()
+    for node in (third, leader, damaged):
+        node.kill()
+    damage_end_of_log(damaged, "flip")
+    damaged.start()
+    outputs.expect("member_repairing", f"node {damaged.id}", seconds=120)
+    third.start()
+    outputs.expect("election_blocked", f"node {damaged.id}", "holdfast member accept-loss")
+    damaged.holdfast("member", "accept-loss")
+    outputs.expect("commits_lost", command="holdfast alarm ack")
+
+
 # ---- a node's own problems, seen from another node
 
 @flavours(full=MARIADB)
@@ -538,13 +556,16 @@ def test_a_node_with_bad_files(world, outputs):
     source = world.protected_source(cluster)
     source.sql("FLUSH BINARY LOGS; CREATE DATABASE later")
     cluster[2].wait_files_equal(source)
-    with open(cluster[2].binlogs()[-2], "r+b") as file:
-        file.seek(300)
-        file.write(b"rot")
+    cluster.holdfast("setting", "set", "scrub_interval=0")
+    for node in cluster:  # with an intact copy, the node would repair its file at once
+        node.wait_files_equal(source)
+        flip(node.binlogs()[-2], 300)
     cluster[2].holdfast("log", "verify", check=False)
-    outputs.expect("damaged_file", "node 2", "holdfast member replace 2")
+    outputs.expect("damaged_file", "node 2", "holdfast log verify", seconds=120)
     assert cluster[1].get("/protected").status == 200
     assert cluster[1].holdfast("status", "--check", check=False).status == 2
+    for node in cluster:
+        flip(node.binlogs()[-2], 300)
 
     for node in cluster:
         node.stop()

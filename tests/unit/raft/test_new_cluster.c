@@ -385,25 +385,25 @@ static void who_cannot_be_one_is_told(void)
     refused(&(struct variation){.phase = FORMATION_JOINED}, 0, "");
 }
 
-/* The cluster was upgraded to feature level 2. A program that supports only level 1 must not change
+/* The cluster was upgraded to feature level 3. A program that supports only level 2 must not change
  * its log: it refuses to recover it, as it refuses to start with it (raft/cluster.c). */
 static void a_newer_level_is_refused(void)
 {
-    const char *text = "the cluster uses feature level 2, this holdfastd supports only 1: install";
-    CU_ASSERT_TRUE_FATAL(FEATURE_LEVEL == 1);
-    refused(&(struct variation){.level = 2}, E_VERSION, text);
-    refused(&(struct variation){.level = 2, .snapshot = true}, E_VERSION, text);
-    refused(&(struct variation){.level = 1}, 0, "");
-    for (unsigned version = 0; version <= 2; version++) {
+    const char *text = "the cluster uses feature level 3, this holdfastd supports only 2: install";
+    CU_ASSERT_TRUE_FATAL(FEATURE_LEVEL == 2);
+    refused(&(struct variation){.level = 3}, E_VERSION, text);
+    refused(&(struct variation){.level = 3, .snapshot = true}, E_VERSION, text);
+    refused(&(struct variation){.level = 2}, 0, "");
+    for (unsigned version = 0; version <= 3; version++) {
         struct entry_head head;
         struct cur body;
         struct buf b;
         buf_init(&b, ENTRY_MAX);
         entry_noop(&b);
-        entry_set_level(&b, 2); /* a program never writes a version that it cannot read */
-        UNIT_INT(b.data[0], 1);
+        entry_set_level(&b, 3); /* a program never writes a version that it cannot read */
+        UNIT_INT(b.data[0], 2);
         b.data[0] = (uint8_t)version;
-        UNIT_INT(entry_read(b.data, b.len, &head, &body), version == 1 ? 0 : E_VERSION);
+        UNIT_INT(entry_read(b.data, b.len, &head, &body), version == 1 || version == 2 ? 0 : E_VERSION);
         buf_free(&b);
     }
 }

@@ -604,7 +604,7 @@ static void a_member_is_held_to_what_it_had_before_all_were_restarted(void)
         world_run(&w, 2 * ENV_S);
         stranger_begin();
         h.last_stored = good.last_stored - 2;
-        UNIT_INT(hello(&h, "lost data that it had acknowledged"), REFUSAL_LOST);
+        UNIT_INT(hello(&h, "lost entries that it had acknowledged"), REFUSAL_SHORT_LOG);
         h = good;
         h.term = good.term - 1;
         UNIT_INT(hello(&h, "lost data that it had acknowledged"), REFUSAL_LOST);
