@@ -209,8 +209,9 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
     struct env_addr node;
     bool dry = r->options.dry_run;
     own_id_check_may_replicate(r, s);
-    server_claim(r, s, true); /* as in a failover; the leader may be repairing the server */
-    bool has_lost_channel = server_look(r, s) && !s->channels && channel_is_broken(r, s);
+    /* The leader may be repairing a broken channel. Do not interrupt that, or a failover. */
+    bool is_claimed = channel_is_broken(r, s) && server_claim(r, s, false) && server_look(r, s);
+    bool has_lost_channel = is_claimed && !s->channels;
     if (!has_lost_channel) {
         compensate_check_replica(r, s);
     }
@@ -228,7 +229,8 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     bool is_pointed = has_lost_channel ? run_read_cluster(r) && replica_follow_node(r, s)
                                        : replica_point(r, s, &node);
-    if (is_pointed && server_release(r, s) && !dry && !replica_catch_up(r, s, &w, false)) {
+    if (is_pointed && (!is_claimed || server_release(r, s)) && !dry &&
+        !replica_catch_up(r, s, &w, false)) {
         run_explain(r, "It stays a replica of %s. To keep waiting, run this command again",
                     node.host);
     }

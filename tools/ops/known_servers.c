@@ -72,7 +72,13 @@ bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k
 
 bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k)
 {
-    return run_sql(r, "SHOW LOCAL SERVERS %" PRIu32, server_id) && known_server_parse(r, 0, k);
+    run_sql(r, "SHOW LOCAL SERVERS"); /* a node of version 0.2 takes no server_id here */
+    for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
+        if (strtoul(rows_cell(&r->rows, row, "Server_id"), NULL, 10) == server_id) {
+            return known_server_parse(r, row, k);
+        }
+    }
+    return run_ok(r);
 }
 
 struct known_server known_server_find(const struct run *r, uint32_t server_id)
