@@ -5,12 +5,13 @@
 
 #include "raft/wal/wal.h"
 
-static inline int wal_open(struct env *env, const char *dir, struct wal **out,
+static inline int wal_open(struct env *on, const char *dir, struct wal **out,
                            struct wal_found *found, struct errmsg *em)
 {
     struct wal_damage damage;
     struct wal *wal;
-    int rv = wal_read(env, dir, (struct wal_mark){0}, &wal, found, &damage, em);
+    *out = NULL;
+    int rv = wal_read(on, dir, (struct wal_mark){0}, &wal, found, &damage, em);
     if (rv) {
         return rv;
     }

@@ -15,7 +15,7 @@ INTERNAL = {"server leave", "balance"}  # --help does not list them
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
 # test_replica_add.py, test_setup.py and test_many_clusters.py compare these
-ELSEWHERE = GATE | {"replica add", "init", "join", "drain", "undrain", "restart", "balance"}
+ELSEWHERE = {"member accept-loss"} | GATE | {"replica add", "init", "join", "drain", "undrain", "restart", "balance"}
 
 
 def read_page():

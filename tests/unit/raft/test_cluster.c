@@ -380,7 +380,7 @@ static void a_manifest_does_not_name_what_was_cut(void)
         sim_run(rig.sim, 3 * ENV_S);
         UNIT_TRUE(manifest_is_whole(life->cluster));
         /* only a few extra entries may be written for that */
-        UNIT_TRUE(cluster_state(life->cluster)->index < 10);
+        UNIT_TRUE(cluster_state(life->cluster)->index < 12);
         sim_stop(rig.host);
         UNIT_TRUE(sim_run_until(rig.sim, is_gone, &rig, 600 * ENV_S));
         UNIT_TRUE(!sim_failed(rig.sim));

@@ -342,6 +342,8 @@ static void checkpoint_survives_no_flipped_bit(void)
     }
     UNIT_TRUE(refused);
     out.data[4] = 99;
+    UNIT_INT(checkpoint_decode(&back, out.data, out.len, NULL), E_CORRUPT);
+    out.data[out.len - 1]++; /* a newer program also writes another checksum */
     UNIT_INT(checkpoint_decode(&back, out.data, out.len, NULL), E_VERSION);
     buf_free(&out);
 }

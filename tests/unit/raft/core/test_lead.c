@@ -187,6 +187,10 @@ static void lead_is_moved(size_t asked, size_t to);
 static void a_node_whose_raft_has_stopped_ends_and_the_others_go_on(void)
 {
     size_t leader = lead(unit_seed())->number, i = (leader + 1) % 3, third = (leader + 2) % 3;
+    /* entries after the checkpoint: a node whose checkpoint is contradicted does not start again */
+    lead_is_moved(leader, third);
+    lead_is_moved(third, leader);
+    world_run(&w, ENV_S);
     contradict(i, leader);
     world_run(&w, 2 * ENV_S);
     UNIT_TRUE(world_leader(&w) && world_leader(&w)->number == leader);
