@@ -24,12 +24,17 @@ static const char *yes_no(bool value)
     return value ? "yes" : "no";
 }
 
-/* The machine of a replica must not be able to speak for the source. */
-static bool may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles)
+static bool is_gate_of(const struct sql_call *call, uint32_t server_id)
 {
     char account[32];
     snprintf(account, sizeof account, GATE_USER_FORMAT, server_id);
-    return !strcmp(call->session->user, account) || sql_require_role(call, roles);
+    return !strcmp(call->session->user, account);
+}
+
+/* The machine of a replica must not be able to speak for the source. */
+static bool may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles)
+{
+    return is_gate_of(call, server_id) || sql_require_role(call, roles);
 }
 
 static bool read_u32(struct sql_call *call, uint32_t *value)
@@ -78,6 +83,9 @@ void sql_show_servers(struct sql_call *call)
               : sql_require_role(call, SQL_MONITOR)) ||
         (!sql_row_has(call, "LOCAL") && !sql_majority_confirms(call))) {
         return;
+    }
+    if (one && server_id == servers_source_id(state) && is_gate_of(call, server_id)) {
+        failover_hear_guard(call->control->failover);
     }
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
@@ -228,7 +236,7 @@ static bool admit_start(struct control *control, const struct server_change *cha
     }
     /* The wait is not extended. Otherwise a source that crashes at each start would never be
      * replaced. */
-    if (role == SERVER_SOURCE && !failover_awaits_recovery(control->failover)) {
+    if (role == SERVER_SOURCE && env_wall(control->loop) >= s->recovery_until) {
         s->recovery_until = env_wall(control->loop) +
                             setting_number(state, SETTING_ID_recovery_wait) * 1000000;
     }

@@ -121,9 +121,31 @@ struct failover_obstacle failover_unready(struct failover *f)
 
 /* ---- the decision ---- */
 
-bool failover_awaits_recovery(const struct failover *f)
+/* A new wait, or a new leader, begins with a fresh record. */
+static struct recovery *failover_recovery(struct failover *f)
 {
-    return env_wall(f->loop) < failover_source(f).recovery_until;
+    uint64_t until = failover_source(f).recovery_until, term = cluster_term(f->cluster);
+    if (f->recovery.until != until || f->recovery.term != term) {
+        f->recovery = (struct recovery){until, term, failover_source(f).starts, env_now(f->loop)};
+    }
+    return &f->recovery;
+}
+
+void failover_hear_guard(struct failover *f)
+{
+    failover_recovery(f)->heard_at = env_now(f->loop);
+}
+
+bool failover_awaits_recovery(struct failover *f)
+{
+    enum {
+        GUARD_SILENT_S = 15, /* the guard asks twice a second once the server has opened its data */
+        RESTARTS_MAX = 1     /* within one wait; more are a crash loop */
+    };
+    const struct recovery *r = failover_recovery(f);
+    return env_wall(f->loop) < r->until &&
+           env_now(f->loop) - r->heard_at < GUARD_SILENT_S * ENV_S &&
+           failover_source(f).starts - r->starts <= RESTARTS_MAX;
 }
 
 /* As far as this node can tell without the other members. */

@@ -69,7 +69,9 @@ bool failover_is_due(struct failover *f);
 /* Will a failover begin in a moment? Then the gate must not let the source start. */
 bool failover_is_imminent(struct failover *f);
 /* Has the gate let the source start, and is the cluster still waiting for it? */
-bool failover_awaits_recovery(const struct failover *f);
+bool failover_awaits_recovery(struct failover *f);
+/* The source's gate or guard has asked for its role, so the source is starting or running. */
+void failover_hear_guard(struct failover *f);
 
 struct failover_report {
     enum failover_state state;

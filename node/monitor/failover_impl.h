@@ -35,6 +35,10 @@ struct failover {
     uint32_t released; /* see failover_released */
 
     /* failover.c */
+    struct recovery {                 /* the wait for a source that its gate has let start */
+        uint64_t until, term, starts; /* recovery_until, the term and the starts when it began */
+        uint64_t heard_at;            /* see failover_hear_guard */
+    } recovery;
     uint64_t due_since; /* since when this node finds a failover necessary and allowed; 0: not */
     char refusal[512];  /* why the last JOB_PROMOTE failed */
     char obstacle[800], logged[900];

@@ -1,6 +1,8 @@
 """The gate around a server's command: how the server starts, the guard, `server leave` and `server open`."""
 import json
+import re
 import signal
+from pathlib import Path
 
 import pytest
 
@@ -240,6 +242,22 @@ def test_the_cluster_waits_for_the_recovery_of_its_source_but_not_for_ever(world
     crash_and_recover_slowly(topology)
     topology.wait_failover()
     world.ledger.check(topology.source)
+
+
+@flavours(full=BOTH)
+def test_the_cluster_waits_for_a_recovery_only_while_the_source_lives(world):
+    topology = gated(world)
+    topology.enable_failover()
+    source, before = topology.source, topology.change()
+    crash_and_recover_slowly(topology)
+    pid = source.database().pid
+    source.resume()
+    while not re.search(rf"\b{pid}\b", Path("/proc/locks").read_text()):  # the guard finds it by its lock
+        assert source.process.running
+    source.pause()
+    holds_for(lambda: topology.change() == before, 22)
+    source.kill()
+    wait_until(lambda: topology.change() != before, 30, "a failover, long before recovery_wait is over")
 
 
 @flavours(full=MYSQL)

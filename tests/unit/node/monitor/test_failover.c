@@ -230,11 +230,29 @@ static void a_crashed_source_is_replaced_first_or_waited_for(void)
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "not due");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db2' 2", "is starting");
     status_says("waiting: the source is starting");
-    UNIT_TRUE(!world_until(&w, is_due, 100 * ENV_S));
+    for (int s = 0; s < 110; s += 10) {
+        UNIT_TRUE(!world_until(&w, is_due, 10 * ENV_S));
+        failover_hear_guard(leaders_failover());
+    }
     tell_of_source("STARTS AFTER CRASH", "OK"); /* a second crash does not extend the wait */
-    UNIT_TRUE(world_until(&w, is_due, 21 * ENV_S));
+    UNIT_TRUE(world_until(&w, is_due, 11 * ENV_S));
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "OK");
     tell_of_source("STARTS AFTER CRASH", "ask again");
+    world_free(&w);
+}
+
+static void a_silent_guard_or_a_crash_loop_ends_the_wait(void)
+{
+    begin();
+    tell_of_source("STARTS AFTER CRASH", "OK");
+    UNIT_TRUE(failover_awaits_recovery(leaders_failover()));
+    world_run(&w, 16 * ENV_S);
+    UNIT_TRUE(!failover_awaits_recovery(leaders_failover()));
+    for (int restarts = 1; restarts <= 2; restarts++) {
+        tell_of_source("STARTS AFTER CRASH", "OK");
+        failover_hear_guard(leaders_failover());
+        UNIT_INT(failover_awaits_recovery(leaders_failover()), restarts == 1);
+    }
     world_free(&w);
 }
 
@@ -491,6 +509,7 @@ UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_five_sec
           UNIT_TEST(a_master_that_could_commit_alone_is_not_replaced),
           UNIT_TEST(a_source_with_the_gate_is_replaced_as_soon_as_its_process_ends),
           UNIT_TEST(a_crashed_source_is_replaced_first_or_waited_for),
+          UNIT_TEST(a_silent_guard_or_a_crash_loop_ends_the_wait),
           UNIT_TEST(a_check_of_an_earlier_start_is_refused),
           UNIT_TEST(stored_conditions_decide_whether_a_failover_is_ready),
           UNIT_TEST(a_source_that_dies_during_a_switchover_is_replaced),
