@@ -262,12 +262,18 @@ void failover_leading(struct failover *f)
     job_queue_leading(f);
 }
 
+static bool failover_answer_link(const void *failover)
+{
+    return failover_holds_all_commits(failover);
+}
+
 struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
                               struct monitor *monitor)
 {
     struct failover *f = MEM_NEW(struct failover, .loop = loop, .cluster = cluster,
                                  .source = source, .monitor = monitor);
     env_timer_open(loop, &f->tick, failover_ticked);
+    source_set_fence(source, failover_answer_link, f);
     failover_settings_changed(f);
     return f;
 }
@@ -275,6 +281,7 @@ struct failover *failover_new(struct env *loop, struct cluster *cluster, struct 
 void failover_stop(struct failover *f)
 {
     f->ticking = false;
+    source_set_fence(f->source, NULL, NULL);
     env_timer_close(&f->tick);
     client_end(&f->probe);
 }

@@ -220,7 +220,7 @@ static void source_prepare(struct source *s)
     source_set_probe(s, PROBE_NONE); /* gives up a probe that is under way */
     source_set_probe(s, source_probe_first(s));
     s->found_file[0] = s->successor[0] = 0;
-    s->found_is_final = s->skip_logs = s->skip_base_name = false;
+    s->found_is_final = s->skip_logs = s->skip_base_name = s->skip_current_file = false;
     source_phase(s, SOURCE_PREPARING);
     entry_noop(&b);
     cluster_propose(s->cluster, &b, source_noop_applied,
@@ -237,8 +237,7 @@ static void source_timer_fired(struct env_timer *timer)
     case SOURCE_WAITING: source_prepare(s); break;
     case SOURCE_PREPARING: source_connect(s); break;
     case SOURCE_ASKING:
-        if (source_ask_may_give_up(s)) {
-            s->skip_logs = true;
+        if (source_ask_give_up(s)) {
             source_next_connection(s);
             break;
         }
@@ -255,9 +254,6 @@ static void source_timer_fired(struct env_timer *timer)
             s->silent = true;
             env_timer_start(&s->timer, ENV_S);
         } else {
-            if (txn_is_open(&s->txn)) {
-                source_stream_stuck(s);
-            }
             source_failed(s, 2013,
                           "the source was silent for %u s (it should send two heartbeats a second)",
                           SOURCE_SILENCE_S);

@@ -81,6 +81,10 @@ bool source_put_old_dump_query(const struct source *source, struct buf *sql);
 /* Call this when another connection to the source has failed. A link that waits for room does not
  * read its socket, so it would not notice that the source has died or restarted. It reconnects. */
 void source_may_be_gone(struct source *source);
+/* Tells the link how to find out that the source has committed nothing without the cluster's ACK.
+ * Only then may it skip a damaged end of a binlog file. */
+void source_set_fence(struct source *source, bool (*holds_all_commits)(const void *arg),
+                      const void *arg);
 void source_trim(struct source *source); /* frees buffers that large transactions have left */
 void source_settings_changed(struct source *source);
 /* Call this when the source has semi-sync. The link reconnects if its dump began without semi-sync:

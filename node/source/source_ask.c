@@ -32,6 +32,7 @@ enum source_fact {
     ENCRYPTED,
     BINLOG_ENGINE,
     BASE_NAME,
+    CURRENT_FILE,
     BINARY_LOGS,
     SEMI_SYNC,
     START_FILE,
@@ -181,7 +182,8 @@ static const char *first_file(const struct source *s)
 static bool is_nearly_caught_up(const struct source *s)
 {
     return s->probe == PROBE_NONE && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP &&
-           !source_newest_file_is_torn(s) && !source_has_old_name(s, first_file(s));
+           !source_newest_file_is_torn(s) && !source_has_old_name(s, first_file(s)) &&
+           !source_file_may_be_torn(s, first_file(s));
 }
 
 /* With follow=auto, another server is only followed if it waits for ACKs. So its semi-sync setting
@@ -245,7 +247,8 @@ static void take_owned_gtids(struct source *s)
 /* A source that is read-only commits nothing, so it is no loss that its semi-sync is off. */
 static bool must_ask_read_only(const struct source *s)
 {
-    return source_is_another(s) || (must_register_semi_sync(s) && !s->peer.semi_sync_on);
+    return source_is_another(s) || (must_register_semi_sync(s) && !s->peer.semi_sync_on) ||
+           source_newest_file_is_torn(s) || source_file_may_be_torn(s, first_file(s));
 }
 
 static void build_connect_state(struct source *s, struct buf *sql)
@@ -360,6 +363,23 @@ static void take_base_name(struct source *s, const char *path)
     snprintf(s->peer.base_name, sizeof s->peer.base_name, "%.*s", (int)strcspn(name, "."), name);
 }
 
+/* A first dump rarely meets a torn file, so it asks only after it has failed once. */
+static bool must_ask_current_file(const struct source *s)
+{
+    return s->probe == PROBE_NONE && !s->skip_current_file && !s->peer.node_era &&
+           !source_is_another(s) && (!is_first_dump(s) || s->status.error[0]);
+}
+
+/* Also provides defaults for what SHOW BINARY LOGS tells, which blocks while a commit waits. */
+static void take_current_file(struct source *s, const char *name)
+{
+    struct source_peer *peer = &s->peer;
+    snprintf(peer->current_file, sizeof peer->current_file, "%s", name);
+    snprintf(peer->end_file, sizeof peer->end_file, "%s", name);
+    peer->end_position = EVENT_MAGIC_SIZE + 1;
+    source_name_after(s->torn_file, peer->next_file);
+}
+
 static void take_fact(struct source *s, enum source_fact fact)
 {
     struct source_peer *peer = &s->peer;
@@ -378,6 +398,7 @@ static void take_fact(struct source *s, enum source_fact fact)
     case ENCRYPTED: peer->encrypted = on; break;
     case BINLOG_ENGINE: peer->binlog_in_engine = value[0] != '\0'; break;
     case BASE_NAME: take_base_name(s, value); break;
+    case CURRENT_FILE: take_current_file(s, first_row_value(s, s->result.ncols > 1 ? 1 : 0)); break;
     case BINARY_LOGS: take_binary_logs(s); break;
     case SEMI_SYNC:
         /* Register for semi-sync even while it is off at the source. Then ACKs work as soon as it
@@ -456,6 +477,8 @@ static const struct source_query source_queries[] = {
     {FOR_MARIADB, "SELECT @@GLOBAL.binlog_storage_engine", NULL, NULL, BINLOG_ENGINE, 1193},
     {FOR_MYSQL, NULL, build_uuid, NULL, NO_FACT, 0},
     {FOR_BOTH, "SELECT @@GLOBAL.log_bin_basename", NULL, must_ask_base_name, BASE_NAME, ANY_ERROR},
+    {FOR_MARIADB, "SHOW STATUS LIKE 'Binlog_snapshot_file'", NULL, must_ask_current_file,
+     CURRENT_FILE, ANY_ERROR},
     {FOR_BOTH, "SHOW BINARY LOGS", NULL, may_be_far_behind, BINARY_LOGS, ANY_ERROR},
     {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_source_enabled", NULL, must_ask_semi_sync, SEMI_SYNC,
      1193},
@@ -620,9 +643,23 @@ static void source_request_dump(struct source *s)
     source_send(s);
 }
 
-bool source_ask_may_give_up(const struct source *s)
+static bool query_is_optional(const struct source *s)
 {
-    return source_queries[s->step].needed == may_be_far_behind && !must_probe_before(s);
+    enum source_fact fact = source_queries[s->step].fact;
+    return fact == CURRENT_FILE || (fact == BINARY_LOGS && !must_probe_before(s));
+}
+
+bool source_ask_give_up(struct source *s)
+{
+    if (!query_is_optional(s)) {
+        return false;
+    }
+    if (source_queries[s->step].fact == CURRENT_FILE) {
+        s->skip_current_file = true;
+    } else {
+        s->skip_logs = true;
+    }
+    return true;
 }
 
 /* Sends the next query that applies. After the last one it requests the dump.
@@ -661,7 +698,7 @@ static void ask_next_query(struct source *s)
     } else {
         source_queries[s->step].build(s, &sql);
     }
-    env_timer_start(&s->timer, (source_ask_may_give_up(s) ? 1 : SOURCE_ANSWER_S) * ENV_S);
+    env_timer_start(&s->timer, (query_is_optional(s) ? 1 : SOURCE_ANSWER_S) * ENV_S);
     result_reset(&s->result);
     if (command_put_query(s->link.wire, s->caps, buf_cstr(&sql), sql.len)) {
         source_failed(s, 0, "cannot build a query");

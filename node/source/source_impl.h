@@ -92,6 +92,9 @@ struct source_peer {
     char start_file[FILE_NAME_SIZE]; /* file in which a first dump begins; "": the oldest */
     /* the name of the files that the source writes now, up to its first dot; "": unknown */
     char base_name[FILE_NAME_SIZE];
+    char current_file[FILE_NAME_SIZE]; /* MariaDB: the file that it writes now; "": not asked */
+    bool was_fenced;                   /* the answer of holds_all_commits when the dump began */
+    bool past_damage; /* an event had a bad checksum, so nothing more is stored from this dump */
     /* The source's file after our newest one; "": there is none, or unknown. */
     char next_file[FILE_NAME_SIZE];
     /* the file in which PROBE_BEFORE begins, older than found_file; "": none, or unknown */
@@ -178,11 +181,16 @@ struct source {
     enum source_probe probe; /* changed only by source_set_probe */
     bool skip_logs;      /* SHOW BINARY LOGS got no answer, so the next connection leaves it out */
     bool skip_base_name; /* log_bin_basename has turned out not to be the name of the files */
+    bool skip_current_file; /* the link is past all files that may be torn, or got no answer */
     char found_file[FILE_NAME_SIZE]; /* the file to begin with, from PROBE_FIND and PROBE_BEFORE */
     bool found_is_final;             /* PROBE_BEFORE is done, or not needed */
     struct entry_origin found_at;    /* the server on which found_file was found */
-    /* A file that the source cannot read to its end ("torn"): see source_stream.c. "": none. */
+    /* A file that the source cannot read to its end ("torn"): see source_torn.c. "": none. */
     char torn_file[FILE_NAME_SIZE];
+    uint64_t torn_at;                           /* end of its last complete transaction */
+    uint64_t unreadable_at;                     /* position of the last damaged event */
+    bool (*holds_all_commits)(const void *arg); /* see source_set_fence; may be NULL */
+    const void *fence_arg;
     /* The file after our newest one, if the source has purged that one (PROBE_NEXT). "": it has
      * not. */
     char successor[FILE_NAME_SIZE];
@@ -240,8 +248,8 @@ void source_next_connection(struct source *s);
 
 /* source_ask.c */
 void source_ask_begin(struct source *s);
-/* In SOURCE_ASKING: is the query under way one that the link can do without, if no answer comes? */
-bool source_ask_may_give_up(const struct source *s);
+/* The query under way got no answer. True: the next connection will do without it. */
+bool source_ask_give_up(struct source *s);
 void source_ask_packet(struct source *s, const struct packet *p);
 
 /* source_follow.c */
@@ -273,9 +281,8 @@ static inline bool source_is_changed_format(const struct source *s, const struct
 {
     return h->type == EVENT_FORMAT_DESCRIPTION && (h->log_pos == 0 || s->position > UINT32_MAX);
 }
-/* The source sends nothing more at this position: remembers that the file may be torn. */
-void source_stream_stuck(struct source *s);
-bool source_newest_file_is_torn(const struct source *s); /* our newest file is the torn one */
+/* Writes the name of the binlog file with the next number. False: `file` has no number. */
+bool source_name_after(const char *file, char next[FILE_NAME_SIZE]);
 /* Did the source write this file before its log_bin got another name? See source_stream.c. */
 bool source_has_old_name(const struct source *s, const char *file);
 /* True for an error that does not go away by trying again. */
@@ -283,6 +290,18 @@ bool source_permanent(const struct stream_packet *error);
 /* The GTID set after which a dump has to begin: everything that we hold, if the source is another
  * server, else the setting `start`. NULL if `start` is not a GTID set of that flavour. */
 struct gtid_set *source_probe_set(const struct source *s, enum flavour flavour);
+
+/* source_torn.c */
+/* Is this a file that a MariaDB source has finished, possibly by crashing? */
+bool source_file_may_be_torn(const struct source *s, const char *file);
+/* Is our newest file torn at the source, and do we hold all of its complete transactions? */
+bool source_newest_file_is_torn(const struct source *s);
+/* True: the error says that the file is unreadable here, and the connection was ended. */
+bool source_torn_take_error(struct source *s, const struct stream_packet *error);
+/* Takes an event with a bad checksum, and all later events of that dump. */
+void source_torn_take_event(struct source *s, const uint8_t *event, size_t n);
+/* Call it with the GTID state of each new file. False: the source was refused. */
+bool source_torn_check_head(struct source *s, const struct gtid_set *head);
 
 /* source_early_ack.c */
 /* call it when the real dump begins */

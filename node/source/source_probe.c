@@ -129,19 +129,26 @@ static void refuse_missing_continuation(struct source *s, const char *detail)
         state_file(state)->name, (unsigned long long)state->boundary, detail);
 }
 
+bool source_name_after(const char *file, char next[FILE_NAME_SIZE])
+{
+    const char *dot = strrchr(file, '.');
+    if (dot) {
+        snprintf(next, FILE_NAME_SIZE, "%.*s.%06llu", (int)(dot - file), file,
+                 strtoull(dot + 1, NULL, 10) + 1);
+    }
+    return dot;
+}
+
 /* Begins PROBE_NEXT if the source does not know our newest file. False: the error is another one,
  * or GTIDs could not show that we lack nothing. */
 static bool probe_next_file(struct source *s, const struct stream_packet *error)
 {
     const struct state *state = cluster_state(s->cluster);
-    const char *dot = strrchr(s->file, '.');
-    if (s->probe != PROBE_HEAD || !strstr(error->message, "find first log file name") || !dot ||
+    if (s->probe != PROBE_HEAD || !strstr(error->message, "find first log file name") ||
         s->peer.node_era || state->anonymous || state->anonymous_before || !state->executed ||
-        gtid_set_is_empty(state_logged(state))) {
+        gtid_set_is_empty(state_logged(state)) || !source_name_after(s->file, s->successor)) {
         return false;
     }
-    snprintf(s->successor, sizeof s->successor, "%.*s.%06llu", (int)(dot - s->file), s->file,
-             strtoull(dot + 1, NULL, 10) + 1);
     source_set_probe(s, PROBE_NEXT);
     source_next_connection(s);
     return true;

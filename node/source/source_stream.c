@@ -10,11 +10,7 @@
  * before the file, which is at the head of the file. So the entry is proposed when the event after
  * the format description arrives.
  *
- * Torn files: if a MariaDB source crashes while it writes a transaction, the torn rest stays in its
- * file permanently. The source cannot send anything after it: it reports an error or falls silent.
- * We then hold everything before the torn rest. So the next connection begins with the source's
- * next file. It does not use semi-sync, because a dump request acknowledges everything before its
- * position. It goes on only if the GTID state at the head of that file is exactly what we hold.
+ * Torn files: see source_torn.c.
  *
  * Renamed files: the source compares ACKs by their file names. Example: it restarts, and continues
  * mysql-bin.000007 with db1-bin.000001. An ACK in the old file, or a semi-sync dump request for it,
@@ -186,6 +182,14 @@ static void batch_propose(struct source *s)
     b->complete = false;
 }
 
+/* The stream cannot continue. Keeps the transactions that have arrived intact. */
+static void batch_propose_complete(struct source *s)
+{
+    if (s->batch.complete && s->place == PLACE_IN_FILE) {
+        batch_propose(s);
+    }
+}
+
 /* An event may be larger than an entry. Then its bytes go into several entries. The event counts as
  * received when its last byte has arrived. */
 static void batch_add_bytes(struct source *s, const uint8_t *event, size_t n)
@@ -263,17 +267,9 @@ static void propose_file_with_gtids(struct source *s, const uint8_t *event, size
         source_failed(s, 0, "invalid GTID state at the beginning of %s: %s", s->file, em.text);
         return;
     }
-    if (source_newest_file_is_torn(s) &&
-        !(before && gtid_set_equal(before, state_logged(cluster_state(s->cluster))))) {
-        s->torn_file[0] = 0; /* the file goes on, so no crash has cut it short */
-        source_failed(
-            s, 0,
-            "the source does not continue %s after position %llu, but the GTID state at the beginning of %s says that it has more transactions",
-            state_file(cluster_state(s->cluster))->name,
-            (unsigned long long)cluster_state(s->cluster)->boundary, s->file);
-        return;
+    if (source_torn_check_head(s, before)) {
+        propose_file(s, before);
     }
-    propose_file(s, before);
 }
 
 /* Takes an artificial ROTATE event. It says which file the next events are from. */
@@ -431,6 +427,11 @@ static void take_stream_event(struct source *s, const uint8_t *event, size_t n, 
     struct event_header h;
     struct errmsg em;
     int rv = source_check_event(s, event, n, &h, &em);
+    if (s->peer.past_damage || (rv == E_CORRUPT && s->place == PLACE_IN_FILE)) {
+        batch_propose_complete(s);
+        source_torn_take_event(s, event, n);
+        return;
+    }
     if (rv) {
         source_failed(s, 0, "%s at %llu: %s", s->file, (unsigned long long)s->position, em.text);
         return;
@@ -512,7 +513,9 @@ void source_stream_begin(struct source *s)
     /* on MariaDB, an event in the file will tell: see take_start_encryption */
     s->status.encrypted = s->peer.encrypted;
     s->status.catching_up = s->peer.behind > SOURCE_NEARLY_CAUGHT_UP ||
-                            source_newest_file_is_torn(s) || source_has_old_name(s, s->file);
+                            source_newest_file_is_torn(s) || source_has_old_name(s, s->file) ||
+                            source_file_may_be_torn(s, s->file);
+    s->peer.was_fenced = s->holds_all_commits && s->holds_all_commits(s->fence_arg);
     s->status.behind = s->peer.behind;
     note_unguarded(s);
     env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
@@ -524,25 +527,10 @@ void source_stream_begin(struct source *s)
     }
 }
 
-bool source_newest_file_is_torn(const struct source *s)
-{
-    const struct state_file *file = state_file(cluster_state(s->cluster));
-    return s->torn_file[0] && file && !strcmp(file->name, s->torn_file) && !source_is_another(s);
-}
-
 bool source_has_old_name(const struct source *s, const char *file)
 {
     size_t n = strlen(s->peer.base_name);
     return n && file[0] && (strncmp(file, s->peer.base_name, n) != 0 || file[n] != '.');
-}
-
-void source_stream_stuck(struct source *s)
-{
-    const struct state_file *held = state_file(cluster_state(s->cluster));
-    if (s->peer.origin.flavour == FLAVOUR_MARIADB && held && !strcmp(held->name, s->file) &&
-        s->place != PLACE_NEW_FILE) {
-        snprintf(s->torn_file, sizeof s->torn_file, "%s", s->file);
-    }
 }
 
 static void stream_error(struct source *s, const struct stream_packet *sp)
@@ -553,17 +541,40 @@ static void stream_error(struct source *s, const struct stream_packet *sp)
                        sp->message);
         return;
     }
-    if (sp->code == 1236 && strstr(sp->message, "binlog truncated in the middle of event")) {
-        source_stream_stuck(s);
+    batch_propose_complete(s);
+    if (source_torn_take_error(s, sp)) {
+        return;
     }
     source_failed(s, (uint16_t)sp->code, "the source stopped sending: %s (%u)", sp->message,
                   sp->code);
+}
+
+/* Has the stream reached the place where the source's binlog ended when we connected? Of two file
+ * names the longer one is newer. If both have the same length, the greater one is newer. */
+static bool reached_source_end(const struct source *s)
+{
+    if (source_has_old_name(s, s->file) || s->place == PLACE_NEW_FILE) {
+        return false;
+    }
+    size_t a = strlen(s->file), b = strlen(s->peer.end_file);
+    int order = a != b ? (a < b ? -1 : 1) : strcmp(s->file, s->peer.end_file);
+    return order > 0 || (order == 0 && s->position >= s->peer.end_position);
+}
+
+static bool has_caught_up(const struct source *s)
+{
+    return s->status.catching_up && reached_source_end(s) && !txn_is_open(&s->txn);
 }
 
 void source_stream_packet(struct source *s, const struct packet *p)
 {
     struct stream_packet sp;
     struct errmsg em;
+    /* Leave the rest to the semi-sync connection: a busy source might never pause for long enough.
+     */
+    if (has_caught_up(s) && s->peer.current_file[0] && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP) {
+        return;
+    }
     if (stream_parse(p, s->peer.semi_sync, &sp, &em)) {
         source_failed(s, 0, "invalid packet in the binlog stream: %s", em.text);
         return;
@@ -625,25 +636,13 @@ void source_wait_for_room(struct source *s, bool waits)
     }
 }
 
-/* Has the stream reached the place where the source's binlog ended when we connected? Of two file
- * names the longer one is newer. If both have the same length, the greater one is newer. */
-static bool reached_source_end(const struct source *s)
-{
-    if (source_has_old_name(s, s->file) || s->place == PLACE_NEW_FILE) {
-        return false;
-    }
-    size_t a = strlen(s->file), b = strlen(s->peer.end_file);
-    int order = a != b ? (a < b ? -1 : 1) : strcmp(s->file, s->peer.end_file);
-    return order > 0 || (order == 0 && s->position >= s->peer.end_position);
-}
-
 void source_stream_flush(struct source *s)
 {
-    if (s->status.catching_up && reached_source_end(s) && !txn_is_open(&s->txn) &&
-        !s->batch.bytes.len && !s->flights) {
+    if (has_caught_up(s) && !s->batch.bytes.len && !s->flights) {
         env_log(s->loop, ENV_INFO,
                 "source: caught up file=%s position=%llu; reconnecting with semi-sync", s->file,
                 (unsigned long long)s->position);
+        s->skip_current_file = true; /* only a restart can tear a later file */
         source_next_connection(s);
         return;
     }

@@ -3,7 +3,8 @@ import struct
 
 import pytest
 
-from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, Topology, flavours, holds_for, wait_for, wait_until
+from harness.disk import SickDisk
 from test_gate import gated, lone_source, server_command, wait_rejoined, writes
 
 BLOCK = 4096
@@ -48,7 +49,7 @@ def tear(source, shape):
 
 
 def add_table(source):
-    source.sql("CREATE TABLE hf_load.t (id INT PRIMARY KEY, text BLOB)")
+    source.sql("CREATE TABLE hf_load.t (id INT PRIMARY KEY, text LONGBLOB)")
 
 
 def insert(number, blocks=3):
@@ -68,8 +69,9 @@ def wait_fenced(cluster):
 def crash_with_waiting(cluster, source, *statements):
     """The source dies while these commits are in its binlog, and the cluster has none of them."""
     def logged():
-        return sum(len(transactions(file.read_bytes())) for file in source.binlogs())
+        return sum(len(transactions(file.read_bytes())) for file in source.binlogs()[first:])
 
+    first = len(source.binlogs()) - 1  # older files may be torn
     wait_fenced(cluster)
     cluster.holdfast("source", "stop", "--yes")
     for count, statement in enumerate(statements, logged() + 1):
@@ -160,6 +162,125 @@ def test_the_gate_never_cuts_commits_that_returned_without_an_ack(world, how):
     file, data = tear(source, "hole_in_row")
     server_command(source, "gate")
     assert file.read_bytes() == data and not saved_ends(source)
+
+
+# ---- without the gate
+
+def plain_source(world, cluster=None):
+    cluster, source = cluster or world.cluster(), world.server("db1")
+    world.ledger.prepare(source)
+    source.add_admin()
+    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    return cluster, source
+
+
+def check_refused(cluster, file):
+    """The cluster stays in the damaged file, and says why."""
+    def problems():
+        return {problem["kind"]: problem["text"] for problem in cluster.json("status")["problems"]}
+
+    wait_until(lambda: f"{file.name} is damaged" in problems().get("source_rejected", ""), 20)
+    assert "member_cannot_reach_source" not in problems()
+    assert cluster.variable("committed_position").startswith(file.name)
+
+
+@flavours(full=[MARIADB, MARIADB_11, MYSQL], soak=MYSQL_8_4)
+def test_a_torn_file_is_followed_up_to_its_last_complete_transaction(world):
+    cluster, source = plain_source(world)
+    source.enable_semi_sync(2 ** 32 - 1)  # so commits wait from the moment at which it has restarted
+    add_table(source)
+    for number, shape in enumerate(["short", "zeros", "only_zeros", "hole_over_header"]):
+        crash_with_waiting(cluster, source, insert(number, blocks=3 if number else 1500), insert(100))
+        tear(source, shape)
+        source.start()
+        waiting = world.background(writes, source)
+        wait_for(lambda: source.semi_sync()["wait_sessions"], 1)
+        cluster.holdfast("source", "start")
+        assert waiting.result(20), shape
+        assert ids(source) == list(range(number + 1))
+        assert cluster.variable("gtid_executed") == source.gtids()
+        cluster.wait_protected()
+    assert not cluster.leader().rows("SHOW ALARMS")
+
+
+@flavours(full=MARIADB)
+def test_a_busy_source_is_protected_again_after_a_torn_file(world):
+    cluster = world.cluster(start=False)
+    disks = [SickDisk(world, node) for node in cluster]
+    cluster.start()
+    _, source = plain_source(world, cluster)
+    add_table(source)
+    crash_with_waiting(cluster, source, insert(1), insert(100))
+    tear(source, "zeros")
+    source.start()
+    with world.load(source, clients=4, pause=0):
+        for disk in disks:  # so that some entry is always in flight
+            disk.slow(0.1)
+        cluster.holdfast("source", "start")
+        wait_until(lambda: source.semi_sync()["yes_tx"], 15)
+
+
+@pytest.mark.parametrize("shape", ["hole_in_row", "last_checksum"])
+@flavours(full=[MARIADB_11, MYSQL])
+def test_a_damaged_transaction_that_the_server_has_recovered_is_never_skipped(world, shape):
+    topology = Topology(world).prepare()
+    cluster, source = topology.cluster, topology.source
+    add_table(source)
+    crash_with_waiting(cluster, source, insert(1), insert(2))
+    file, _ = tear(source, shape)
+    restart(cluster, source)
+    assert ids(source) == [1, 2]
+    check_refused(cluster, file)
+    assert source.read_only
+
+    source.stop()  # as status advises
+    topology.ops("promote", topology.heir, "--force")
+    assert ids(topology.heir) == [1] and writes(topology.heir)
+
+
+@flavours(full=MARIADB)
+def test_a_recovered_transaction_is_not_skipped_even_if_the_next_file_denies_it(world):
+    """MariaDB sets its GTID state back to the only transaction of the file before, which is all that we hold."""
+    cluster, source = plain_source(world)
+    add_table(source)
+    source.sql(f"FLUSH BINARY LOGS; SET GLOBAL max_binlog_size = {8 * BLOCK}")
+    wait_until(lambda: source.binlogs()[-1].name.encode() in source.binlogs()[-1].read_bytes())  # the checkpoint
+    crash_with_waiting(cluster, source, insert(1, blocks=9), insert(2))
+    file = source.binlogs()[-1]
+    intact = file.read_bytes()
+    file.write_bytes(tear(source, "hole_in_row")[1] + intact[transactions(intact)[-1]:][:BLOCK])
+    restart(cluster, source)
+    check_refused(cluster, file)
+    assert ids(source) == [1, 2] and cluster.variable("gtid_executed") == source.gtids()
+
+
+@flavours(full=MARIADB)
+def test_commits_behind_a_hole_are_never_skipped(world):
+    """The recovery stops at the hole, so the next file begins with exactly the GTIDs that the cluster holds."""
+    cluster, source = plain_source(world)
+    add_table(source)
+    cluster.holdfast("source", "release", "--target-user", "ops")
+    cluster.holdfast("source", "stop", "--yes")
+    source.sql(f"{insert(1)}; FLUSH LOCAL ENGINE LOGS")
+    source.kill()
+    file, _ = tear(source, "hole_over_header")
+    restart(cluster, source)
+    check_refused(cluster, file)
+    assert ids(source) == [1] and cluster.variable("gtid_executed") == source.gtids()
+
+
+@flavours(full=MARIADB)
+def test_a_source_whose_gtids_went_back_is_neither_opened_nor_followed(world):
+    topology = Topology(world, cables=True).prepare()
+    cluster, source = topology.cluster, topology.source
+    assert writes(source)  # the GTID state goes back to the first InnoDB commit of the file
+    file = tear_after_rotation(cluster, source)
+    # The first dump then registers for semi-sync, and the leader tries to open the source.
+    topology.cables[source].fail(matching="Binlog_snapshot_file", user="holdfast")
+    restart(cluster, source)
+    check_refused(cluster, file)
+    assert ids(source) == [1] and source.gtids() != cluster.variable("gtid_executed")
+    assert source.read_only
 
 
 # ---- a source that was replaced

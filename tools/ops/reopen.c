@@ -82,6 +82,25 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
     }
 }
 
+/* After a torn binlog, MariaDB may report older GTIDs than it has recovered. So GTIDs show that the
+ * cluster has caught up only when it has also reached the file that the server writes now. */
+static void reopen_await_current_file(struct run *r, struct server *s)
+{
+    enum { CATCH_UP_S = 10 };
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    while (s->flavour == FLAVOUR_MARIADB && !r->options.dry_run &&
+           server_ask(r, s, "SHOW STATUS LIKE 'Binlog_snapshot_file'")) {
+        LOCAL_STR(file) = mem_str(rows_cell(&r->rows, 0, "Value"));
+        run_read_status(r);
+        const char *held = run_status(r, STATUS_committed_position);
+        if (!strncmp(held, file, strlen(file)) && held[strlen(file)] == ':') {
+            return;
+        }
+        run_wait(r, &w, "the cluster is at %s, and has not reached %s of %s yet", held, file,
+                 s->name);
+    }
+}
+
 static bool reopen_restarted(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
@@ -99,6 +118,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     if (waits && may_open) {
         run_read_status_and_gtids(r);
         reopen_check_not_replaced(r, s);
+        reopen_await_current_file(r, s);
         source_change_open(r, s);
     } else if (s->flavour == FLAVOUR_MARIADB) {
         reopen_switch_semi_sync_on(r, s);
