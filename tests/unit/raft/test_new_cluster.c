@@ -403,7 +403,8 @@ static void a_newer_level_is_refused(void)
         entry_set_level(&b, 3); /* a program never writes a version that it cannot read */
         UNIT_INT(b.data[0], 2);
         b.data[0] = (uint8_t)version;
-        UNIT_INT(entry_read(b.data, b.len, &head, &body), version == 1 || version == 2 ? 0 : E_VERSION);
+        UNIT_INT(entry_read(b.data, b.len, &head, &body),
+                 version == 1 || version == 2 ? 0 : E_VERSION);
         buf_free(&b);
     }
 }
