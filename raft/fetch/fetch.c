@@ -1027,7 +1027,12 @@ struct fetch *fetch_open(struct env *loop, const char *data_dir,
     f->index = fetch_index_new(loop, data_dir, &index_handler, f);
     env_timer_open(loop, &f->tick, fetch_on_tick);
     env_timer_open(loop, &f->retry, fetch_send_answers);
-    if (env_list_dir(loop, leftovers, ignore_name, NULL, NULL) != E_NOTFOUND) {
+    struct errmsg em;
+    int rv = env_list_dir(loop, leftovers, ignore_name, NULL, &em);
+    if (rv && rv != E_NOTFOUND) {
+        env_log(loop, ENV_WARN, "raft: %s", em.text);
+    }
+    if (rv != E_NOTFOUND) {
         env_timer_start(&f->tick, LEFTOVER_S * ENV_S);
     }
     return f;
