@@ -94,7 +94,7 @@ def test_every_command_in_a_sentence_has_its_words_and_options(world):
         return "" if result.status else result.out
 
     def exists(line):
-        words = re.match(r"(?:-C \S+ |--format json )?([a-z]*)(?: ([a-z]+)(?![\w=]))?", line).groups("")
+        words = re.match(r"(?:-C \S+ |--format json )?([a-z]*)(?: ([a-z][a-z-]*)(?![\w=]))?", line).groups("")
         text = help_of(*words) if words[1] else help_of(words[0])
         return text and all(option in text + help_of() for option in re.findall(r"--[a-z-]+", line))
 

@@ -14,8 +14,8 @@ ONLY_TEXT = {"help", "completion", "recover"}
 INTERNAL = {"server leave", "balance"}  # --help does not list them
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
-# test_replica_add.py, test_setup.py and test_many_clusters.py compare these
-ELSEWHERE = {"member accept-loss"} | GATE | {"replica add", "init", "join", "drain", "undrain", "restart", "balance"}
+# test_damage.py, test_replica_add.py, test_setup.py and test_many_clusters.py compare these
+ELSEWHERE = GATE | {"member accept-loss", "replica add", "init", "join", "drain", "undrain", "restart", "balance"}
 
 
 def read_page():
@@ -89,7 +89,7 @@ class Contract:
 
 def commands(node):
     """The commands that --help lists. "user list|add" stands for two."""
-    lines = re.findall(r"^  (?:(\w+) )?([\w|]+)(?:  |$)", node.holdfast("--help", quiet=True).out, re.M)
+    lines = re.findall(r"^  (?:(\w+) )?(\w[\w|-]*)(?:  |$)", node.holdfast("--help", quiet=True).out, re.M)
     return {f"{group} {word}".strip() for group, words in lines for word in words.split("|")}
 
 
