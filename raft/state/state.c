@@ -1,6 +1,7 @@
 /* state.c: applies entries to the replicated state. See state.h. */
 #include "raft/state/state.h"
 
+#include "raft/core/message.h"
 #include "raft/mutation.h"
 
 #include "protocol/base/check.h"
@@ -1077,8 +1078,24 @@ int state_decode(struct cur *c, struct state **out)
     return 0;
 }
 
+/* The newest file alone would agree again after the next rotation, but the GTIDs keep differing.
+ * Version 0.2 does not add them, so they count only when no member can have that version. */
+static uint32_t state_gtids_sum(const struct state *s)
+{
+    struct gtid gtid;
+    if (!s->executed || s->members.level < LEVEL_REPAIR) {
+        return 0;
+    }
+    uint64_t sum = gtid_set_count(s->executed);
+    for (size_t at = 0; gtid_set_next(s->executed, &at, &gtid, NULL);) {
+        sum += gtid.gno * (2 * (uint64_t)gtid.server + 1);
+    }
+    return (uint32_t)sum;
+}
+
 uint64_t state_files_sum(const struct state *s)
 {
     const struct state_file *file = state_file(s);
-    return file ? ((file->era + file->size) << 32 | s->proof.all_crc) | UINT64_C(1) << 63 : 1;
+    uint32_t content = s->proof.all_crc ^ state_gtids_sum(s);
+    return file ? ((file->era + file->size) << 32 | content) | UINT64_C(1) << 63 : 1;
 }

@@ -129,8 +129,8 @@ void state_free(struct state *s);
 int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
                 struct state_effect *effect);
 
-/* A checksum of where the binlog files end, and of the newest one. Never 0. It is the same on all
- * members after the same entry. */
+/* A checksum of where the binlog files end, of the newest one, and of the GTIDs. Never 0. It is the
+ * same on all members after the same entry. */
 uint64_t state_files_sum(const struct state *s);
 
 /* Where the last complete transaction ends. The GTIDs belong to the state. */
