@@ -347,7 +347,7 @@ bool channel_repair(struct run *r, struct server *s)
     if (!known_server_read(r, s->server_id, &k) || channel_is_off_limits(s, &k)) {
         return false;
     }
-    /* A writable server without a channel may have been promoted by hand since. */
+    /* A writable server without a channel may have been promoted manually since. */
     bool is_resumed = k.unfinished & UNFINISHED_RESTART &&
                       (s->channels ? s->by_gtid : s->read_only);
     if (is_resumed || channel_is_damaged(r, s)) {

@@ -686,7 +686,7 @@ bool server_end_stale_claim(struct run *r, struct server *s)
     /* The runner of a source change outlives an election. `source resume` replaces a dead one. */
     if (is_stale && run_read_changes(r) && !changes_unfinished(&r->changes) &&
         !server_change(r, s, "KILL %lu", job)) {
-        run_recover(r, NULL); /* that connection may have ended by itself */
+        run_recover(r, NULL); /* that connection may have ended already */
     }
     return run_ok(r);
 }
@@ -704,7 +704,7 @@ bool server_claim(struct run *r, struct server *s, bool by_force)
     /* makes run_check_interrupt ask the cluster at once whether the source change is still ours */
     r->change.recorded_at = 0;
     if (other && by_force && run_check_interrupt(r) && !server_change(r, s, "KILL %lu", other)) {
-        run_recover(r, NULL); /* that connection may have ended by itself */
+        run_recover(r, NULL); /* that connection may have ended already */
     }
     if (other && !by_force) {
         server_end_stale_claim(r, s);
