@@ -57,7 +57,7 @@
     X(BEST_LOG, "the best log does not win although all voters take part") \
     X(ALL_VOTERS, "the best log wins although a voter is missing") \
     X(SALVAGE, "commits that the cluster lacks are not kept") \
-    X(DIVERGED, "a node whose checkpoint has commits that the cluster lacks goes on") \
+    X(DIVERGED, "a node whose checkpoint has commits that the cluster lacks continues") \
     X(SNAPSHOT_COPY, "the second copy of the snapshot is not used") \
     X(SCRUB_LOG, "the log is not scrubbed") \
     X(SCRUB_FILES, "binlog files are not scrubbed")

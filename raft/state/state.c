@@ -1082,15 +1082,12 @@ int state_decode(struct cur *c, struct state **out)
  * Version 0.2 does not add them, so they count only when no member can have that version. */
 static uint32_t state_gtids_sum(const struct state *s)
 {
-    struct gtid gtid;
-    if (!s->executed || s->members.level < LEVEL_REPAIR) {
-        return 0;
+    enum { TEXT_MAX = 1 << 20 }; /* bytes; the rest of a larger set is ignored */
+    LOCAL_BUF(text, TEXT_MAX);
+    if (s->executed && s->members.level >= LEVEL_REPAIR) {
+        gtid_set_print(s->executed, &text);
     }
-    uint64_t sum = gtid_set_count(s->executed);
-    for (size_t at = 0; gtid_set_next(s->executed, &at, &gtid, NULL);) {
-        sum += gtid.gno * (2 * (uint64_t)gtid.server + 1);
-    }
-    return (uint32_t)sum;
+    return text.len ? crc32c_of(0, text.data, text.len) : 0;
 }
 
 uint64_t state_files_sum(const struct state *s)

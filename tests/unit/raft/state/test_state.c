@@ -9,6 +9,7 @@
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
+#include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "tests/sim/rng.h"
 
@@ -1150,7 +1151,32 @@ static void an_entry_is_applied_once(void)
     state_free(s);
 }
 
-UNIT_MAIN("state", UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back),
+static uint64_t files_sum_after_rotation(uint64_t gno, uint8_t level)
+{
+    struct state *s = state_new();
+    struct state_effect e;
+    struct buf b;
+    s->members.level = level;
+    put_file(&b, 1, "b.000001");
+    UNIT_INT(apply(s, &b, &e), 0);
+    put_events(&b, "b.000001", 4, 100, 104, gno);
+    UNIT_INT(apply(s, &b, &e), 0);
+    put_file(&b, 1, "b.000002");
+    UNIT_INT(apply(s, &b, &e), 0);
+    uint64_t sum = state_files_sum(s);
+    state_free(s);
+    return sum;
+}
+
+static void a_rotation_does_not_hide_different_transactions(void)
+{
+    UNIT_TRUE(files_sum_after_rotation(1, LEVEL_REPAIR) !=
+              files_sum_after_rotation(2, LEVEL_REPAIR));
+    UNIT_UINT(files_sum_after_rotation(1, 1), files_sum_after_rotation(2, 1)); /* as in 0.2 */
+}
+
+UNIT_MAIN("state", UNIT_TEST(a_rotation_does_not_hide_different_transactions),
+          UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back),
           UNIT_TEST(files_grow_and_are_cut), UNIT_TEST(proof_does_not_depend_on_the_cuts),
           UNIT_TEST(contradictions_are_left_out), UNIT_TEST(files_must_continue_the_history),
           UNIT_TEST(a_new_era_continues_what_is_held),
