@@ -67,7 +67,8 @@ enum cluster_reach {
 
 /* How far away the source is, and when it answered. All in ns of the loop's clock; 0: unknown. */
 struct cluster_contact {
-    uint64_t round_trip;
+    uint64_t round_trip; /* the shortest of the last few */
+    uint64_t last_round_trip;
     uint64_t heard_at;    /* when the source last answered */
     uint64_t heard_since; /* since when it has answered without a break */
 };

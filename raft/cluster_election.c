@@ -24,6 +24,7 @@ enum {
     DISK_MAX_MS = 2000, /* a slower disk makes no timer longer */
     BUSY_MS = 2,        /* if an election cannot begin now, try again after this time */
     TRIES = 100,        /* maximum number of tries; after that, libraft's own timeout applies */
+    JITTER_MS = 25,     /* a smaller increase of one round trip says nothing about the distance */
     DOUBLINGS = 2,      /* how often the pause between two tries doubles */
     /* a node that finds the leader silent waits this long, so that the others notice it too */
     SILENCE_SPREAD_MS = 50,
@@ -81,6 +82,18 @@ static unsigned election_rank(const struct cluster *c, const struct cluster_spee
                   election_goes_first(c, m.id, election_handicap(speed));
     }
     return before;
+}
+
+/* Ranks follow a change of distance only after seconds. Until then, only this node knows that its
+ * latest round trip was much longer, so it lets the next voter go first. */
+static uint64_t election_yield_ns(const struct cluster *c)
+{
+    struct cluster_contact contact = {0};
+    if (c->handler->contact) {
+        c->handler->contact(c->owner, &contact);
+    }
+    bool has_moved_away = contact.last_round_trip > 2 * contact.round_trip + JITTER_MS * ENV_MS;
+    return has_moved_away ? STEP_MS * ENV_MS * cluster_voters(c) : 0;
 }
 
 static uint64_t disk_ns(uint64_t ns)
@@ -162,7 +175,7 @@ static void election_begin(struct cluster *c, uint64_t leader, uint64_t in_ms)
     rio_leader_gone(c->rio);
     cluster_own_speed(c, &own);
     cluster_election_set_timeout(c, &own);
-    env_timer_start(&e->timer, in_ms * ENV_MS + e->round_trip * 3 / 2 +
+    env_timer_start(&e->timer, in_ms * ENV_MS + e->round_trip * 3 / 2 + election_yield_ns(c) +
                                    election_rank(c, &own) * (STEP_MS * ENV_MS + e->duration));
 }
 

@@ -256,6 +256,7 @@ void source_get_contact(const struct source *s, struct cluster_contact *contact)
 {
     const struct source_ready *r = s->ready;
     *contact = (struct cluster_contact){.round_trip = recent_least(&r->round_trips),
+                                        .last_round_trip = recent_last(&r->round_trips),
                                         .heard_at = r->heard_at,
                                         .heard_since = r->heard_since};
     /* While the link does not read its socket, a silence says nothing about the source. */

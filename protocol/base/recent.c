@@ -27,6 +27,11 @@ void recent_add(struct recent *r, uint64_t value)
     r->values[r->count++ % RECENT_MAX] = value;
 }
 
+uint64_t recent_last(const struct recent *r)
+{
+    return r->count ? r->values[(r->count - 1) % RECENT_MAX] : 0;
+}
+
 uint64_t recent_least(const struct recent *r)
 {
     return recent_at_rank(r, 0);

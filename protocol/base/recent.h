@@ -14,7 +14,8 @@ struct recent {
 };
 
 void recent_add(struct recent *recent, uint64_t value);
-/* Both return 0 if nothing was measured. */
+/* These return 0 if nothing was measured. */
+uint64_t recent_last(const struct recent *recent);
 uint64_t recent_least(const struct recent *recent);
 uint64_t recent_median(const struct recent *recent);
 

@@ -4,12 +4,14 @@
  *
  * Makes a tun device in each namespace (a path such as /proc/PID/ns/net), and prints an empty line.
  * From then on, each packet that goes into one device comes out of the other after that time. TCP
- * sees a real round trip, which a proxy cannot give it. */
+ * sees a real round trip, which a proxy cannot give it. SIGUSR1 turns the delay off, or on again.
+ */
 #include <fcntl.h>
 #include <linux/if.h>
 #include <linux/if_tun.h>
 #include <poll.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,6 +29,13 @@ struct packet {
 };
 
 static struct packet *first, **tail = &first;
+static volatile sig_atomic_t is_bypassed;
+
+static void toggle_delay(int number)
+{
+    (void)number;
+    is_bypassed = !is_bypassed;
+}
 
 static int64_t now_ns(void)
 {
@@ -57,7 +66,8 @@ static void take_packets(int from, int to, int64_t delay_ns)
         if (!p) {
             abort();
         }
-        *p = (struct packet){.due = now_ns() + delay_ns, .to = to, .n = (size_t)n};
+        *p = (struct packet){
+            .due = now_ns() + (is_bypassed ? 0 : delay_ns), .to = to, .n = (size_t)n};
         memcpy(p->bytes, bytes, p->n);
         *tail = p;
         tail = &p->next;
@@ -86,6 +96,7 @@ int main(int argc, char **argv)
     int64_t delay_ns = atoll(argv[1]) * 1000;
     struct pollfd ends[] = {{open_device(argv[2], argv[3]), POLLIN, 0},
                             {open_device(argv[4], argv[5]), POLLIN, 0}};
+    signal(SIGUSR1, toggle_delay);
     puts("");
     fflush(stdout);
     for (;;) {

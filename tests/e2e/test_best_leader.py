@@ -135,6 +135,30 @@ def test_a_far_node_does_not_take_the_lead(world, distance, far_id, slack):
     busy.check_nothing_lost()
 
 
+@with_slack(strict="full")
+@flavours(full=MARIADB)
+def test_a_node_that_has_just_become_distant_does_not_take_the_lead(world, slack):
+    network = world.network()
+    busy = BusySource(world, network, [0.080, 0, 0], clients=1)
+    cluster, far = busy.cluster, busy.cluster[1]
+    pauses = []
+    busy.load.stop()  # with equal logs, either voter can win
+    for _ in rounds(2):
+        network.toggle_distance(far.place)
+        wait_settled(busy)
+        if cluster.leader() is not cluster[2]:
+            cluster.leader().holdfast("member", "lead", 2)
+        wait_settled(busy)
+        network.toggle_distance(far.place)
+        time.sleep(0.7)  # enough for one measurement
+        cluster[2].kill()
+        began = now()
+        busy.source.sql(f"CREATE DATABASE after_{len(pauses)}")
+        pauses.append(now() - began)
+        cluster[2].start()
+    check_times("the leader is killed just after node 1 became distant", pauses, 1.3 * slack, 1.3 * slack)
+
+
 @flavours(full=MARIADB)
 def test_a_far_member_gets_each_byte_once_and_leads_only_on_request(world):
     network = world.network()

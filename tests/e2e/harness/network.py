@@ -6,6 +6,7 @@ import contextlib
 import ctypes
 import os
 import shutil
+import signal
 import subprocess
 from collections import namedtuple
 from concurrent.futures import ThreadPoolExecutor
@@ -46,7 +47,7 @@ class Network:
         trial = world.run("unshare", "--net", "ip", "link", "add", "type", "veth", check=False)
         if trial.status:
             pytest.skip(f"network namespaces cannot be made here: {trial.err.strip()}")
-        self.world, self.count, self.rules = world, 0, []
+        self.world, self.count, self.rules, self.lines = world, 0, [], {}
         self.router_pid, self.router = self.new_namespace()
         world.run(*self.router, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward")
 
@@ -110,6 +111,11 @@ class Network:
             pytest.skip("tun devices cannot be made here")
         self.ip(self.router, f"link set {link} txqueuelen 30000")
         self.ip(enter, "link set eth0 txqueuelen 30000")
+        self.lines[link] = line
+
+    def toggle_distance(self, place):
+        """Brings a distant place next to the router, or moves it back."""
+        os.kill(self.lines[f"to{place.host.split('.')[2]}"].pid, signal.SIGUSR1)
 
     def narrow(self, place, megabits):
         """Limits the rate at which a place receives."""
