@@ -95,19 +95,20 @@ static bool gate_try_rewind(struct gate *g)
         return true;
     }
     run_begin(&rewind, g->r->node, &g->r->options);
+    struct attempt attempt = run_attempt(&rewind);
     bool decided = rewind_server(
         &rewind, &(struct rewind_options){.data_dir = g->s->dir, .gate_config = &g->s->config});
     g->rewound = run_ok(&rewind);
     if (decided && !g->rewound) {
         run_fail(g->r, "%s", rewind.failure.text);
     }
-    run_recover(&rewind, NULL);
+    run_recover(&rewind, attempt, NULL);
     LOCAL_BUF(unused, RUN_TEXT_MAX);
     run_end(&rewind, &unused);
     return decided;
 }
 
-static void gate_report_refusal(struct gate *g)
+static void gate_report_refusal(struct gate *g, struct attempt attempt)
 {
     struct run *r = g->r;
     struct failure refusal = r->failure;
@@ -115,7 +116,7 @@ static void gate_report_refusal(struct gate *g)
     size_t n = strcspn(refusal.text, "\n");
     LOCAL_STR(reason) = mem_printf("%.*s", (int)(n < REFUSAL_MAX ? n : REFUSAL_MAX), refusal.text);
     sql_literal(&literal, "", reason);
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     bool told = false;
     for (size_t i = 0; !told && i <= g->asker->n; i++) {
         told = ask_alter(g->asker, "REFUSED TO START %s", buf_cstr(&literal));
@@ -140,13 +141,14 @@ static bool gate_ask_cluster(struct gate *g)
     if (!ask_tell_start(g->asker, "STARTS", g->s, g->news) || !ask_state(g->asker, &state)) {
         return false;
     }
+    struct attempt attempt = run_attempt(g->r);
     switch (state.role) {
     case SERVER_UNMANAGED: g->start = (struct start){START_CONFIGURED, false}; break;
     case SERVER_REPLICA: g->start = (struct start){START_REPLICA, false}; break;
     case SERVER_SOURCE:
         if (g->crashed && state.acked_file[0] && local_marker_read(g->s) != MARKER_WRITABLE) {
             local_binlog_cut_torn_end(g->r, g->s, state.acked_file, state.acked_position);
-            run_recover(g->r, "the server starts with its binlog as it is");
+            run_recover(g->r, attempt, "the server starts with its binlog as it is");
         }
         /* An orderly restart of the closed server does not make its tail acknowledged. */
         g->start = (struct start){g->crashed || state.crashed ? START_CLOSED : START_READABLE,
@@ -159,7 +161,7 @@ static bool gate_ask_cluster(struct gate *g)
             return false;
         }
         if (!run_ok(g->r)) {
-            gate_report_refusal(g);
+            gate_report_refusal(g, attempt);
         }
         g->start = (struct start){START_CLOSED, !gate_has_channel(g)};
         break;

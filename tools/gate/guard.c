@@ -59,6 +59,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
     double renew_at = 0;
     do {
         struct standing state;
+        struct attempt attempt = run_attempt(a->r);
         if (ask_state(a, &state)) {
             if (failures > a->n) {
                 run_say(a->r, "The guard reaches a majority of the nodes again.");
@@ -72,7 +73,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
         } else if (failures++ == a->n) {
             report_warn("the guard reaches no majority of the nodes: %s", a->error);
         }
-        run_recover(a->r, "the guard goes on");
+        run_recover(a->r, attempt, "the guard goes on");
     } while (!local_process_has_ended(p, a->denied ? DENIED_MS : ASK_MS));
 }
 

@@ -42,8 +42,9 @@ static bool install_log_in(struct run *r, const struct local_server *s, struct s
     if (!run_ok(r)) {
         return false;
     }
+    struct attempt attempt = run_attempt(r);
     if (!local_server_connect(r, s, session)) {
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
         server_prepare_login_without_node(r, (struct server_list){NULL, 0});
         local_server_connect(r, s, session);
     }

@@ -26,9 +26,10 @@ static bool leave_is_copy(struct asker *a, const struct local_server *s)
 {
     LOCAL_SERVER(session);
     char lock[SERVER_LOCK_SIZE];
+    struct attempt attempt = run_attempt(a->r);
     local_server_log_in(a->r, s, &session);
     local_server_take_lock(a->r, &session, lock);
-    return !run_recover(a->r, NULL) && ask_is_other_server(a, lock);
+    return !run_recover(a->r, attempt, NULL) && ask_is_other_server(a, lock);
 }
 
 /* Returns false if the server's role is unknown. */
@@ -75,9 +76,10 @@ static bool leave_stop_commits(struct run *r, const struct local_server *s)
     if (!server_find_plugin(r, &session) || !session.semi_sync_on) {
         return run_ok(r);
     }
+    struct attempt attempt = run_attempt(r);
     /* A long statement is no reason for a crash: the shutdown would end its session anyway. But a
      * commit that waits for its ACK must not be killed, because it would take effect. */
-    if (!leave_set_read_only(r, &session) && session.conn && run_recover(r, NULL)) {
+    if (!leave_set_read_only(r, &session) && session.conn && run_recover(r, attempt, NULL)) {
         if (semi_sync_count(r, &session).waiting) {
             return run_fail(r, "commits wait for an ACK");
         }
@@ -105,13 +107,14 @@ void gate_leave(struct run *r, const struct local_server *s)
     struct standing state;
     LOCAL_PROCESS(p) = local_server_process(r, s);
     bool known = p.fd >= 0 && leave_tell_cluster(r, s, &state), killed = false;
+    struct attempt attempt = run_attempt(r);
     if (p.fd < 0) {
         run_done(r, "No server is running on %s.", s->dir);
     } else if (known && (state.role == SERVER_REPLICA || state.role == SERVER_UNMANAGED)) {
         run_done(r, "The server may stop (role: %s).", SERVER_ROLE_NAMES[state.role]);
     } else if (leave_stop_commits(r, s)) {
         run_done(r, "The server may stop: no commit waits for an ACK.");
-    } else if (run_recover(r, "cannot stop the server's commits") &&
+    } else if (run_recover(r, attempt, "cannot stop the server's commits") &&
                leave_is_harmless(s, known ? &state : NULL)) {
         run_done(r, "The server may stop: it has written nothing since it last replicated.");
     } else {

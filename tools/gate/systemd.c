@@ -358,8 +358,9 @@ bool systemd_remove_units(struct run *r, const struct installation *in)
     LOCAL_STR(guard_path) = mem_printf(SYSTEMD_DIR "/%s", guard);
     LOCAL_STR(drop_in_path) = systemd_drop_in_path(in);
     LOCAL_STR(drop_in_dir) = directory_of(drop_in_path);
+    struct attempt attempt = run_attempt(r);
     if (run_ok(r) && !systemd_control(r, "stop", guard)) {
-        run_recover(r, "cannot stop the guard");
+        run_recover(r, attempt, "cannot stop the guard");
     }
     systemd_remove(r, guard_path);
     if (systemd_remove(r, drop_in_path) && !r->options.dry_run) {

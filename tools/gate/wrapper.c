@@ -74,8 +74,9 @@ static void wrapper_start_guard(struct wrapper *w, unsigned pause_s)
     w->guard = fork();
     if (!w->guard) {
         sleep(pause_s);
+        struct attempt attempt = run_attempt(w->r);
         gate_guard(w->r, w->s, w->server.fd);
-        _exit(run_recover(w->r, "the guard has failed"));
+        _exit(run_recover(w->r, attempt, "the guard has failed"));
     }
 }
 
@@ -83,8 +84,9 @@ static void wrapper_start_leave(struct wrapper *w)
 {
     w->leave = fork();
     if (!w->leave) {
+        struct attempt attempt = run_attempt(w->r);
         gate_leave(w->r, w->s);
-        _exit(run_recover(w->r, "the server stops without leaving"));
+        _exit(run_recover(w->r, attempt, "the server stops without leaving"));
     }
     if (w->leave < 0) {
         kill(w->server.pid, SIGTERM);

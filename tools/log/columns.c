@@ -149,8 +149,9 @@ static bool connect_to_source(struct log_columns *c)
     if (!address[0]) {
         return run_fail(r, "the cluster has no source");
     }
+    struct attempt attempt = run_attempt(r);
     if (c->source.conn && !strcmp(c->source.name, address) && !server_ask(r, &c->source, "DO 0")) {
-        run_recover(r, NULL); /* an idle connection may have been closed */
+        run_recover(r, attempt, NULL); /* an idle connection may have been closed */
     }
     if (!c->source.conn || strcmp(c->source.name, address) != 0) {
         server_close(&c->source);
@@ -180,6 +181,7 @@ static bool ask_source(struct log_columns *c, struct known_table *t)
     if (clock_seconds() < c->retry_at) {
         return false;
     }
+    struct attempt attempt = run_attempt(r);
     if (r->options.user) {
         connect_to_source(c);
     }
@@ -190,7 +192,7 @@ static bool ask_source(struct log_columns *c, struct known_table *t)
     mem_free(c->trouble);
     c->trouble = mem_str(r->failure.text);
     c->retry_at = clock_seconds() + RETRY_S;
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     return false;
 }
 

@@ -73,8 +73,10 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
     }
     server_check_skips_nothing(r, s, false);
     if (run_ok(r) && k->address[0] && strcmp(k->address, s->name) != 0) {
+        struct attempt attempt = run_attempt(r);
         if (!server_open(r, &other, k->address)) {
-            run_recover(r, NULL); /* the recipient takes the place of a server that is gone */
+            run_recover(r, attempt,
+                        NULL); /* the recipient takes the place of a server that is gone */
         } else if (other.server_id == s->server_id && !server_is_same(r, s, &other)) {
             run_fail(r, "%s has the same server_id as %s", s->name, other.name);
         }
@@ -274,10 +276,12 @@ static void add_clean_donor(struct run *r, const char *address)
 {
     LOCAL_SERVER(d);
     struct cleanup cleanup = run_cleanup_begin(r);
+    struct attempt attempt = run_attempt(r);
     if (server_open(r, &d, address)) {
         clone_clean_up(r, &d);
     }
-    run_recover(r, "the CLONE plugin may stay on a donor until the next holdfast replica add");
+    run_recover(r, attempt,
+                "the CLONE plugin may stay on a donor until the next holdfast replica add");
     run_cleanup_end(r, &cleanup);
 }
 
@@ -303,9 +307,10 @@ static void add_clean_donors(struct run *r, const struct server *s, const char *
 static void add_clean_recipient(struct run *r, struct server *s)
 {
     struct cleanup cleanup = run_cleanup_begin(r);
+    struct attempt attempt = run_attempt(r);
     clone_end_leftover(r, s);
     clone_clean_up(r, s);
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     run_cleanup_end(r, &cleanup);
 }
 

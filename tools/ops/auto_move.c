@@ -182,7 +182,8 @@ void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, s
         }
     }
     struct cleanup cleanup = run_cleanup_begin(r);
+    struct attempt attempt = run_attempt(r);
     server_release(r, s);
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     run_cleanup_end(r, &cleanup);
 }

@@ -138,12 +138,13 @@ static void candidate_rank(struct run *r, const char *address, void *arg)
     if (at == SERVERS_MAX || (k->options->best && !strcmp(address, run_status(r, STATUS_source)))) {
         return;
     }
+    struct attempt attempt = run_attempt(r);
     server_open(r, &c.server, address);
     if (!candidate_check(r, k->options, k->planned, &c)) {
         server_close(&c.server);
         if (k->options->best) {
             buf_printf(k->refusals, "%s%s", k->refusals->len ? "; " : "", r->failure.text);
-            run_recover(r, "left out");
+            run_recover(r, attempt, "left out");
         }
         return;
     }

@@ -119,13 +119,14 @@ static bool channel_is_damaged(struct run *r, struct server *s)
     if (!channel_may_not_open(s) || r->options.dry_run) {
         return false;
     }
+    struct attempt attempt = run_attempt(r);
     /* Only START returns the error number. Do not try it if the relay log is open. */
     if (s->channels && server_ask(r, s, "SHOW RELAYLOG EVENTS LIMIT 1") && r->rows.nrows) {
         s->channel_opens = true;
         return false;
     }
     if (s->conn && r->failure.number) { /* the account may lack the privilege */
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
     }
     if (server_ask(r, s, "START %s IO_THREAD", server_replica_word(s))) {
         s->channel_opens = server_ask(r, s, "STOP %s IO_THREAD", server_replica_word(s));
@@ -136,7 +137,7 @@ static bool channel_is_damaged(struct run *r, struct server *s)
                       e == APPLIER_METADATA_INIT;
     s->channel_opens = e == NOT_CONFIGURED;
     if (is_damaged || s->channel_opens) {
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
     }
     return is_damaged;
 }
@@ -271,12 +272,13 @@ static void channel_restart(struct run *r, struct server *s, const char *options
     sigprocmask(SIG_BLOCK, &all, &before);
     r->must_finish = true;
     s->extra_time = CHANGE_S;
+    struct attempt attempt = run_attempt(r);
     server_change(r, s, "STOP %s%s", server_replica_word(s), thread);
     if (options) {
         channel_set(r, s, options, shown);
     }
     struct failure failure = r->failure;
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     /* A source change ends our connection when it takes the server. Then the server is its own. */
     if (s->conn || (server_reconnect(r, s) && !server_is_claimed(r, s))) {
         server_change(r, s, "START %s%s", server_replica_word(s), thread);

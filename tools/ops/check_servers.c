@@ -18,11 +18,12 @@
 #include <stdio.h>
 #include <string.h>
 
-static void check_note_unreachable(struct run *r, uint32_t server_id, struct inspection *in)
+static void check_note_unreachable(struct run *r, struct attempt attempt, uint32_t server_id,
+                                   struct inspection *in)
 {
     char why[FINDING_SIZE];
     snprintf(why, sizeof why, "%.*s", FINDING_SIZE - 1, r->failure.text);
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     inspect_load(r, server_id, in);
     for (size_t id = 0; id < CONDITION_COUNT; id++) {
         if (!condition_has(&CONDITION_ROWS[id], DANGER_TWO_SOURCES, CONDITION_BLOCKS)) {
@@ -46,6 +47,7 @@ static bool check_roles_are_unchanged(struct run *r)
 static void check_settle_harmless(struct run *r, struct server *s, struct inspection *in)
 {
     LOCAL_SERVER(source);
+    struct attempt attempt = run_attempt(r);
     LOCAL_GTIDS(own) = inspect_own_transactions(r, s);
     LOCAL_BUF(text, RUN_TEXT_MAX);
     if (s->flavour == FLAVOUR_MARIADB) { /* its replicas never ask for them */
@@ -59,7 +61,7 @@ static void check_settle_harmless(struct run *r, struct server *s, struct inspec
                server_is_source(r, &source)) {
         own_transactions_fill(r, &source, own);
     }
-    if (!run_recover(r, "cannot settle the harmless transactions")) {
+    if (!run_recover(r, attempt, "cannot settle the harmless transactions")) {
         in->found[CONDITION_harmless_errant][0] = 0;
     }
 }
@@ -142,17 +144,19 @@ static unsigned check_server(struct run *r, const struct known_server *k)
                                   : k->candidate ? OF_CANDIDATE
                                                  : OF_OTHER,
                             .measures_lag = true};
+    struct attempt attempt = run_attempt(r);
     if (server_open(r, &s, k->address) && s.server_id != k->server_id) {
         run_fail(r, "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
                  s.server_id, k->server_id);
     }
     if (!inspect_server(r, &s, &in)) {
-        check_note_unreachable(r, k->server_id, &in);
+        check_note_unreachable(r, attempt, k->server_id, &in);
         server_close(&s);
     }
     if (check_roles_are_unchanged(r) && s.conn) {
+        struct attempt storing = run_attempt(r);
         check_remember(r, &s, &in);
-        run_recover(r, "cannot store the result for a server");
+        run_recover(r, storing, "cannot store the result for a server");
     }
     inspect_store(r, k->server_id, &in);
     return check_say(r, k, &in);

@@ -211,11 +211,13 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
     }
     server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s%s", more, name,
                   own_limit);
+    struct attempt attempt = run_attempt(r);
     if (s->persists && run_ok(r) &&
         !server_change(r, s, "GRANT CONNECTION_ADMIN ON *.* TO %s", name) &&
         r->failure.number == ER_SPECIFIC_ACCESS_DENIED) {
         run_recover(
-            r, "the gate cannot be installed until the cluster's account has CONNECTION_ADMIN");
+            r, attempt,
+            "the gate cannot be installed until the cluster's account has CONNECTION_ADMIN");
     }
 }
 

@@ -42,12 +42,13 @@ enum cluster_verdict cluster_verdict_print(struct run *r)
     double end = clock_seconds() + SETTLE_S;
     bool may_change;
     enum cluster_verdict word;
+    struct attempt attempt = run_attempt(r);
     run_try(r, "CHECK REPLICATION SOURCE");
     while ((word = cluster_verdict_ask(r, &may_change)) == CLUSTER_VERDICT_UNPROTECTED &&
            may_change && run_ok(r) && clock_seconds() < end) {
         clock_nap();
     }
-    if (run_recover(r, "the cluster's verdict is unknown")) {
+    if (run_recover(r, attempt, "the cluster's verdict is unknown")) {
         json_str(&r->json, "protected", NULL);
         return CLUSTER_VERDICT_UNKNOWN;
     }

@@ -309,12 +309,13 @@ static void compare_lines(struct comparison *c,
 void compare_prepared_xa(struct comparison *c)
 {
     enum { NEEDS_PRIVILEGE = 1401 };
+    struct attempt attempt = run_attempt(c->r);
     /* MySQL 8.0 shows them only with XA_RECOVER_ADMIN. From 8.0.30 on, it keeps them in step with
      * the binlog through a crash, so that a missing privilege is no reason to refuse the server. */
     compare_lines(c, compare_read_xa);
     if (!run_ok(c->r) && c->r->failure.number == NEEDS_PRIVILEGE) {
         if (c->replica->version >= 80030) {
-            run_recover(c->r, NULL);
+            run_recover(c->r, attempt, NULL);
         }
         run_explain(c->r, "The account of --target-user needs XA_RECOVER_ADMIN.");
     }

@@ -35,12 +35,12 @@ enum {
 static const char ABSENT[] = "no such table";
 
 /* Clears the failure if it says that the table, or its partition, does not exist. */
-static bool rows_recover_absent(struct run *r)
+static bool rows_recover_absent(struct run *r, struct attempt attempt)
 {
     enum { NO_DATABASE = 1049, NO_TABLE = 1146, NO_PARTITION = 1735, NOT_PARTITIONED = 1747 };
     unsigned n = r->failure.number;
     return (n == NO_DATABASE || n == NO_TABLE || n == NO_PARTITION || n == NOT_PARTITIONED) &&
-           run_recover(r, NULL);
+           run_recover(r, attempt, NULL);
 }
 
 /* Asks a table of information_schema about the part's table. */
@@ -135,12 +135,13 @@ static char *rows_run_sum(struct run *r, struct server *s, struct buf *sql, bool
 {
     const char *rest = buf_cstr(sql) + strlen("SELECT");
     unsigned ms = brief ? HOLD_MS : 0;
+    struct attempt attempt = run_attempt(r);
     const char *sum = s->flavour == FLAVOUR_MYSQL
                           ? server_value(r, s, "SELECT /*+ MAX_EXECUTION_TIME(%u) */%s", ms, rest)
                           : server_value(r, s,
                                          "SET STATEMENT max_statement_time = %.3f FOR SELECT%s",
                                          ms / 1e3, rest);
-    return mem_str(rows_recover_absent(r) ? ABSENT : sum);
+    return mem_str(rows_recover_absent(r, attempt) ? ABSENT : sum);
 }
 
 static char *rows_sum(struct comparison *c, struct server *s, const struct table_part *part,
@@ -156,9 +157,9 @@ static char *rows_sum_unlocked(struct comparison *c, struct server *s,
                                const struct table_part *part, bool brief)
 {
     enum { UNKNOWN_COLUMN = 1054 };
-    bool was_ok = run_ok(c->r);
+    struct attempt attempt = run_attempt(c->r);
     char *sum = rows_sum(c, s, part, brief);
-    if (was_ok && c->r->failure.number == UNKNOWN_COLUMN && run_recover(c->r, NULL)) {
+    if (c->r->failure.number == UNKNOWN_COLUMN && run_recover(c->r, attempt, NULL)) {
         mem_free(sum);
         return NULL;
     }
@@ -223,6 +224,7 @@ static char *rows_sum_source_exactly(struct comparison *c, const struct table_pa
                     "SET SESSION wait_timeout = 2, autocommit = 0, innodb_table_locks = 1")) {
         return NULL;
     }
+    struct attempt attempt = run_attempt(r);
     if (server_lock_quickly(r, &locker, lock)) {
         rows_put_sum(c, &locker, part, &sql);
         server_look(r, &locker);
@@ -234,9 +236,9 @@ static char *rows_sum_source_exactly(struct comparison *c, const struct table_pa
         }
         server_ask(r, &c->source, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
         server_ask(r, &locker, "UNLOCK TABLES");
-    } else if (rows_recover_absent(r)) {
+    } else if (rows_recover_absent(r, attempt)) {
         return mem_str(ABSENT);
-    } else if (part->has_snapshots && run_recover(r, NULL)) {
+    } else if (part->has_snapshots && run_recover(r, attempt, NULL)) {
         server_close(&locker);
         *at = exact_begin_unlocked_snapshot(r, &c->source);
         rows_put_sum(c, &c->source, part, &sql);
@@ -245,7 +247,7 @@ static char *rows_sum_source_exactly(struct comparison *c, const struct table_pa
     }
     LOCAL_BUF(sum, RUN_TEXT_MAX);
     server_scan(r, &c->source, buf_cstr(&sql), part->quoted, "the comparison", &sum);
-    bool is_absent = rows_recover_absent(r);
+    bool is_absent = rows_recover_absent(r, attempt);
     server_ask(r, &c->source, "COMMIT");
     return mem_str(is_absent ? ABSENT : buf_cstr(&sum));
 }

@@ -55,8 +55,9 @@ static bool clone_kill_one(struct run *r, struct server *s, const char *conditio
     unsigned long id = strtoul(
         server_value(r, s, "SELECT ID FROM information_schema.PROCESSLIST WHERE %s", condition),
         NULL, 10);
+    struct attempt attempt = run_attempt(r);
     if (id && !server_change(r, s, "KILL %lu", id) && s->conn && r->failure.number) {
-        run_recover(r, NULL); /* it has just ended */
+        run_recover(r, attempt, NULL); /* it has just ended */
     }
     return id;
 }
@@ -67,8 +68,9 @@ static void clone_uninstall(struct run *r, struct server *s)
 {
     struct waiting w = {.began = clock_seconds(), .timeout = END_S};
     read_only_admit_administrators(r, s);
+    struct attempt attempt = run_attempt(r);
     server_change(r, s, "UNINSTALL PLUGIN clone");
-    while (!run_ok(r) && r->failure.number == PLUGIN_IN_USE && run_recover(r, NULL) &&
+    while (!run_ok(r) && r->failure.number == PLUGIN_IN_USE && run_recover(r, attempt, NULL) &&
            run_wait(r, &w, "%s still uses the CLONE plugin", s->name)) {
         clone_kill_one(r, s, "COMMAND = 'clone'");
         server_ask(r, s, "UNINSTALL PLUGIN clone");
@@ -104,6 +106,7 @@ bool clone_end_leftover(struct run *r, struct server *recipient)
 static void clone_show_progress(struct copy *c)
 {
     struct run *r = c->r;
+    struct attempt attempt = run_attempt(r);
     if (server_ask(
             r, c->recipient,
             "SELECT SUM(DATA) AS Done, SUM(ESTIMATE) AS Total FROM performance_schema.clone_progress")) {
@@ -111,7 +114,7 @@ static void clone_show_progress(struct copy *c)
                            strtoull(rows_cell(&r->rows, 0, "Total"), NULL, 10));
     }
     /* The server may be shutting down already. The answer to CLONE decides. */
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
 }
 
 /* Runs the statement over a second connection, so that the first can watch and end it. */
@@ -134,9 +137,10 @@ static void clone_run(struct copy *c, const char *sql)
             break;
         }
         clone_show_progress(c);
+        struct attempt attempt = run_attempt(r);
         /* keeps the connection that has the lock alive */
         server_ask(r, c->donor, "DO 1");
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
         rv = conn_await(second.conn, &answer, &em);
     }
     progress_clear();
@@ -158,9 +162,10 @@ bool clone_await_restart(struct copy *c, uint64_t started)
     LOCAL_STR(name) = mem_str(c->recipient->name);
     LOCAL_SERVER(s);
     struct waiting w = run_begin_wait(r, RESTART_S);
+    struct attempt attempt = run_attempt(r);
     while (run_ok(r) &&
            !(server_open(r, &s, name) && server_start_time(r, &s) != started && run_ok(r))) {
-        LOCAL_STR(reason) = mem_str(run_recover(r, NULL) ? r->failure.text : "");
+        LOCAL_STR(reason) = mem_str(run_recover(r, attempt, NULL) ? r->failure.text : "");
         run_wait(r, &w, "%s has not started again yet. %s", name, reason);
     }
     return run_ok(r) && server_open(r, c->recipient, name);

@@ -465,12 +465,13 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
         return gtids;
     }
     if (c->from_source && run_ok(r) && !r->options.dry_run) {
+        struct attempt attempt = run_attempt(r);
         struct gtid_set *gtids = exact_begin_unlocked_snapshot(r, reader);
         if (run_ok(r)) {
             return gtids;
         }
         gtid_set_free(gtids);
-        run_recover(r, NULL); /* its commits never pause */
+        run_recover(r, attempt, NULL); /* its commits never pause */
     }
     dump_lock_donor(c);
     server_ask(r, reader, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
@@ -539,6 +540,7 @@ bool dump_end_all(struct run *r, struct server *donor)
     if (!run_ok(r)) {
         return false;
     }
+    struct attempt attempt = run_attempt(r);
     server_query(
         r, donor,
         "SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('" DUMP_LOCK
@@ -548,6 +550,6 @@ bool dump_end_all(struct run *r, struct server *donor)
         run_say(r, "End the dump of holdfast replica add, which may hold up %s:", donor->name);
         server_change(r, donor, "KILL %s", rows_cell(&dumps, i, "ID"));
     }
-    run_recover(r, "a dump may go on");
+    run_recover(r, attempt, "a dump may go on");
     return true;
 }

@@ -89,8 +89,9 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
 {
     LOCAL_BUF(command, RUN_TEXT_MAX);
     char *addresses[SERVERS_MAX];
+    struct attempt attempt = run_attempt(r);
     direct_find(r, source, cluster_user, left);
-    run_recover(r, "cannot list the replicas of the source");
+    run_recover(r, attempt, "cannot list the replicas of the source");
     json_open(&r->json, "replicas", '[');
     for (size_t i = 0; i < left->n; i++) {
         addresses[i] = left->addresses[i];
@@ -111,7 +112,7 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
         revert_forget(r);
         move_each_replica(r, &(struct move_options){.named = {addresses, left->n}});
         r->must_finish = true;
-        left->n = run_recover(r, "not all replicas were moved") ? left->n : 0;
+        left->n = run_recover(r, attempt, "not all replicas were moved") ? left->n : 0;
     } else {
         direct_replicas_put_command(r, left, &command);
         run_say(r, "To move them below the nodes: %s", buf_cstr(&command));

@@ -119,11 +119,12 @@ static void donor_confirm_source(struct copy *c)
 /* Returns false, and appends the reason, if this server does not fit. */
 static bool donor_try(struct copy *c, const char *address, struct buf *reasons)
 {
+    struct attempt attempt = run_attempt(c->r);
     if (server_open(c->r, c->donor, address) && !donor_objects(c)) {
         return true;
     }
     buf_printf(reasons, "\n  %s", c->r->failure.text);
-    run_recover(c->r, NULL);
+    run_recover(c->r, attempt, NULL);
     return false;
 }
 

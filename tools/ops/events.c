@@ -122,8 +122,9 @@ static void events_alter(struct run *r, struct server *s, const char *which, con
     for (size_t at = 0; run_ok(r) && !all.err && at < all.len;
          at += strlen((char *)all.data + at) + 1) {
         const char *sql = (char *)all.data + at;
+        struct attempt attempt = run_attempt(r);
         if (!server_change(r, s, "%s", sql) && s->conn) {
-            run_recover(r, "cannot change an event");
+            run_recover(r, attempt, "cannot change an event");
             report_warn("run on %s: %s", s->name, sql);
         }
     }
@@ -193,8 +194,9 @@ unsigned events_count_missing(struct run *r, struct server *s)
     if (run_source_phase(r) != SOURCE_STREAMING) {
         return 0;
     }
+    struct attempt attempt = run_attempt(r);
     LOCAL_STR(needed) = events_list_for_replica(r, s);
-    return run_recover(r, NULL) ? missing : events_count_missing_of(r, s, needed);
+    return run_recover(r, attempt, NULL) ? missing : events_count_missing_of(r, s, needed);
 }
 
 /* Before the events are enabled: they may have been paused on the old source with event_scheduler =

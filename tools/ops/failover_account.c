@@ -113,10 +113,11 @@ static void put_faults_of(struct run *r, struct server *s, const struct server *
 {
     for (size_t i = 0; i < hosts->n && run_ok(r) && !faults->len; i++) {
         LOCAL_STR(name) = account_name(user, hosts->patterns[i]);
+        struct attempt attempt = run_attempt(r);
         if (server_ask(r, s, "SHOW GRANTS FOR %s", name)) {
             put_missing_privileges(r, version, name, faults);
         } else if (r->failure.number == ER_NONEXISTING_GRANT) {
-            run_recover(r, NULL);
+            run_recover(r, attempt, NULL);
             buf_printf(faults, "the account %s is missing there", name);
         }
     }
@@ -145,13 +146,14 @@ static void servers_add(struct run *r, const char *address, void *arg)
         return;
     }
     struct server *s = &all->replicas[all->n];
+    struct attempt attempt = run_attempt(r);
     bool is_new = server_open(r, s, address) && !server_is_source(r, s);
     for (size_t i = 0; i < all->n; i++) {
         is_new = is_new && all->replicas[i].server_id != s->server_id;
     }
     if (!run_ok(r)) {
         buf_printf(&all->unreachable, "%s%s", all->unreachable.len ? "\n" : "", r->failure.text);
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
     }
     if (is_new) {
         all->n++;

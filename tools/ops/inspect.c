@@ -496,9 +496,10 @@ static void ask_cluster_account(struct question *q)
                       buf_cstr(&sql))[0]) {
         found(q, "the cluster's account %s lacks REPLICATION SLAVE there", buf_cstr(&sql));
     }
+    struct attempt attempt = run_attempt(r);
     if (run_ok(r) && !replica_find_node(r, q->s, NULL, &node)) {
         found(q, "%s", r->failure.text);
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
     }
 }
 
@@ -789,9 +790,10 @@ static void inspect_settings(struct question *q)
     checks.has_gate = q->known.gate;
     checks.only = OF_CANDIDATE;
     for (const char *sql; run_ok(r) && (sql = checks_query(&checks));) {
+        struct attempt attempt = run_attempt(r);
         bool refused = !server_ask(r, q->s, "%s", sql) && q->s->conn && r->failure.number;
         if (refused) {
-            run_recover(r, NULL);
+            run_recover(r, attempt, NULL);
         }
         checks_answer(&checks, run_ok(r) && !refused ? 0 : E_PEER, &r->rows);
     }
@@ -822,9 +824,10 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
             continue;
         }
         q.finding = in->found[id];
+        struct attempt attempt = run_attempt(r);
         ASK[id](&q);
         if (!run_ok(r) && r->failure.number && s->conn && row->effect != CONDITION_BLOCKS) {
-            run_recover(r, NULL);
+            run_recover(r, attempt, NULL);
         }
     }
     if (run_ok(r) && in->as != OF_OTHER) {

@@ -95,6 +95,7 @@ static enum missed missed_check_upstream(struct run *r, const struct server *s, 
     enum missed missed = MISSED_UNKNOWN;
     bool was_quick = r->connect_quickly;
     r->connect_quickly = true;
+    struct attempt attempt = run_attempt(r);
     bool is_open = depth < CHAIN_MAX &&
                    server_open(r, &above, k.address[0] ? k.address : s->source) &&
                    above.server_id == s->source_id;
@@ -103,7 +104,7 @@ static enum missed missed_check_upstream(struct run *r, const struct server *s, 
         missed = missed_check_chain(r, &above, depth + 1);
         missed = missed_binlog_has_gaps(r, &above) ? MISSED_MARKED : missed;
     }
-    bool failed = run_recover(r, NULL);
+    bool failed = run_recover(r, attempt, NULL);
     if (missed != MISSED_MARKED && (failed || !is_open)) {
         return k.address[0] ? MISSED_NOTHING : MISSED_UNKNOWN;
     }
@@ -182,8 +183,9 @@ void missed_mark_replicas_of(struct run *r, struct server *old)
         if (!k->address[0] || k->server_id == old->server_id || known_server_is_source(r, k)) {
             continue;
         }
+        struct attempt attempt = run_attempt(r);
         if (!server_open(r, &s, k->address)) {
-            run_recover(r, "cannot see whether a server reads from the old source");
+            run_recover(r, attempt, "cannot see whether a server reads from the old source");
         } else if (s.channels && (s.source_id == old->server_id || !strcmp(s.source, old->name))) {
             known_server_alter(r, s.server_id, "SET filtered = 1");
         }
@@ -223,10 +225,11 @@ const char *missed_find_doubt_or_warn(struct run *r, struct server *s)
     if (!run_ok(r)) {
         return NULL;
     }
+    struct attempt attempt = run_attempt(r);
     const char *doubt = missed_find_doubt(r, s);
     if (!doubt && missed_gtids_went_back(r, s)) {
         doubt = MISSED_GTIDS_WENT_BACK;
     }
-    bool failed = run_recover(r, "cannot finish the check for missing rows");
+    bool failed = run_recover(r, attempt, "cannot finish the check for missing rows");
     return failed && !doubt ? "it could not be checked for missing rows" : doubt;
 }

@@ -527,6 +527,7 @@ static void moving_clean_source(struct moving *m)
     struct run *r = m->r;
     char user[32];
     moving_account_on_source(m, user);
+    struct attempt attempt = run_attempt(r);
     if (moving_open_source(m) && run_read_status_and_gtids(r) &&
         server_value(r, m->source, "SELECT 1 FROM mysql.user WHERE User = '%s' AND Host = '%%'",
                      user)[0]) {
@@ -535,7 +536,7 @@ static void moving_clean_source(struct moving *m)
         }
         server_change(r, m->source, "DROP USER IF EXISTS '%s'", user);
     }
-    run_recover(r,
+    run_recover(r, attempt,
                 "an account of an earlier --to-source may stay on the source until the next move");
 }
 
@@ -716,8 +717,9 @@ void move_each_replica(struct run *r, const struct move_options *options)
     LOCAL_BUF(failures, RUN_TEXT_MAX);
     json_open(&r->json, "moved", '[');
     for (size_t i = 0; i < options->named.n && run_check_interrupt(r); i++) {
+        struct attempt attempt = run_attempt(r);
         moving_one(r, options->named.addresses[i], options->to_source);
-        if (options->named.n > 1 && run_recover(r, NULL)) {
+        if (options->named.n > 1 && run_recover(r, attempt, NULL)) {
             buf_printf(&failures, "\n%s", r->failure.text);
         }
     }

@@ -125,9 +125,10 @@ static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
     const uint8_t *event;
     size_t n;
     int rv = own_check_time(g, em);
+    struct attempt attempt = run_attempt(g->r);
     if (!rv && !server_connect(g->r, &second, g->s->name)) {
         rv = err_set(em, E_IO, "%s", g->r->failure.text);
-        run_recover(g->r, NULL);
+        run_recover(g->r, attempt, NULL);
     }
     rv = rv ? rv : own_ask_dump(g, second.conn, file, em);
     snprintf(g->file, sizeof g->file, "%s", file);
@@ -152,9 +153,10 @@ static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
 static int own_ask(struct reading *g, const char *sql, struct result *answer, struct errmsg *em)
 {
     int rv = own_check_time(g, em);
+    struct attempt attempt = run_attempt(g->r);
     if (!rv && !server_ask(g->r, g->s, "%s", sql)) {
         rv = err_set(em, E_IO, "%s", g->r->failure.text);
-        run_recover(g->r, NULL);
+        run_recover(g->r, attempt, NULL);
     }
     if (!rv) {
         struct result unused = *answer;

@@ -81,6 +81,7 @@ static void prepare_add(struct run *r, const char *address, void *arg)
         return;
     }
     struct prepared_server *e = &p->all[p->n];
+    struct attempt attempt = run_attempt(r);
     bool is_new = server_open(r, &e->server, address);
     for (size_t i = 0; is_new && i < p->n; i++) {
         is_new = p->all[i].server.server_id != e->server.server_id;
@@ -97,7 +98,7 @@ static void prepare_add(struct run *r, const char *address, void *arg)
     }
     if (!run_ok(r)) {
         buf_printf(&p->refusals, "%s%s", p->refusals.len ? "\n" : "", r->failure.text);
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
     }
 }
 

@@ -95,11 +95,12 @@ static bool promote_is_ready(struct promotion *p, size_t i)
 static size_t promote_find_ready(struct promotion *p)
 {
     for (size_t i = 0; i < p->candidates.n && run_ok(p->r);) {
+        struct attempt attempt = run_attempt(p->r);
         if (promote_is_ready(p, i)) {
             return i;
         }
         if (!run_ok(p->r) && p->candidates.n > 1) {
-            run_recover(p->r, "skipping a candidate");
+            run_recover(p->r, attempt, "skipping a candidate");
             promote_remove(p, i, NULL);
         } else {
             i++;
@@ -163,6 +164,7 @@ static bool promote_attempt(struct promotion *p)
     struct run *r = p->r;
     LOCAL_SOURCE_CHANGE(c) = {.r = r, .accepts_loss = !p->fenced && !r->options.unattended};
     snprintf(c.from, sizeof c.from, "%s", p->from);
+    struct attempt attempt = run_attempt(r);
     promote_await_candidate(p, &c.new);
     source_change_run(&c, r->options.unattended ? HANDOVER_AUTO : HANDOVER_PROMOTE,
                       p->options->force);
@@ -170,7 +172,7 @@ static bool promote_attempt(struct promotion *p)
         return false;
     }
     struct failure failure = r->failure;
-    run_recover(r, "the next candidate is tried");
+    run_recover(r, attempt, "the next candidate is tried");
     if (!run_check_interrupt(r)) { /* it was a signal */
         r->failure = failure;
         return false;

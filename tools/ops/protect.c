@@ -546,9 +546,10 @@ static void protect_run_steps(struct protection *p)
     struct server *s = p->s;
     struct account_hosts expiring = {.n = 0};
     if (p->replaces_source && run_ok(r)) {
+        struct attempt attempt = run_attempt(r);
         replica_continue_numbers(r, s);
         run_recover(
-            r,
+            r, attempt,
             "if RESET MASTER has run on this server, restart it before it writes to a GTID domain that its binlog lacks");
     }
     cluster_account_end_expiry_here(r, s, &p->account, &expiring);
@@ -606,11 +607,14 @@ void protect_source(struct run *r, const struct protect_options *options)
     } else if (run_ok(r)) {
         /* On MariaDB the cluster's account now needs one more privilege. */
         r->must_finish = true;
+        struct attempt attempt = run_attempt(r);
         cluster_account_complete_grants(r, &s, &p.account);
         run_explain(r, "Run the last statement there with an account that may grant privileges");
-        run_recover(r, "the cluster cannot switch semi-sync on after a restart of the source");
+        run_recover(r, attempt,
+                    "the cluster cannot switch semi-sync on after a restart of the source");
         release_mark_remove(r, &s);
-        run_recover(r, "the mark of a release may remain, and prevent an automatic failover");
+        run_recover(r, attempt,
+                    "the mark of a release may remain, and prevent an automatic failover");
         direct_replicas_offer_move(r, &s, p.account.user, &replicas);
         protect_say_verdict(r, &replicas);
     }

@@ -48,8 +48,9 @@ static bool kill_listed(struct run *r, struct server *s, const char *which)
     LOCAL_STR(ids) = mem_str(buf_cstr(&list));
     run_show(r, s->name, "KILL ..., for each %s", which);
     for (char *rest = ids, *id; !r->options.dry_run && run_ok(r) && (id = strsep(&rest, ","));) {
+        struct attempt attempt = run_attempt(r);
         if (id[0] && !server_ask(r, s, "KILL %s", id) && s->conn) {
-            run_recover(r, NULL); /* that client has just left */
+            run_recover(r, attempt, NULL); /* that client has just left */
         }
     }
     return run_ok(r);

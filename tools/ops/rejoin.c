@@ -94,8 +94,9 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
     if (!strcmp(address, old->name) || !strcmp(address, run_status(r, STATUS_source))) {
         return;
     }
+    struct attempt attempt = run_attempt(r);
     if (!server_open(r, &s, address)) {
-        run_recover(r, "a server was not checked for the cut transactions");
+        run_recover(r, attempt, "a server was not checked for the cut transactions");
         return;
     }
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s.has, r->held);
@@ -107,7 +108,7 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
                 "%s has cut transactions in its relay log. Do not start its replication; holdfast source rejoin %s discards them",
                 s.name, s.name);
         }
-        run_recover(r, "the replication of a server is stopped");
+        run_recover(r, attempt, "the replication of a server is stopped");
         json_str(&r->json, NULL, s.name);
     }
 }

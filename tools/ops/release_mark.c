@@ -54,11 +54,13 @@ static bool may_be_promoted(const struct known_server *k, const struct server *s
 static bool seems_promoted(struct run *r, const struct known_server *k)
 {
     LOCAL_SERVER(s);
+    struct attempt attempt = run_attempt(r);
     bool seems = server_connect(r, &s, k->address) && server_find_plugin(r, &s) &&
                  server_look(r, &s) && !s.applies &&
                  ((s.semi_sync_on && !k->replaced_by) ||
                   (k->candidate && !s.channels && !s.read_only));
-    run_recover(r, NULL); /* a server that is out of reach gets no mark either, which is reported */
+    run_recover(r, attempt,
+                NULL); /* a server that is out of reach gets no mark either, which is reported */
     return seems;
 }
 
@@ -79,8 +81,9 @@ void release_mark_others(struct run *r, const struct server *source, struct buf 
     if (!run_ok(r)) {
         return;
     }
+    struct attempt attempt = run_attempt(r);
     known_servers_read_local(r);
-    if (run_recover(r, "cannot list the replicas")) {
+    if (run_recover(r, attempt, "cannot list the replicas")) {
         buf_str(unmarked, "any replica");
     }
     r->connect_quickly = true;
@@ -90,12 +93,12 @@ void release_mark_others(struct run *r, const struct server *source, struct buf 
     }
     run_say(r, "Mark the release, so that the nodes do not fail over when they return:");
     run_change(r, "ALTER NODE SOURCE RELEASED");
-    run_recover(r, "the node may forget the release");
+    run_recover(r, attempt, "the node may forget the release");
     for (size_t i = 0; i < r->n_servers; i++) {
         const struct known_server *k = &r->servers[i];
         if (may_be_promoted(k, source)) {
             mark_candidate(r, k->address);
-            if (run_recover(r, "cannot mark a replica")) {
+            if (run_recover(r, attempt, "cannot mark a replica")) {
                 buf_printf(unmarked, "%s%s", unmarked->len ? ", " : "", k->address);
             }
         }
@@ -107,8 +110,10 @@ void release_mark_others(struct run *r, const struct server *source, struct buf 
 void release_mark_source(struct run *r, struct server *source)
 {
     if (run_ok(r)) {
+        struct attempt attempt = run_attempt(r);
         mark_create_account(r, source);
-        run_recover(r, "cannot mark the source's binlog, so a rewind might cut the new commits");
+        run_recover(r, attempt,
+                    "cannot mark the source's binlog, so a rewind might cut the new commits");
     }
 }
 

@@ -71,9 +71,10 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
     for (size_t i = 0; run_ok(r) && i < r->n_servers; i++) {
         const struct known_server *k = &r->servers[i];
         LOCAL_SERVER(other);
+        struct attempt attempt = run_attempt(r);
         if (k->server_id != s->server_id && k->address[0] &&
             !(server_open(r, &other, k->address) && other.channels)) {
-            run_recover(r, NULL);
+            run_recover(r, attempt, NULL);
             run_fail(
                 r,
                 "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: holdfast source stop && holdfast source protect %s. Otherwise remove the channel",
@@ -130,12 +131,13 @@ static bool reopen_restarted(struct run *r, struct server *s)
         known_server_checked(r, s);
     }
     if (run_ok(r) && k.crashed && may_open) {
+        struct attempt attempt = run_attempt(r);
         if (compare_has_unsafe_tables(r, s)) {
             report_warn(
                 "%s has crashed, and has tables that are not InnoDB. Check them: they may be corrupt, or differ from those of the replicas",
                 s->name);
         }
-        run_recover(r, "cannot list the source's tables");
+        run_recover(r, attempt, "cannot list the source's tables");
     }
     return waits && may_open;
 }

@@ -40,12 +40,13 @@ void revert_forget(struct run *r)
 static void revert_on_server(struct run *r, struct server *s, const char *sql)
 {
     enum { TRIES = 20, RETRY_US = 500000 };
+    struct attempt attempt = run_attempt(r);
     if (!s->conn) {
         server_reconnect(r, s);
     }
     server_change(r, s, "%s", sql);
     for (unsigned i = 1; !run_ok(r) && s->conn && i < TRIES; i++) {
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
         usleep(RETRY_US);
         server_ask(r, s, "%s", sql);
     }
@@ -63,13 +64,14 @@ void revert_if_failed(struct run *r)
     run_say(r, "%s", "");
     run_say(r, "Undoing the changes:");
     for (const struct revert *u = r->revert; u; u = u->older) {
+        struct attempt attempt = run_attempt(r);
         if (!unreachable && u->server) {
             revert_on_server(r, u->server, u->sql);
             unreachable = !u->server->conn;
         } else if (!unreachable) {
             run_change(r, "%s", u->sql);
         }
-        if (run_recover(r, "cannot undo a change") || unreachable) {
+        if (run_recover(r, attempt, "cannot undo a change") || unreachable) {
             buf_printf(&left, "\n  %s> %s;", u->server ? u->server->name : "holdfast", u->sql);
         }
     }

@@ -114,20 +114,22 @@ void run_explain(struct run *r, const char *fmt, ...)
     }
 }
 
-bool run_recover(struct run *r, const char *what)
+bool run_recover(struct run *r, struct attempt attempt, const char *what)
 {
-    bool failed = !run_ok(r);
-    if (failed && what) {
+    if (run_ok(r) || !attempt.began_ok) {
+        return false;
+    }
+    if (what) {
         report_warn("%s: %s", what, r->failure.text);
     }
     r->failure.outcome = OUTCOME_OK;
-    return failed;
+    return true;
 }
 
 struct cleanup run_cleanup_begin(struct run *r)
 {
     struct cleanup cleanup = {r->failure, r->must_finish};
-    run_recover(r, NULL);
+    r->failure.outcome = OUTCOME_OK;
     r->must_finish = true;
     return cleanup;
 }

@@ -2,7 +2,8 @@
  * its first error, its output, and what it knows of the cluster.
  *
  * Errors are sticky. After the first one, the functions of tools/ops do nothing and return false or
- * "". So a procedure reads as the list of its steps. run_recover ends that state.
+ * "". So a procedure reads as the list of its steps. A step may recover only from its own failure
+ * (run_attempt).
  *
  * The steps are in server.h, semi_sync.h, read_only.h, replica.h and cluster_account.h. Each prints
  * the statements with which it changes something; with --dry-run it does nothing else. A procedure
@@ -108,9 +109,18 @@ bool run_fail_as(struct run *r, int outcome, unsigned number, const char *fmt, .
 bool run_fail_version(struct run *r, const char *what);
 /* Adds a line to the message of the failure, if there is one. */
 void run_explain(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
-/* Clears the failure, so that the following calls work again. If `what` is not NULL, prints "what:
- * error" as a warning. Returns true if there was a failure. */
-bool run_recover(struct run *r, const char *what);
+
+/* Steps that are allowed to fail go between run_attempt and run_recover. */
+struct attempt {
+    bool began_ok;
+};
+static inline struct attempt run_attempt(const struct run *r)
+{
+    return (struct attempt){run_ok(r)};
+}
+/* Clears a failure that occurred since run_attempt, and returns true if there was one. An earlier
+ * failure stays. If `what` is not NULL, prints "what: error" as a warning. */
+bool run_recover(struct run *r, struct attempt attempt, const char *what);
 
 /* Steps that must run also after a failure or a signal stand between these two calls. Afterwards
  * the run has its first failure: the one from before, or else that of the steps. */

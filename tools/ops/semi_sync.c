@@ -37,6 +37,7 @@ bool semi_sync_install(struct run *r, struct server *s)
     }
     /* A signal must not leave super_read_only or sql_log_bin off. */
     bool had_to_finish = r->must_finish;
+    struct attempt attempt = run_attempt(r);
     r->must_finish = true;
     if (super) { /* INSTALL PLUGIN needs super_read_only off; read_only stays on */
         server_change(r, s, "SET GLOBAL super_read_only = OFF");
@@ -49,7 +50,7 @@ bool semi_sync_install(struct run *r, struct server *s)
                   newer ? "source" : "master");
     revert_add(r, s, "UNINSTALL PLUGIN %s", plugin);
     struct failure failure = r->failure;
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     if (has_row) {
         server_change(r, s, "SET SESSION sql_log_bin = ON");
     }
@@ -58,7 +59,7 @@ bool semi_sync_install(struct run *r, struct server *s)
     }
     r->must_finish = had_to_finish;
     if (failure.outcome) {
-        run_recover(r, "cannot restore the server's settings");
+        run_recover(r, attempt, "cannot restore the server's settings");
         return run_fail_as(r, failure.outcome, failure.number,
                            "cannot install the semi-sync plugin: %s", failure.text);
     }

@@ -113,6 +113,7 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
 {
     LOCAL_RESULT(answer);
     struct cleanup cleanup = run_cleanup_begin(r);
+    struct attempt attempt = run_attempt(r);
     /* Two statements, because only the second needs a privilege. */
     if (server_send(
             r, s, on ? "SET SESSION slow_query_log = DEFAULT" : "SET SESSION slow_query_log = OFF",
@@ -120,7 +121,7 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
         server_send(r, s, on ? "SET SESSION sql_log_off = DEFAULT" : "SET SESSION sql_log_off = ON",
                     &answer);
     }
-    if (s->conn && run_recover(r, NULL) && !on &&
+    if (s->conn && run_recover(r, attempt, NULL) && !on &&
         value_is_yes(server_value(r, s, "SELECT @@GLOBAL.general_log"))) {
         report_warn(
             "%s writes the next password to its general log; an account with SUPER could prevent that",
@@ -621,9 +622,10 @@ bool server_check_clients_go_on(struct run *r, struct server *s, const char *tab
                                 const char *work)
 {
     enum { LOCK_WAIT_TIMEOUT = 1205 };
+    struct attempt attempt = run_attempt(r);
     if (run_ok(r) && !server_ask(r, s, "SELECT NOW() FROM %s LIMIT 0", table) &&
         r->failure.number == LOCK_WAIT_TIMEOUT) {
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
         run_fail(
             r,
             "%s was ended, because a statement on the source waits for it, and so do all clients of %s",
@@ -683,10 +685,11 @@ bool server_end_stale_claim(struct run *r, struct server *s)
                                               "SELECT IS_FREE_LOCK('holdfast_term_%" PRIu64
                                               "') AND IS_USED_LOCK('holdfast_job') = %lu",
                                               server_current_term(r), job));
+    struct attempt attempt = run_attempt(r);
     /* The runner of a source change outlives an election. `source resume` replaces a dead one. */
     if (is_stale && run_read_changes(r) && !changes_unfinished(&r->changes) &&
         !server_change(r, s, "KILL %lu", job)) {
-        run_recover(r, NULL); /* that connection may have ended already */
+        run_recover(r, attempt, NULL); /* that connection may have ended already */
     }
     return run_ok(r);
 }
@@ -703,8 +706,9 @@ bool server_claim(struct run *r, struct server *s, bool by_force)
                 NULL, 10);
     /* makes run_check_interrupt ask the cluster at once whether the source change is still ours */
     r->change.recorded_at = 0;
+    struct attempt attempt = run_attempt(r);
     if (other && by_force && run_check_interrupt(r) && !server_change(r, s, "KILL %lu", other)) {
-        run_recover(r, NULL); /* that connection may have ended already */
+        run_recover(r, attempt, NULL); /* that connection may have ended already */
     }
     if (other && !by_force) {
         server_end_stale_claim(r, s);

@@ -254,17 +254,18 @@ static void change_tidy_up(struct source_change *c)
     if (!run_set(r, "protect", "on")) {
         return;
     }
+    struct attempt attempt = run_attempt(r);
     bool has_old = c->planned && change_reach(c, &c->old);
-    run_recover(r, "the old source is not a replica");
+    run_recover(r, attempt, "the old source is not a replica");
     events_restore(r, &c->new, has_old ? &c->old : NULL);
-    run_recover(r, "check the scheduled events on the new source");
+    run_recover(r, attempt, "check the scheduled events on the new source");
     if (c->new.conn) {
         source_list_clear(r, &c->new);
-        run_recover(r, "the new source still has the nodes on its list of sources");
+        run_recover(r, attempt, "the new source still has the nodes on its list of sources");
     }
     if (has_old) {
         change_demote_old(c);
-        c->demoted = !run_recover(r, "the old source is not a replica");
+        c->demoted = !run_recover(r, attempt, "the old source is not a replica");
     }
     run_record(r, HANDOVER_DONE);
 }
@@ -284,8 +285,10 @@ static void change_say_result(struct source_change *c)
             "For their next start, set read_only = OFF in the configuration file of %s, and ON in that of %s.",
             c->to, c->from);
         if (known_server_find(r, c->new.server_id).starts_read_only) {
+            struct attempt attempt = run_attempt(r);
             known_server_alter(r, c->new.server_id, "SET starts_read_only = 0");
-            run_recover(r, "the cluster still believes that the new source starts read-only");
+            run_recover(r, attempt,
+                        "the cluster still believes that the new source starts read-only");
         }
     }
     if (!c->new.persists && !gate) {
@@ -356,6 +359,7 @@ static void change_restore_new(struct source_change *c)
 void source_change_undo(struct source_change *c)
 {
     struct run *r = c->r;
+    struct attempt attempt = run_attempt(r);
     run_say(r, "Undo the change:");
     run_record(r, HANDOVER_UNDOING);
     run_read_cluster(r);
@@ -369,11 +373,12 @@ void source_change_undo(struct source_change *c)
         return;
     }
     c->taken_back = true;
-    bool writable = !run_recover(r, "the old source does not take writes");
+    bool writable = !run_recover(r, attempt, "the old source does not take writes");
     if (change_reach(c, &c->new)) {
         change_restore_new(c);
     }
-    run_recover(r, "the chosen server does not replicate; holdfast source rejoin fixes that");
+    run_recover(r, attempt,
+                "the chosen server does not replicate; holdfast source rejoin fixes that");
     if (!writable) {
         run_fail(r, "if %s is lost: holdfast source promote %s", c->from, c->to);
     }
@@ -397,8 +402,9 @@ void source_change_drive(struct source_change *c)
 {
     struct run *r = c->r;
     r->change.is_switchover = c->planned;
+    struct attempt attempt = run_attempt(r);
     if (!change_reach(c, &c->new) && change_is_at(c, HANDOVER_WRITABLE)) {
-        run_recover(r, "the new source does not answer");
+        run_recover(r, attempt, "the new source does not answer");
     }
     if (change_is_at(c, HANDOVER_BEGUN) && run_ok(r)) {
         change_close_era(c);
@@ -434,8 +440,9 @@ void source_change_drive(struct source_change *c)
         return;
     }
     struct cleanup cleanup = run_cleanup_begin(r);
+    struct attempt undoing = run_attempt(r);
     source_change_undo(c);
-    bool undone = !run_recover(r, "cannot undo the change");
+    bool undone = !run_recover(r, undoing, "cannot undo the change");
     run_cleanup_end(r, &cleanup);
     if (undone) {
         run_explain(r, "The change was undone: the cluster follows %s.", c->from);

@@ -33,11 +33,12 @@ static void source_list_read(struct run *r, struct server *s, struct source_list
     if (!run_ok(r) || s->flavour != FLAVOUR_MYSQL || s->version < FIRST_VERSION) {
         return;
     }
+    struct attempt attempt = run_attempt(r);
     if (!server_ask(
             r, s,
             "SELECT Host, Port, Weight FROM mysql.replication_asynchronous_connection_failover WHERE Channel_name = ''")) {
         if (s->conn && r->failure.number) {
-            run_recover(r, NULL);
+            run_recover(r, attempt, NULL);
         }
         return;
     }

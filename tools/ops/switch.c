@@ -128,11 +128,12 @@ static void switch_await_caught_up(struct run *r, struct server *s)
     if (!run_ok(r)) {
         return;
     }
+    struct attempt attempt = run_attempt(r);
     do {
         began = clock_seconds();
     } while (run_read_status_and_gtids(r) && replica_catch_up(r, s, &w, false) &&
              clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s does not keep up", s->name));
-    if (run_recover(r, "the new source has not caught up")) {
+    if (run_recover(r, attempt, "the new source has not caught up")) {
         run_fail(r, "%s lags; --wait DURATION waits longer for it", s->name);
     }
 }

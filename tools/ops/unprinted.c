@@ -58,6 +58,7 @@ bool unprinted_read(struct run *r, struct server *s, const struct result *column
     buf_str(&table, buf_cstr(&database));
     sql_name(&table, ".", rows_cell(columns, i, "TABLE_NAME"));
     sql_name(&column, "", rows_cell(columns, i, "COLUMN_NAME"));
+    struct attempt attempt = run_attempt(r);
     if (!strcmp(type, "float")) {
         bool needs_row = !value_is_yes(rows_cell(columns, i, "IS_NULLABLE"));
         server_ask(r, s, "SELECT DEFAULT(t.%s) * 1e0 FROM %s%s t %s", buf_cstr(&column),
@@ -82,7 +83,7 @@ bool unprinted_read(struct run *r, struct server *s, const struct result *column
     }
     if (!run_ok(r)) {
         if (r->failure.number && s->conn) {
-            run_recover(r, rows_cell(columns, i, "what"));
+            run_recover(r, attempt, rows_cell(columns, i, "what"));
         }
         return false;
     }

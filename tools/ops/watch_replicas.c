@@ -86,9 +86,10 @@ static enum replication_state watched_look(struct watched *w)
 {
     struct run *r = w->r;
     struct server *s = &w->server;
+    struct attempt attempt = run_attempt(r);
     /* Somebody may have killed the connection, while the server is well. */
     if (!s->conn || !server_look(r, s)) {
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
         watched_open(w);
     }
     watched_await_move(w);
@@ -118,7 +119,7 @@ static bool cluster_has_all_commits(struct run *r)
     return phase != SOURCE_REFUSED && run_read_settings(r) && run_setting_is_on(r, "protect");
 }
 
-static void watched_report(struct watched *w, enum replication_state state)
+static void watched_report(struct watched *w, struct attempt attempt, enum replication_state state)
 {
     struct run *r = w->r;
     const struct server *s = &w->server;
@@ -139,7 +140,7 @@ static void watched_report(struct watched *w, enum replication_state state)
                     : !s->applies && w->move.repair_error[0] ? w->move.repair_error
                                                              : s->stop_error);
     }
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     run_try(r, buf_cstr(&sql));
 }
 
@@ -181,22 +182,23 @@ static void watch_one_server(struct run *r, const struct known_server *known)
     struct watched w = {.r = r, .known = known};
     enum replication_state state = REPLICATION_UNKNOWN;
     while (state != REPLICATION_UNREACHABLE) {
+        struct attempt attempt = run_attempt(r);
         if (run_read_status_and_gtids(r)) {
             if (known_server_is_source(r, known)) {
                 break;
             }
             applied_lag_note(&w.lag, r->held, clock_seconds());
             w.complete_at = cluster_has_all_commits(r) ? clock_seconds() : w.complete_at;
-            run_recover(r, NULL);
+            run_recover(r, attempt, NULL);
             state = watched_look(&w);
-            watched_report(&w, state);
+            watched_report(&w, attempt, state);
         }
         if (run_ok(r) && state != REPLICATION_UNREACHABLE) {
             watched_move(&w);
-            run_recover(r, NULL);
+            run_recover(r, attempt, NULL);
             watched_check_missed(&w);
         }
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
         buf_reset(&r->statements);
         usleep(1000 * (state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
     }
@@ -267,10 +269,11 @@ void watch_replicas(struct run *r)
     r->node->timeout = ANSWER_S;
     /* This also notices a node that died before end_with_parent. */
     while (run_connect(r)) {
+        struct attempt attempt = run_attempt(r);
         if (known_servers_read(r) && run_read_status(r)) {
             watchers_renew(r, watchers);
         }
-        run_recover(r, NULL);
+        run_recover(r, attempt, NULL);
         sleep(SERVERS_S);
     }
 }

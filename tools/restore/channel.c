@@ -66,13 +66,14 @@ static bool file_ends_with(struct run *r, struct server *s, const struct result 
     end -= value_is_yes(rows_cell(files, row, "Encrypted")) ? ENCRYPTION_HEAD : 0;
     sql_literal(&name, "", rows_cell(files, row, "Log_name"));
     for (size_t n = size + CHECKSUM_BYTES; n >= size && run_ok(r); n -= CHECKSUM_BYTES) {
+        struct attempt attempt = run_attempt(r);
         if (server_ask(r, s, "SHOW BINLOG EVENTS IN %s FROM %" PRIu64 " LIMIT 1", buf_cstr(&name),
                        end - n) &&
             !strcmp(rows_cell(&r->rows, 0, "Event_type"), type)) {
             return true;
         }
         if (r->failure.number) {
-            run_recover(r, NULL); /* no event begins there */
+            run_recover(r, attempt, NULL); /* no event begins there */
         }
     }
     return false;
@@ -129,6 +130,7 @@ void channel_close(struct restore *x)
     struct cleanup cleanup = run_cleanup_begin(r);
     s->extra_time = SLOW_S;
     progress_clear();
+    struct attempt attempt = run_attempt(r);
     if (x->has_channel && s->conn) {
         tuning_release_commits(x, note_of(x->user));
         replica_stop(r, s);
@@ -137,12 +139,12 @@ void channel_close(struct restore *x)
                            server_change(r, s, "RESET %s ALL", server_replica_word(s)));
     }
     if (cleanup.before.outcome) {
-        run_recover(r, "cannot clean up");
+        run_recover(r, attempt, "cannot clean up");
     }
     run_cleanup_end(r, &cleanup);
     cleanup = run_cleanup_begin(r);
     if (x->user[0] && !x->from && !run_change(r, "DROP USER IF EXISTS '%s'", x->user)) {
-        run_recover(r, "cannot remove the account of the restore");
+        run_recover(r, attempt, "cannot remove the account of the restore");
         report_note("remove it later: holdfast user drop %s", x->user);
     }
     x->user[0] = 0;
@@ -338,13 +340,14 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
 /* With parallel appliers, the status of MySQL says only that one of them has failed. */
 static void fail_to_apply(struct run *r, struct server *s)
 {
+    struct attempt attempt = run_attempt(r);
     const char *why =
         s->flavour == FLAVOUR_MARIADB
             ? ""
             : server_value(
                   r, s,
                   "SELECT MAX(LAST_ERROR_MESSAGE) FROM performance_schema.replication_applier_status_by_worker");
-    run_recover(r, NULL);
+    run_recover(r, attempt, NULL);
     run_fail(
         r,
         "%s cannot apply a transaction: %s\nDoes its backup have all tables, and the right GTID position? Does it have an account or a table that the log creates?",

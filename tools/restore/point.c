@@ -208,6 +208,7 @@ static void walk_to_point(struct walk *w)
 static bool point_are_all_empty(struct restore *x, const char *gtids)
 {
     LOCAL_STR(word) = mem_str(gtids);
+    struct attempt attempt = run_attempt(x->r);
     struct txn_names *names = txn_names_read(x->r, &word, 1);
     struct log_reader *reader =
         names ? log_reader_open(x->r, &(struct log_start){.names = names}, false) : NULL;
@@ -226,7 +227,7 @@ static bool point_are_all_empty(struct restore *x, const char *gtids)
     }
     log_reader_close(reader);
     txn_names_free(names);
-    return !run_recover(x->r, NULL) && are_empty;
+    return !run_recover(x->r, attempt, NULL) && are_empty;
 }
 
 static bool point_check_backup(struct restore *x)
@@ -269,11 +270,12 @@ static void point_check_times_rise(struct walk *w)
     struct log_item item;
     char name[LOG_NAME_SIZE], time[LOG_TIME_SIZE];
     unsigned seen = 0, earlier = 0;
+    struct attempt attempt = run_attempt(r);
     while (seen < LOOK_AHEAD && log_reader_next(w->reader, &item)) {
         seen += item.kind == LOG_BEGIN;
         earlier += item.kind == LOG_BEGIN && item.txn->time <= w->x->options->until;
     }
-    run_recover(r, NULL); /* the restore needs nothing after the point */
+    run_recover(r, attempt, NULL); /* the restore needs nothing after the point */
     log_txn_name(&w->x->point.next, name);
     log_time_text(w->x->point.next.time, time);
     if (earlier > 1 && earlier > seen / 2) {
@@ -379,9 +381,10 @@ static void point_print_around(struct restore *x)
     const struct point *p = &x->point;
     LOCAL_BUF(lines, RUN_TEXT_MAX);
     LOCAL_BUF(text, RUN_TEXT_MAX);
+    struct attempt attempt = run_attempt(x->r);
     find_put_lines(x->r, p->n_last ? &p->last[p->n_last - 1].place : &p->next.place,
                    p->n_last + RESTORE_SHOWN, &lines);
-    run_recover(x->r, NULL); /* a gap may follow the point */
+    run_recover(x->r, attempt, NULL); /* a gap may follow the point */
     const char *all = buf_cstr(&lines), *after = all;
     for (size_t i = 0; i <= p->n_last && strchr(after, '\n'); i++) { /* the titles come first */
         after = strchr(after, '\n') + 1;

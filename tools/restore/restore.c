@@ -100,8 +100,9 @@ static void restore_warn_of_leftovers(struct restore *x)
 {
     struct run *r = x->r;
     struct server *s = &x->server;
+    struct attempt attempt = run_attempt(r);
     if (!server_ask(r, s, "XA RECOVER")) {
-        run_recover(r, "cannot look for prepared XA transactions");
+        run_recover(r, attempt, "cannot look for prepared XA transactions");
         json_str(&r->json, "prepared_xa", NULL);
     } else {
         json_u64(&r->json, "prepared_xa", r->rows.nrows);
@@ -127,7 +128,7 @@ static void restore_warn_of_leftovers(struct restore *x)
             "scheduled events that came by replication are disabled on %s. If it is to become a source, find them in information_schema.EVENTS, and run ALTER EVENT ... ENABLE",
             s->name);
     }
-    run_recover(r, "cannot look for scheduled events");
+    run_recover(r, attempt, "cannot look for scheduled events");
 }
 
 static void restore_apply(struct restore *x)
@@ -167,10 +168,11 @@ static bool restore_ask_any_cluster(struct restore *x)
         return run_ok(r);
     }
     r->held = NULL;
+    struct attempt attempt = run_attempt(r);
     if (run_read_cluster(r)) {
         spare_check_unknown(x);
     } else {
-        run_recover(r, "the cluster does not say which servers it knows");
+        run_recover(r, attempt, "the cluster does not say which servers it knows");
     }
     gtid_set_free(r->held);
     r->held = archived;

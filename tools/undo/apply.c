@@ -261,9 +261,10 @@ static void put_reverse_change(struct statement *s, uint32_t change, uint8_t (*t
 /* Not every account may set these. */
 static void try_setting(struct undo *u, const char *name, const char *value)
 {
+    struct attempt attempt = run_attempt(u->r);
     if (run_ok(u->r) && !server_ask(u->r, &u->source, "SET SESSION %s = %s", name, value) &&
         u->source.conn && u->r->failure.number) {
-        run_recover(u->r, NULL);
+        run_recover(u->r, attempt, NULL);
     }
 }
 

@@ -189,6 +189,7 @@ static void find_causes(struct undo *u)
         s.n_kinds += kind == s.n_kinds;
     }
     qsort(s.sorted, s.n, sizeof *s.sorted, compare_hashes);
+    struct attempt attempt = run_attempt(u->r);
     struct log_reader *reader = log_reader_open(u->r, &(struct log_start){.place = &u->first.place},
                                                 false);
     struct log_item item;
@@ -207,7 +208,7 @@ static void find_causes(struct undo *u)
         }
     }
     log_reader_close(reader);
-    run_recover(u->r, "cannot find the causes of the conflicts");
+    run_recover(u->r, attempt, "cannot find the causes of the conflicts");
     mem_free(s.sorted);
     mem_free(s.kinds);
     mem_free(s.before);

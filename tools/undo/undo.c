@@ -259,11 +259,11 @@ static void put_json(const struct undo *u, struct json *j)
 /* Lists the conflicts, also those that have led to a refusal. Fails if they stop the undo. */
 static bool report_conflicts(struct undo *u)
 {
-    struct failure failure = u->r->failure;
     if (run_ok(u->r) || (u->refusal && !strcmp(u->refusal, "constraint"))) {
-        run_recover(u->r, NULL);
+        struct cleanup cleanup = run_cleanup_begin(u->r);
+        u->r->must_finish = cleanup.had_to_finish; /* the search may take long */
         conflicts_report(u);
-        u->r->failure = failure;
+        run_cleanup_end(u->r, &cleanup);
     }
     if (u->n_conflicts && !u->options->skip_conflicts) {
         undo_refuse(u, "conflicts",
@@ -365,9 +365,10 @@ static void restore_all(struct undo *u)
     for (uint32_t end = u->n_changes; end > 0 && run_ok(r);) {
         struct range range = next_batch(u, end);
         uint64_t conflicts = u->n_conflicts;
+        struct attempt attempt = run_attempt(r);
         bool is_committed = restore_batch(u, range);
         if (!run_ok(r) && r->failure.number == ER_DEADLOCK && ++tries < TRIES) {
-            run_recover(r, NULL);
+            run_recover(r, attempt, NULL);
             conflicts_keep(u, conflicts);
             server_ask(r, &u->source, "SET " SESSION_TO_COMPARE);
             continue;
@@ -382,7 +383,7 @@ static void restore_all(struct undo *u)
         if (is_committed) {
             u->n_restored += rows_to_restore(u, range);
             note_commit(u);
-            if (range.begin == 0 && run_recover(r, "after the commit")) {
+            if (range.begin == 0 && run_recover(r, attempt, "after the commit")) {
                 u->refusal = NULL;
             }
         }
