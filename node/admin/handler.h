@@ -140,6 +140,8 @@ bool sql_require_role(struct sql_call *call, uint32_t roles);
 /* True: a majority has confirmed that this node is up to date. False: the handler must return; the
  * statement has failed, or will run again when the confirmation has come. */
 bool sql_majority_confirms(struct sql_call *call);
+/* Returns false, with an error, until all members know this feature level. */
+bool sql_require_level(struct sql_call *call, uint32_t level);
 /* Reads a string with the HOST or HOST:PORT of a database server. */
 bool sql_read_server_address(struct sql_call *call, struct env_addr *addr);
 /* Changes the replicated state, and replies when the change is committed: see control_change. */
@@ -184,7 +186,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(show_grants) X(show_users) X(show_settings) X(purge_logs) X(show_create_user) \
     X(set_password) X(rename_user) X(flush_logs) X(kill) X(change_source) X(run_replica) X(reset_replica) X(create_user) X(alter_user) X(drop_user) X(grant) X(revoke) \
     X(check_source) X(release_source) X(check_logs) X(show_all_logs) X(show_events) \
-    X(show_problems) X(show_alarms) X(acknowledge_alarm) X(transfer_leader) X(flush_status) \
+    X(show_problems) X(show_alarms) X(acknowledge_alarm) X(report_loss) X(transfer_leader) X(flush_status) \
     X(show_tokens) X(create_token) X(use_token) X(drop_token) X(expect_member) \
     X(change_member) X(show_handovers) X(show_source) X(alter_handover) X(check_login) X(start_drill) \
     X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events) \

@@ -1,8 +1,11 @@
-/* sql_alarm.c: SHOW ALARMS and ACKNOWLEDGE ALARM. Alarms are part of the replicated state: they are
+/* sql_alarm.c: the statements about alarms. Alarms are part of the replicated state: they are
  * the same on all nodes, and survive restarts. An alarm records an event that somebody must
  * learn about even after it is over. Until then it is also in the list of problems (problems.h). */
 #include "node/admin/handler.h"
 
+#include "raft/core/message.h"
+
+#include <stdio.h>
 #include <string.h>
 
 void sql_show_alarms(struct sql_call *call)
@@ -48,5 +51,30 @@ void sql_acknowledge_alarm(struct sql_call *call)
     uint64_t id;
     if (sql_read_number(call, &id) && sql_expect_end(call)) {
         sql_propose(call, build_acknowledge, &id, sizeof id);
+    }
+}
+
+static bool build_alarm(struct control *control, const void *what, struct reply *reply,
+                        struct buf *entry)
+{
+    (void)control;
+    (void)reply;
+    entry_put_alarm(entry, what);
+    return true;
+}
+
+void sql_report_loss(struct sql_call *call)
+{
+    uint64_t now = env_wall(call->control->loop);
+    struct entry_alarm e = {.verb = ALARM_BEGIN,
+                            .alarm = {.kind = ALARM_LOSS_ACCEPTED, .since = now, .until = now}};
+    const char *risk = sql_take_string(call);
+    sql_need_word(call, "REASON");
+    const char *reason = sql_take_string(call);
+    if (sql_expect_end(call) && sql_require_level(call, LEVEL_TRUST)) {
+        snprintf(e.alarm.source, sizeof e.alarm.source, "%s", call->session->user);
+        snprintf(e.alarm.text, sizeof e.alarm.text, "%s accepted possible data loss (%.150s): %.*s",
+                 call->session->user, reason, (int)strcspn(risk, "\n"), risk);
+        sql_propose(call, build_alarm, &e, sizeof e);
     }
 }

@@ -83,6 +83,7 @@ enum problem_scope {
     K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not come to another one") \
     K(risky_setting, OTHER, SOURCE, 15, "a setting of the source is risky, although commits are protected") \
     K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; stays until it is acknowledged") \
+    K(loss_accepted, OTHER, CLUSTER, 0, "an operator has overridden a refusal with --accept-data-loss; stays until it is acknowledged") \
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; stays until it is acknowledged") \
     K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; stays until it is acknowledged") \
     K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than 10 GB of binlog files beyond their retention; stays until it is acknowledged") \

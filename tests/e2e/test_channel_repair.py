@@ -145,8 +145,8 @@ def test_a_direct_replica_and_a_stopped_one_wait_for_the_operator(world):
         crash(direct, MASTER_INFO)
         check_is_reported(topology, direct, "are lost")
 
-    topology.refused("--yes", "rejoin", direct)
-    topology.ops("rejoin", direct, "--yes")
+    topology.refused("--accept-data-loss", "rejoin", direct, "--yes")
+    topology.ops("rejoin", direct, "--accept-data-loss=test")
     topology.ops("rejoin", stopped)
     for replica in (direct, stopped):
         check_replicates(topology, replica)

@@ -159,7 +159,7 @@ def test_promote_asks_if_the_old_source_would_start_writable(world):
     topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
     topology.refused("takes writes again if it restarts", "promote", "--best")
 
-    topology.promote("--best", "--yes")
+    topology.promote("--best", "--accept-data-loss=test")
     topology.third.start("--read-only=OFF")
     wait_until(lambda: "second_source" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]], 20)
 
@@ -197,7 +197,7 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     source.add_user("web", "ALL ON *.*")
     source.add_user("shop", "USAGE ON *.*")
     source.sql("GRANT inherits TO shop; CREATE USER locked ACCOUNT LOCK; GRANT ALL ON *.* TO locked")
-    topology.refused(r"accounts: shop@%, web@%\.", "prepare", "--auto", "--yes")
+    topology.refused(r"accounts: shop@%, web@%\.", "prepare", "--auto", "--assume=read-only-config")
     topology.refused("web@%", "switch", topology.heir, "--yes")
 
     source.sql("REVOKE READ_ONLY ADMIN ON *.* FROM web")
@@ -214,7 +214,7 @@ def test_a_server_that_ignores_its_persisted_variables_is_refused(topology):
     topology.heir.options.append("--persisted-globals-load=OFF")
     topology.heir.restart()
     wait_until(topology.heir.replicates)
-    topology.refused("persisted_globals_load", "prepare", "--auto", "--yes")
+    topology.refused("persisted_globals_load", "prepare", "--auto", "--assume=read-only-config")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -332,7 +332,7 @@ def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(topology):
     old = topology.source
     with old.connect(user="app", password=PASSWORD) as client:
         client.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, '')")
-        topology.ops("promote", topology.heir, "--force", "--yes")
+        topology.ops("promote", topology.heir, "--force", "--accept-data-loss=test")
         topology.ops("rejoin", old)
         with pytest.raises(SqlError):
             client.sql("XA END 'x'; XA PREPARE 'x'")
@@ -421,7 +421,7 @@ def test_reset_persist_is_noticed(world):
     topology.enable_failover()
     topology.source.sql("RESET PERSIST super_read_only")
     wait_no_failover(topology, "persisted variables")
-    topology.ops("prepare", "--start-read-only", topology.heir, "--yes")
+    topology.ops("prepare", "--start-read-only", topology.heir, "--assume=read-only-config")
     topology.wait_failover_ready()
 
 
@@ -499,7 +499,7 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
     else:
         topology.wait_rewindable()
         old.kill()
-        topology.promote(new, "--yes")
+        topology.promote(new, "--accept-data-loss=test")
         topology.bring_back(old)
     insert(new, 1)
     wait_for(lambda: count(old), 1)
@@ -594,10 +594,10 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
     wait_until(lambda: "gtid_order" in topology.conditions(third))
     second.kill()
     cluster.wait_variable("source_phase", "wait|connecting|preparing")
-    topology.refused("have gone back", "promote", "--best", "--yes")
+    topology.refused("have gone back", "promote", "--best", "--accept-data-loss=test")
     topology.refused("have gone back", "promote", third)
     assert cluster.json("compensate", first.address, third.address, "--target-user", "ops")["servers"][0]["doubt"]
-    topology.promote(third, "--yes", "--wait", 10)
+    topology.promote(third, "--accept-data-loss=test", "--wait", 10)
     insert(third, 4)
     wait_for(lambda: [count(first), count(third)], [4, 4], 20)
 

@@ -9,7 +9,7 @@ def commit_locally(server, text):
 
 
 def examine(topology, server):
-    return topology.cluster.json(*topology.ops_words("check", server, "--yes"))
+    return topology.cluster.json(*topology.ops_words("check", server, "--assume=trusted-host"))
 
 
 def purge(server):
@@ -23,7 +23,7 @@ def test_only_transactions_that_change_no_data_are_filled_in(topology):
     commit_locally(heir, HARMLESS)
     commit_locally(third, f"SET GTID_NEXT = '{third.value('SELECT @@server_uuid')}:7'; BEGIN; COMMIT")
     topology.load().stop()
-    assert f"holdfast source fill {heir.address}" in topology.ops("check", heir, "--yes").out
+    assert f"holdfast source fill {heir.address}" in topology.ops("check", heir, "--assume=trusted-host").out
     topology.ops("rejoin", heir)
 
     before = source.gtids()

@@ -157,7 +157,7 @@ def old_source_is_refused(site, old):
     assert ("errant_replica", old.address) in [(p["kind"], p["subject"]) for p in cluster[2].status()["problems"]]
     # Anybody who may replicate can make the cluster name a host. No password goes there without a confirmation.
     cluster[2].refused("known only from an alarm", *site.check_words(old))
-    assert "cannot rejoin" in cluster[2].holdfast(*site.check_words(old, "--yes"), check=False).out
+    assert "cannot rejoin" in cluster[2].holdfast(*site.check_words(old, "--assume=trusted-host"), check=False).out
     old.sql("STOP REPLICA; RESET REPLICA ALL")
 
     site.commit_some(10)  # MySQL may have caught up while it replicated, and would then lack nothing
@@ -269,7 +269,7 @@ def test_a_replica_with_a_transaction_of_its_own_is_named_and_served(world):
     wait_until(second.replicates, 30)
     source.sql("CREATE DATABASE hf_after")
     second.catch_up(source)
-    assert "so it need not rejoin" in node.holdfast(*site.check_words(second, "--yes")).out
+    assert "so it need not rejoin" in node.holdfast(*site.check_words(second, "--assume=trusted-host")).out
 
     # An empty transaction with that GTID on the source ends the alarm.
     source.sql(f"SET GTID_NEXT = '{own}'; BEGIN; COMMIT; SET GTID_NEXT = 'AUTOMATIC'")

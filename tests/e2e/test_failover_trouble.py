@@ -84,7 +84,7 @@ def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
         topology.cables[source].disconnect()
         topology.cables[source].mend()
         topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-        promotion = world.background(topology.ops, "promote", "--best", "--yes")
+        promotion = world.background(topology.ops, "promote", "--best", "--accept-data-loss=test")
         holds_for(lambda: not promotion.done(), 3)
     promotion.result(60)
     assert topology.change()["to"] == direct.address
@@ -245,7 +245,7 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
     new.catch_up(old)
     old.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    said = cluster.holdfast("source", "promote", new.address, "--target-user", "ops", "--yes").err
+    said = cluster.holdfast("source", "promote", new.address, "--target-user", "ops", "--accept-data-loss=test").err
     assert all(f"`{name}` ENABLE" in said for name in ("once", "stopped", "started"))
     assert new.sql("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'") == [("later",)]
 

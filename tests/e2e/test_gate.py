@@ -198,7 +198,7 @@ def test_a_source_that_was_opened_for_writes_is_never_rewound(world):
     old, good = topology.source, topology.source.gate_file.read_text()
     old.gate_file.write_text(good.replace(PASSWORD, "stale"))
     old.kill()
-    server_command(old, "open", "--writable", "--yes")
+    server_command(old, "open", "--writable", "--accept-data-loss=test")
     old.start()  # its guard hears nothing either
     wait_for(lambda: topology.cluster.variable("source_phase"), "streaming")
     topology.cluster.holdfast("source", "stop", "--yes")
@@ -469,7 +469,7 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     topology = gated(world)
     source, replica = topology.source, topology.heir
     replica.catch_up(source)
-    assert "is not the source" in server_command(replica, "open", "--writable", "--yes", check=False).err
+    assert "is not the source" in server_command(replica, "open", "--writable", "--accept-data-loss=test", check=False).err
     kill_nodes(topology.cluster)
 
     replica.kill()
@@ -493,7 +493,7 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
 
     assert server_command(source, "open", "--writable", check=False).status == 1  # it asks first
     assert not writes(source)
-    server_command(source, "open", "--writable", "--yes")
+    server_command(source, "open", "--writable", "--accept-data-loss=test")
     assert writes(source)
     source.kill()
     source.start()

@@ -211,7 +211,7 @@ def lose_the_nodes_for_good(site):
     machine.run("kill", "-9", machine.property("mariadb", "MainPID"))
     wait_for(lambda: machine.property("mariadb", "SubState"), "start-pre")
     holds_for(lambda: machine.property("mariadb", "SubState") == "start-pre", 5)
-    machine.run("holdfast", "server", "open", "--writable", "--yes")
+    machine.run("holdfast", "server", "open", "--writable", "--accept-data-loss=test")
     wait_until(site.write)
     machine.run("systemctl", "restart", "mariadb")
     assert site.write()
@@ -233,7 +233,7 @@ def uninstall(site):
 def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(site):
     install(site)
     replicas = [site.add_replica(name) for name in ("db2", "db3")]
-    site.ops("prepare", "--auto", *(replica.address for replica in replicas), "--yes")
+    site.ops("prepare", "--auto", *(replica.address for replica in replicas), "--assume=read-only-config")
     site.holdfast("setting", "set", "failover_pause=0")
     wait_for(lambda: site.variable("failover"), "ready")
     wait_for(lambda: site.variable("source_rewindable"), "yes")

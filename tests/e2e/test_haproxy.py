@@ -118,7 +118,7 @@ def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, f
     wait_for(lambda: cluster[1].get(f"/source/{source.address}").status, 503)
     holds_for(lambda: haproxy.up("mysql") == [source.address], 5)
     readers.check()
-    cluster[1].holdfast("source", "release", "--target-user", "ops", "--yes")
+    cluster[1].holdfast("source", "release", "--target-user", "ops", "--accept-data-loss=test")
     writers.check()
 
     mends.append(fault(cluster[1]))

@@ -172,7 +172,7 @@ def test_each_transaction_comes_once_although_eras_overlap(world):
     site.switch(site.heir)  # after an era that has nothing new
     commit_some()
     site.source.kill()
-    site.promote(site.heir, "--yes")
+    site.promote(site.heir, "--accept-data-loss=test")
     site.source.sql("DROP TABLE shop.invoices")
 
     everything = find(site.cluster)

@@ -388,7 +388,7 @@ def test_a_lost_site_that_returns_does_not_open_its_old_source(world):
     for process in (*lost, old, survivor):
         process.kill()
     recover_and_start(survivor)
-    topology.promote(new, "--yes")
+    topology.promote(new, "--accept-data-loss=test")
 
     old.start(wait=False)
     for node in lost:

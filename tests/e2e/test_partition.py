@@ -142,5 +142,5 @@ def test_a_node_that_is_cut_off_alone_does_not_release_a_protected_source(world)
     with world.load(source):
         network.cut(lonely, leader, third)
         wait_until(lambda: dict(lonely.sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
-        lonely.refused("are being acknowledged", "source", "release", "--target-user", "ops", "--yes")
+        lonely.refused("are being acknowledged", "source", "release", "--target-user", "ops", "--accept-data-loss=test")
     assert source.semi_sync()["status"] == "ON"

@@ -471,7 +471,7 @@ def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(w
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
     topology.set("start_read_only=off")
     cluster.holdfast("source", "account", "--remove")  # so the leader cannot finish the change
-    world.start(*cluster[1].command(*topology.ops_words("promote", topology.heir, "--force", "--yes")),
+    world.start(*cluster[1].command(*topology.ops_words("promote", topology.heir, "--force", "--accept-data-loss=test")),
                 env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="promote.log")
     wait_for(lambda: topology.change()["step"], "closed")
     world.background(old.sql, "INSERT INTO d.t VALUES (2)")

@@ -447,10 +447,10 @@ def test_release_needs_no_leader(world):
     assert "quorum lost" in wait_until(lambda: site.problem("no_leader"), 30)["text"]
 
     assert "no longer wait" not in site.release("--target-user", "ops", "--dry-run").text
-    site.node.refused("--yes", "source", "release", "--target-user", "ops")  # is there another source?
+    site.node.refused("--accept-data-loss", "source", "release", "--target-user", "ops")  # is there another source?
     assert site.source.semi_sync()["status"] == "ON" and not commit.done()
 
-    site.release("--target-user", "ops", "--yes")
+    site.release("--target-user", "ops", "--accept-data-loss=test")
     commit.result(10)
 
 

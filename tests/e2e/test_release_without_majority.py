@@ -19,7 +19,7 @@ def release_and_crash(world, down=()):
     for each in (cluster[2], cluster[3], *(topology.servers[n] for n in down)):
         each.kill()
     wait_until(lambda: dict(cluster[1].sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
-    released = cluster[1].holdfast(*topology.ops_words("release", "--yes"))
+    released = cluster[1].holdfast(*topology.ops_words("release", "--accept-data-loss=test"))
     assert ("the release is not marked on" in released.text) == bool(down)
     source.sql("INSERT INTO kept.t VALUES (1)")
     source.kill()
@@ -58,7 +58,7 @@ def test_a_replica_that_was_never_prepared_is_marked_too(topology):
     cluster[2].kill()
     cluster[3].kill()
     wait_until(lambda: dict(cluster[1].sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
-    cluster[1].holdfast(*topology.ops_words("release", "--yes"))
+    cluster[1].holdfast(*topology.ops_words("release", "--accept-data-loss=test"))
     topology.source.kill()
     cluster[1].kill()
     cluster[2].start()
@@ -100,7 +100,7 @@ def test_a_node_that_starts_alone_knows_the_present_source_and_accounts(world):
     cluster[2].start()
     with Session(host=cluster[2].host, port=cluster[2].port, user="late", password=PASSWORD) as session:
         assert session.sql("SELECT 1")
-    cluster[2].holdfast(*topology.ops_words("release", "--yes"))
+    cluster[2].holdfast(*topology.ops_words("release", "--accept-data-loss=test"))
     source.sql("CREATE DATABASE goes_on")
 
 
@@ -118,7 +118,7 @@ def test_a_node_that_has_missed_a_failover_does_not_release_the_old_source(world
             node.kill()
     old.resume()
     lone.start()
-    lone.refused("seem to have promoted", *topology.ops_words("release", "--yes"))
+    lone.refused("seem to have promoted", *topology.ops_words("release", "--accept-data-loss=test"))
     assert old.semi_sync()["status"] == "ON"
     assert not topology.heir.sql("SELECT 1 FROM mysql.user WHERE User = 'holdfast_released'")
 

@@ -251,7 +251,7 @@ def check_noticed(topology, refusal):
     for node in topology.cluster:
         node.resume()
     topology.cluster.leader()
-    old = lose_source(topology, "--yes")
+    old = lose_source(topology, "--accept-data-loss=test")
     result = topology.rewind(old, check=False)
     if result.status == 0:
         assert "may contain commits that returned OK" in result.text

@@ -158,7 +158,7 @@ def test_the_gate_never_cuts_commits_that_returned_without_an_ack(world, how):
     source.sql(insert(2))
     source.kill()
     if how == "opened":
-        server_command(source, "open", "--writable", "--yes")
+        server_command(source, "open", "--writable", "--accept-data-loss=test")
     file, data = tear(source, "hole_in_row")
     server_command(source, "gate")
     assert file.read_bytes() == data and not saved_ends(source)

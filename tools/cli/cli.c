@@ -126,13 +126,14 @@ int cli_list_dry_run(struct cli *cli, const char *sql, const char *key, const ch
     return rv;
 }
 
-int cli_confirm_on_terminal(struct cli *cli, const char *question)
+int cli_confirm_on_terminal(struct cli *cli, const char *warning)
 {
+    report_warn("%s", warning);
     if (cli->options.run.yes || !isatty(STDIN_FILENO)) {
         return OUTCOME_OK;
     }
     int rv = node_connect(&cli->node); /* first, so that nobody answers in vain */
-    return rv || input_confirm("%s", question) ? rv : report_error("nothing was changed");
+    return rv || input_confirm("Continue?") ? rv : report_error("nothing was changed");
 }
 
 int cli_read_status(struct cli *cli, enum status_variable variable, struct result *rows,

@@ -167,9 +167,9 @@ void cli_print_rows(struct cli *cli, const struct result *r, const char *none);
 int cli_list(struct cli *cli, const char *sql, const char *none);
 /* The same for a statement with DRY RUN. As JSON, the rows are the list `key` of an object. */
 int cli_list_dry_run(struct cli *cli, const char *sql, const char *key, const char *none);
-/* Asks before a change that cannot be undone. With --yes, or without a terminal, it does not ask.
+/* Warns of a change that cannot be undone. Asks only at a terminal, and without --yes.
  * Returns OUTCOME_OK, or OUTCOME_FAILED after a "no". */
-int cli_confirm_on_terminal(struct cli *cli, const char *question);
+int cli_confirm_on_terminal(struct cli *cli, const char *warning);
 /* Reads one status variable of the node into `rows`. It is an error if the node lacks it. */
 int cli_read_status(struct cli *cli, enum status_variable variable, struct result *rows,
                     const char **value);

@@ -330,8 +330,8 @@ int cmd_member_accept_loss(struct cli *cli)
         return cli_done(cli, rv,
                         "The cluster would elect a leader that may lack acknowledged commits.");
     }
-    report_warn("unless the source is alive, acknowledged commits may be lost");
-    rv = cli_confirm_on_terminal(cli, "Elect a leader without the missing log entries?");
+    rv = cli_confirm_on_terminal(cli,
+                                 "unless the source is alive, acknowledged commits may be lost");
     return cli_done(cli, rv ? rv : cli_change(cli, "ALTER NODE ACCEPT LOSS"),
                     "This node votes again; holdfast status shows the result.");
 }

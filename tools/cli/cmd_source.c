@@ -180,7 +180,7 @@ int cmd_source_reset(struct cli *cli)
     buf_str(&sql, cli->options.reset.force ? " FORCE" : "");
     int rv = cli_confirm_on_terminal(
         cli,
-        "The cluster forgets all GTIDs, and the replicas of the old history must be built again. Reset?");
+        "the cluster forgets all GTIDs, and the replicas of the old history must be built again");
     return cli_done(cli, rv ? rv : cli_change(cli, buf_cstr(&sql)),
                     "The old binlog files were moved away.");
 }

@@ -111,10 +111,12 @@ int cmd_archive_off(struct cli *cli)
     LOCAL_RESULT(archive);
     int rv = node_query(&cli->node, "SHOW ARCHIVE", &archive);
     const char *url = rows_cell(&archive, 0, "Url");
-    if (!rv && url[0] && !cli->options.run.yes &&
-        !input_confirm("The objects in %s stay, but nothing is added, and replicas no longer get "
-                       "the files that only the archive has. Stop archiving?",
-                       url)) {
+    if (!rv && url[0]) {
+        report_warn(
+            "the objects in %s stay, but nothing is added, and replicas no longer get the files that only the archive has",
+            url);
+    }
+    if (!rv && url[0] && !cli->options.run.yes && !input_confirm("Stop archiving?")) {
         return report_error("nothing was changed; --yes stops archiving without a question");
     }
     return cli_done(cli, rv ? rv : cli_change(cli, "ALTER ARCHIVE OFF"),
@@ -136,8 +138,7 @@ int cmd_archive_forget(struct cli *cli)
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     sql_literal(&sql, "ALTER ARCHIVE FORGET ", cli->words[0]);
     int rv = cli_confirm_on_terminal(
-        cli,
-        "The archived binlog that only this backup needs may then be deleted. Forget the backup?");
+        cli, "the archived binlog that only this backup needs may then be deleted");
     return cli_done(cli, rv ? rv : cli_change(cli, buf_cstr(&sql)),
                     "The base backup is forgotten.");
 }

@@ -238,7 +238,7 @@ const struct command COMMANDS_TABLE[] = {
      "Without options it removes every gate of this machine. No node has to answer. "
      "A running server stays as it is.\n",
      "holdfast server uninstall\n", "", 0, 0, cmd_server_uninstall, COMMAND_NODE_OPTIONAL},
-    {"server open", TASK_BRING_BACK, NULL, "[--server-config FILE] [--writable] [--yes]",
+    {"server open", TASK_BRING_BACK, NULL, "[--server-config FILE] [--writable --accept-data-loss REASON]",
      "open the database server on this machine without any node",
      "For the case that no majority of the nodes answers. "
      "A running server is opened for reading. A waiting gate starts the server, and so do later ones, until a majority answers again.\n"
@@ -247,7 +247,7 @@ const struct command COMMANDS_TABLE[] = {
      "Use it on one server only. It is refused if a majority says that this server is not the source.\n"
      "\n"
      "After a refused rewind, the command lets the server start once without a rewind, closed to ordinary accounts.\n",
-     "holdfast server open\nholdfast server open --writable\n", "", 0, 0, cmd_server_open, COMMAND_NODE_OPTIONAL},
+     "holdfast server open\nholdfast server open --writable --accept-data-loss 'all nodes are lost'\n", "", 0, 0, cmd_server_open, COMMAND_NODE_OPTIONAL},
     {"server gate", TASK_BRING_BACK, "run a server behind the gate, without systemd",
      "[--server-config FILE] [-- COMMAND...]",
      "ask the cluster how the database server on this machine may start",

@@ -1,8 +1,10 @@
 /* options.c: the table of options, and the functions that check and store their values. */
 #include "tools/cli/options.h"
 
+#include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/log/when.h"
+#include "tools/ops/consent.h"
 
 #include <limits.h>
 #include <stddef.h>
@@ -85,6 +87,28 @@ static int option_set_tls_mode(struct cli *cli, const struct option_row *row, co
                      "--%s: unknown mode '%s'; valid modes: disabled, preferred, required, verify_ca, verify_identity",
                      row->name, value)
                : OUTCOME_OK;
+}
+
+static int option_add_fact(struct cli *cli, const struct option_row *row, const char *value)
+{
+    char *assumed = cli->options.run.assumed;
+    _Static_assert(sizeof cli->options.run.assumed > 2 * sizeof ALL_FACTS, "room for all facts");
+    LOCAL_STR(word) = mem_printf(" %s ", value);
+    if (strchr(value, ' ') || !strstr(" " ALL_FACTS " ", word)) {
+        return report_usage("--%s: unknown fact '%s'; valid facts: " ALL_FACTS, row->name, value);
+    }
+    if (!strstr(assumed, word)) {
+        strcat(assumed, word);
+    }
+    return OUTCOME_OK;
+}
+
+/* Without this check, `--accept-data-loss --dry-run` would be a real run. */
+static int option_set_loss_reason(struct cli *cli, const struct option_row *row, const char *value)
+{
+    cli->options.run.loss_reason = value;
+    return value[0] && value[0] != '-' ? OUTCOME_OK
+                                       : report_usage("--%s: missing reason", row->name);
 }
 
 static int option_set_port(struct cli *cli, const struct option_row *row, const char *value)
@@ -214,6 +238,11 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define HAS_DRY_RUN \
     "compensate, source fill, source protect, source release, source rewind, source drill, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, member accept-loss, " CHANGES_ROLES \
     ", " ACCOUNT ", " MEMBER_CHANGES ", " INSTALLS
+#define ASKS_FOR_FACTS \
+    "compensate, source check, source fill, source protect, source release, restore, " CHANGES_ROLES
+#define MAY_LOSE_DATA \
+    "compensate, source protect, source release, server open, source rejoin, replica move, " SWITCH \
+    ", " PROMOTE
 #define ASKS \
     "compensate, source check, source fill, source protect, source release, source stop, source reset, source drill, server open, log purge, undo, restore, archive off, archive forget, recover, member accept-loss, " CHANGES_ROLES
 
@@ -494,7 +523,13 @@ const struct option_row OPTIONS[] = {
      FLAG(options.force_restart)},
     {0, "dry-run", NULL, "only show what would be done", HAS_DRY_RUN, "",
      FLAG(options.run.dry_run)},
-    {0, "yes", NULL, "do not ask; answer all questions with yes", ASKS, "", FLAG(options.run.yes)},
+    {0, "yes", NULL, "print warnings, but do not ask whether to continue", ASKS, "",
+     FLAG(options.run.yes)},
+    {0, "assume", "FACT", "confirm a fact that the command cannot check; its question names FACT",
+     ASKS_FOR_FACTS, ALL_FACTS, option_add_fact, 0},
+    {0, "accept-data-loss", "REASON",
+     "continue although transactions may be lost; the cluster records REASON", MAY_LOSE_DATA, "",
+     option_set_loss_reason, 0},
     {0, "help", NULL, "show this help, or that of a command", NULL, "", FLAG(help)},
     {'V', "version", NULL, "show the version of this program", NULL, "", FLAG(version)},
 };

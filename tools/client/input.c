@@ -85,6 +85,12 @@ int input_open_terminal(void)
     return fd >= 0 || is_stdin_reserved ? fd : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
 }
 
+bool input_has_terminal(void)
+{
+    int fd = input_open_terminal();
+    return fd >= 0 && !close(fd);
+}
+
 bool input_confirm(const char *fmt, ...)
 {
     va_list ap;

@@ -34,7 +34,6 @@ int input_open_terminal(void);
 
 /* Asks a yes-or-no question on the terminal. Without a terminal the answer is no. */
 bool input_confirm(const char *fmt, ...) PRINTF_LIKE(1);
-/* the beginning of a question that warns, as report_warn begins */
-#define INPUT_WARNING "holdfast: warning: "
+bool input_has_terminal(void);
 
 #endif

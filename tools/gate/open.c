@@ -3,12 +3,13 @@
  * Happy path: write the marker, which a waiting gate and later ones obey if no majority answers.
  * If the server runs, open it through the local account.
  *
- * Failure mode: a second source. So --writable asks first, and is refused if a majority answers and
- * says that this server is not the source. */
+ * Failure mode: a second source. So --writable needs --accept-data-loss, and is refused if a
+ * majority answers and says that this server is not the source. */
 #include "tools/gate/gate.h"
 
 #include "tools/gate/ask.h"
 #include "tools/gate/start.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/semi_sync.h"
 
 #include <inttypes.h>
@@ -27,12 +28,11 @@ static bool open_confirm_writable(struct run *r, const struct local_server *s)
             " is not the source (role: %s). To make it the source: holdfast source switch, or holdfast source promote",
             s->server_id, SERVER_ROLE_NAMES[state.role]);
     }
-    return run_confirm(
-               r,
-               "Commits will return without an ACK, also those that wait now. If the cluster has promoted another server, there will be two sources. Make server %" PRIu32
-               " writable?",
-               s->server_id) ||
-           run_fail(r, "nothing was changed; confirm on a terminal, or with --yes");
+    return consent_loss(
+        r,
+        "commits on server %" PRIu32
+        " will return without an ACK, including those that wait now. If the cluster has promoted another server, there will be two sources",
+        s->server_id);
 }
 
 static void open_running(struct run *r, const struct local_server *s, bool writable)

@@ -14,6 +14,7 @@
 #include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/copy.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/events.h"
@@ -150,10 +151,10 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
         out_text(&loss, "  its replication from ", s->source, "");
         buf_str(&loss, s->delay ? ", with its delay and its relay log\n" : "\n");
     }
-    if (r->options.dry_run || r->options.yes) {
+    if (r->options.dry_run) {
         run_print(r, &loss);
-    } else if (!run_confirm(r, "%sContinue?", buf_cstr(&loss))) {
-        run_fail(r, "nothing was changed. %sTo confirm that, give --yes", buf_cstr(&loss));
+    } else {
+        consent_continue(r, "%.*s", (int)loss.len - 1, buf_cstr(&loss));
     }
     return true;
 }

@@ -8,7 +8,7 @@
 #include "tools/ops/candidate.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/difference.h"
 
 #include <inttypes.h>
@@ -47,14 +47,12 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     c->lacks = d.n_lacking;
 }
 
-/* Asks whether to promote a server that may lack rows, and clears `finding` after a yes. The
- * operator may know that nothing is missing, or may prefer a loss to an outage. */
-static void candidate_confirm_doubt(struct run *r, const struct server *s, char *finding)
+/* A server may lack rows. The operator may know that nothing is missing, or may prefer a loss to an
+ * outage. Moves the finding to `doubts`. */
+static void candidate_take_doubt(char *finding, struct buf *doubts)
 {
-    if (finding[0] &&
-        run_confirm(r, INPUT_WARNING "%s: %s.\nPromote it all the same?", s->name, finding)) {
-        finding[0] = 0;
-    }
+    buf_printf(doubts, "%s%s", doubts->len && finding[0] ? "; " : "", finding);
+    finding[0] = 0;
 }
 
 static bool candidate_check(struct run *r, const struct candidate_options *options, bool planned,
@@ -66,6 +64,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             .urgent = !planned,
                             .accept_own = options->accept_own};
     LOCAL_BUF(against, RUN_TEXT_MAX);
+    LOCAL_BUF(doubts, RUN_TEXT_MAX);
     if (run_ok(r) && server_is_source(r, s)) {
         return run_fail(r,
                         s->channels
@@ -82,12 +81,15 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
         known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
     }
     if (!planned && !options->best) {
-        candidate_confirm_doubt(r, s, in.found[CONDITION_restart]);
-        candidate_confirm_doubt(r, s, in.found[CONDITION_gtid_order]);
+        candidate_take_doubt(in.found[CONDITION_restart], &doubts);
+        candidate_take_doubt(in.found[CONDITION_gtid_order], &doubts);
     }
     if (inspect_objects(&in, DANGER_FAILOVER, planned ? CONDITION_DELAYS : CONDITION_BLOCKS,
                         &against)) {
         return run_fail(r, "%s cannot become the source: %s", s->name, buf_cstr(&against));
+    }
+    if (doubts.len && !consent_loss(r, "%s: %s", s->name, buf_cstr(&doubts))) {
+        return false;
     }
     if (!options->best) {
         inspect_warn(s, &in);

@@ -16,6 +16,7 @@
 
 #include "protocol/admin/node_id.h"
 #include "protocol/base/mem.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/missed.h"
 #include "tools/ops/replica.h"
@@ -184,25 +185,24 @@ static bool channel_can_refetch(struct run *r, const struct server *s)
 
 static bool channel_check_reset(struct run *r, const struct server *s, uint32_t notes)
 {
-    const char *doubt =
-        s->channels
-            ? "it does not read from a node by GTID, so its relay log may have transactions that the cluster lacks"
-            : "its source, account, TLS options and filters by server or domain id are lost";
     if (!channel_can_refetch(r, s)) {
         run_fail(
             r,
             "the replication files of %s are damaged, and the cluster has purged transactions that it has not applied. Rebuild it: holdfast replica add %s --replace",
             s->name, s->name);
-    } else if (!channel_reads_from_node(r, s, notes) &&
-               (r->options.unattended ||
-                !run_confirm(r, "The replication files of %s are damaged, and %s. Reset them?",
-                             s->name, doubt))) {
-        run_fail(
-            r,
-            "the replication files of %s are damaged, and %s. To reset them: holdfast source rejoin %s --yes",
-            s->name, doubt, s->name);
     }
-    return run_ok(r);
+    if (!run_ok(r) || channel_reads_from_node(r, s, notes)) {
+        return run_ok(r);
+    }
+    return s->channels
+               ? consent_loss(
+                     r,
+                     "the replication files of %s are damaged, and it does not read from a node by GTID. holdfast source rejoin %s resets them, but its relay log may have transactions that the cluster lacks",
+                     s->name, s->name)
+               : consent_continue(
+                     r,
+                     "the replication files of %s are damaged. holdfast source rejoin %s resets them, but its source, account, TLS options and filters by server or domain id are lost",
+                     s->name, s->name);
 }
 
 /* ---- changes ---- */

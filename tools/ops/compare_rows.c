@@ -18,6 +18,7 @@
 #include "tools/ops/compare_impl.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/exact.h"
 #include "tools/ops/replica.h"
 
@@ -185,14 +186,12 @@ static void rows_ask_size(struct comparison *c, struct table_part *part)
     if (part->has_snapshots || rows_is_brief(part)) {
         return;
     }
-    if (r->options.unattended ||
-        !run_confirm(r, "Writes to %s on the source wait while its %llu rows are read. Continue?",
-                     part->quoted, rows)) {
-        c->needs_person = true;
-        run_fail(
+    if (run_ok(r) &&
+        !consent_continue(
             r,
             "%s is not InnoDB, so writes to it would wait while the source reads its %llu rows. At a quiet time, run: holdfast source rejoin %s --yes",
-            part->quoted, rows, c->replica->name);
+            part->quoted, rows, c->replica->name)) {
+        c->needs_person = true;
     }
 }
 

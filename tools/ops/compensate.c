@@ -19,6 +19,7 @@
 
 #include "tools/ops/advice.h"
 #include "tools/ops/channel_repair.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/missed.h"
 #include "tools/ops/own_id.h"
@@ -217,10 +218,9 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
     }
     replica_find_node(r, s, &r->node->conn_addr, &node);
     server_find_plugin(r, s);
-    if (d->diverges && !dry &&
-        !run_confirm(r, "%s has %" PRIu64 " transactions that the cluster does not hold. Continue?",
-                     s->name, d->n_errant)) {
-        run_fail(r, "nothing was changed; --yes continues without asking");
+    if (d->diverges && !dry) {
+        consent_continue(r, "%s has %" PRIu64 " transactions that the cluster does not hold",
+                         s->name, d->n_errant);
     }
     run_say(r, dry ? "Would run there:" : "Running there:");
     if (s->semi_sync_on) { /* only then: the account need not be allowed to set variables */

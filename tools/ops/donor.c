@@ -10,6 +10,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/ops/compare.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/inspect.h"
 
 enum {
@@ -107,12 +108,9 @@ static void donor_confirm_source(struct copy *c)
                     "WHERE VARIABLE_NAME = 'clone_block_ddl' AND VARIABLE_VALUE = 'ON'")))) {
         harm = "DDL there waits until the copy is complete";
     }
-    if (harm && !r->options.dry_run &&
-        !run_confirm(r, "The donor %s is the source. %s. Continue?", d->name, harm)) {
-        run_fail(
-            r,
-            "nothing was changed: the donor %s is the source. %s.\nName a replica with --from, or confirm with --yes",
-            d->name, harm);
+    if (harm && !r->options.dry_run) {
+        consent_continue(r, "the donor %s is the source. %s. --from names a replica instead",
+                         d->name, harm);
     }
 }
 

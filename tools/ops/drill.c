@@ -4,6 +4,7 @@
 #include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
+#include "tools/ops/consent.h"
 
 #include <string.h>
 
@@ -17,13 +18,10 @@ static enum drill_state drill_state(struct run *r)
 void drill_failover(struct run *r)
 {
     bool dry = r->options.dry_run;
-    if (run_connect(r) && run_read_cluster(r) && !dry &&
-        !run_confirm(
+    if (run_connect(r) && run_read_cluster(r) && !dry) {
+        consent_continue(
             r,
-            "A drill really changes the source, and clients cannot write for a moment. Continue?")) {
-        run_fail(
-            r,
-            "nothing was changed. A drill really changes the source: confirm it with --yes, or only check with --dry-run");
+            "a drill really changes the source, and clients cannot write for a moment. --dry-run only checks");
     }
     /* Sent only once: a second drill would change the source again. */
     if (!run_try(r, dry ? "START DRILL DRY RUN" : "START DRILL")) {

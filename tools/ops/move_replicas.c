@@ -22,7 +22,7 @@
 
 #include "protocol/admin/conditions.h"
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/inspect.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/cluster_verdict.h"
@@ -128,13 +128,10 @@ static bool moving_was_stopped_by_us(struct moving *m)
     if (!(m->known.unfinished & UNFINISHED_MOVE) || (s->connected && !s->applies)) {
         return false;
     }
-    if (!s->applies && !s->io_errno && !m->r->options.dry_run &&
-        !run_confirm(m->r,
-                     "The replication of %s is stopped, perhaps by an interrupted move. Start it?",
-                     s->name)) {
-        run_fail(
+    if (!s->applies && !s->io_errno && !m->r->options.dry_run) {
+        consent_continue(
             m->r,
-            "the replication of %s is stopped, by an interrupted move or by a person. If it may run, give --yes",
+            "the replication of %s is stopped, by an interrupted move or by an operator. This command starts it",
             s->name);
     }
     return true;
@@ -305,8 +302,8 @@ static void moving_check_way_back(struct moving *m)
         s->name);
     if (!m->keeps_relay_log && r->options.dry_run) {
         report_warn("%s", risk);
-    } else if (!m->keeps_relay_log && !run_confirm(r, INPUT_WARNING "%s.\nContinue?", risk)) {
-        run_fail(r, "%s. To accept that, give --yes", risk);
+    } else if (!m->keeps_relay_log) {
+        consent_continue(r, "%s", risk);
     }
 }
 

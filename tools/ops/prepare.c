@@ -11,6 +11,7 @@
 #include "protocol/base/mem.h"
 #include "tools/client/redeem.h"
 #include "tools/ops/candidate.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/failover_account.h"
 #include "tools/ops/read_only.h"
 #include "tools/ops/semi_sync.h"
@@ -116,22 +117,17 @@ static void prepare_confirm_start(struct run *r, struct prepared_server *e)
         (s->flavour == FLAVOUR_MARIADB && s->read_only && server_value(r, s, from_file)[0])) {
         return;
     }
-    if (run_confirm(r, "Does the configuration file of %s have read_only = ON?", s->name)) {
-        return;
-    }
     /* After server install --dir, the cluster has the gate's account, but has not heard from it. */
     LOCAL_STR(sql) = mem_printf("SHOW GRANTS FOR '" GATE_USER_FORMAT "'", s->server_id);
-    if (run_try(r, sql)) {
-        run_fail(
-            r,
-            "%s has to start read-only, and has not started through its gate yet.\nRestart it with holdfast server gate, as holdfast server install has printed. Then run this command again.\nOr put read_only = ON into its configuration file, and confirm it with --yes; no restart is needed",
-            s->name);
-    } else {
-        run_fail(
-            r,
-            "%s has to start read-only, or it could take writes beside a new source.\nRun source prepare without --auto and --start-read-only, and install the gate as it says. Or put read_only = ON into the configuration file of every server, also the source's, and confirm it with --yes; no restart is needed",
-            s->name);
-    }
+    LOCAL_STR(question) = mem_printf("Does the configuration file of %s have read_only = ON?",
+                                     s->name);
+    consent_fact(
+        r, FACT_READ_ONLY_CONFIG, question,
+        "%s has to start read-only, %s\nOr put read_only = ON into its configuration file; no restart is needed",
+        s->name,
+        run_try(r, sql)
+            ? "and has not started through its gate yet.\nRestart it with holdfast server gate, as holdfast server install has printed. Then run this command again."
+            : "or it could take writes beside a new source.\nRun source prepare without --auto and --start-read-only, and install the gate as it says.");
 }
 
 static void prepare_forget(struct run *r, const struct known_server *k)

@@ -8,8 +8,8 @@
  */
 #include "tools/ops/procedures.h"
 
-#include "tools/client/input.h"
 #include "tools/ops/candidate.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/copy.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/source_change.h"
@@ -34,22 +34,17 @@ struct promotion {
     bool has_ended_dumps;
 };
 
-/* Asks unless the old source is known to be unable to commit without the cluster. */
+/* Needs consent unless the old source is known to be unable to commit without the cluster. */
 static void promote_confirm_unfenced(struct promotion *p)
 {
     struct run *r = p->r;
     run_read_status(r); /* a candidate may just have told of a release */
     p->fenced = run_status_is_yes(r, STATUS_source_fenced);
     const char *reason = run_status(r, STATUS_source_fenced_reason);
-    if (!p->fenced &&
-        !run_confirm(
+    if (!p->fenced) {
+        consent_loss(
             r,
-            INPUT_WARNING
-            "%s. It may have commits that the cluster lacks, and the new source will lack them too.\nIs %s down, and unable to restart or to be reached by clients?",
-            reason, p->from)) {
-        run_fail(
-            r,
-            "%s. It may have commits that the cluster lacks, and the new source would lack them too.\nMake sure that %s is dead, and kept from starting or out of the clients' reach; then give --yes",
+            "%s. It may have commits that the cluster lacks, and the new source would lack them too.\nMake sure that %s is down, and cannot restart or be reached by clients",
             reason, p->from);
     }
 }

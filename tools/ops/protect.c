@@ -17,9 +17,9 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/client/input.h"
 #include "tools/client/progress.h"
 #include "tools/ops/cluster_account.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/direct_replicas.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/missed.h"
@@ -115,15 +115,11 @@ static void protect_check_server(struct protection *p)
 static void protect_confirm_replica(struct run *r, struct server *s)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    if (server_look_at_replication(r, s) && s->channels &&
-        !run_confirm(
-            r,
-            "%s is a replica of %s. Protect the server that clients write to. Do clients really write to %s?",
-            s->name, s->source, s->name)) {
+    if (server_look_at_replication(r, s) && s->channels) {
         replica_put_detach(s, &sql);
-        run_fail(
-            r,
-            "nothing was changed: %s is a replica of %s. If it is the new source, run there first:\n%sIf clients write to it although it is a replica: --yes",
+        consent_fact(
+            r, FACT_TAKES_WRITES, "Do clients write to this replica?",
+            "%s is a replica of %s. If it is the new source, run there first:\n%sOtherwise, protect the server that clients write to",
             s->name, s->source, buf_cstr(&sql));
     }
 }
@@ -169,19 +165,14 @@ static void protect_check_is_complete(struct protection *p)
             "%s still has its channel to %s. A restart would start it, and old transactions could overwrite new ones. Run there first:\n%s",
             s->name, s->source, buf_cstr(&sql));
     } else if (doubt) {
-        run_fail(
-            r,
-            "%s must not become the source: %s.\nChoose another server. Only if there is none, and you accept the loss, let the cluster forget that:\n"
-            "  holdfast sql \"ALTER SERVER %" PRIu32
-            " SET filtered = 0, candidate = 0, address = ''\"",
-            s->name, doubt, s->server_id);
-    } else if (missed_gtids_went_back(r, s) && !server_is_source(r, s) &&
-               !run_confirm(r,
-                            INPUT_WARNING MISSED_GTIDS_WENT_BACK
-                            ".\nHas %s applied all that it could read?",
-                            s->name)) {
-        run_fail(r, MISSED_GTIDS_WENT_BACK ". If %s has applied all that it could read: --yes",
-                 s->name);
+        consent_loss(r,
+                     "%s should not become the source: %s.\nChoose another server, if there is one",
+                     s->name, doubt);
+        known_server_alter(r, s->server_id, "SET filtered = 0, candidate = 0, address = ''");
+    } else if (missed_gtids_went_back(r, s) && !server_is_source(r, s)) {
+        consent_loss(
+            r, MISSED_GTIDS_WENT_BACK ". Make sure that %s has applied all that it could read",
+            s->name);
     }
 }
 
@@ -208,10 +199,10 @@ static void protect_confirm_init_file(struct protection *p)
     LOCAL_STR(danger) = mem_printf(
         "%s has the init_file %s. A write there would wait for an ACK before the cluster can connect, so the server would not start.\nIf the file writes, put SET sql_log_bin = 0; into its first line",
         s->name, file);
-    if (file[0] && (r->options.dry_run || r->options.yes)) {
+    if (file[0] && r->options.dry_run) {
         report_warn("%s", danger);
-    } else if (file[0] && !run_confirm(r, "%s. Is the file safe?", danger)) {
-        run_fail(r, "nothing was changed: %s. Then give --yes", danger);
+    } else if (file[0]) {
+        consent_fact(r, FACT_SAFE_INIT_FILE, "Is the file safe?", "%s", danger);
     }
 }
 
@@ -230,10 +221,12 @@ static void protect_ask_durable(struct protection *p)
     if (!relaxed.len) {
         return;
     }
-    p->durable = run_confirm(
+    struct attempt attempt = run_attempt(p->r);
+    p->durable = consent_continue(
         p->r,
-        "%s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\n1 is safe, but costs a sync to disk for each group of commits. Set %s to 1?",
+        "%s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\nThis command sets %s to 1, which costs a sync to disk for each group of commits",
         buf_cstr(&relaxed), p->s->name, them);
+    run_recover(p->r, attempt, NULL);
     if (!p->durable) {
         report_warn(
             "%s at %s, so commits are not protected: if that server crashes, it may lose its last transactions. --yes sets %s to 1",

@@ -13,6 +13,7 @@
  *   learns of the release from its marks (release_mark.h). */
 #include "tools/ops/procedures.h"
 
+#include "tools/ops/consent.h"
 #include "tools/ops/failover_account.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/read_only.h"
@@ -113,14 +114,10 @@ static bool release_check_no_other_source(struct run *r)
     if (has_majority) {
         run_read_changes(r);
         run_check_no_change(r);
-    } else if (
-        !r->options.dry_run &&
-        !run_confirm(
+    } else if (!r->options.dry_run) {
+        consent_loss(
             r,
-            "No majority of the nodes answers here. If they run elsewhere, they may have promoted another server.\nThey may also do that later, if they return without this node, and this command cannot reach the candidates now. New commits would then be missing on the new source.\nAre you sure that no replica has become the source?")) {
-        run_fail(
-            r,
-            "nothing was changed: no majority of the nodes answers here. If they run elsewhere, they may have promoted another server.\nMake sure that no replica has become the source, and then give --yes");
+            "no majority of the nodes answers here. If they run elsewhere, they may have promoted another server.\nThey may also do that later, if they return without this node and this command cannot reach the candidates now. New commits would then be missing on the new source.\nMake sure that no replica has become the source");
     }
     return has_majority;
 }

@@ -2,6 +2,7 @@
 #include "tools/ops/replica.h"
 
 #include "tools/ops/channel_repair.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/difference.h"
 #include "tools/ops/missed.h"
 #include "tools/ops/own_id.h"
@@ -84,14 +85,11 @@ static bool replica_confirm_relay_log(struct run *r, struct server *s)
         return run_ok(r);
     }
     gtid_lacking_print(only, r->held, NAMED_MAX, &named);
-    return run_confirm(
-               r, "The relay log of %s has transactions that the cluster lacks (%s). Discard them?",
-               s->name, buf_cstr(&named)) ||
-           run_fail(
-               r,
-               "the relay log of %s has transactions that the cluster lacks (%s), and would be deleted.\n"
-               "If the old source was protected, no client has heard OK for them. Otherwise save the relay log first. Then give --yes",
-               s->name, buf_cstr(&named));
+    return consent_loss(
+        r,
+        "the relay log of %s has transactions that the cluster lacks (%s), and would be deleted.\n"
+        "If the old source was protected, none of these commits has returned to a client. Otherwise save the relay log first",
+        s->name, buf_cstr(&named));
 }
 
 /* ---- pointing ---- */

@@ -9,7 +9,6 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
 #include "tools/client/progress.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/revert.h"
@@ -150,7 +149,7 @@ bool run_fail_version(struct run *r, const char *what)
         what);
 }
 
-/* ---- output, and questions ---- */
+/* ---- output ---- */
 
 void run_print(const struct run *r, struct buf *text)
 {
@@ -191,13 +190,6 @@ void run_done(struct run *r, const char *fmt, ...)
         buf_str(&text, "\n");
         run_print(r, &text);
     }
-}
-
-bool run_confirm(const struct run *r, const char *fmt, ...)
-{
-    LOCAL_BUF(question, RUN_TEXT_MAX);
-    BUF_FORMAT(&question, fmt);
-    return run_ok(r) && (r->options.yes || input_confirm("%s", buf_cstr(&question)));
 }
 
 /* ---- statements ---- */

@@ -29,10 +29,13 @@ enum { RUN_TEXT_MAX = 1 << 20 }; /* bytes of a statement or a list */
 struct run_options {
     bool json;       /* print nothing but one JSON document, at the end */
     bool dry_run;    /* print the statements, and change nothing */
-    bool yes;        /* the answer to every question */
     bool unattended; /* a node has started this program, not a person */
     unsigned wait;   /* seconds that replace the timeout of each wait; 0: not given */
     const char *via; /* the address at which database servers reach a node; NULL: not given */
+    /* see consent.h */
+    bool yes;
+    char assumed[128];       /* the facts of --assume */
+    const char *loss_reason; /* --accept-data-loss; NULL: not given */
     /* the account on the database servers */
     const char *user, *password_file;
     struct tls_choice tls;
@@ -131,7 +134,7 @@ struct cleanup {
 struct cleanup run_cleanup_begin(struct run *r);
 void run_cleanup_end(struct run *r, const struct cleanup *cleanup);
 
-/* ---- output, and questions; nothing is printed after a failure ---- */
+/* ---- output; nothing is printed after a failure ---- */
 
 void run_say(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* one line */
 void run_print(const struct run *r, struct buf *text); /* whole lines, which are escaped already */
@@ -140,8 +143,6 @@ void run_print(const struct run *r, struct buf *text); /* whole lines, which are
 void run_show(struct run *r, const char *where, const char *fmt, ...) PRINTF_LIKE(3);
 /* the final message of a procedure that has succeeded */
 void run_done(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
-/* Asks a yes-or-no question. The answer is yes with --yes, and no without a terminal. */
-bool run_confirm(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 
 /* ---- signals and waiting ---- */
 

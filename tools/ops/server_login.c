@@ -4,6 +4,7 @@
 
 #include "protocol/admin/problem_kinds.h"
 #include "tools/client/input.h"
+#include "tools/ops/consent.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -54,14 +55,10 @@ static void login_confirm_unverified(struct run *r, const struct env_addr *addr)
     char name[SERVER_NAME_SIZE];
     env_addr_format(addr, name, sizeof name);
     if (tls_choice_mode(&r->options.tls) < TLS_VERIFY_CA && login_has_alarm(r, name) &&
-        !login_is_known(r, name) &&
-        !run_confirm(
-            r,
-            "%s is known only from an alarm, and its certificate is not verified. Is it your server, and may it receive the password?",
-            name)) {
-        run_fail(
-            r,
-            "no password was sent to %s: it is known only from an alarm, and its certificate is not verified.\nVerify it with --target-ssl-ca, or confirm with --yes that it is your server",
+        !login_is_known(r, name)) {
+        consent_fact(
+            r, FACT_TRUSTED_HOST, "Is it your server, and may it receive the password?",
+            "%s is known only from an alarm, and its certificate is not verified (--target-ssl-ca)",
             name);
     }
 }

@@ -6,6 +6,7 @@
 #include "tools/ops/procedures.h"
 
 #include "tools/ops/candidate.h"
+#include "tools/ops/consent.h"
 #include "tools/ops/events.h"
 #include "tools/ops/own_transactions.h"
 #include "tools/ops/replica.h"
@@ -44,13 +45,10 @@ static void switch_check_cluster(struct run *r, const char *from)
 
 static void switch_confirm_no_account(struct run *r)
 {
-    if (!r->options.dry_run && !run_status_is_yes(r, STATUS_failover_account) &&
-        !run_confirm(
+    if (!r->options.dry_run && !run_status_is_yes(r, STATUS_failover_account)) {
+        consent_continue(
             r,
-            "The cluster has no account for failovers. If this command is killed, clients cannot write until somebody runs holdfast source resume. Continue?")) {
-        run_fail(
-            r,
-            "the cluster has no account for failovers (holdfast source prepare creates it).\nSo if this command is killed, clients cannot write until somebody runs holdfast source resume. --yes accepts that");
+            "the cluster has no account for failovers (holdfast source prepare creates it).\nIf this command is killed, clients cannot write until an operator runs holdfast source resume");
     }
 }
 
@@ -107,15 +105,10 @@ static void switch_confirm_direct_replicas(struct run *r, struct source_change *
     if (!has_others) {
         return;
     }
-    report_warn(
-        "%s runs with %s = OFF, so its direct replicas would miss all transactions of the new source",
+    consent_continue(
+        r,
+        "%s runs with %s = OFF, so its direct replicas would miss all transactions of the new source. Move them below the nodes first: holdfast replica move HOST",
         c->from, server_log_updates_name(&c->old));
-    if (!run_confirm(r, "Continue without these replicas?")) {
-        run_fail(
-            r,
-            "nothing was changed. Move the replicas of %s below the nodes first: holdfast replica move HOST. --yes continues without them",
-            c->from);
-    }
 }
 
 /* Waits until the new source has nearly caught up. During the switchover, clients cannot write

@@ -13,6 +13,7 @@
  * cases a new run continues, because the server is then simply a newer backup. */
 #include "tools/restore/restore_impl.h"
 
+#include "tools/ops/consent.h"
 #include "tools/ops/replica.h"
 
 #include <inttypes.h>
@@ -41,13 +42,11 @@ static bool restore_remove_old_channel(struct restore *x)
     if (!s->channels) {
         return run_ok(r);
     }
-    if (!run_confirm(r,
-                     "%s has a stopped replication channel to %s. Remove it, with its relay log?",
-                     s->name, s->source)) {
-        return run_fail(
+    if (!consent_continue(
             r,
-            "%s has a stopped replication channel to %s, which would take it past the point. Nothing was changed; --yes removes that channel",
-            s->name, s->source);
+            "%s has a stopped replication channel to %s, which would take it past the point. The restore removes that channel, with its relay log",
+            s->name, s->source)) {
+        return false;
     }
     return server_change(r, s, "RESET %s ALL", server_replica_word(s)) && server_look(r, s);
 }

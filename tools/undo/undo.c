@@ -13,6 +13,8 @@
  * repeats the transaction. */
 #include "tools/undo/undo_impl.h"
 
+#include "tools/ops/consent.h"
+
 #include <unistd.h>
 
 enum {
@@ -456,9 +458,7 @@ static void undo_steps(struct undo *u)
         if (!r->options.dry_run) {
             run_done(r, "Nothing was changed. To do this, add --apply.");
         }
-    } else if (!run_confirm(r, "Change these rows on %s?", u->source.name)) {
-        run_fail(r, "the undo was not confirmed. In a script, give --yes");
-    } else {
+    } else if (consent_continue(r, "the undo changes rows on %s", u->source.name)) {
         restore_all(u);
         say_result(u);
     }

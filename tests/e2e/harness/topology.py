@@ -97,7 +97,7 @@ class Topology:
 
     def prepare(self):
         """MariaDB and MySQL 5.7 would forget their protection in a restart, so `promote` would ask."""
-        read_only = ["--start-read-only", "--yes"] if self.source.has_old_words else []
+        read_only = ["--start-read-only", "--assume=read-only-config"] if self.source.has_old_words else []
         self.ops("prepare", self.heir, self.third, *read_only)
         # The leader stores the settings that protect has made a moment after that command has ended.
         not_stored = re.compile("not endless|not been checked")
@@ -105,7 +105,7 @@ class Topology:
         return self
 
     def enable_failover(self):
-        self.ops("prepare", "--auto", self.heir, self.third, "--yes")
+        self.ops("prepare", "--auto", self.heir, self.third, "--assume=read-only-config")
         self.wait_failover_ready()
 
     def wait_failover_ready(self):
