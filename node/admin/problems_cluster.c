@@ -382,6 +382,11 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             p,
             "If the source has changed, look for missing transactions in the old source's binlog and in the nodes' salvage directories (mysqlbinlog). No old source is rewound until you acknowledge the alarm",
             "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->kind == ALARM_KEY_CHANGED) {
+        problem_advise(
+            p,
+            "Compare the fingerprint with the key on that host (holdfast server trust --help). If they are equal, trust the key",
+            "holdfast server trust %s %s", a->source, a->to);
     } else if (a->kind == ALARM_HOLD_GIVEN_UP) {
         problem_advise(
             p,

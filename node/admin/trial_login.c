@@ -107,7 +107,7 @@ static void trial_begin(struct sql_call *call, const struct client_handler *hand
         (void)source_candidate(settings, 0, &link.addr);
     }
     env_addr_format(addr ? addr : &link.addr, r->address, sizeof r->address);
-    r->client = client_open(call->control->loop, settings, cluster_seal_key(call->control->cluster),
+    r->client = client_open(call->control->loop, settings, call->control->cluster,
                             addr ? addr : &link.addr, handler, r);
 }
 

@@ -158,8 +158,8 @@ static void monitor_open_client(struct monitor *m, const struct source_status *l
         snprintf(m->address, sizeof m->address, "%s", link->address);
         m->loss = loss_stored(&cluster_state(m->cluster)->records, link->address);
     }
-    m->client = client_open(m->loop, &cluster_state(m->cluster)->source,
-                            cluster_seal_key(m->cluster), &link->addr, &client_handler, m);
+    m->client = client_open(m->loop, &cluster_state(m->cluster)->source, m->cluster, &link->addr,
+                            &client_handler, m);
 }
 
 bool monitor_find_source(const struct monitor *m, struct source_status *link)

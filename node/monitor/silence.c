@@ -148,8 +148,8 @@ bool silence_probe(struct failover *f)
         client_query(f->probe, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, probe_answered);
     } else if (!f->probe && (quiet || old || f->closed_at)) {
         f->opened_at = now;
-        f->probe = client_open(f->loop, &failover_state(f)->source, cluster_seal_key(f->cluster),
-                               &f->address, &handler, f);
+        f->probe = client_open(f->loop, &failover_state(f)->source, f->cluster, &f->address,
+                               &handler, f);
     }
     return f->closed_at && now - f->closed_at < HURRY_S * ENV_S;
 }

@@ -9,6 +9,7 @@
  * until that callback has returned. */
 #include "node/source/client.h"
 
+#include "node/source/login_policy.h"
 #include "node/source/pem.h"
 
 #include "protocol/base/check.h"
@@ -35,6 +36,9 @@ struct client {
     struct env *loop;
     struct source_settings settings;
     const struct seal_key *key;
+    struct key_trust trust;
+    struct cluster
+        *cluster; /* gets the server's key; NULL: it has, or the client runs on another thread */
     struct env_addr addr;
     const struct client_handler *handler;
     void *owner;
@@ -81,6 +85,7 @@ static int prepare_login(struct client *c, const struct tls_files *files, struct
                                     .nattrs = 2,
                                     .server_name = c->addr.host,
                                     .no_rsa = !settings->public_key,
+                                    .trust = c->trust,
                                     .tls_mode = TLS_PREFERRED};
     if (settings->ssl_mode[0] && tls_mode_parse(settings->ssl_mode, &opts.tls_mode)) {
         return err_set(em, E_INVALID, "unknown ssl_mode '%s'", settings->ssl_mode);
@@ -197,10 +202,28 @@ static void client_timer_fired(struct env_timer *timer)
 
 /* ---- packets ---- */
 
+/* Runs at each packet of the login, because an impostor need not finish it. Runs at later answers
+ * too, so that a connection from before an upgrade or an election pins its key. */
+static void client_note_key(struct client *c, bool is_logged_in)
+{
+    const struct client_auth_result *server = client_server(c);
+    if (!c->cluster || !login_policy_can_note(c->cluster)) {
+        return;
+    }
+    struct key_trust now = login_policy_trust(c->cluster, c->settings.user, &c->addr, true);
+    bool is_stale = c->phase != CLIENT_LOGIN && server_key_changed(&now.pin, &server->key);
+    if (!is_stale) {
+        login_policy_note(c->loop, c->cluster, &c->addr, &server->key,
+                          is_logged_in && !server->is_mariadb);
+    }
+    c->cluster = is_logged_in ? NULL : c->cluster;
+}
+
 static void client_login_packet(struct client *c, const struct packet *p)
 {
     struct errmsg em;
     int rv = client_auth_packet(c->link.auth, c->link.wire, p, &em);
+    client_note_key(c, rv == CLIENT_AUTH_DONE);
     if (rv == CLIENT_AUTH_DONE) {
         env_timer_stop(&c->timer);
         c->phase = CLIENT_IDLE;
@@ -210,8 +233,8 @@ static void client_login_packet(struct client *c, const struct packet *p)
         /* For an unknown account MySQL picks a plugin at random, also one that is not loaded. */
         uint16_t code = (uint16_t)client_auth_result(c->link.auth)->code;
         bool may_be_unknown = code == ER_PLUGIN_IS_NOT_LOADED;
-        client_fail(c, may_be_unknown ? ER_ACCESS_DENIED : code, "login as '%s' failed: %s%s",
-                    c->settings.user, em.text,
+        client_fail(c, may_be_unknown || (rv == E_DENIED && !code) ? ER_ACCESS_DENIED : code,
+                    "login as '%s' failed: %s%s", c->settings.user, em.text,
                     may_be_unknown
                         ? "; MySQL also says this if it has no such account for this node's address"
                         : "");
@@ -231,6 +254,7 @@ static void client_answer_packet(struct client *c, const struct packet *p)
     }
     env_timer_stop(&c->timer);
     c->phase = CLIENT_IDLE;
+    client_note_key(c, true);
     c->answer(c->owner, rv < 0 ? rv : 0, &c->result);
 }
 
@@ -330,13 +354,14 @@ static void client_files_read(void *arg, int code, const char *why, const struct
     client_leave_callback(c);
 }
 
-struct client *client_open(struct env *loop, const struct source_settings *settings,
-                           const struct seal_key *key, const struct env_addr *addr,
-                           const struct client_handler *handler, void *owner)
+struct client *client_open_with(struct env *loop, const struct source_settings *settings,
+                                const struct seal_key *key, const struct key_trust *trust,
+                                const struct env_addr *addr, const struct client_handler *handler,
+                                void *owner)
 {
     static const struct tls_files none = {0};
-    struct client *c = MEM_NEW(struct client, .loop = loop, .key = key, .addr = *addr,
-                               .handler = handler, .owner = owner);
+    struct client *c = MEM_NEW(struct client, .loop = loop, .key = key, .trust = *trust,
+                               .addr = *addr, .handler = handler, .owner = owner);
     /* Not in the initializer above, which would leave a copy of the password on the stack. */
     c->settings = *settings;
     c->link.wire = wire_new(ANSWER_MAX);
@@ -355,6 +380,17 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
     if (!c->reading) {
         client_fail(c, 0, "cannot start a thread to read the TLS files for the source");
     }
+    return c;
+}
+
+struct client *client_open(struct env *loop, const struct source_settings *settings,
+                           struct cluster *cluster, const struct env_addr *addr,
+                           const struct client_handler *handler, void *owner)
+{
+    struct key_trust trust = login_policy_trust(cluster, settings->user, addr, true);
+    struct client *c = client_open_with(loop, settings, cluster_seal_key(cluster), &trust, addr,
+                                        handler, owner);
+    c->cluster = cluster;
     return c;
 }
 

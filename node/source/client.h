@@ -18,6 +18,7 @@
 #include "raft/state/entry.h"
 
 struct client;
+struct cluster;
 
 struct client_handler {
     void (*ready)(void *owner); /* logged in */
@@ -29,12 +30,17 @@ struct client_handler {
  * until this function returns. */
 typedef void client_answer(void *owner, int status, const struct result *result);
 
-/* Connects to `addr`, which is one of the addresses in `settings`, with the account and the TLS
- * files of `settings`. `key` decrypts the password (cluster_seal_key). It and `handler` must
- * outlive the client; `settings` and `addr` are copied. */
+/* Connects to `addr` with the account and the TLS files of `settings`, under the cluster's login
+ * policy. `handler` must outlive the client; `settings` and `addr` are copied. */
 struct client *client_open(struct env *loop, const struct source_settings *settings,
-                           const struct seal_key *key, const struct env_addr *addr,
+                           struct cluster *cluster, const struct env_addr *addr,
                            const struct client_handler *handler, void *owner);
+/* The same for a thread that must not touch the cluster. `key` decrypts the password, and must
+ * outlive the client. */
+struct client *client_open_with(struct env *loop, const struct source_settings *settings,
+                                const struct seal_key *key, const struct key_trust *trust,
+                                const struct env_addr *addr, const struct client_handler *handler,
+                                void *owner);
 /* Closes the connection, frees the client and sets the pointer to NULL. The pointer may be NULL
  * already. An idle connection sends COM_QUIT before. */
 void client_free(struct client **client);

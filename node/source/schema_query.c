@@ -15,6 +15,7 @@
 #include "node/source/schema_query.h"
 
 #include "node/source/client.h"
+#include "node/source/login_policy.h"
 #include "node/source/source.h"
 
 #include "protocol/base/check.h"
@@ -38,6 +39,7 @@ struct table_query {
     struct source_tables *tables;
     struct table_query *next;
     struct source_settings settings; /* as they were when the query came */
+    struct key_trust *trust;         /* for each address of `settings` */
     char *sql;
     source_told *done;
     void *arg;
@@ -70,6 +72,7 @@ static void finish_query(struct table_query *q, struct source_answer answer)
     answer.user = q->settings.user;
     q->done(q->arg, &answer);
     mem_free(q->sql);
+    mem_free(q->trust);
     explicit_bzero(q, sizeof *q); /* it has the password */
     mem_free(q);
 }
@@ -207,7 +210,8 @@ static void open_tables_client(struct source_tables *t)
             return;
         }
     }
-    t->client = client_open(t->thread, &t->settings, t->key, &addr, &tables_client_handler, t);
+    t->client = client_open_with(t->thread, &t->settings, t->key, &t->first->trust[t->candidate],
+                                 &addr, &tables_client_handler, t);
 }
 
 static void send_next_query(struct source_tables *t)
@@ -273,6 +277,11 @@ void source_tables_ask(struct source_tables *t, const char *sql, source_told *do
                                     .done = done, .arg = arg);
     /* Not in the initializer above, which would leave a copy of the password on the stack. */
     q->settings = cluster_state(t->cluster)->source;
+    struct env_addr addr;
+    for (size_t i = 0; source_candidate(&q->settings, i, &addr); i++) {
+        q->trust = mem_grow(q->trust, i + 1, sizeof *q->trust);
+        q->trust[i] = login_policy_trust(t->cluster, q->settings.user, &addr, false);
+    }
     if (!t->thread && !t->stopped && !env_spawn(t->loop, "schema", &t->thread)) {
         t->key = cluster_seal_key(t->cluster);
         env_post_run(t->thread, &t->start_msg, tables_thread_starts);

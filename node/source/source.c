@@ -173,8 +173,8 @@ static void source_connect(struct source *s)
     if (ready) {
         source_take_connection(s, ready);
     } else {
-        s->client = client_open(s->loop, &s->settings, cluster_seal_key(s->cluster),
-                                &s->status.addr, &client_handler, s);
+        s->client = client_open(s->loop, &s->settings, s->cluster, &s->status.addr, &client_handler,
+                                s);
     }
 }
 

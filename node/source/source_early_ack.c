@@ -125,8 +125,8 @@ static const struct client_handler early_ack_handler = {.ready = early_ack_logge
 
 static void early_ack_open_client(struct source *s)
 {
-    s->early_ack.client = client_open(s->loop, &s->settings, cluster_seal_key(s->cluster),
-                                      &s->status.addr, &early_ack_handler, s);
+    s->early_ack.client = client_open(s->loop, &s->settings, s->cluster, &s->status.addr,
+                                      &early_ack_handler, s);
 }
 
 void source_early_ack_begin(struct source *s, uint32_t server_id)

@@ -115,8 +115,7 @@ static void open_ready_connection(struct source_ready *r, struct ready_connectio
         }
     }
     c->candidate = r->candidate;
-    c->client = client_open(r->loop, &r->settings, cluster_seal_key(r->cluster), &addr,
-                            &ready_client_handler, c);
+    c->client = client_open(r->loop, &r->settings, r->cluster, &addr, &ready_client_handler, c);
 }
 
 static bool this_node_is_voter(const struct source_ready *r)

@@ -61,6 +61,7 @@ enum problem_scope {
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
     K(election_blocked, URGENT, CLUSTER, 10, "a voter's Raft log has lost entries, and no leader is elected until a node that may have them returns") \
     K(commits_lost, URGENT, CLUSTER, 0, "the cluster lacks, or may lack, commits that it had acknowledged, because Raft logs were damaged; stays until it is acknowledged") \
+    K(key_changed, URGENT, CLUSTER, 0, "a database server has shown a key other than the pinned one, so it may be an impostor; stays until a key is trusted or the alarm is acknowledged") \
     K(damaged_file, URGENT, NODE, 60, "a node's disk returned wrong data for a binlog file; replicas get none of that data until the node has repaired the file") \
     K(archive_gap, URGENT, CLUSTER, 0, "binlog files were purged before they were archived, so older backups cannot be restored beyond them; stays until it is acknowledged") \
     K(archive_differs, URGENT, CLUSTER, 0, "the archive has other bytes than the cluster for the same binlog file, so nothing more is archived") \

@@ -242,6 +242,8 @@ static int on_greeting(struct client_auth *a, struct wire *w, const struct packe
         rc = err_set(em, E_TLS,
                      a->opts.tls ? "TLS is required, but the server does not offer it"
                                  : "TLS is required, but no TLS context was given");
+    } else if (want & CAP_SSL) {
+        server_key_set(&a->result.key, FINGERPRINT_NO_TLS);
     }
     return rc ? rc : put_response(a, w, em);
 }
@@ -254,17 +256,43 @@ static int put_plugin_data(struct wire *w, const void *data, size_t n, struct er
     return rc ? err_set(em, rc, "%s", err_text(rc)) : CLIENT_AUTH_MORE;
 }
 
+/* Every way of revealing the password passes this check. */
+static int check_may_reveal(const struct client_auth *a, struct errmsg *em)
+{
+    const struct key_trust *trust = &a->opts.trust;
+    const char *changed = server_key_changed(&trust->pin, &a->result.key);
+    if (!a->opts.password[0] || a->opts.local || a->opts.tls_mode >= TLS_VERIFY_CA ||
+        trust->rule == TRUST_ANY_KEY) {
+        return 0;
+    }
+    if (trust->rule == TRUST_NO_KEY) {
+        return err_set(
+            em, E_DENIED,
+            "access denied for user '%s': the password is wrong, or the server needs it in clear text, which requires a certificate that is verified with a CA",
+            a->opts.user);
+    }
+    return changed ? err_set(em, E_DENIED,
+                             "the server's key has changed to %s, so the password was not sent",
+                             changed)
+                   : 0;
+}
+
 static int put_password(struct client_auth *a, struct wire *w, struct errmsg *em)
 {
-    return put_plugin_data(w, a->opts.password, strlen(a->opts.password) + 1, em);
+    int rc = check_may_reveal(a, em);
+    return rc ? rc : put_plugin_data(w, a->opts.password, strlen(a->opts.password) + 1, em);
 }
 
 static int ask_for_key(struct client_auth *a, struct wire *w, uint8_t how, struct errmsg *em)
 {
+    int rc = check_may_reveal(a, em);
+    if (rc) {
+        return rc;
+    }
     if (a->opts.no_rsa) {
         return err_set(
             em, E_UNSUPPORTED,
-            "the server asks for the password without TLS. Switch TLS on there, or accept the key that the server sends (get_public_key=yes for a source, --get-server-public-key for holdfast); then an impostor in its place could learn the password");
+            "the server asks for the password without TLS. Switch TLS on there, or use the server's RSA key (get_public_key=yes for a source, --get-server-public-key for holdfast)");
     }
     a->state = KEY;
     return put_plugin_data(w, &how, 1, em);
@@ -363,8 +391,13 @@ static int on_key(struct client_auth *a, struct wire *w, const struct packet *p,
     struct cur c = plugin_data(p);
     size_t nkey;
     const uint8_t *key = cur_rest(&c, &nkey);
-    int rc = sha2_rsa_encrypt(a->opts.password, strlen(a->opts.password), a->salt, key, nkey, out,
-                              sizeof(out), &n);
+    server_key_fingerprint("rsa", key, nkey, a->result.key.rsa);
+    int rc = check_may_reveal(a, em);
+    if (rc) {
+        return rc;
+    }
+    rc = sha2_rsa_encrypt(a->opts.password, strlen(a->opts.password), a->salt, key, nkey, out,
+                          sizeof(out), &n);
     if (rc) {
         return err_set(em, rc, "cannot use the server's public key");
     }
@@ -437,6 +470,9 @@ int client_auth_packet(struct client_auth *a, struct wire *w, const struct packe
     CHECK(a->state != DONE);
     if (a->state == FAILED) {
         return err_set(em, E_CLOSED, "the login failed already");
+    }
+    if (wire_tls(w) && a->opts.tls_mode < TLS_VERIFY_CA) {
+        tls_peer_fingerprint(wire_tls(w), a->result.key.tls);
     }
     int rc = client_auth_dispatch(a, w, p, em);
     if (rc < 0) {

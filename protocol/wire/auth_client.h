@@ -21,6 +21,9 @@
  * - sha256_password: always full, over TLS or with the server's RSA key
  * - MariaDB's ed25519
  *
+ * The password itself is sent only over a local socket, to a server that a CA has verified, or to a
+ * key of `trust`. Otherwise the login ends with E_DENIED, and `code` is 0.
+ *
  * The caller owns the struct, uses it on one thread, and frees it with client_auth_free. */
 #ifndef HOLDFAST_PROTOCOL_WIRE_AUTH_CLIENT_H
 #define HOLDFAST_PROTOCOL_WIRE_AUTH_CLIENT_H
@@ -62,9 +65,8 @@ struct client_auth_opts {
      * authentication of caching_sha2_password sends the password in clear. */
     bool local;
     struct compress_choice compress; /* the compression to use, if the server offers it */
-    /* On an unencrypted connection, do not send the password even if it is encrypted with the RSA
-     * key that the server sends: the key may come from an impostor. */
-    bool no_rsa;
+    bool no_rsa;                     /* without TLS, do not ask for the server's RSA key */
+    struct key_trust trust;
 };
 
 struct client_auth_result {
@@ -74,6 +76,7 @@ struct client_auth_result {
     uint32_t caps;   /* capabilities that both sides have; needed for commands and results */
     uint8_t charset; /* the server's default character set */
     bool tls;
+    struct server_key key; /* as far as the login has come; empty if a CA verifies the server */
     enum compress_kind compress; /* the compression that both sides have agreed on */
     enum auth_plugin plugin;     /* the plugin that was used last */
     unsigned code;               /* error number of the server, if it refused the login */

@@ -109,11 +109,11 @@ static void curve_open(struct curve *c)
     EC_POINT_free(base);
 }
 
-int ed25519_sign(const char *password, size_t n, const uint8_t nonce[ED25519_NONCE],
-                 uint8_t out[ED25519_SIZE])
+static int sign_with_key(const char *password, size_t n, const uint8_t nonce[ED25519_NONCE],
+                         uint8_t out[ED25519_SIZE], uint8_t key[BYTES])
 {
     struct curve c = {.ctx = BN_CTX_secure_new()};
-    uint8_t secret[DIGEST], key[BYTES], scalar[BYTES];
+    uint8_t secret[DIGEST], scalar[BYTES];
     memset(out, 0, ED25519_SIZE);
     if (!c.ctx) {
         return E_NOMEM;
@@ -141,4 +141,15 @@ int ed25519_sign(const char *password, size_t n, const uint8_t nonce[ED25519_NON
     OPENSSL_cleanse(secret, sizeof(secret));
     OPENSSL_cleanse(scalar, sizeof(scalar));
     return c.bad ? E_NOMEM : 0;
+}
+
+int ed25519_sign(const char *password, size_t n, const uint8_t nonce[ED25519_NONCE],
+                 uint8_t out[ED25519_SIZE])
+{
+    return sign_with_key(password, n, nonce, out, (uint8_t[BYTES]){0});
+}
+
+int ed25519_public_key(const char *password, size_t n, uint8_t key[ED25519_KEY])
+{
+    return sign_with_key(password, n, (uint8_t[ED25519_NONCE]){0}, (uint8_t[ED25519_SIZE]){0}, key);
 }

@@ -23,6 +23,7 @@ enum {
     SHA2_STORED_DIGEST = 43,
     /* a new struct sha2_stored is hashed with this many thousand rounds */
     SHA2_STORED_THOUSANDS = 5,
+    ED25519_KEY = 32,
     ED25519_NONCE = 32,
     ED25519_SIZE = 64,
 };
@@ -139,6 +140,8 @@ void sha256_crypt(const char *password, size_t n, const uint8_t *salt, size_t ns
 
 /* ---- MariaDB's ed25519 ---- */
 
+/* The public key that a server stores for this password. Returns 0 or E_NOMEM. */
+int ed25519_public_key(const char *password, size_t n, uint8_t key[ED25519_KEY]);
 /* Signs the server's nonce with the password. Returns 0 or E_NOMEM. */
 int ed25519_sign(const char *password, size_t n, const uint8_t nonce[ED25519_NONCE],
                  uint8_t out[ED25519_SIZE]);

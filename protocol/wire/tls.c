@@ -621,3 +621,12 @@ const char *tls_cipher(const struct tls *tls)
 {
     return SSL_get_cipher_name(tls->ssl);
 }
+
+void tls_peer_fingerprint(const struct tls *tls, char out[FINGERPRINT_SIZE])
+{
+    X509 *cert = SSL_get0_peer_certificate(tls->ssl);
+    unsigned char *der = NULL;
+    int n = cert ? i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der) : 0;
+    server_key_fingerprint("tls", der, n > 0 ? (size_t)n : 0, out);
+    OPENSSL_free(der);
+}

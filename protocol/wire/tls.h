@@ -10,6 +10,7 @@
 
 #include "protocol/base/buf.h"
 #include "protocol/base/err.h"
+#include "protocol/wire/server_key.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -100,6 +101,9 @@ bool tls_ready(const struct tls *tls);
 /* Encrypts all n bytes into `out`. */
 int tls_write(struct tls *tls, const void *data, size_t n, struct buf *out, struct errmsg *em);
 
+/* The fingerprint of the peer's public key, which stays the same if only the certificate is
+ * renewed. */
+void tls_peer_fingerprint(const struct tls *tls, char out[FINGERPRINT_SIZE]);
 const char *tls_version(const struct tls *tls); /* such as "TLSv1.3" */
 const char *tls_cipher(const struct tls *tls);
 

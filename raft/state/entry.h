@@ -203,7 +203,8 @@ struct entry_reset {
     X(ARCHIVE_GAP, 5, archive_gap) \
     X(HOLD_GIVEN_UP, 6, hold_given_up) \
     X(COMMITS_LOST, 7, commits_lost) \
-    X(LOSS_ACCEPTED, 8, loss_accepted)
+    X(LOSS_ACCEPTED, 8, loss_accepted) \
+    X(KEY_CHANGED, 9, key_changed)
 
 enum alarm_kind {
 #define ALARM_ENUM(name, number, text) ALARM_##name = number,

@@ -73,6 +73,9 @@ static const struct field record_token_fields[] = {
     F(u32, slot), F(text, id), F(u8, kind), F(u64, expires), F(bytes, key), F(u32, seal.key), F(bytes, seal.nonce),
     F(bytes, seal.tag), F(u32, uses), F(u32, used), F(bytes, used_by), F(u64, finished)};
 #undef F
+#define F(type, name) FIELD(type, struct record_pin, name)
+static const struct field record_pin_fields[] = {F(text, address), F(text, key.tls), F(text, key.rsa), F(flag, by_operator)};
+#undef F
 /* clang-format on */
 
 static const struct record_format {

@@ -13,6 +13,7 @@
 #include "protocol/admin/archiving.h"
 #include "protocol/admin/token.h"
 #include "protocol/wire/seal.h"
+#include "protocol/wire/server_key.h"
 #include "raft/state/entry.h"
 
 /* The UUID under which the source knows the cluster as its replica. */
@@ -196,9 +197,15 @@ struct record_failover_account {
     char user[97];                       /* "": there is none */
     char password[SOURCE_PASSWORD_SIZE]; /* encrypted like that of the source */
     struct seal seal;
-    /* How the source's certificate was verified when the password was stored. "": it was not. An
-     * administrator can change the source's settings, and must not get the password by that. */
+    /* How the source's certificate was verified when the password was stored. "": it was not. */
     char ssl_mode[24], ssl_ca[512];
+};
+
+/* The keys of the database server at an address: see raft/state/pins.h. */
+struct record_pin {
+    char address[MEMBER_ADDRESS_SIZE];
+    struct server_key key;
+    bool by_operator; /* false: by a first contact */
 };
 
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
@@ -218,7 +225,8 @@ struct record_failover_account {
     X(BACKUP, backup, record_backup, 1) \
     X(PLACE, place, record_place, 1) \
     X(TOKEN, token, record_token, 1) \
-    X(FAILOVER_ACCOUNT, failover_account, record_failover_account, 0)
+    X(FAILOVER_ACCOUNT, failover_account, record_failover_account, 0) \
+    X(PIN, pin, record_pin, 1)
 
 /* clang-format off */
 enum record_kind {

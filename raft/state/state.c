@@ -11,6 +11,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
+#include "raft/state/pins.h"
 #include "storage/store.h"
 
 #include <stdio.h>
@@ -789,6 +790,9 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
         return rv;
     }
     records_set(&s->records, &record);
+    if (record.kind == RECORD_PIN) {
+        pins_apply(s, &record.pin);
+    }
     effect->configures = record.kind == RECORD_SERVER || record.kind == RECORD_FAILOVER_ACCOUNT;
     /* files that have expired in the archive leave the list */
     return record.kind == RECORD_ARCHIVE ? state_purge(s, filelist_first_local(s->files), effect)
@@ -859,7 +863,8 @@ static int state_apply_alarm(struct state *s, struct cur *body, struct state_eff
         return rv;
     }
     if (e.verb == ALARM_BEGIN) {
-        if (!state_alarm_open(s, e.alarm.kind)) {
+        bool repeats = e.alarm.kind == ALARM_KEY_CHANGED && pins_alarm(s, e.alarm.source);
+        if (!repeats && !state_alarm_open(s, e.alarm.kind)) {
             state_begin_alarm(s, &e.alarm);
         }
         return 0;

@@ -219,6 +219,16 @@ const struct command COMMANDS_TABLE[] = {
      "For each condition that a server does not meet, the command says why it matters and what to do. "
      "The cluster stores the result, and status shows it. With an account for failovers, the leader does this every five seconds.\n",
      "holdfast server check --target-user ops\n", "", 0, 0, cmd_server_check, 0},
+    {"server trust", TASK_CHANGE, NULL, "HOST[:PORT] [FINGERPRINT]",
+     "accept the new key of a database server",
+     "The cluster pins the key of a MySQL server at the first login, and sends no password to any other key. "
+     "This command replaces the pin, and acknowledges the alarm key_changed. "
+     "Without FINGERPRINT, the next login pins whichever key it finds.\n"
+     "\n"
+     "To compute a fingerprint, run this in the server's data directory:\n"
+     "tls: openssl pkey -in server-key.pem -pubout -outform der | sha256sum\n"
+     "rsa: sha256sum public_key.pem\n",
+     "holdfast server trust db2\n", "", 1, 2, cmd_server_trust, 0},
     {"server install", TASK_BRING_BACK, "the gate: rewind and rejoin without a person",
      "[TOKEN] [--server-config FILE] [--unit NAME | --dir DIR] [--dry-run]",
      "put the gate into the systemd unit of the database server on this machine",

@@ -272,9 +272,13 @@ static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool 
         .server_name = local ? NULL : opts->addr.host,
         .local = local,
         .no_rsa = !opts->public_key,
+        .trust = opts->trust,
     };
     struct client_auth *auth = client_auth_new(&auth_opts);
     int rv = conn_log_in(c, auth, refused, em);
+    if (opts->seen) {
+        *opts->seen = client_auth_result(auth)->key;
+    }
     client_auth_free(auth);
     tls_ctx_free(tls);
     return rv;

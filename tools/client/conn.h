@@ -30,8 +30,10 @@ struct conn_opts {
     const char *ssl_cert, *ssl_key; /* our own, in PEM format; NULL: none */
     /* without TLS: encrypt the password with a key that the server itself offers, and send it */
     bool public_key;
-    unsigned connect_ms; /* milliseconds for the connect and the login */
-    unsigned answer_ms;  /* milliseconds for each answer */
+    struct key_trust trust;
+    struct server_key *seen; /* gets the server's keys, also after a failure; may be NULL */
+    unsigned connect_ms;     /* milliseconds for the connect and the login */
+    unsigned answer_ms;      /* milliseconds for each answer */
 };
 
 /* Connects and logs in. *refused: the server refused the account; its error is in `em`. After any

@@ -110,6 +110,7 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
         input_confirm("Log in to them, and move them below the nodes?")) {
         r->must_finish = false;
         revert_forget(r);
+        server_allow_login(r, (struct server_list){addresses, left->n});
         move_each_replica(r, &(struct move_options){.named = {addresses, left->n}});
         r->must_finish = true;
         left->n = run_recover(r, attempt, "not all replicas were moved") ? left->n : 0;

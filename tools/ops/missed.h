@@ -20,8 +20,8 @@ enum missed {
     MISSED_MARKED
 };
 
-/* Checks an open server, and logs in to the servers above it, up to a node or the source. Marks
- * each one that may have missed changes. Needs run_read_cluster. */
+/* Checks an open server, and logs in to the known or named servers above it, up to a node or the
+ * source. Marks each one that may have missed changes. Needs run_read_cluster. */
 enum missed missed_check(struct run *r, struct server *s);
 /* The same, for a caller that is about to give the server another source. Nobody could see the
  * doubt afterwards, so MISSED_UNKNOWN marks it too. Returns whether it is marked. */

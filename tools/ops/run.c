@@ -84,6 +84,7 @@ int run_end(struct run *r, struct buf *out)
     buf_free(&r->cert);
     buf_wipe(&r->key);
     mem_free(r->servers);
+    mem_free(r->targets);
     explicit_bzero(r->password, sizeof r->password);
     return r->failure.outcome;
 }

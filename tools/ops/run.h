@@ -71,7 +71,10 @@ struct run {
     bool says_to_stderr;   /* standard output is for something else, such as a script */
     char summary[1024];    /* the message of run_done */
 
-    /* server.c: the password and the PEM files for database servers */
+    /* server_login.c: the addresses, the password and the PEM files for database servers */
+    struct login_target *targets;
+    size_t n_targets;
+    bool has_login_policy; /* the procedure works with a cluster */
     char password[PASSWORD_SIZE];
     struct buf ca, cert, key;
     bool connect_quickly; /* give up soon on a server that does not answer */

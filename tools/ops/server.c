@@ -18,7 +18,6 @@ enum {
     LOCK_MS = 200,          /* timeout of one attempt to get a lock; clients wait meanwhile */
     LOCK_TRIES = 3,         /* attempts to get such a lock */
     LOCK_PAUSE_US = 500000, /* pause between two attempts */
-    QUICK_CONNECT_MS = 2000,
     STOP_S = 600, /* timeout of STOP REPLICA, which waits for the transactions being applied */
     HALF_TRANSACTION_S = 65 /* STOP REPLICA waits a minute for the rest of a transaction */
 };
@@ -132,9 +131,11 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
 
 bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown)
 {
-    bool sends = !r->options.dry_run && server_is_usable(r, s);
+    bool has_secret = strcmp(sql, shown) != 0;
+    bool sends = !r->options.dry_run && server_is_usable(r, s) &&
+                 (!has_secret || server_check_may_get_secret(r, s));
     /* MySQL takes passwords out of the statements that it logs. MariaDB does not. */
-    bool hides = sends && s->flavour == FLAVOUR_MARIADB && strcmp(sql, shown) != 0;
+    bool hides = sends && s->flavour == FLAVOUR_MARIADB && has_secret;
     run_show(r, s->name, "%s", shown);
     if (hides) {
         server_switch_logs(r, s, false);
@@ -486,30 +487,7 @@ static bool server_is_node(const struct server *s)
 
 static bool server_log_in(struct run *r, struct server *s)
 {
-    struct errmsg em;
-    bool refused;
-    bool quickly = r->connect_quickly || r->change.has_step;
-    struct conn_opts opts = {
-        .addr = s->addr,
-        .user = r->options.user ? r->options.user : "root",
-        .password = r->password,
-        .tls_mode = tls_choice_mode(&r->options.tls),
-        .ssl_ca = r->options.tls.ca ? buf_cstr(&r->ca) : NULL,
-        .ssl_cert = r->options.cert ? buf_cstr(&r->cert) : NULL,
-        .ssl_key = r->options.key ? buf_cstr(&r->key) : NULL,
-        .public_key = r->node->public_key,
-        .connect_ms = quickly ? QUICK_CONNECT_MS : r->node->timeout * 1000,
-        .answer_ms = r->node->timeout * 1000,
-    };
-    if (run_check_interrupt(r) && conn_open(&opts, &s->conn, &refused, &em)) {
-        run_fail(
-            r,
-            refused
-                ? "%s refuses the login: %s. A replica that is delayed or has stopped may not have a new account or password yet"
-                : "cannot connect to %s: %s",
-            s->name, em.text);
-    }
-    if (!run_ok(r)) {
+    if (!server_authenticate(r, s)) {
         return false;
     }
     bool mysql = !strcasestr(conn_version(s->conn), "mariadb");

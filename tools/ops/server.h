@@ -26,6 +26,8 @@ struct server {
     /* A signal ends the wait for an answer, and the connection. For statements in a transaction,
      * which the server then rolls back. */
     bool stops_at_signal;
+    enum { PEER_UNVERIFIED, PEER_VERIFIED, PEER_KEY_CHANGED } peer; /* by a CA or a pin */
+    enum tls_mode tls_mode;
     enum flavour flavour;
     unsigned version;          /* the server's version as a number: 80023 is 8.0.23 */
     bool replica_words;        /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
@@ -90,6 +92,11 @@ struct server {
  * named, connects to a node, and finds the password of the account on the servers. */
 bool server_prepare_login(struct run *r, struct server_list named);
 bool server_prepare_login_without_node(struct run *r, struct server_list named);
+/* Allows logins at more addresses, which the operator has seen and confirmed. */
+bool server_allow_login(struct run *r, struct server_list named);
+bool server_authenticate(struct run *r, struct server *s); /* for server.c: opens s->conn */
+/* Fails unless a statement to this server may carry a password. server_change_secret calls it. */
+bool server_check_may_get_secret(struct run *r, struct server *s);
 
 /* ---- server.c: the connection ---- */
 

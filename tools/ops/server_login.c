@@ -1,15 +1,54 @@
-/* server_login.c: finds the password of the account on the database servers, and makes sure that
- * it goes to no stranger. */
+/* server_login.c: every login of a command to a database server.
+ *
+ * Happy path: the address is one that the operator has typed, or that the cluster has stored. A
+ * node supplies the login policy for it (node/source/login_policy.h), and learns of a new or
+ * changed key.
+ *
+ * Failure modes: if no node answers, the last policy for that address applies, or the login fails.
+ * Without a cluster, or with a node of version 0.2, a pin lasts only until the command ends. */
 #include "tools/ops/server.h"
 
 #include "protocol/admin/problem_kinds.h"
+#include "protocol/admin/token.h"
+#include "protocol/base/mem.h"
+#include "protocol/wire/auth_hash.h"
 #include "tools/client/input.h"
 #include "tools/ops/consent.h"
 
+#include <openssl/evp.h>
+#include <openssl/sha.h>
+
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum { PASSWORD_FILE_MAX = 8192 }; /* bytes */
+enum { QUICK_CONNECT_MS = 2000, CA_MAX = 1 << 20 };
+
+struct login_target {
+    char address[SERVER_NAME_SIZE];
+    bool is_typed, is_known, has_policy;
+    struct key_trust trust;
+    enum tls_mode tls_mode; /* the cluster's */
+    char ca[512];
+};
+
+/* The result is valid until the next call. */
+static struct login_target *login_target(struct run *r, const struct env_addr *addr)
+{
+    struct login_target added = {.tls_mode = TLS_PREFERRED};
+    env_addr_format(addr, added.address, sizeof added.address);
+    for (size_t i = 0; i < r->n_targets; i++) {
+        if (!strcmp(r->targets[i].address, added.address)) {
+            return &r->targets[i];
+        }
+    }
+    r->targets = mem_grow(r->targets, r->n_targets + 1, sizeof *r->targets);
+    r->targets[r->n_targets] = added;
+    return &r->targets[r->n_targets++];
+}
+
+/* ---- the start of a procedure ---- */
 
 static bool login_read_address(struct run *r, const char *option, const char *text, uint16_t port,
                                struct env_addr *addr)
@@ -50,10 +89,8 @@ static bool login_is_known(struct run *r, const char *name)
  * Every account that may replicate can cause an alarm about any host. If an operator then examines
  * that host with this command, the host could learn the password. A verified certificate rules this
  * out. */
-static void login_confirm_unverified(struct run *r, const struct env_addr *addr)
+static void login_confirm_unverified(struct run *r, const char *name)
 {
-    char name[SERVER_NAME_SIZE];
-    env_addr_format(addr, name, sizeof name);
     if (tls_choice_mode(&r->options.tls) < TLS_VERIFY_CA && login_has_alarm(r, name) &&
         !login_is_known(r, name)) {
         consent_fact(
@@ -102,25 +139,34 @@ static int login_find_password(struct run *r, struct server_list named, struct e
     return 0;
 }
 
+bool server_allow_login(struct run *r, struct server_list named)
+{
+    struct env_addr addr;
+    for (size_t i = 0;
+         i < named.n && login_read_address(r, "", named.addresses[i], SERVER_PORT, &addr); i++) {
+        login_target(r, &addr)->is_typed = true;
+    }
+    return run_ok(r);
+}
+
 static bool login_prepare(struct run *r, struct server_list named, bool with_node)
 {
-    struct env_addr addrs[SERVERS_MAX], via;
+    struct env_addr via;
     struct errmsg em;
     const char *ca = r->options.tls.ca, *cert = r->options.cert, *key = r->options.key;
     if (named.n > SERVERS_MAX) {
         return run_fail_usage(r, "more than %d servers", SERVERS_MAX);
     }
-    for (size_t i = 0; i < named.n; i++) {
-        login_read_address(r, "", named.addresses[i], SERVER_PORT, &addrs[i]);
-    }
+    server_allow_login(r, named);
+    r->has_login_policy = with_node;
     if (r->options.via) {
         login_read_address(r, "--via: ", r->options.via, PORT_CLIENTS, &via);
     }
     if (with_node) {
         run_connect(r); /* connect first, so that nobody types a password in vain */
     }
-    for (size_t i = 0; with_node && run_ok(r) && i < named.n; i++) {
-        login_confirm_unverified(r, &addrs[i]);
+    for (size_t i = 0; with_node && run_ok(r) && i < r->n_targets; i++) {
+        login_confirm_unverified(r, r->targets[i].address);
     }
     if (run_ok(r) && (login_find_password(r, named, &em) ||
                       (ca && input_load("target-ssl-ca", ca, "", &r->ca, &em)) ||
@@ -139,4 +185,182 @@ bool server_prepare_login(struct run *r, struct server_list named)
 bool server_prepare_login_without_node(struct run *r, struct server_list named)
 {
     return login_prepare(r, named, false);
+}
+
+/* ---- one login ---- */
+
+static bool login_read_policy(struct run *r, struct login_target *t)
+{
+    enum { UNKNOWN_STATEMENT = 1064, NOT_SUPPORTED = 1235 };
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    LOCAL_RESULT(policy);
+    sql_literal(&sql, "SHOW LOGIN POLICY FOR ", t->address);
+    int rv = r->has_login_policy ? node_try(r->node, buf_cstr(&sql), &policy) : OUTCOME_OK;
+    if (rv == OUTCOME_UNREACHABLE && !t->has_policy) { /* another node of -h may answer */
+        rv = node_try(r->node, buf_cstr(&sql), &policy);
+    }
+    unsigned error = rv ? r->node->error_number : 0;
+    if (!r->has_login_policy || error == UNKNOWN_STATEMENT || error == NOT_SUPPORTED) {
+        t->is_known = r->has_login_policy;
+        t->trust.rule = r->held && gtid_set_flavour(r->held) == FLAVOUR_MARIADB ? TRUST_NO_KEY
+                                                                                : TRUST_PINNED;
+        return true;
+    }
+    if (rv) {
+        return t->has_policy || run_fail_as(r, rv, error, "%s", r->node->error);
+    }
+    t->has_policy = true;
+    t->is_known = value_is_yes(rows_cell(&policy, 0, "Known"));
+    t->trust.rule = value_is_yes(rows_cell(&policy, 0, "Uses_pins")) ? TRUST_PINNED : TRUST_NO_KEY;
+    server_key_set(&t->trust.pin, rows_cell(&policy, 0, "Tls_key"));
+    server_key_set(&t->trust.pin, rows_cell(&policy, 0, "Rsa_key"));
+    if (tls_mode_parse(rows_cell(&policy, 0, "Ssl_mode"), &t->tls_mode)) {
+        t->tls_mode = TLS_PREFERRED;
+    }
+    snprintf(t->ca, sizeof t->ca, "%s", rows_cell(&policy, 0, "Ssl_ca"));
+    return true;
+}
+
+/* Without options, a command is at least as strict as the cluster. */
+static bool login_choose_tls(struct run *r, const struct login_target *t, struct conn_opts *opts,
+                             struct buf *ca)
+{
+    const struct tls_choice *given = &r->options.tls;
+    struct errmsg em;
+    opts->tls_mode = tls_choice_mode(given);
+    if (!given->has_mode && t->tls_mode > opts->tls_mode) {
+        opts->tls_mode = t->tls_mode;
+    }
+    if (given->ca) {
+        opts->ssl_ca = buf_cstr(&r->ca);
+    } else if (opts->tls_mode >= TLS_VERIFY_CA && t->ca[0]) {
+        if (input_load("target-ssl-ca", t->ca, "", ca, &em)) {
+            return run_fail(
+                r,
+                "%s. The cluster verifies its servers with that file; name a copy of it with --target-ssl-ca",
+                em.text);
+        }
+        opts->ssl_ca = buf_cstr(ca);
+    }
+    return true;
+}
+
+/* A failure of the report is harmless: the next login repeats it. */
+static void login_note_key(struct run *r, struct server *s, struct login_target *t,
+                           const struct server_key *seen)
+{
+    const char *changed = server_key_changed(&t->trust.pin, seen);
+    bool may_pin = s->conn && !strcasestr(conn_version(s->conn), "mariadb");
+    if ((changed || (may_pin && server_key_pin(&t->trust.pin, seen))) && t->has_policy &&
+        !r->options.dry_run) {
+        LOCAL_BUF(sql, RUN_TEXT_MAX);
+        LOCAL_RESULT(answer);
+        sql_literal(&sql, "REPORT LOGIN AT ", t->address);
+        buf_printf(&sql, "%s KEY '%s' KEY '%s'", s->conn ? "" : " FAILED", seen->tls, seen->rsa);
+        (void)node_try(r->node, buf_cstr(&sql), &answer);
+    }
+    if (changed) {
+        s->peer = PEER_KEY_CHANGED;
+        run_explain(r, "If that is the server's own key: holdfast server trust %s %s", s->name,
+                    changed);
+    } else if (may_pin && seen->tls[0] && strcmp(seen->tls, FINGERPRINT_NO_TLS) != 0) {
+        s->peer = PEER_VERIFIED;
+    }
+}
+
+bool server_authenticate(struct run *r, struct server *s)
+{
+    struct login_target *t = login_target(r, &s->addr);
+    struct server_key seen = {.tls = ""};
+    struct errmsg em;
+    LOCAL_BUF(ca, CA_MAX);
+    bool refused, quickly = r->connect_quickly || r->change.has_step;
+    if (!run_check_interrupt(r) || !login_read_policy(r, t)) {
+        return false;
+    }
+    if (!t->is_typed && !t->is_known && (r->has_login_policy || !s->addr.is_path)) {
+        return run_fail(r,
+                        "no login to %s was tried, because no administrator has named that address",
+                        s->name);
+    }
+    struct conn_opts opts = {
+        .addr = s->addr,
+        .user = r->options.user ? r->options.user : "root",
+        .password = r->password,
+        .ssl_cert = r->options.cert ? buf_cstr(&r->cert) : NULL,
+        .ssl_key = r->options.key ? buf_cstr(&r->key) : NULL,
+        .public_key = r->node->public_key,
+        .trust = t->trust,
+        .seen = &seen,
+        .connect_ms = quickly ? QUICK_CONNECT_MS : r->node->timeout * 1000,
+        .answer_ms = r->node->timeout * 1000,
+    };
+    if (login_choose_tls(r, t, &opts, &ca) && conn_open(&opts, &s->conn, &refused, &em)) {
+        run_fail(
+            r,
+            refused && !server_key_changed(&t->trust.pin, &seen)
+                ? "%s refuses the login: %s. A replica that is delayed or has stopped may not have a new account or password yet"
+                : "cannot connect to %s: %s",
+            s->name, em.text);
+    }
+    s->tls_mode = opts.tls_mode;
+    s->peer = s->addr.is_path || opts.tls_mode >= TLS_VERIFY_CA ? PEER_VERIFIED : PEER_UNVERIFIED;
+    if (t->trust.rule == TRUST_PINNED) {
+        login_note_key(r, s, t, &seen);
+    }
+    return run_ok(r);
+}
+
+/* ---- passwords in statements ---- */
+
+static bool login_is_proof(const char *answer, const char *nonce, const char *stored)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    char expected[2 * sizeof digest + 1];
+    LOCAL_SECRET(text, RUN_TEXT_MAX);
+    buf_printf(&text, "%s%s", nonce, stored);
+    hex_write(expected, SHA256(text.data, text.len, digest), sizeof digest);
+    return !strcmp(answer, expected);
+}
+
+/* An impostor accepts any login, but only a real server has the hash of our password. The hash
+ * itself must not cross the network: together with a recorded login, it is as good as the password.
+ */
+static bool login_server_knows_password(struct run *r, struct server *s)
+{
+    char nonce[PASSWORD_SIZE], native[2 * NATIVE_SIZE + 2] = "*", ed25519[2 * ED25519_KEY];
+    struct account_secret secret;
+    uint8_t key[ED25519_KEY];
+    if (password_make(nonce) || ed25519_public_key(r->password, strlen(r->password), key)) {
+        return false;
+    }
+    account_secret_set(&secret, r->password, strlen(r->password));
+    for (size_t i = 0; i < NATIVE_SIZE; i++) {
+        snprintf(native + 1 + 2 * i, 3, "%02X", secret.native[i]);
+    }
+    EVP_EncodeBlock((unsigned char *)ed25519, key, sizeof key);
+    ed25519[strcspn(ed25519, "=")] = 0;
+    const char *answer = server_value(
+        r, s,
+        "SELECT SHA2(CONCAT('%s', authentication_string), 256) FROM mysql.user WHERE CAST(CONCAT(User, '@', Host) AS BINARY) = CAST(CURRENT_USER() AS BINARY)",
+        nonce);
+    return login_is_proof(answer, nonce, native) || login_is_proof(answer, nonce, ed25519);
+}
+
+/* Without the second check, whoever listens on the port of a stopped MariaDB replica could feign a
+ * broken channel, and the leader would hand out a password that reads the whole binlog. */
+bool server_check_may_get_secret(struct run *r, struct server *s)
+{
+    if (s->peer == PEER_KEY_CHANGED) {
+        return run_fail(
+            r,
+            "the key of %s has changed, so it gets no password; see holdfast server trust --help",
+            s->name);
+    }
+    if (s->peer == PEER_UNVERIFIED && r->options.unattended && s->flavour == FLAVOUR_MARIADB &&
+        !login_server_knows_password(r, s)) {
+        return run_fail(r, "%s cannot prove that it has the account %s, so it gets no password",
+                        s->name, r->options.user);
+    }
+    return run_ok(r);
 }

@@ -831,7 +831,8 @@ static void client_start(struct sim_process *process, struct env *env, void *arg
     t->client_process = process;
     snprintf(set.password, sizeof set.password, "%s", t->password);
     snprintf(set.compression, sizeof set.compression, "none");
-    t->client = client_open(env, &set, &no_key, &addr, &client_run_handler, t);
+    t->client = client_open_with(env, &set, &no_key, &(struct key_trust){.rule = TRUST_PINNED},
+                                 &addr, &client_run_handler, t);
 }
 
 static void client_stop(struct sim_process *process, void *arg)

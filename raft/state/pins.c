@@ -1,0 +1,80 @@
+/* pins.c: decides which key a server may show, and what a login changes about that. */
+#include "raft/state/pins.h"
+
+#include "raft/core/message.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { PINS_MAX = 512 }; /* records are never removed; beyond this, only known servers get one */
+
+static struct record pins_get(const struct state *s, const char *address)
+{
+    struct record key = {.kind = RECORD_PIN, .pin.by_operator = false};
+    snprintf(key.pin.address, sizeof key.pin.address, "%s", address);
+    const struct record *found = records_find(&s->records, &key);
+    return found ? *found : key;
+}
+
+/* The cluster's flavour decides, because an impostor chooses its greeting. */
+struct key_trust pins_trust(const struct state *s, const char *address)
+{
+    if (state_era(s) && state_era(s)->origin.flavour == FLAVOUR_MARIADB) {
+        return (struct key_trust){.rule = TRUST_NO_KEY};
+    }
+    return (struct key_trust){.rule = TRUST_PINNED, .pin = pins_get(s, address).pin.key};
+}
+
+const struct alarm *pins_alarm(const struct state *s, const char *address)
+{
+    for (size_t i = 0; i < s->n_alarms; i++) {
+        const struct alarm *a = &s->alarms[i];
+        if (a->kind == ALARM_KEY_CHANGED && !a->acknowledged && !strcmp(a->source, address)) {
+            return a;
+        }
+    }
+    return NULL;
+}
+
+static size_t pins_count(const struct state *s)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < s->records.n; i++) {
+        n += s->records.all[i].kind == RECORD_PIN;
+    }
+    return n;
+}
+
+bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, uint64_t now,
+                       struct buf *entry)
+{
+    if (s->members.level < LEVEL_TRUST || pins_trust(s, seen->address).rule != TRUST_PINNED) {
+        return false;
+    }
+    struct record record = pins_get(s, seen->address);
+    const char *changed = server_key_changed(&record.pin.key, &seen->key);
+    if (changed && seen->is_known && !pins_alarm(s, seen->address)) {
+        struct entry_alarm e = {.verb = ALARM_BEGIN,
+                                .alarm = {.kind = ALARM_KEY_CHANGED, .since = now, .until = now}};
+        snprintf(e.alarm.source, sizeof e.alarm.source, "%s", seen->address);
+        snprintf(e.alarm.to, sizeof e.alarm.to, "%s", changed);
+        snprintf(e.alarm.text, sizeof e.alarm.text, "the key of %s has changed", seen->address);
+        entry_put_alarm(entry, &e);
+        return true;
+    }
+    if (seen->may_pin && server_key_pin(&record.pin.key, &seen->key) &&
+        (seen->is_known || pins_count(s) < PINS_MAX)) {
+        record.pin.by_operator = false;
+        entry_put_record(entry, &record);
+        return true;
+    }
+    return false;
+}
+
+void pins_apply(struct state *s, const struct record_pin *pin)
+{
+    const struct alarm *alarm = pin->by_operator ? pins_alarm(s, pin->address) : NULL;
+    if (alarm) {
+        s->alarms[alarm - s->alarms].acknowledged = true;
+    }
+}
