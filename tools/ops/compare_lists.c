@@ -20,9 +20,11 @@
 enum { ROUNDS = 12, ROUND_PAUSE_US = 100000 };
 
 #define IS_REMOTE_ACCOUNT(user, host) \
-    host " NOT IN ('localhost', '127.0.0.1', '::1') AND " user " NOT IN ('PUBLIC', 'root', '')"
+    host " NOT IN ('localhost', '127.0.0.1', '::1') AND " user \
+         " NOT IN ('PUBLIC', 'root', '', '" CLONE_USER "')"
 #define IS_REMOTE_GRANTEE \
-    "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%'"
+    "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%' AND GRANTEE <> '''" CLONE_USER \
+    "''@''%'''"
 
 /* `name` and `facts` are lists of SQL expressions. Servers of different versions describe the same
  * thing in different words, so `version_facts` count only between servers of one version. */

@@ -1,8 +1,8 @@
 /* copy_clone.c: copies a MySQL server with CLONE.
  *
- * Happy path: install the plugin on both servers. The recipient logs in to the donor with the
- * operator's own account, so no account is made. It replaces its data, and restarts. The plugin is
- * removed again.
+ * Happy path: install the plugin on both servers. The recipient logs in to the donor, replaces its
+ * data, and restarts. The plugin is removed again. The recipient cannot check a pinned key, so it
+ * gets a temporary account instead of the operator's password.
  *
  * Failure modes:
  * - No supervisor restarts the recipient. It shuts down, and a person has to start it.
@@ -16,6 +16,7 @@
 #include "tools/ops/privileges.h"
 #include "tools/ops/known_servers.h"
 #include "tools/ops/read_only.h"
+#include "tools/ops/replica.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -33,6 +34,8 @@ enum {
 #define DONOR_LOCK "'holdfast_donor'"
 /* The session that runs CLONE holds this lock. The process list does not show its statement. */
 #define SESSION_LOCK "'holdfast_clone'"
+
+#define ACCOUNT "'" CLONE_USER "'"
 
 static bool clone_has_plugin(struct run *r, struct server *s)
 {
@@ -77,11 +80,36 @@ static void clone_uninstall(struct run *r, struct server *s)
     }
 }
 
+/* The account stays out of the binlog, where it would be an errant transaction. */
+static void clone_change_account(struct run *r, struct server *s, const char *password)
+{
+    LOCAL_SERVER(session);
+    LOCAL_SECRET(sql, RUN_TEXT_MAX);
+    read_only_admit_administrators(r, s);
+    server_connect(r, &session, s->name);
+    server_limit_lock_waits(r, &session, 1);
+    server_change(r, &session, "SET SESSION sql_log_bin = OFF");
+    server_change(r, &session, "DROP USER IF EXISTS " ACCOUNT);
+    if (password) {
+#define CREATE(password) \
+    "CREATE USER " ACCOUNT " IDENTIFIED BY '" password "' PASSWORD EXPIRE INTERVAL 7 DAY"
+        buf_printf(&sql, CREATE("%s"), password);
+        server_change_secret(r, &session, buf_cstr(&sql), CREATE("..."));
+#undef CREATE
+        server_change(r, &session, "GRANT BACKUP_ADMIN ON *.* TO " ACCOUNT);
+    }
+}
+
 bool clone_clean_up(struct run *r, struct server *s)
 {
-    if (known_server_unfinished(r, s->server_id) & UNFINISHED_PLUGIN &&
+    bool has_our_plugin = known_server_unfinished(r, s->server_id) & UNFINISHED_PLUGIN;
+    bool has_account = server_value(r, s, "SELECT 1 FROM mysql.user WHERE User = " ACCOUNT)[0];
+    if ((has_our_plugin || has_account) &&
         value_is_yes(server_value(r, s, "SELECT GET_LOCK(" DONOR_LOCK ", 3)"))) {
-        if (clone_has_plugin(r, s)) {
+        if (has_account) {
+            clone_change_account(r, s, NULL);
+        }
+        if (has_our_plugin && clone_has_plugin(r, s)) {
             clone_uninstall(r, s);
         }
         known_server_mark(r, s->server_id, 0, UNFINISHED_PLUGIN);
@@ -149,10 +177,8 @@ static void clone_run(struct copy *c, const char *sql)
             "the copy is complete, and %s has shut down. Nothing restarts it, so start it now",
             c->recipient->name);
     } else if (rv && run_ok(r)) {
-        run_fail(
-            r,
-            "CLONE on %s has failed: %s\nThe account of --target-user must be able to log in to %s from that server",
-            c->recipient->name, em.text, c->donor->name);
+        run_fail(r, "CLONE on %s has failed: %s\nThat server must be able to connect to %s",
+                 c->recipient->name, em.text, c->donor->name);
     }
 }
 
@@ -173,7 +199,12 @@ bool clone_await_restart(struct copy *c, uint64_t started)
 
 bool clone_check(struct copy *c)
 {
-    privileges_need(c->r, c->donor, (const char *[]){"BACKUP_ADMIN", NULL});
+    privileges_need(c->r, c->donor, (const char *[]){"BACKUP_ADMIN", "CREATE USER", NULL});
+    if (c->donor->tls_mode >= TLS_VERIFY_CA &&
+        !server_value(c->r, c->recipient, "SELECT @@ssl_ca")[0]) {
+        run_fail(c->r, "%s cannot verify its donor; set ssl_ca in its configuration",
+                 c->recipient->name);
+    }
     return privileges_need(c->r, c->recipient, (const char *[]){"CLONE_ADMIN", NULL});
 }
 
@@ -184,25 +215,34 @@ bool clone_copy(struct copy *c)
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
     LOCAL_BUF(donor, RUN_TEXT_MAX);
-    enum tls_mode tls = tls_choice_mode(&r->options.tls);
-    const char *require = tls >= TLS_REQUIRED ? " REQUIRE SSL" : "";
+    char password[64] = "";
+    const char *require = d->tls_mode >= TLS_REQUIRED || d->peer == PEER_VERIFIED ? " REQUIRE SSL"
+                                                                                  : "";
     if (!value_is_yes(server_value(r, d, "SELECT GET_LOCK(" DONOR_LOCK ", 3)"))) {
         return run_fail(r, "%s is being copied to another server", d->name);
     }
+    server_check_may_get_secret(r, s);
     clone_install(r, d);
+    replica_make_password(r, password);
+    clone_change_account(r, d, password);
     read_only_stop_administrators(r, d);
     /* The recipient gets the donor's list of plugins. */
     known_server_mark(r, s->server_id, known_server_unfinished(r, d->server_id) & UNFINISHED_PLUGIN,
                       0);
     clone_install(r, s);
+    if (d->tls_mode >= TLS_VERIFY_CA) { /* the file has to be on the recipient's host */
+        server_change(r, s,
+                      "SET GLOBAL clone_ssl_ca = COALESCE(NULLIF(@@clone_ssl_ca, ''), @@ssl_ca)");
+    }
     sql_literal(&donor, "", d->name);
     server_change(r, s, "SET GLOBAL clone_valid_donor_list = %s", buf_cstr(&donor));
 
-    sql_literal(&sql, "CLONE INSTANCE FROM ", r->options.user ? r->options.user : "root");
+    sql_literal(&sql, "CLONE INSTANCE FROM ", CLONE_USER);
     sql_literal(&sql, "@", d->addr.host);
     buf_printf(&sql, ":%u IDENTIFIED BY ", (unsigned)d->addr.port);
     buf_printf(&shown, "%s'...'%s", buf_cstr(&sql), require);
-    sql_literal(&sql, "", r->password);
+    sql_literal(&sql, "", password);
+    explicit_bzero(password, sizeof password);
     buf_str(&sql, require);
     run_show(r, s->name, "%s", buf_cstr(&shown));
     if (!r->options.dry_run) {

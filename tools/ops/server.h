@@ -178,6 +178,8 @@ bool server_put_long_statements(struct run *r, struct server *s, unsigned second
 /* Fails unless the server has the flavour of the cluster's GTIDs. */
 bool server_check_flavour(struct run *r, const struct server *s);
 
+#define CLONE_USER "holdfast_clone" /* exists on a donor and its recipient during a copy */
+
 /* Follows the name of a column, and leaves out the server's own schemas. `Sys` is a user's. */
 #define IS_USER_SCHEMA \
     " NOT IN (CAST('mysql' AS BINARY), CAST('sys' AS BINARY), 'information_schema', 'performance_schema')"
