@@ -36,10 +36,15 @@ void sql_show_login_policy(struct sql_call *call)
         return;
     }
     struct key_trust trust = pins_trust(state, address);
-    struct table *table = table_of("Known Uses_pins Tls_key Rsa_key Ssl_mode Ssl_ca");
+    /* While a member may run version 0.2, its jobs and ours must use the same names. */
+    char lock_secret[SEAL_WORD_SIZE] = "";
+    if (call->session->roles & ROLE_ADMIN && cluster_level(cluster) >= LEVEL_TRUST) {
+        login_policy_lock_secret(cluster, "procedure", lock_secret);
+    }
+    struct table *table = table_of("Known Uses_pins Tls_key Rsa_key Ssl_mode Ssl_ca Lock_secret");
     TABLE_ROW(table, login_policy_knows(state, address) ? "yes" : "no",
               trust.rule == TRUST_PINNED ? "yes" : "no", trust.pin.tls, trust.pin.rsa,
-              state->source.ssl_mode, state->source.ssl_ca);
+              state->source.ssl_mode, state->source.ssl_ca, lock_secret);
     reply_rows(call->reply, table);
 }
 

@@ -6,6 +6,7 @@
 #include "node/source/login_policy.h"
 
 #include "node/source/source.h"
+#include "protocol/base/mem.h"
 #include "raft/core/message.h"
 #include "raft/state/servers.h"
 
@@ -71,4 +72,11 @@ void login_policy_note(struct env *loop, struct cluster *cluster, const struct e
     if (pins_put_sighting(cluster_state(cluster), &seen, env_wall(loop), &entry)) {
         cluster_propose(cluster, &entry, NULL, NULL);
     }
+}
+
+void login_policy_lock_secret(const struct cluster *cluster, const char *purpose,
+                              char secret[SEAL_WORD_SIZE])
+{
+    LOCAL_STR(text) = mem_printf("lock %s %s", cluster_name(cluster), purpose);
+    seal_derive_word(cluster_seal_key(cluster), text, secret);
 }

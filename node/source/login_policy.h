@@ -18,4 +18,9 @@ bool login_policy_can_note(const struct cluster *cluster);
 void login_policy_note(struct env *loop, struct cluster *cluster, const struct env_addr *addr,
                        const struct server_key *key, bool may_pin);
 
+/* Any database account may call GET_LOCK. So the name of each lock on which Holdfast relies has a
+ * secret part, which this function derives for a purpose. */
+void login_policy_lock_secret(const struct cluster *cluster, const char *purpose,
+                              char secret[SEAL_WORD_SIZE]);
+
 #endif

@@ -7,6 +7,7 @@
  * Failure modes: an error from the server ends the connection with the server's text, unless the
  * row says that this error means "no". */
 #include "node/source/source_impl.h"
+#include "node/source/login_policy.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
@@ -428,8 +429,9 @@ static void take_fact(struct source *s, enum source_fact fact)
  * two names: after a reconnect, the dump before may still hold one. */
 static void put_dump_lock(const struct source *s, uint64_t term, char which, struct buf *sql)
 {
-    buf_printf(sql, "'holdfast %s %" PRIu64 "%c'", state_uuid(cluster_state(s->cluster)), term,
-               which);
+    char secret[SEAL_WORD_SIZE];
+    login_policy_lock_secret(s->cluster, "dump", secret);
+    buf_printf(sql, "'holdfast %s %" PRIu64 "%c'", secret, term, which);
 }
 
 static void build_dump_lock(struct source *s, struct buf *sql)

@@ -6,6 +6,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+#include <stdio.h>
 #include <string.h>
 
 void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY])
@@ -16,6 +17,16 @@ void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY])
     CHECK(HMAC(EVP_sha256(), key->bytes, SEAL_KEY, naming, sizeof naming, name, NULL));
     struct cur c = cur_of(name, sizeof name);
     key->id = cur_u32(&c) | 1; /* never 0, because the id 0 means "no key" */
+}
+
+void seal_derive_word(const struct seal_key *key, const char *purpose, char word[SEAL_WORD_SIZE])
+{
+    uint8_t digest[SEAL_KEY];
+    CHECK(HMAC(EVP_sha256(), key->bytes, SEAL_KEY, (const uint8_t *)purpose, strlen(purpose),
+               digest, NULL));
+    for (size_t i = 0; i < SEAL_WORD_SIZE / 2; i++) {
+        snprintf(word + 2 * i, 3, "%02x", digest[i]);
+    }
 }
 
 void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t nonce[SEAL_NONCE],

@@ -27,6 +27,10 @@ struct seal {
  * compute it from the key. */
 void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY]);
 
+/* Derives a word that nobody can guess without the key, and that reveals nothing about it. */
+enum { SEAL_WORD_SIZE = 25 };
+void seal_derive_word(const struct seal_key *key, const char *purpose, char word[SEAL_WORD_SIZE]);
+
 /* Encrypts the text in place and fills in its seal. */
 void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t nonce[SEAL_NONCE],
                 void *text, size_t n);

@@ -198,7 +198,7 @@ def test_a_replica_is_not_moved_while_somebody_else_works_on_it(topology):
         return node_of(cluster, replica) is victim
 
     with replica.connect() as command:  # as every holdfast command does
-        command.sql("DO GET_LOCK('holdfast_role', 10)")
+        command.sql(f"DO GET_LOCK('{topology.cluster.lock_name('role')}', 10)")
         victim.kill()
         holds_for(stays, 4)
         cluster.leader().sql(f"{change} BEGIN switch '{topology.third.address}' {topology.third.port}")

@@ -31,9 +31,9 @@ enum {
 };
 
 /* Each copy holds this lock on its donor. So no other one removes the plugin meanwhile. */
-#define DONOR_LOCK "'holdfast_donor'"
+#define DONOR_LOCK "donor"
 /* The session that runs CLONE holds this lock. The process list does not show its statement. */
-#define SESSION_LOCK "'holdfast_clone'"
+#define SESSION_LOCK "clone"
 
 #define ACCOUNT "'" CLONE_USER "'"
 
@@ -105,7 +105,8 @@ bool clone_clean_up(struct run *r, struct server *s)
     bool has_our_plugin = known_server_unfinished(r, s->server_id) & UNFINISHED_PLUGIN;
     bool has_account = server_value(r, s, "SELECT 1 FROM mysql.user WHERE User = " ACCOUNT)[0];
     if ((has_our_plugin || has_account) &&
-        value_is_yes(server_value(r, s, "SELECT GET_LOCK(" DONOR_LOCK ", 3)"))) {
+        value_is_yes(
+            server_value(r, s, "SELECT GET_LOCK(%s, 3)", server_lock_name(r, DONOR_LOCK).sql))) {
         if (has_account) {
             clone_change_account(r, s, NULL);
         }
@@ -123,8 +124,9 @@ bool clone_clean_up(struct run *r, struct server *s)
 bool clone_end_leftover(struct run *r, struct server *recipient)
 {
     struct waiting w = run_begin_wait(r, END_S);
-    while (clone_kill_one(r, recipient, "ID = IS_USED_LOCK(" SESSION_LOCK ")") &&
-           !r->options.dry_run) {
+    LOCAL_STR(holds_lock) = mem_printf("ID = IS_USED_LOCK(%s)",
+                                       server_lock_name(r, SESSION_LOCK).sql);
+    while (clone_kill_one(r, recipient, holds_lock) && !r->options.dry_run) {
         usleep(POLL_MS * 1000);
         run_wait(r, &w, "a CLONE is still running on %s", recipient->name);
     }
@@ -153,7 +155,7 @@ static void clone_run(struct copy *c, const char *sql)
     LOCAL_RESULT(answer);
     struct errmsg em;
     server_connect(r, &second, c->recipient->name);
-    if (!server_ask(r, &second, "DO GET_LOCK(" SESSION_LOCK ", 0)")) {
+    if (!server_ask(r, &second, "DO GET_LOCK(%s, 0)", server_lock_name(r, SESSION_LOCK).sql)) {
         return;
     }
     conn_set_timeout(second.conn, POLL_MS);
@@ -218,7 +220,8 @@ bool clone_copy(struct copy *c)
     char password[64] = "";
     const char *require = d->tls_mode >= TLS_REQUIRED || d->peer == PEER_VERIFIED ? " REQUIRE SSL"
                                                                                   : "";
-    if (!value_is_yes(server_value(r, d, "SELECT GET_LOCK(" DONOR_LOCK ", 3)"))) {
+    if (!value_is_yes(
+            server_value(r, d, "SELECT GET_LOCK(%s, 3)", server_lock_name(r, DONOR_LOCK).sql))) {
         return run_fail(r, "%s is being copied to another server", d->name);
     }
     server_check_may_get_secret(r, s);

@@ -544,7 +544,7 @@ bool dump_end_all(struct run *r, struct server *donor)
     server_query(
         r, donor,
         "SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('" DUMP_LOCK
-        "', ID)) IS NOT NULL",
+        "', ID)) = ID",
         &dumps);
     for (size_t i = 0; i < dumps.nrows; i++) {
         run_say(r, "End the dump of holdfast replica add, which may hold up %s:", donor->name);

@@ -17,6 +17,7 @@
 #define HOLDFAST_TOOLS_OPS_RUN_H
 
 #include "protocol/admin/status_variables.h"
+#include "protocol/wire/seal.h"
 #include "tools/client/clock.h"
 #include "tools/client/node.h"
 #include "tools/client/out.h"
@@ -74,7 +75,8 @@ struct run {
     /* server_login.c: the addresses, the password and the PEM files for database servers */
     struct login_target *targets;
     size_t n_targets;
-    bool has_login_policy; /* the procedure works with a cluster */
+    char lock_secret[SEAL_WORD_SIZE]; /* see server_lock_name */
+    bool has_login_policy;            /* the procedure works with a cluster */
     char password[PASSWORD_SIZE];
     struct buf ca, cert, key;
     bool connect_quickly; /* give up soon on a server that does not answer */

@@ -95,6 +95,8 @@ bool server_prepare_login_without_node(struct run *r, struct server_list named);
 /* Allows logins at more addresses, which the operator has seen and confirmed. */
 bool server_allow_login(struct run *r, struct server_list named);
 bool server_authenticate(struct run *r, struct server *s); /* for server.c: opens s->conn */
+/* A connection that is older than an upgrade has no r->lock_secret yet. */
+bool server_read_lock_secret(struct run *r, const struct server *s);
 /* Fails unless a statement to this server may carry a password. server_change_secret calls it. */
 bool server_check_may_get_secret(struct run *r, struct server *s);
 
@@ -137,6 +139,15 @@ bool server_check_clients_go_on(struct run *r, struct server *s, const char *tab
  * fails meanwhile. */
 bool server_scan(struct run *r, struct server *s, const char *sql, const char *table,
                  const char *work, struct buf *value);
+
+/* ---- server_claim.c ---- */
+
+/* The quoted name of a lock for GET_LOCK. It has a secret part that only administrators can read.
+ */
+struct lock_name {
+    char sql[80];
+};
+struct lock_name server_lock_name(const struct run *r, const char *purpose);
 /* Takes a named lock on the server, so that no other holdfast process changes the server's role.
  * by_force: if another process holds the lock, kills its connection. */
 bool server_claim(struct run *r, struct server *s, bool by_force);

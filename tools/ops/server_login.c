@@ -218,7 +218,15 @@ static bool login_read_policy(struct run *r, struct login_target *t)
         t->tls_mode = TLS_PREFERRED;
     }
     snprintf(t->ca, sizeof t->ca, "%s", rows_cell(&policy, 0, "Ssl_ca"));
+    const char *secret = rows_cell(&policy, 0, "Lock_secret");
+    snprintf(r->lock_secret, sizeof r->lock_secret, "%.*s", (int)strspn(secret, "0123456789abcdef"),
+             secret);
     return true;
+}
+
+bool server_read_lock_secret(struct run *r, const struct server *s)
+{
+    return run_ok(r) && (r->lock_secret[0] || login_read_policy(r, login_target(r, &s->addr)));
 }
 
 /* Without options, a command is at least as strict as the cluster. */

@@ -89,6 +89,10 @@ class Cluster:
 
         wait_until(protected)
 
+    def lock_name(self, purpose):
+        """The name under which commands take a lock on a database server."""
+        return f"holdfast_{purpose}" + self.any().rows("SHOW LOGIN POLICY FOR 'any'")[0]["Lock_secret"]
+
     def log_text(self):
         return "".join(node.log_text() for node in self)
 
