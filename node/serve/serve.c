@@ -311,9 +311,13 @@ static struct connected_replica **find_connected_replica(struct serve *serve,
 }
 
 /* Compares by uuid, or by server id if there is no uuid (MariaDB). Non-blocking readers have the
- * server id 0 and never count as the same replica. */
+ * server id 0 and never count as the same replica. A client can claim any id, so only the same
+ * account may replace a dump. */
 static bool same_replica(const struct serve_replica *a, const struct serve_replica *b)
 {
+    if (strcmp(a->user, b->user) != 0) {
+        return false;
+    }
     if (a->uuid[0] || b->uuid[0]) {
         return strcmp(a->uuid, b->uuid) == 0;
     }
