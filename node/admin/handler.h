@@ -191,7 +191,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(change_member) X(show_handovers) X(show_source) X(alter_handover) X(check_login) X(start_drill) \
     X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events) \
     X(alter_failover_account) X(drop_failover_account) X(check_failover_account) X(check_server) \
-    X(show_login_policy) X(report_login) X(trust_server) X(show_certificates) X(show_restore) \
+    X(show_login_policy) X(report_login) X(trust_server) X(check_filtered) X(show_certificates) X(show_restore) \
     X(show_archive) X(show_archive_files) X(show_archive_members) X(report_archive) X(report_trial) \
     X(alter_archive) X(alter_trial) X(show_backups) X(keep_backup) X(forget_backup) \
     X(show_nodes) X(show_topology) X(report_replica) X(show_purged) X(show_start) \

@@ -17,7 +17,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
-enum { SERVERS_MAX = 256 }; /* records; they are never removed, and an account can make them */
+enum { SERVERS_MAX = 256 }; /* records; they are never removed */
 
 static const char *yes_no(bool value)
 {
@@ -155,6 +155,19 @@ void sql_check_server(struct sql_call *call)
     }
 }
 
+void sql_check_filtered(struct sql_call *call)
+{
+    uint32_t server_id = 0;
+    if (!read_u32(call, &server_id) || !sql_expect_end(call) || !sql_majority_confirms(call)) {
+        return;
+    }
+    if (servers_get(cluster_state(call->control->cluster), server_id).filtered) {
+        reply_ok(call->reply);
+    } else {
+        sql_fail_as(call, ADMIN_STEP_REFUSED, "this server is not marked as filtered");
+    }
+}
+
 /* ---- ALTER SERVER ---- */
 
 /* The verbs from VERB_SET on are not for a gate. */
@@ -268,13 +281,13 @@ static bool build_cut(const struct state *state, const struct server_change *cha
     return true;
 }
 
-static bool has_room(const struct state *state, const struct record *record, size_t most)
+static bool has_room(const struct state *state, const struct record *record)
 {
     size_t n = 0;
     for (size_t at = 0; servers_next(state, &at);) {
         n++;
     }
-    return n < most || records_find(&state->records, record);
+    return n < SERVERS_MAX || records_find(&state->records, record);
 }
 
 static bool build_server(struct control *control, const void *what, struct reply *reply,
@@ -289,10 +302,8 @@ static bool build_server(struct control *control, const void *what, struct reply
         return reply_fail_as(reply, ADMIN_NO_LEADER,
                              "this node is not the leader any more; try again");
     }
-    /* Readers with a limited account must leave room for the servers of a failover. */
-    size_t most = change->verb == VERB_READS_FILTERED ? SERVERS_MAX / 2 : SERVERS_MAX;
-    if (!has_room(state, &record, most)) {
-        return reply_fail(reply, "the cluster knows %zu servers already", most);
+    if (!has_room(state, &record)) {
+        return reply_fail(reply, "the cluster knows %d servers already", SERVERS_MAX);
     }
     switch (change->verb) {
     case VERB_STARTS:
@@ -322,10 +333,10 @@ static bool build_server(struct control *control, const void *what, struct reply
         }
         break;
     case VERB_READS_FILTERED:
-        /* Any reader can claim a server_id, and must not take a candidate away with that. */
         if (s->candidate || s->server_id == servers_source_id(state)) {
-            return reply_fail_as(reply, ADMIN_STEP_REFUSED,
-                                 "the source and the candidates need all tables");
+            return reply_fail_as(
+                reply, ADMIN_STEP_REFUSED,
+                "the source and the candidates need all tables; see holdfast source prepare --remove");
         }
         s->filtered = true;
         break;

@@ -388,7 +388,7 @@ static void dump_judge_replica(struct dump *d)
 
 void dump_answered(struct dump *d, const struct reply *reply)
 {
-    if (dump_filter_server_recorded(d, reply)) {
+    if (dump_filter_server_checked(d, reply)) {
         dump_judge_replica(d);
     }
 }
@@ -420,7 +420,7 @@ void dump_begin(struct session *s, const struct packet *packet)
     LIST_INSERT_HEAD(&s->worker->dumps, d, link);
     store_sub_pause(&s->worker->sub, false); /* dump_send_events checks for new bytes after this */
     dump_note(d, NOTE_DUMP_BEGINS, NULL);
-    if (!dump_filter_records_server(d)) {
+    if (!dump_filter_checks_server(d)) {
         dump_judge_replica(d);
     }
 }

@@ -210,11 +210,11 @@ void dump_fail_limit(struct dump *d)
         (unsigned long long)d->limit.era, d->limit.file, (unsigned long long)d->limit.offset);
 }
 
-void dump_fail_candidate(struct dump *d)
+void dump_fail_unmarked(struct dump *d)
 {
     fail_with_text(
         d, PLACE_NONE,
-        "This account is limited to some tables, but server_id %lu is the source or a candidate for a failover, and needs all rows. Use another account, or run on a node: holdfast source prepare --remove HOST",
+        "This account is limited to some tables, so this server could never become the source. Use another account, or run on a node: holdfast sql 'ALTER SERVER %lu READS FILTERED'",
         (unsigned long)d->server_id);
 }
 

@@ -5,15 +5,15 @@
  * - MySQL adds up the sizes of the events. If it reads by position, the filter keeps all sizes. If
  *   it reads by GTID, its position matters only when it compares it with that of a heartbeat.
  * - MariaDB notices gaps, but not events that have grown. It unpacks its events itself.
- * - A server that has read only some tables has all GTIDs, and looks complete. So the cluster
- *   stores that fact before the server gets its first event.
+ * - A server that has read only some tables has all GTIDs, and looks complete. So an
+ *   administrator has to mark it first. The client cannot do that: it may claim any server_id.
  *
  * A compressed transaction and some other large events are in memory as a whole, for as long as
  * their reader needs. The readers of one account take turns if that is too much.
  *
  * Failure modes:
  * - The client needs the files as they are: `holdfast log`, or another cluster. It is refused.
- * - The server is the source or a candidate. It is refused.
+ * - The server is not marked. It is refused.
  * - The filter refuses an event. The reader gets error 1236, each time that it comes there. */
 #include "node/serve/dump_impl.h"
 
@@ -81,7 +81,7 @@ void dump_filter_find_unusual(struct dump *d)
 
 /* ---- servers ---- */
 
-bool dump_filter_records_server(struct dump *d)
+bool dump_filter_checks_server(struct dump *d)
 {
     struct session *s = d->session;
     struct record key = {.kind = RECORD_SERVER, .server.server_id = d->server_id};
@@ -97,21 +97,21 @@ bool dump_filter_records_server(struct dump *d)
                                .vars = s->sql.vars,
                                .by_socket = true,
                                .roles = ROLE_ADMIN};
-    int n = snprintf(text, sizeof text, "ALTER SERVER %lu READS FILTERED",
-                     (unsigned long)d->server_id);
+    int n = snprintf(text, sizeof text, "CHECK FILTERED SERVER %lu", (unsigned long)d->server_id);
     CHECK(s->worker->host->execute(&node, text, (size_t)n, &reply, &statement) == SQL_LOOP);
     worker_submit(s, statement);
     return true;
 }
 
-bool dump_filter_server_recorded(struct dump *d, const struct reply *reply)
+bool dump_filter_server_checked(struct dump *d, const struct reply *reply)
 {
     struct errmsg em;
     if (reply->kind == REPLY_ERROR && reply->code == ADMIN_STEP_REFUSED) {
-        dump_fail_candidate(d);
+        dump_fail_unmarked(d);
     } else if (reply->kind == REPLY_ERROR) {
         dump_drop(d,
-                  err_set(&em, E_AGAIN, "cannot store that this server reads only some tables: %s",
+                  err_set(&em, E_AGAIN,
+                          "cannot check whether this server may read only some tables: %s",
                           reply->message),
                   &em);
     }

@@ -237,10 +237,10 @@ bool dump_limit_withholds(struct dump *d, const struct reader_event *event);
 /* Sets d->filter if the account needs one. False: this client cannot use a limited account. */
 bool dump_filter_open(struct dump *d);
 void dump_filter_find_unusual(struct dump *d);
-/* True: the cluster has to store first that this server reads only some tables. Give its answer to
- * dump_filter_server_recorded, which returns false if the dump is over. */
-bool dump_filter_records_server(struct dump *d);
-bool dump_filter_server_recorded(struct dump *d, const struct reply *reply);
+/* True: the leader has to confirm first that this server is marked as filtered. Give its answer to
+ * dump_filter_server_checked, which returns false if the dump is over. */
+bool dump_filter_checks_server(struct dump *d);
+bool dump_filter_server_checked(struct dump *d, const struct reply *reply);
 
 void dump_filter_run(struct dump *d, const struct reader_run *run,
                      const struct event_format *format);
@@ -296,7 +296,7 @@ enum dump_error {
 
 void dump_fail(struct dump *d, enum dump_error error);
 void dump_fail_limit(struct dump *d);
-void dump_fail_candidate(struct dump *d);
+void dump_fail_unmarked(struct dump *d);
 void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why);
 void dump_fail_purged(struct dump *d);
 void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why);

@@ -6,6 +6,7 @@
 
 #include "protocol/admin/conditions.h"
 #include "protocol/base/mem.h"
+#include "tools/ops/missed.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -118,7 +119,9 @@ bool known_server_is_filtered(struct run *r, const struct server *s)
     if (known_server_find(r, s->server_id).filtered) {
         return true;
     }
-    bool inherits = s->channels && known_server_find(r, s->source_id).filtered;
+    /* Version 0.2 marked any server_id that a reader claimed, even 0 or that of a node. */
+    bool inherits = s->channels && s->source_id && known_server_find(r, s->source_id).filtered &&
+                    !missed_reads_from_node(r, s);
     if (inherits && !server_is_source(r, s)) {
         known_server_alter(r, s->server_id, "SET filtered = 1");
     }
