@@ -10,6 +10,7 @@
 #include "node/admin/handler.h"
 #include "node/monitor/failover.h"
 #include "protocol/base/fields.h"
+#include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
@@ -181,6 +182,8 @@ enum server_verb {
     VERB_READS_FILTERED,
     VERB_CHECKED,
     VERB_REJOINED,
+    VERB_CLEAR_MARKS,
+    VERB_CLEAR_CUTS,
     VERB_CONDITION
 };
 
@@ -198,6 +201,7 @@ struct server_change {
     struct record_server with; /* the server_id, and the fields that the verb sets */
     unsigned set;              /* VERB_SET: a bit for each row of `settable` */
     bool new_data; /* a start: no gate of this server has seen its data directory before */
+    bool by_admin;
     struct record_condition condition;
     struct entry_handover cut;
 };
@@ -277,6 +281,11 @@ static bool build_cut(const struct state *state, const struct server_change *cha
         return reply_fail_as(reply, ADMIN_STEP_REFUSED,
                              "no other server has become the source in place of this one");
     }
+    if (!change->by_admin && !servers_cut_is_plausible(state, change->with.server_id, e.with.cut)) {
+        return reply_fail_as(
+            reply, ADMIN_STEP_REFUSED,
+            "a gate may cut only its own server's unacknowledged transactions; run holdfast source rewind as an administrator");
+    }
     entry_put_handover(entry, &e);
     return true;
 }
@@ -355,6 +364,16 @@ static bool build_server(struct control *control, const void *what, struct reply
         s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
         s->refusal[0] = 0;
         break;
+    case VERB_CLEAR_MARKS:
+        s->filtered = s->crashed = s->relaxed = s->interrupted = s->not_started = false;
+        s->refusal[0] = 0;
+        s->recovery_until = 0;
+        s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
+        break;
+    case VERB_CLEAR_CUTS:
+        entry_put_handover(entry, &(struct entry_handover){.verb = HANDOVER_CLEAR_CUTS,
+                                                           .with.from_id = s->server_id});
+        return true;
     case VERB_CONDITION:
         record = (struct record){.kind = RECORD_CONDITION, .condition = change->condition};
         break;
@@ -432,6 +451,11 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         sql_read_number(call, &with->starts);
     } else if (sql_match(call, "READS FILTERED")) {
         change->verb = VERB_READS_FILTERED;
+    } else if (sql_match(call, "CLEAR MARKS")) {
+        change->verb = VERB_CLEAR_MARKS;
+    } else if (sql_match(call, "CLEAR CUTS")) {
+        change->verb = VERB_CLEAR_CUTS;
+        sql_require_level(call, LEVEL_TRUST);
     } else if (sql_take_word(call, "REJOINED")) {
         change->verb = VERB_REJOINED;
     } else if (sql_need_word(call, "CONDITION")) {
@@ -442,7 +466,7 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
 
 void sql_alter_server(struct sql_call *call)
 {
-    struct server_change change = {.set = 0};
+    struct server_change change = {.by_admin = call->session->roles & ROLE_ADMIN};
     if (!read_u32(call, &change.with.server_id) ||
         !may_speak_for(call, change.with.server_id, SQL_ADMIN)) {
         return;

@@ -62,7 +62,7 @@ int entry_read_handover(struct cur *body, struct entry_handover *e)
     if (!cur_done(body)) {
         return E_MALFORMED;
     }
-    return e->verb < HANDOVER_BEGIN || e->verb > HANDOVER_CUT ? E_VERSION : 0;
+    return e->verb < HANDOVER_BEGIN || e->verb > HANDOVER_CLEAR_CUTS ? E_VERSION : 0;
 }
 
 static struct handover *handover_add(struct state *s)
@@ -190,6 +190,9 @@ const char *handover_obstacle(const struct state *s, const struct entry_handover
     if (e->verb == HANDOVER_BEGIN) {
         return handover_begin_obstacle(s, &e->with);
     }
+    if (e->verb == HANDOVER_CLEAR_CUTS) {
+        return NULL;
+    }
     if (!h) {
         return "unknown change; holdfast source changes lists them";
     }
@@ -316,6 +319,13 @@ void handover_apply(struct state *s, const struct entry_handover *e)
         if (!h->cut[0]) {
             memcpy(h->cut, e->with.cut, sizeof h->cut);
             memcpy(h->tables, e->with.tables, sizeof h->tables);
+        }
+        break;
+    case HANDOVER_CLEAR_CUTS:
+        for (size_t i = 0; i < s->n_handovers; i++) {
+            if (s->handovers[i].from_id == e->with.from_id) {
+                s->handovers[i].cut[0] = s->handovers[i].tables[0] = 0;
+            }
         }
         break;
     case HANDOVER_STEP:

@@ -64,7 +64,8 @@ enum handover_verb {
     HANDOVER_STEP,
     HANDOVER_TAKE, /* another runner takes over */
     HANDOVER_TOLD,
-    HANDOVER_CUT /* records the GTIDs and tables that a rewind cuts */
+    HANDOVER_CUT,       /* records the GTIDs and tables that a rewind cuts */
+    HANDOVER_CLEAR_CUTS /* forgets the cuts of the server `from_id`; needs LEVEL_TRUST */
 };
 
 /* `with` has the number of the handover, and the fields that the verb sets. */

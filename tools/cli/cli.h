@@ -204,7 +204,7 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
     X(source_changes) X(source_stop) X(source_protect) X(source_release) X(source_examine) \
     X(source_account) \
     X(source_switch) X(source_promote) X(source_resume) X(source_prepare) X(source_drill) \
-    X(source_reopen) X(server_list) X(server_trust) X(server_check) \
+    X(source_reopen) X(server_list) X(server_trust) X(server_clear) X(server_check) \
     X(source_rewind) X(source_rejoin) X(source_fill) X(compensate) \
     X(server_install) X(server_uninstall) X(server_open) X(server_gate) X(server_guard) \
     X(server_leave) \

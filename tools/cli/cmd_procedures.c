@@ -63,6 +63,19 @@ int cmd_source_stop(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+int cmd_server_clear(struct cli *cli)
+{
+    unsigned long server_id = 0;
+    if (strcmp(cli->words[0], "0") != 0 &&
+        input_read_number(cli->words[0], UINT32_MAX, &server_id)) {
+        return report_usage("server clear: invalid server_id '%s'; holdfast server list shows them",
+                            cli->words[0]);
+    }
+    struct run *r = procedure_begin(cli);
+    clear_marks(r, (uint32_t)server_id);
+    return procedure_end(cli, r);
+}
+
 int cmd_source_switch(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);

@@ -229,6 +229,11 @@ const struct command COMMANDS_TABLE[] = {
      "tls: openssl pkey -in server-key.pem -pubout -outform der | sha256sum\n"
      "rsa: sha256sum public_key.pem\n",
      "holdfast server trust db2\n", "", 1, 2, cmd_server_trust, 0},
+    {"server clear", TASK_CHANGE, NULL, "SERVER_ID [--dry-run] [--accept-data-loss REASON]",
+     "remove the marks that the cluster has stored for a server",
+     "Marks keep a server from being promoted: it was filtered, refused or has crashed, it failed a check, or a rewind has cut its transactions. "
+     "Use this command only if a mark is wrong. holdfast source rejoin is the safe way, because it compares the data first.\n",
+     "holdfast server clear 7 --dry-run\n", "", 1, 1, cmd_server_clear, 0},
     {"server install", TASK_BRING_BACK, "the gate: rewind and rejoin without a person",
      "[TOKEN] [--server-config FILE] [--unit NAME | --dir DIR] [--dry-run]",
      "put the gate into the systemd unit of the database server on this machine",

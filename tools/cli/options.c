@@ -236,12 +236,12 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define ARCHIVE_ACCESS "archive set, archive pull, " READS_ARCHIVE
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 #define HAS_DRY_RUN \
-    "compensate, source fill, source protect, source release, source rewind, source drill, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, member accept-loss, " CHANGES_ROLES \
+    "compensate, source fill, source protect, source release, source rewind, source drill, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, member accept-loss, server clear, " CHANGES_ROLES \
     ", " ACCOUNT ", " MEMBER_CHANGES ", " INSTALLS
 #define ASKS_FOR_FACTS \
     "compensate, source check, source fill, source protect, source release, restore, " CHANGES_ROLES
 #define MAY_LOSE_DATA \
-    "compensate, source protect, source release, server open, source rejoin, replica move, " SWITCH \
+    "compensate, source protect, source release, server open, server clear, source rejoin, replica move, " SWITCH \
     ", " PROMOTE
 #define ASKS \
     "compensate, source check, source fill, source protect, source release, source stop, source reset, source drill, server open, log purge, undo, restore, archive off, archive forget, recover, member accept-loss, " CHANGES_ROLES

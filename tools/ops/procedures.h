@@ -103,4 +103,7 @@ void examine_server(struct run *r, char *address);
 void fill_source(struct run *r, struct server_list named);
 void compensate_servers(struct run *r, struct server_list named);
 
+/* server clear */
+void clear_marks(struct run *r, uint32_t server_id);
+
 #endif
