@@ -350,6 +350,27 @@ int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t 
     return 0;
 }
 
+bool tail_may_have_statement(const uint8_t *file, size_t n, uint64_t from, const char *words)
+{
+    struct cur c = cur_of(file, n);
+    struct event_format format;
+    struct event_header h;
+    struct event_query q;
+    bool has_format = !tail_read_head(file, n, &h, NULL) &&
+                      !event_format_read(file + EVENT_MAGIC_SIZE, h.size, &format, NULL);
+    cur_skip(&c, from > EVENT_MAGIC_SIZE ? from : EVENT_MAGIC_SIZE);
+    struct cur rest = c;
+    for (const uint8_t *event; has_format && (event = tail_next_event(&c, &h)) &&
+                               !event_crc_check(&format, event, h.size, NULL);
+         rest = c) {
+        if (h.type == EVENT_QUERY && !event_query_read(&format, event, h.size, &q, NULL) &&
+            event_query_begins(&q, words)) {
+            return true;
+        }
+    }
+    return cur_left(&rest) && memmem(rest.p, cur_left(&rest), words, strlen(words));
+}
+
 void tail_print_gtids(const struct tail *t, struct buf *out)
 {
     struct gtid first, last;

@@ -61,6 +61,10 @@ void tail_print_gtids(const struct tail *t, struct buf *out);
 int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t *end,
                          struct errmsg *em);
 
+/* May the file have a statement that begins with `words`, at `from` or later? Text in a row does
+ * not count, except where damage makes it impossible to tell events apart. */
+bool tail_may_have_statement(const uint8_t *file, size_t n, uint64_t from, const char *words);
+
 /* Reads the header of a file's first event, which is its format description. */
 int tail_read_head(const uint8_t *file, size_t n, struct event_header *h, struct errmsg *em);
 

@@ -183,12 +183,11 @@ static bool torn_check_unacked(struct run *r, const struct local_server *s, cons
     LOCAL_WALK(w, s);
     while (walk_to_older_file(&w) && w.bytes) {
         bool is_acked_file = !strcmp(walk_file_name(&w), acked_file);
-        struct cur c = cur_of(w.bytes, w.n);
-        cur_skip(&c, is_acked_file ? acked_position : 0);
-        if (!cur_ok(&c)) {
+        uint64_t from = is_acked_file ? acked_position : 0;
+        if (from > w.n) {
             break;
         }
-        if (memmem(c.p, cur_left(&c), RELEASED_USER, strlen(RELEASED_USER))) {
+        if (tail_may_have_statement(w.bytes, w.n, from, RELEASED_STATEMENT)) {
             return run_fail(r, "its torn end may contain commits, because the source was released");
         }
         if (is_acked_file) {

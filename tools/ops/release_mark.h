@@ -25,6 +25,8 @@
 #include "tools/ops/server.h"
 
 #define RELEASED_USER "holdfast_released"
+/* how the mark begins in a binlog */
+#define RELEASED_STATEMENT "CREATE USER IF NOT EXISTS '" RELEASED_USER "'@"
 
 /* Marks the node and the replicas. Call it before semi-sync is switched off. Appends the
  * addresses of the replicas that have got no mark. Fails if a replica seems to have been

@@ -278,7 +278,7 @@ static bool rewind_check_not_released(struct rewind *w)
     for (size_t i = w->first; i < w->n_files && rewind_map(w, &w->files[i]); i++) {
         const struct binlog_file *f = &w->files[i];
         size_t from = i == w->first ? w->change->position : 0;
-        if (memmem(f->bytes + from, f->n - from, RELEASED_USER, strlen(RELEASED_USER))) {
+        if (tail_may_have_statement(f->bytes, f->n, from, RELEASED_STATEMENT)) {
             return run_fail(
                 w->r,
                 "cannot rewind: " RELEASED_FINDING
