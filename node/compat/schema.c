@@ -273,7 +273,8 @@ void sql_use(struct sql_call *call)
     } else if (!call->control) {
         snprintf(call->session->wanted_db, sizeof call->session->wanted_db, "%s", name);
         call->needs_loop = true;
-    } else if (call->control->tables && schema_may_know(call->session, name, NULL)) {
+    } else if (call->control->tables && call->session->roles & SQL_READER &&
+               schema_may_know(call->session, name, NULL)) {
         ask_source_for_database(call, name);
     } else {
         reply_ok(call->reply);
