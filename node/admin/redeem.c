@@ -86,10 +86,10 @@ static void redeem_describe_for_gate(const struct control *control, const char *
     snprintf(answer->certificate, sizeof answer->certificate, "%s", buf_cstr(&pem));
     _Static_assert(sizeof answer->client_address >= MEMBER_ADDRESS_SIZE, "room");
     nodes_own_address(control, answer->client_address);
-    snprintf(answer->source_user, sizeof answer->source_user, "%s",
-             cluster_state(control->cluster)->source.user);
     answer->has_gate_account = tokens_account_exists(control, user);
     answer->is_used_up = !t || t->used >= t->uses;
+    snprintf(answer->source_user, sizeof answer->source_user, "%s",
+             answer->is_used_up ? "" : cluster_state(control->cluster)->source.user);
 }
 
 /* All statements have succeeded. */
@@ -260,6 +260,10 @@ static int redeem_check(const struct control *control, const char *id,
     /* A request with a lock counts no use, so it must never lead to the answer for a new node. */
     if (request->lock[0] && (t->kind != TOKEN_FOR_GATE || !server_lock_is_valid(request->lock))) {
         return err_set(em, E_INVALID, "invalid lock");
+    }
+    if (request->lock[0] && t->used >= t->uses) {
+        return err_set(em, E_DENIED,
+                       "the token is used up; on a member run: holdfast token create --for gate");
     }
     if (t->kind == TOKEN_FOR_GATE && !servers_account(cluster_state(control->cluster))) {
         return err_set(

@@ -78,8 +78,13 @@ static bool install_check_cluster_account(struct run *r, struct server *session,
 static bool install_check_server(struct run *r, const struct local_server *s, struct enrolment *e,
                                  struct server *session)
 {
-    return enrol_ask(r, s, e) && install_log_in(r, s, session) && enrol_prove(r, s, session, e) &&
-           install_check_cluster_account(r, session, e->cluster.source_user);
+    if (!enrol_ask(r, s, e) || !install_log_in(r, s, session)) {
+        return false;
+    }
+    /* A used-up token only repeats an installation, which has passed these checks. */
+    return e->cluster.is_used_up ||
+           (enrol_prove(r, s, session, e) &&
+            install_check_cluster_account(r, session, e->cluster.source_user));
 }
 
 /* The guard runs as the server's user, and so may the gate. `mode`: as for access(2). */
