@@ -652,22 +652,23 @@ static void state_drop_eras(struct state *s, uint64_t oldest)
     memmove(s->eras, s->eras + n, s->n_eras * sizeof *s->eras);
 }
 
-/* Makes room for a new alarm. Drops the oldest one that is over and was acknowledged, else the
- * oldest one that is over, else the oldest. */
+/* Any reader can cause alarms about errant replicas, so those must not displace the others. */
+static unsigned state_alarm_worth(const struct state *s, const struct alarm *a)
+{
+    if (a->kind == ALARM_ERRANT_REPLICA && s->members.level >= LEVEL_TRUST) {
+        return a->acknowledged ? 0 : 2;
+    }
+    return !a->until ? 4 : !a->acknowledged || a->kind == ALARM_LOSS_ACCEPTED ? 3 : 1;
+}
+
+/* Makes room for a new alarm: drops the oldest of those that are worth the least. */
 static void state_drop_alarm(struct state *s)
 {
     size_t at = 0;
-    while (at < s->n_alarms && !(s->alarms[at].acknowledged && s->alarms[at].until)) {
-        at++;
+    for (size_t i = 1; i < s->n_alarms; i++) {
+        at = state_alarm_worth(s, &s->alarms[i]) < state_alarm_worth(s, &s->alarms[at]) ? i : at;
     }
-    if (at == s->n_alarms) {
-        at = 0;
-        while (at < s->n_alarms && !s->alarms[at].until) {
-            at++;
-        }
-        at = at == s->n_alarms ? 0 : at;
-        s->dropped_alarms++;
-    }
+    s->dropped_alarms += !(s->alarms[at].acknowledged && s->alarms[at].until);
     memmove(&s->alarms[at], &s->alarms[at + 1], (--s->n_alarms - at) * sizeof *s->alarms);
 }
 

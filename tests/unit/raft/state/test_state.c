@@ -1175,7 +1175,27 @@ static void a_rotation_does_not_hide_different_transactions(void)
     UNIT_UINT(files_sum_after_rotation(1, 1), files_sum_after_rotation(2, 1)); /* as in 0.2 */
 }
 
-UNIT_MAIN("state", UNIT_TEST(a_rotation_does_not_hide_different_transactions),
+static void claims_of_readers_do_not_displace_other_alarms(void)
+{
+    struct state *s = state_new();
+    struct state_effect e;
+    struct buf b;
+    s->members.level = LEVEL_TRUST;
+    for (size_t i = 0; i < 2 * STATE_ALARMS_MAX; i++) {
+        buf_init(&b, ENTRY_MAX);
+        entry_put_alarm(&b, &(struct entry_alarm){
+                                .verb = ALARM_BEGIN,
+                                .alarm = {.kind = i ? ALARM_ERRANT_REPLICA : ALARM_COMMITS_LOST,
+                                          .since = 1,
+                                          .until = 1}});
+        UNIT_INT(apply(s, &b, &e), 0);
+    }
+    UNIT_INT(s->alarms[0].kind, ALARM_COMMITS_LOST);
+    state_free(s);
+}
+
+UNIT_MAIN("state", UNIT_TEST(claims_of_readers_do_not_displace_other_alarms),
+          UNIT_TEST(a_rotation_does_not_hide_different_transactions),
           UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back),
           UNIT_TEST(files_grow_and_are_cut), UNIT_TEST(proof_does_not_depend_on_the_cuts),
           UNIT_TEST(contradictions_are_left_out), UNIT_TEST(files_must_continue_the_history),
