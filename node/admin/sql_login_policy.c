@@ -76,7 +76,7 @@ static bool build_trust(struct control *control, const void *what, struct reply 
     struct record record = *(const struct record *)what;
     struct server_key *key = &record.pin.key;
     struct key_trust old = pins_trust(cluster_state(control->cluster), record.pin.address);
-    if (old.rule != TRUST_PINNED) {
+    if (old.rule != TRUST_PINNED && (key->tls[0] || key->rsa[0])) {
         return reply_fail(
             reply,
             "MariaDB servers have no pinned keys; to verify them, set the source's ssl_mode and ssl_ca");

@@ -119,7 +119,8 @@ static void run_replica(char **argv, uint32_t id, bool gtid, bool tls, int ready
                         uint64_t *bytes)
 {
     static const uint8_t no_gtids[8];
-    struct client_auth_opts opts = {.user = argv[2], .password = argv[3]};
+    struct client_auth_opts opts = {
+        .trust.rule = TRUST_PINNED, .user = argv[2], .password = argv[3]};
     struct binlog_dump d = {.server_id = id,
                             .pos = 4,
                             .flags = DUMP_NON_BLOCK,
@@ -207,7 +208,8 @@ static int measure_lag(char **argv)
 {
     enum { MOST = 100000 };
     static double ms[MOST];
-    struct client_auth_opts opts = {.user = argv[3], .password = argv[4]};
+    struct client_auth_opts opts = {
+        .trust.rule = TRUST_PINNED, .user = argv[3], .password = argv[4]};
     struct binlog_dump d = {.server_id = 899999, .pos = 4};
     size_t n = strtoul(argv[6], NULL, 10);
     int replica = raw_dial(argv[2]), source = raw_dial(argv[5]);
@@ -237,7 +239,8 @@ static int measure_lag(char **argv)
 static int hold_replicas(char **argv, bool tls)
 {
     enum { QUIET_MS = 1000 };
-    struct client_auth_opts opts = {.user = argv[3], .password = argv[4]};
+    struct client_auth_opts opts = {
+        .trust.rule = TRUST_PINNED, .user = argv[3], .password = argv[4]};
     size_t n = strtoul(argv[5], NULL, 10);
     struct pollfd *fds = mem_array(n, sizeof *fds);
     if (tls) {

@@ -57,7 +57,9 @@ static int dial(size_t i)
 
 static bool log_in(int fd, struct wire *w)
 {
-    return raw_log_in(fd, w, &(struct client_auth_opts){.user = user, .password = password});
+    return raw_log_in(
+        fd, w,
+        &(struct client_auth_opts){.user = user, .password = password, .trust.rule = TRUST_PINNED});
 }
 
 /* Waits until the node closes the connection, or the time is over. */

@@ -302,8 +302,7 @@ def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(topology, d
     said = topology.ops("protect", damaged, "--yes", check=False)
     assert said.status and "must not become the source" in said.err
 
-    cluster.holdfast("sql", said.err.split('holdfast sql "')[1].split('"')[0])
-    topology.ops("protect", damaged, "--yes")
+    topology.ops("protect", damaged, "--yes", "--accept-data-loss=test")
 
 
 @flavours(full=MYSQL)

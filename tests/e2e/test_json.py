@@ -216,6 +216,8 @@ def check_source_changes(contract, topology):
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = STATEMENT; START REPLICA SQL_THREAD")
     assert contract.ops("server check")["servers"][2]["conditions"][0]["name"] == "binlog_format"
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = ROW; START REPLICA SQL_THREAD")
+    contract.check("server clear", third.port, "--dry-run")
+    contract.check("server trust", third.address)
     assert not contract.ops("source reopen")["reopened"]
     topology.wait_failover_ready()
     assert contract.check("source drill", "--dry-run")["source"] == source.address

@@ -205,6 +205,8 @@ def test_servers_get_their_tables_although_their_connections_break_at_any_byte(w
     cluster, source = followed_source(world, "--max-binlog-size=4000000")
     add_account(cluster, "cdc", *options)
     by_gtid, by_position = (world.server(name) for name in ("by-gtid", "by-position"))
+    for replica in (by_gtid, by_position) * ("--tables" in options):
+        cluster.holdfast("sql", f"ALTER SERVER {replica.port} READS FILTERED")
     proxy = Breaker(world, cluster[1])
     # MySQL refuses an XA transaction of which nothing is left, as it does with its own filters.
     for table in ["shop.items"] + ["classified.inbox"] * source.is_mariadb:
@@ -222,7 +224,6 @@ def test_servers_get_their_tables_although_their_connections_break_at_any_byte(w
         assert replica.content() == (shown_content(source) if "--tables" in options else source.content())
         holds_for(lambda: replica.replica_status()["Replica_IO_Running"] != "No", 0.5)
     assert proxy.breaks > 8
-    assert len([row for row in cluster[1].rows("SHOW SERVERS") if row["Filtered"] == "yes"]) == 2 * ("--tables" in options)
 
 
 @flavours(full="mysql-9.7")
@@ -352,9 +353,12 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world)
     add_account(cluster, "cdc", "--tables", "shop.*")
     third.replicate_from(cluster[1], "cdc")
     wait_for(lambda: third.replica_status()["Last_IO_Errno"] in (1236, 13114), True)
-    assert "candidate" in third.replica_status()["Last_IO_Error"]
+    mark = f"ALTER SERVER {third.port} READS FILTERED"
+    assert mark in third.replica_status()["Last_IO_Error"]
+    cluster.refused("candidates need all tables", "sql", mark)
 
     topology.ops("prepare", "--remove", third)
+    cluster.holdfast("sql", mark)
     third.replicate_from(cluster[1], "cdc")
     source.sql("INSERT INTO hf_load.commits VALUES (1, 1, 'the third server never gets this')")
     wait_for_gtids(third, source)
@@ -383,6 +387,7 @@ def test_a_replica_of_such_a_server_never_becomes_the_source_either(world):
     add_account(cluster, "repl")
     add_account(cluster, "cdc", "--tables", "shop.*")
     topology.ops("prepare", "--remove", filtered)
+    cluster.holdfast("sql", f"ALTER SERVER {filtered.port} READS FILTERED")
     filtered.replicate_from(cluster[1], "cdc")
     child.replicate_from(filtered, tls=False)
     wait_for(lambda: [server["filtered"] for server in cluster.json("server", "list")].count(True), 2)

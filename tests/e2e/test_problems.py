@@ -104,6 +104,18 @@ def candidate_of(world, cluster, source):
     return candidate
 
 
+@flavours(full=MYSQL)
+@raises("key_changed", "loss_accepted")
+def test_a_changed_key_and_an_accepted_risk(world, outputs):
+    cluster = outputs.new_cluster()
+    protect(world, cluster).renew_key()
+    cluster.holdfast(*outputs.expect("key_changed", command="holdfast server trust")["command"].split()[1:])
+    outputs.expect_end("key_changed")
+    cluster.holdfast("sql", "ALTER SERVER 7 READS FILTERED")
+    cluster.holdfast("server", "clear", 7, "--accept-data-loss", "marked by mistake")
+    outputs.expect("loss_accepted", command="holdfast alarm ack")
+
+
 # ---- the members
 
 @flavours(full=MARIADB)

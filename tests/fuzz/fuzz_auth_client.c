@@ -245,6 +245,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                                 : COMPRESS_NONE,
                      .level = more & WITH_ZLIB ? 0 : COMPRESS_ZSTD_LEVEL},
         .no_rsa = p.flags & NO_RSA,
+        .trust.rule = TRUST_PINNED,
     };
     p.auth = client_auth_new(&opts);
     for (int i = 0; i < STEPS_MAX && cur_left(&in) && p.end == 0; i++) {

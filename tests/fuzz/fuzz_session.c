@@ -216,8 +216,10 @@ static void run_and_check(void)
 static void log_client_in(bool local)
 {
     struct errmsg em = {""};
-    struct client_auth_opts opts = {
-        .user = local ? "root" : "repl", .password = "secret", .local = true};
+    struct client_auth_opts opts = {.trust.rule = TRUST_PINNED,
+                                    .user = local ? "root" : "repl",
+                                    .password = "secret",
+                                    .local = true};
     struct client_auth *auth = client_auth_new(&opts);
     struct wire *w = wire_new(1 << 20);
     int rv = 0;

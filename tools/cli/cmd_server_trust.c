@@ -12,5 +12,5 @@ int cmd_server_trust(struct cli *cli)
     sql_literal(&sql, "TRUST SERVER ", cli->words[0]);
     sql_literal(&sql, " KEY ", has_key ? cli->words[1] : "");
     return cli_done(cli, cli_change(cli, buf_cstr(&sql)),
-                    has_key ? "The key is pinned." : "The next login pins the server's key.");
+                    has_key ? "The key is pinned." : "No key is pinned for that address now.");
 }

@@ -166,7 +166,7 @@ static void protect_check_is_complete(struct protection *p)
             s->name, s->source, buf_cstr(&sql));
     } else if (doubt) {
         consent_loss(r,
-                     "%s should not become the source: %s.\nChoose another server, if there is one",
+                     "%s must not become the source: %s.\nChoose another server, if there is one",
                      s->name, doubt);
         known_server_alter(r, s->server_id, "SET filtered = 0, candidate = 0, address = ''");
     } else if (missed_gtids_went_back(r, s) && !server_is_source(r, s)) {

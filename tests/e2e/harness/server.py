@@ -191,6 +191,15 @@ class Server(SqlEndpoint):
         else:
             self.locally("INSTALL PLUGIN validate_password SONAME 'validate_password.so'")
 
+    def renew_key(self):
+        """Restarts MySQL with a new certificate and key, as after a rebuild. Returns the fingerprint."""
+        self.stop()
+        for path in self.dir.glob("data/*.pem"):
+            path.unlink()
+        self.start()
+        command = f"openssl pkey -in {self.dir}/data/server-key.pem -pubout -outform der | sha256sum"
+        return "tls:" + self.world.run("sh", "-c", command).out.split()[0]
+
     def lock_failover_account(self, word="LOCK"):
         """The nodes cannot log in to this server any more, except to read its binlog. "UNLOCK" ends that."""
         accounts = self.sql("SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_failover%'")

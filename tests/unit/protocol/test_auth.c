@@ -383,7 +383,8 @@ static size_t decrypt(EVP_PKEY *key, const struct packet *p, uint8_t out[1024])
 
 static void full_over_rsa(void)
 {
-    struct client_auth_opts co = {.user = "repl",
+    struct client_auth_opts co = {.trust.rule = TRUST_PINNED,
+                                  .user = "repl",
                                   .password = "a password that is longer than the salt"};
     struct server_auth_opts so = server_opts(AUTH_SHA2);
     struct full f = {0};
@@ -427,7 +428,8 @@ static void bad_keys_are_refused(void)
         "\nAAAA\n-----END PUBLIC KEY-----\n",
     };
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        struct client_auth_opts co = {.user = "repl", .password = "repl1234"};
+        struct client_auth_opts co = {
+            .trust.rule = TRUST_PINNED, .user = "repl", .password = "repl1234"};
         struct full f = {0};
         UNIT_INT(full_begin(&f, &co), CLIENT_AUTH_MORE);
         UNIT_INT(full_say(&f, texts[i], strlen(texts[i])), E_MALFORMED);
@@ -436,9 +438,26 @@ static void bad_keys_are_refused(void)
     }
 }
 
+static void an_untrusted_key_gets_no_password(void)
+{
+    struct client_auth_opts co = {.user = "repl", .password = "repl1234"};
+    struct full f = {0};
+    UNIT_INT(full_begin(&f, &co), E_DENIED);
+    UNIT_UINT(f.p.len, 0);
+    full_end(&f);
+
+    co.trust.rule = TRUST_PINNED;
+    server_key_fingerprint("rsa", "real", 4, co.trust.pin.rsa);
+    f = (struct full){0};
+    UNIT_INT(full_begin(&f, &co), CLIENT_AUTH_MORE);
+    UNIT_INT(full_say(&f, "\1other", 6), E_DENIED);
+    full_end(&f);
+}
+
 static void full_without_rsa(void)
 {
-    struct client_auth_opts co = {.user = "repl", .password = "repl1234", .no_rsa = true};
+    struct client_auth_opts co = {
+        .trust.rule = TRUST_PINNED, .user = "repl", .password = "repl1234", .no_rsa = true};
     struct full f = {0};
     UNIT_INT(full_begin(&f, &co), E_UNSUPPORTED);
     UNIT_UINT(f.p.len, 0);
@@ -818,7 +837,8 @@ static void prefixes_and_mutations(void)
 UNIT_MAIN("auth", UNIT_TEST(both_plugins), UNIT_TEST(attributes_and_db_arrive),
           UNIT_TEST(root_on_the_socket), UNIT_TEST(tls_modes),
           UNIT_TEST(tls_required_but_not_offered), UNIT_TEST(server_that_wants_tls),
-          UNIT_TEST(full_over_rsa), UNIT_TEST(bad_keys_are_refused), UNIT_TEST(full_without_rsa),
+          UNIT_TEST(full_over_rsa), UNIT_TEST(bad_keys_are_refused),
+          UNIT_TEST(an_untrusted_key_gets_no_password), UNIT_TEST(full_without_rsa),
           UNIT_TEST(recorded_greetings), UNIT_TEST(recorded_switch),
           UNIT_TEST(what_the_client_refuses), UNIT_TEST(recorded_responses),
           UNIT_TEST(denial_as_the_real_server_words_it), UNIT_TEST(prefixes_and_mutations))

@@ -256,7 +256,8 @@ enum way { OPEN, OVER_TLS, LOCAL };
 
 static struct login login_of(const char *user, const char *password, enum way way)
 {
-    struct login l = {.so = {.rsa = rsa}, .co = {.user = user, .password = password}};
+    struct login l = {.so = {.rsa = rsa},
+                      .co = {.user = user, .password = password, .trust.rule = TRUST_PINNED}};
     if (way == OVER_TLS) {
         l.so.tls = server_tls;
         l.co.tls = client_tls;
@@ -445,7 +446,7 @@ static int say(struct scripted *s, const void *data, size_t n)
 
 static void script_begin(struct scripted *s, const char *password)
 {
-    struct client_auth_opts co = {.user = "u", .password = password};
+    struct client_auth_opts co = {.user = "u", .password = password, .trust.rule = TRUST_PINNED};
     struct buf b;
     buf_init(&b, 1000);
     s->server = wire_new(1 << 16);

@@ -208,10 +208,13 @@ static void source_starts_and_stops(void)
     struct ran r = cli_run("", "-S", node.socket, "--format", "json", "source", "start", NULL);
     EXPECT(r, 0, "\"ok\": true", "");
     r = cli_run("", "-S", node.socket, "source", "stop", NULL);
-    EXPECT(r, 1, "", "not stopped: commits on db1:3306 would wait");
+    EXPECT(r, 1, "", "commits on db1:3306 would wait");
     r = cli_run("", "-S", node.socket, "source", "stop", "--yes", NULL);
+    UNIT_TRUE(cli_has(&r.err, "warning: commits on db1:3306 would wait"));
     EXPECT(r, 1, "holdfast> STOP REPLICA;", "node 1 is not the leader");
-    cli_expect_log(&node, "START REPLICA\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSTOP REPLICA\n");
+    cli_expect_log(
+        &node,
+        "START REPLICA\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSTOP REPLICA\n");
     fake_node_stop(&node);
 }
 

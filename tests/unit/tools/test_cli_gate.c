@@ -193,7 +193,7 @@ static void a_marker_counts_only_for_its_server(void)
     make_server("mysql.ibd", "server_id = 1");
     struct ran r = cli_run("", "-S", "/nowhere", "server", "open", "--server-config", config,
                            "--writable", "--accept-data-loss=test", NULL);
-    EXPECT(r, 0, "open for writing", "");
+    EXPECT(r, 0, "open for writing", "two sources");
     r = cli_run("", "-S", "/nowhere", "server", "gate", "--server-config", config, "--", "true",
                 "--server-id=2", NULL);
     UNIT_INT(r.status, 0);

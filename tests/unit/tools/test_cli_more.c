@@ -19,7 +19,8 @@
 
 static void lost_connections_are_3(void)
 {
-    START(node, {"START", "CLOSE"}, {"STOP", "HANG"});
+    START(node, {"START", "CLOSE"}, {"STOP", "HANG"},
+          {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_source_status\tOFF"});
     struct ran r = cli_run("", "-S", node.socket, "source", "start", NULL);
     UNIT_TRUE(cli_has(&r.err, "closed the connection"));
     EXPECT(r, 3, "", "It is unknown whether");
@@ -300,11 +301,11 @@ static void what_the_node_does_not_report_is_an_error(void)
 static void numbers_decide_and_not_words(void)
 {
     START(node, {"SHOW CLUSTER STATUS", "ERR 50001 whatever"},
-          {"STOP", "ERR 1105 no leader (50001)"}, {"PURGE", "OK 1"},
+          {"SHOW SOURCE CHANGES", "ERR 1105 no leader (50001)"}, {"PURGE", "OK 1"},
           {"SHOW WARNINGS", "Level\tCode#\tMessage\nWarning\t50007\twhatever"});
-    struct ran r = cli_run("", "-S", node.socket, "source", "stop", "--yes", NULL);
-    EXPECT(r, 1, "STOP REPLICA", "no leader");
-    cli_expect_log(&node, "STOP REPLICA\n");
+    struct ran r = cli_run("", "-S", node.socket, "server", "clear", "7", NULL);
+    EXPECT(r, 1, "", "no leader");
+    cli_expect_log(&node, "SHOW SOURCE CHANGES\n");
     r = cli_run("", "-S", node.socket, "source", "stop", "--format=json", NULL);
     EXPECT(r, 1, "\"name\": \"no_leader\"", "whatever");
     LOCAL_STR(log) = fake_node_log(&node);
@@ -393,8 +394,8 @@ static void what_a_server_lacks_is_brought(void)
                "holdfast: warning: if ", LOOK PURGED "\n");
     compensate(all, below, "--wait=1", 0, "has 3 transactions",
                "every replica runs the transactions that only it has", LOOK PURGED "\n");
-    compensate(errant, below, "--wait=1", 1, "has 2 transactions",
-               "nothing was changed; --yes continues without asking", LOOK PURGED "\n" PLUGIN);
+    compensate(errant, below, "--wait=1", 1, "has 2 transactions", "give --yes",
+               LOOK PURGED "\n" PLUGIN);
     compensate(all, below, "--format=json", 0, "\"errant_gtids\": \"" U1 ":118-120\"",
                "holdfast: warning: if ", LOOK PURGED "\n");
     compensate(lacks, below, "--dry-run", 0,
@@ -544,9 +545,9 @@ static void a_history_is_put_away_under_a_name(void)
     struct ran r = cli_run("", "-S", node.socket, "source", "reset", NULL);
     EXPECT(r, 2, "", "--keep-old DIR");
     r = cli_run("", "-S", node.socket, "source", "reset", "--keep-old", "before", NULL);
-    EXPECT(r, 0, "The old binlog files were moved away.", "");
+    EXPECT(r, 0, "The old binlog files were moved away.", "forgets all GTIDs");
     r = cli_run("", "-S", node.socket, "source", "reset", "--keep-old=it's", "--force", NULL);
-    EXPECT(r, 0, "The old binlog files were moved away.", "");
+    EXPECT(r, 0, "The old binlog files were moved away.", "forgets all GTIDs");
     r = cli_run("", "-S", node.socket, "log", "list", "--keep-old=a", NULL);
     EXPECT(r, 2, "", "has no option --keep-old");
     cli_expect_log(&node,
@@ -561,7 +562,7 @@ static void a_purge_names_a_file_and_its_era(void)
     EXPECT(r, 0, "The purge is done", "");
     r = cli_run("", "-S", node.socket, "log", "purge", "--to", "12/mysql-bin.000007", "--force",
                 NULL);
-    EXPECT(r, 0, "The purge is done", "");
+    EXPECT(r, 0, "The purge is done", "must be built again");
     r = cli_run("", "-S", node.socket, "log", "purge", "--to", "x/mysql-bin.000007", NULL);
     EXPECT(r, 0, "The purge is done", "");
     cli_expect_log(&node, "PURGE BINARY LOGS TO 'mysql-bin.000007'\n"

@@ -1,0 +1,139 @@
+"""What a client claims is not a fact about anyone else: a server_id, a GTID set, a lock name or a word in a row."""
+import contextlib
+import struct
+
+import pymysql
+import pytest
+
+from harness import BOTH, PASSWORD, SqlError, Unattended, flavours, holds_for, wait_for, wait_until
+
+
+def dump_as(node, user, server_id, program, uuid=""):
+    """Asks for the binlog as a replica does, and waits for the first answer."""
+    with contextlib.suppress(pymysql.MySQLError), pymysql.connect(
+            host=node.host, port=node.port, user=user, password=PASSWORD, program_name=program) as connection:
+        connection.query("SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4, "
+                         f"@slave_uuid = '{uuid}'")
+        connection._execute_command(0x12, struct.pack("<IHI", 4, 2, server_id))
+        connection._read_packet()
+
+
+def add_limited_account(cluster):
+    cluster.add_user("cdc")
+    cluster.any().sql("ALTER USER cdc TABLES 'shop.orders'")
+    for node in cluster:
+        wait_until(lambda: "shop.orders" in str(node.sql("SHOW USERS")))
+
+
+def marked(cluster):
+    return [server["server_id"] for server in cluster.json("server", "list") if server["filtered"]]
+
+
+@flavours(default="mariadb-10.11", full=BOTH)
+def test_a_claimed_server_id_marks_no_server(world, topology):
+    cluster = topology.cluster
+    add_limited_account(cluster)
+    for server_id in (*(int(node.value("SELECT @@server_id")) for node in cluster), topology.third.port, 0, 77):
+        for node in cluster:
+            dump_as(node, "cdc", server_id, "mysqld")
+    assert not marked(cluster)
+
+    for node in cluster:  # as version 0.2 may have left it
+        cluster.holdfast("sql", f"ALTER SERVER {node.value('SELECT @@server_id')} READS FILTERED")
+    topology.switch(topology.heir)
+
+
+@flavours(full=BOTH)
+def test_a_claimed_server_id_does_not_disconnect_the_real_replica(world, topology):
+    replica = topology.heir
+    add_limited_account(topology.cluster)
+    for node in topology.cluster:
+        dump_as(node, "cdc", replica.port, "reader", "" if replica.is_mariadb else replica.value("SELECT @@server_uuid"))
+    holds_for(replica.replicates, 2)
+
+
+@flavours(default="mariadb-10.11", full=BOTH)
+@pytest.mark.parametrize("name_has_leaked", [pytest.param(False, marks=pytest.mark.full), True])
+def test_named_locks_do_not_prevent_a_failover(world, name_has_leaked):
+    topology = Unattended(world)
+    name = topology.cluster.lock_name("role") if name_has_leaked else "holdfast_role"
+    topology.source.add_user("guest", "USAGE ON *.*")
+
+    def squat(server):
+        while not world.closing.wait(0.01):
+            with contextlib.suppress(SqlError, OSError), server.connect("guest", password=PASSWORD) as session:
+                while not world.closing.is_set():
+                    session.sql(f"DO GET_LOCK('{name}', 1), SLEEP(0.05 * (IS_USED_LOCK('{name}') <=> CONNECTION_ID()))")
+
+    for server in (topology.heir, topology.third):
+        for _ in range(5):
+            world.supervise(lambda server=server: squat(server))
+        wait_for(lambda: server.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'guest'"), 5)
+    if not name_has_leaked:
+        topology.ops("rejoin", topology.heir)
+    topology.load()
+    topology.switch_off(topology.source)
+    topology.wait_failover()
+
+
+def cut_as_gate(topology, server, gtids):
+    topology.cluster.leader().sql(f"ALTER SERVER {server.port} CUT '{gtids}' TABLES ''", user=f"gate_{server.port}",
+                                  password=PASSWORD)
+
+
+@flavours(full=BOTH)
+def test_a_gate_cuts_only_its_own_unacknowledged_transactions(world):
+    topology = Unattended(world)
+    cluster, old = topology.cluster, topology.source
+    origins = {s: f"0-{s.port}-{{}}..{{}}" if s.is_mariadb else s.value("SELECT @@server_uuid") + ":{}-{}"
+               for s in topology.servers}
+    topology.load()
+    topology.switch_off(old)
+    topology.wait_failover()
+    own = origins[old].format(90000, 90001)
+    for gtids in (origins[topology.source].format(1, 999999999), origins[topology.source].format(90000, 90001),
+                  origins[topology.heir].format(90000, 90001), origins[old].format(1, 2),
+                  origins[old].format(90000, 2 ** 62), "nonsense"):
+        with pytest.raises(SqlError, match="only its own"):
+            cut_as_gate(topology, old, gtids)
+
+    cut_as_gate(topology, old, own)
+    cluster.holdfast("sql", f"ALTER SERVER {old.port} SET filtered = 1")
+    assert own in cluster.holdfast("server", "clear", old.port, "--dry-run").out
+    cluster.refused("--accept-data-loss", "server", "clear", old.port)
+    cluster.holdfast("server", "clear", old.port, "--accept-data-loss", "the gate lied")
+    assert not cluster.any().rows("SHOW SOURCE CHANGES")[0]["Cut"] and not marked(cluster)
+
+    topology.switch_on(old)
+    topology.wait_whole()
+    with pytest.raises(SqlError, match="only its own"):
+        cut_as_gate(topology, old, own)
+
+
+@flavours(full=BOTH)
+def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind(world):
+    topology = Unattended(world)
+    old = topology.source
+    old.sql("CREATE TABLE hf_load.notes (id INT PRIMARY KEY, note TEXT)")
+    topology.wait_rewindable()
+    topology.cluster.holdfast("source", "stop", "--yes")
+    world.background(old.sql, "INSERT INTO hf_load.notes VALUES "
+                              "(1, \"CREATE USER IF NOT EXISTS 'holdfast_released'@'localhost'\")")
+    wait_for(lambda: old.semi_sync()["wait_sessions"], 1)
+    topology.switch_off(old)
+    topology.promote(topology.heir)
+    topology.switch_on(old)
+    topology.wait_whole()
+    assert not old.sql("SELECT * FROM hf_load.notes")
+
+
+@flavours(full=BOTH)
+def test_an_account_without_privileges_cannot_probe_for_databases(world):
+    cluster = world.cluster(1)
+    world.followed_source(cluster).sql("CREATE DATABASE shop; GRANT REFERENCES ON *.* TO follower")
+    cluster.add_user("repl")
+    cluster[1].sql(f"CREATE USER guest IDENTIFIED BY '{PASSWORD}'")
+    with pytest.raises(SqlError, match="Unknown database"):
+        cluster[1].sql("USE missing", user="repl", password=PASSWORD)
+    for name in ("shop", "missing"):
+        cluster[1].sql(f"USE {name}", user="guest", password=PASSWORD)
