@@ -219,7 +219,8 @@ void rio_store_ballot_now(struct rio *rio, struct ballot ballot);
 /* True: the message must not be sent now, because term or vote is not on disk yet. */
 bool rio_hold_for_ballot(struct rio *rio, const struct raft_message *m);
 /* True while this node is a candidate whose requests have not left yet, or cannot have been
- * answered yet. Another election now would only make all voters write again. */
+ * answered yet; or a follower whose vote cannot have been counted yet. Another election now would
+ * only make all voters write again. */
 bool rio_awaits_votes(const struct rio *rio);
 void rio_ballot_stored(struct rio *rio, struct ballot ballot);
 

@@ -100,11 +100,18 @@ void rio_set_vote_time(struct rio *rio, uint64_t ns)
 }
 
 /* Disks that have just become slow are not in `vote_time` yet. So the voters also get twice as long
- * as this node has needed for its own vote. */
+ * as this node has needed for its own vote.
+ *
+ * A follower waits too. Example: all disks take a second. n3 is still storing its vote for n2 when
+ * it finds the old leader silent. If n3 asked for votes now, it would depose n2 as soon as n2 has
+ * won. */
 bool rio_awaits_votes(const struct rio *rio)
 {
-    if (core_state(core_of(&rio->io)) != RAFT_CANDIDATE) {
-        return false;
+    const struct core *core = core_of(&rio->io);
+    if (core_state(core) != RAFT_CANDIDATE) {
+        return !core_leads(core) && rio->heard < rio->ballot_set_at &&
+               (!ballots_equal(rio->ballot, rio->stored_ballot) ||
+                env_now(rio->loop) - rio->ballot_stored_at < rio->vote_time);
     }
     if (!ballots_equal(rio->ballot, rio->stored_ballot)) {
         return true;
