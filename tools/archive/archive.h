@@ -133,6 +133,10 @@ int archive_list_names(struct archive *a, struct archive_name **names, size_t *n
  * E_NOTFOUND: that is nothing. */
 int archive_describe(struct archive *a, const struct archive_name *name, struct archive_file *file,
                      struct errmsg *em);
+/* After this error of archive_describe, may the caller decide the order of the files, or where a
+ * history begins, without that file? In an encrypted archive a damaged object may be a forgery that
+ * was added to influence this decision. */
+bool archive_may_skip(const struct archive *a, int error);
 /* Gives take() the first file->size bytes of a described file, in order. A running cluster may
  * replace its pieces meanwhile. An error of take() ends the call. */
 int archive_read(struct archive *a, const struct archive_file *file,

@@ -20,6 +20,12 @@ struct archive {
 int archive_get_object(struct archive *a, const struct layout_object *object, struct buf *content,
                        struct archive_file *file, struct errmsg *em);
 
+/* Does this error of archive_get_object concern the object, rather than the way to the storage? */
+static inline bool archive_is_bad_object(int error)
+{
+    return error == E_NOTFOUND || error == E_CORRUPT || error == E_DENIED || error == E_VERSION;
+}
+
 /* ---- archive_list.c ---- */
 
 struct object_list {

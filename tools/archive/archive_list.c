@@ -2,7 +2,11 @@
  *
  * A running cluster replaces pieces by segments and descriptions, and writes those before it
  * deletes the pieces. So the pieces are always listed first: whatever is gone by then is in the
- * second listing. A piece that disappears after the listing makes the reader list again. */
+ * second listing. A piece that disappears after the listing makes the reader list again.
+ *
+ * Anybody who can write to the storage can add a name to a listing. A name therefore only says
+ * where to look: it must not hide a file or change the order of files unless its object has been
+ * read, and thus authenticated. */
 #include "tools/archive/archive_impl.h"
 
 #include "protocol/base/crc.h"
@@ -108,7 +112,7 @@ static int archive_order_by_chain(struct archive *a, struct archive_name *names,
     for (size_t i = 0; !rv && i < n; i++) {
         LOCAL_ARCHIVE_FILE(file);
         rv = archive_describe(a, &sorted[i], &file, em);
-        rv = rv == E_NOTFOUND || rv == E_CORRUPT ? 0 : rv;
+        rv = archive_may_skip(a, rv) ? 0 : rv;
         const struct archive_name *previous = bsearch(&file.previous, sorted, n, sizeof *sorted,
                                                       archive_compare_names);
         links[i].time = file.first_time;
@@ -150,6 +154,36 @@ static int archive_order_eras(struct archive *a, struct archive_name *names, siz
     return rv;
 }
 
+static bool object_list_has(const struct object_list *list, const struct layout_object *object)
+{
+    return bsearch(object, list->items, list->n, sizeof *object, archive_compare_objects) != NULL;
+}
+
+/* Removes the files that are being deleted from the ordered `names`. Files expire oldest first, so
+ * a mark after a complete file does not count even if it is authentic: somebody may have taken it
+ * from another copy of the archive. */
+static int archive_drop_expired(struct archive *a, const struct object_list *list,
+                                struct archive_name *names, size_t *n, struct errmsg *em)
+{
+    size_t kept = 0;
+    bool may_expire = true;
+    for (size_t i = 0; i < *n; i++) {
+        struct layout_object mark = {.kind = LAYOUT_EXPIRED, .name = names[i]},
+                             description = {.kind = LAYOUT_DESCRIPTION, .name = names[i]};
+        int rv = may_expire && object_list_has(list, &mark)
+                     ? archive_get_object(a, &mark, NULL, NULL, em)
+                     : E_NOTFOUND;
+        if (archive_is_bad_object(rv)) {
+            may_expire = may_expire && !object_list_has(list, &description);
+            names[kept++] = names[i];
+        } else if (rv) {
+            return rv;
+        }
+    }
+    *n = kept;
+    return 0;
+}
+
 int archive_list_names(struct archive *a, struct archive_name **names, size_t *n, struct errmsg *em)
 {
     LOCAL_OBJECTS(list);
@@ -157,17 +191,15 @@ int archive_list_names(struct archive *a, struct archive_name **names, size_t *n
     rv = rv ? rv : archive_list_objects(a, LAYOUT_DESCRIPTION, NULL, &list, em);
     *n = 0;
     *names = !rv && list.n ? mem_array(list.n, sizeof **names) : NULL;
-    bool is_expired = false;
     for (size_t i = 0; !rv && i < list.n; i++) {
         const struct layout_object *object = &list.items[i];
-        is_expired |= object->kind == LAYOUT_EXPIRED;
-        if (i + 1 == list.n || layout_compare_names(&object->name, &object[1].name) != 0) {
-            (*names)[*n] = object->name;
-            *n += !is_expired;
-            is_expired = false;
+        if (object->kind != LAYOUT_EXPIRED &&
+            (!*n || !archive_same_name(&object->name, &(*names)[*n - 1]))) {
+            (*names)[(*n)++] = object->name;
         }
     }
     rv = rv ? rv : archive_order_eras(a, *names, *n, em);
+    rv = rv ? rv : archive_drop_expired(a, &list, *names, n, em);
     if (rv) {
         mem_free(*names);
         *names = NULL;
@@ -190,6 +222,21 @@ const struct layout_object *archive_last_piece(const struct object_list *parts)
     return last;
 }
 
+/* For parts that describe no file. Returns E_NOTFOUND, unless the first of them is not authentic.
+ */
+static int archive_check_leftover(struct archive *a, const struct object_list *parts,
+                                  struct errmsg *em)
+{
+    struct errmsg why;
+    int rv = archive_get_object(a, parts->items, NULL, NULL, &why);
+    return rv ? err_set(em, rv, "%s", why.text) : E_NOTFOUND;
+}
+
+bool archive_may_skip(const struct archive *a, int error)
+{
+    return error == E_NOTFOUND || (error == E_CORRUPT && !a->cipher.id[0]);
+}
+
 int archive_describe(struct archive *a, const struct archive_name *name, struct archive_file *file,
                      struct errmsg *em)
 {
@@ -204,7 +251,8 @@ int archive_describe(struct archive *a, const struct archive_name *name, struct 
             break;
         }
         /* A listing may miss both a new piece and those that it has replaced meanwhile. */
-        rv = last ? archive_get_object(a, last, NULL, file, em) : rv;
+        rv = last ? archive_get_object(a, last, NULL, file, em)
+                  : archive_check_leftover(a, &parts, em);
     }
     return rv;
 }

@@ -32,7 +32,7 @@ void survey_add_damage(struct surveyed_file *file, enum damage_kind kind, char *
 int survey_note_result(struct archive *a, struct surveyed_file *file,
                        const struct layout_object *object, int rv, const struct errmsg *em)
 {
-    if (rv != E_NOTFOUND && rv != E_CORRUPT && rv != E_DENIED && rv != E_VERSION) {
+    if (!archive_is_bad_object(rv)) {
         return rv;
     }
     enum damage_kind kind = rv == E_NOTFOUND  ? DAMAGE_MISSING

@@ -67,15 +67,25 @@ static int verify_parts(struct archive *a, struct surveyed_file *file, struct er
     return rv;
 }
 
+/* Readers ignore a mark of expiry that is not authentic, but the operator should know about it. */
+static int verify_mark(struct archive *a, struct surveyed_file *file, struct errmsg *em)
+{
+    struct layout_object mark = {.kind = LAYOUT_EXPIRED, .name = file->name};
+    int rv = archive_get_object(a, &mark, NULL, NULL, em);
+    return rv == E_NOTFOUND ? 0 : survey_note_result(a, file, &mark, rv, em);
+}
+
 static int verify_file(const void *arg, struct archive *a, struct surveyed_file *file,
                        struct errmsg *em)
 {
     int rv = survey_describe(arg, a, file, em);
-    if (rv || !file->file.is_closed) {
-        return rv ? rv : verify_parts(a, file, em);
+    if (!rv && file->file.is_closed) {
+        rv = verify_segments(a, file, em);
+        rv = rv ? rv : verify_index(a, file, em);
+    } else if (!rv) {
+        rv = verify_parts(a, file, em);
     }
-    rv = verify_segments(a, file, em);
-    return rv ? rv : verify_index(a, file, em);
+    return rv ? rv : verify_mark(a, file, em);
 }
 
 int survey_verify(struct survey *s, struct errmsg *em)

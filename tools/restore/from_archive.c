@@ -83,7 +83,7 @@ static void take_older_file(struct restore *x)
     f->files[f->n++] = file;
 }
 
-/* Did the GTIDs begin anew with file number `at`? A file that cannot be read is found later. */
+/* Did the GTIDs begin anew with file number `at`? A file that is skipped here is reported later. */
 static bool follows_reset(struct restore *x, size_t at)
 {
     struct from_archive *f = x->from;
@@ -96,7 +96,7 @@ static bool follows_reset(struct restore *x, size_t at)
     if (!rv && !file.previous.era) {
         rv = archive_describe(f->archive, &f->names[at - 1], &older, &em);
     }
-    if (rv && rv != E_NOTFOUND && rv != E_CORRUPT) {
+    if (rv && !archive_may_skip(f->archive, rv)) {
         run_fail(x->r, "%s", em.text);
     }
     bool is_reset = older.after && (!file.before || !gtid_set_subset(older.after, file.before));
