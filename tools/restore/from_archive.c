@@ -300,7 +300,8 @@ bool from_archive_serve(struct restore *x)
         (download_newest(f, &em) || write_seed(x, &em))) {
         run_fail(x->r, "%s", em.text);
     }
-    return run_ok(x->r) && temporary_node_start(x->r, &f->node, &x->server);
+    return run_ok(x->r) && temporary_node_start(x->r, &f->node, &x->server) &&
+           run_read_status(x->r);
 }
 
 void from_archive_close(struct restore *x)
