@@ -11,6 +11,7 @@
 
 #include "node/uv/env_uv_impl.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/text.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -104,10 +105,8 @@ static void log_line(struct env *env, enum env_level level, const char *line)
     if (len > sizeof out - 2) {
         len = sizeof out - 2;
     }
-    for (size_t i = 0; i < len; i++) {
-        if ((unsigned char)out[i] < ' ' || out[i] == 0x7f) {
-            out[i] = ' ';
-        }
+    for (size_t i = 0; (i += text_printable_length(out + i, len - i)) < len;) {
+        out[i] = ' ';
     }
     out[len++] = '\n';
     write_log_line(out, len);

@@ -86,7 +86,7 @@ int main(int argc, char **argv)
         json_end(&j, '}');
     }
     if (cli.out.len || cli.out.err) {
-        if (out_write(STDOUT_FILENO, &cli.out, &em) && !rv) {
+        if (out_print(STDOUT_FILENO, &cli.out, &em) && !rv) {
             rv = report_error("%s", em.text);
         }
     }

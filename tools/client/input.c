@@ -1,6 +1,7 @@
 /* input.c: reads files, numbers, and answers to questions. */
 #include "tools/client/input.h"
 
+#include "tools/client/out.h"
 #include "tools/client/progress.h"
 
 #include <errno.h>
@@ -93,17 +94,16 @@ bool input_has_terminal(void)
 
 bool input_confirm(const char *fmt, ...)
 {
-    va_list ap;
+    LOCAL_BUF(question, SIZE_MAX);
     char answer[256];
     int fd = input_open_terminal();
     if (fd < 0) {
         return false;
     }
     progress_clear();
-    va_start(ap, fmt);
-    vfprintf(stderr, fmt, ap);
-    va_end(ap);
-    fprintf(stderr, " [y/N] ");
+    BUF_FORMAT(&question, fmt);
+    buf_str(&question, " [y/N] ");
+    (void)out_print(STDERR_FILENO, &question, NULL);
     ssize_t n = read(fd, answer, sizeof answer); /* a terminal gives one line */
     close(fd);
     return n > 0 && (answer[0] == 'y' || answer[0] == 'Y');

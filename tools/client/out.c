@@ -7,6 +7,7 @@
 #include "tools/client/out.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/base/text.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -14,59 +15,36 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Returns the length of the valid UTF-8 character at `p`; 0: there is none. */
-static size_t out_utf8_length(const uint8_t *p, size_t n)
-{
-    size_t want = p[0] < 0x80   ? 1
-                  : p[0] < 0xc2 ? 0
-                  : p[0] < 0xe0 ? 2
-                  : p[0] < 0xf0 ? 3
-                  : p[0] < 0xf5 ? 4
-                                : 0;
-    if (want == 0 || want > n) {
-        return 0;
-    }
-    for (size_t i = 1; i < want; i++) {
-        if ((p[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-    }
-    bool overlong = (p[0] == 0xe0 && p[1] < 0xa0) || (p[0] == 0xf0 && p[1] < 0x90);
-    bool surrogate = p[0] == 0xed && p[1] > 0x9f;
-    bool beyond = p[0] == 0xf4 && p[1] > 0x8f;
-    return overlong || surrogate || beyond ? 0 : want;
-}
-
 /* ---- text ---- */
 
 bool out_is_utf8(const uint8_t *text, size_t n)
 {
-    size_t at = 0, length = 1;
-    while (length && at < n) {
-        at += length = out_utf8_length(text + at, n - at);
+    size_t at = 0;
+    for (struct text_char c; at < n && (c = text_decode(text + at, n - at)).is_valid;) {
+        at += c.length;
     }
     return at == n;
 }
 
+static void out_escape(struct buf *b, const char *text, size_t n, const char *newline,
+                       const char *tab)
+{
+    for (size_t at = 0; at < n;) {
+        size_t printable = text_printable_length(text + at, n - at);
+        if (printable) {
+            buf_bytes(b, text + at, printable);
+        } else if (text[at] == '\n' || text[at] == '\t') {
+            buf_str(b, text[at] == '\n' ? newline : tab);
+        } else {
+            buf_printf(b, "\\x%02x", (unsigned char)text[at]);
+        }
+        at += printable ? printable : 1;
+    }
+}
+
 void out_plain(struct buf *b, const char *text, size_t n)
 {
-    const uint8_t *p = (const uint8_t *)text;
-    while (n) {
-        size_t valid = out_utf8_length(p, n), length = valid ? valid : 1;
-        bool control = valid == 1 ? p[0] < 0x20 || p[0] == 0x7f
-                                  : valid == 2 && p[0] == 0xc2 && p[1] < 0xa0;
-        if (valid && !control) {
-            buf_bytes(b, p, length);
-        } else if (p[0] == '\n' || p[0] == '\t') {
-            buf_str(b, p[0] == '\n' ? "\\n" : "\\t");
-        } else {
-            for (size_t i = 0; i < length; i++) {
-                buf_printf(b, "\\x%02x", (unsigned)p[i]);
-            }
-        }
-        p += length;
-        n -= length;
-    }
+    out_escape(b, text, n, "\\n", "\\t");
 }
 
 void out_text(struct buf *b, const char *before, const char *text, const char *after)
@@ -206,22 +184,19 @@ static void json_quote(struct buf *b, const char *text, size_t n)
     const uint8_t *p = (const uint8_t *)text;
     buf_u8(b, '"');
     while (n) {
-        size_t length = out_utf8_length(p, n);
-        if (length == 0) {
-            buf_str(b, "\\ufffd");
-            length = 1;
-        } else if (p[0] == '"' || p[0] == '\\') {
+        struct text_char c = text_decode(p, n);
+        if (p[0] == '"' || p[0] == '\\') {
             buf_u8(b, '\\');
             buf_u8(b, p[0]);
         } else if (p[0] == '\n') {
             buf_str(b, "\\n");
-        } else if (p[0] < 0x20 || p[0] == 0x7f) {
-            buf_printf(b, "\\u%04x", (unsigned)p[0]);
+        } else if (!c.is_printable) {
+            buf_printf(b, "\\u%04" PRIx32, c.code);
         } else {
-            buf_bytes(b, p, length);
+            buf_bytes(b, p, c.length);
         }
-        p += length;
-        n -= length;
+        p += c.length;
+        n -= c.length;
     }
     buf_u8(b, '"');
 }
@@ -436,4 +411,16 @@ int out_write(int fd, struct buf *b, struct errmsg *em)
         }
     }
     return 0;
+}
+
+int out_print(int fd, struct buf *b, struct errmsg *em)
+{
+    LOCAL_BUF(plain, SIZE_MAX);
+    plain.err = b->err;
+    out_escape(&plain, (const char *)b->data, b->len, "\n", "\t");
+    int rv = out_write(fd, &plain, em);
+    if (!rv && !plain.len) {
+        buf_reset(b);
+    }
+    return rv;
 }

@@ -1,5 +1,5 @@
 /* out.h: the output of a program: aligned text for people, JSON for programs. Both are built in a
- * buffer and written at the end. Only out_write has side effects. */
+ * buffer and written at the end. Only out_write and out_print have side effects. */
 #ifndef HOLDFAST_TOOLS_CLIENT_OUT_H
 #define HOLDFAST_TOOLS_CLIENT_OUT_H
 
@@ -13,8 +13,8 @@
 
 bool out_is_utf8(const uint8_t *text, size_t n);
 
-/* Appends bytes of unknown origin in a form that is safe for a terminal: control characters and
- * invalid UTF-8 become \n, \t or \xNN. */
+/* Appends bytes of unknown origin in a form that is safe for a terminal: characters that are
+ * not printable (protocol/base/text.h) become \n, \t or \xNN. */
 void out_plain(struct buf *b, const char *text, size_t n);
 /* Appends `before`, then `text` as out_plain does, then `after`. `before` and `after` are texts of
  * this program and need no escaping. */
@@ -79,5 +79,8 @@ void out_json_rows(struct buf *b, const struct result *r);
 /* Writes everything to `fd`. It is not an error if the reader has closed the pipe; then `b` is not
  * empty afterwards. */
 int out_write(int fd, struct buf *b, struct errmsg *em);
+/* Like out_write, for all output that a person may read. Apart from newlines and tabs, it escapes
+ * what out_plain does, so a name that was appended without escaping cannot control the terminal. */
+int out_print(int fd, struct buf *b, struct errmsg *em);
 
 #endif

@@ -20,7 +20,7 @@ static pthread_mutex_t failure_lock = PTHREAD_MUTEX_INITIALIZER;
 int report_numbered(int outcome, unsigned number, const char *fmt, ...)
 {
     LOCAL_SECRET(message, MESSAGE_MAX);
-    LOCAL_BUF(plain, MESSAGE_MAX * 4);
+    LOCAL_BUF(lines, MESSAGE_MAX * 2);
     BUF_FORMAT(&message, fmt);
     const char *text = buf_cstr(&message);
     if (outcome != OUTCOME_OK) {
@@ -30,17 +30,10 @@ int report_numbered(int outcome, unsigned number, const char *fmt, ...)
         failure.number = failure.number ? failure.number : number;
         pthread_mutex_unlock(&failure_lock);
     }
-    /* Keep the line ends. Escape everything else that could move the terminal's cursor, because the
-     * text may come from a server. */
-    buf_str(&plain, "holdfast: ");
-    do {
-        size_t n = strcspn(text, "\n");
-        out_plain(&plain, text, n);
-        buf_u8(&plain, '\n');
-        text += n + (text[n] != 0);
-    } while (*text);
+    bool has_newline = text[0] && text[strlen(text) - 1] == '\n';
+    buf_printf(&lines, "holdfast: %s%s", text, has_newline ? "" : "\n");
     progress_clear();
-    (void)out_write(STDERR_FILENO, &plain, NULL); /* there is no other place to report a failure */
+    (void)out_print(STDERR_FILENO, &lines, NULL); /* there is no other place to report a failure */
     return outcome;
 }
 

@@ -220,7 +220,7 @@ static void write_lines(struct search *s)
 {
     struct errmsg em;
     progress_clear();
-    if (out_write(STDOUT_FILENO, &s->out, &em)) {
+    if (out_print(STDOUT_FILENO, &s->out, &em)) {
         run_fail(s->r, "%s", em.text);
     }
     s->is_over = s->is_over || s->out.len; /* the pipe is closed */

@@ -50,7 +50,7 @@ static void write_output(struct show *s)
 {
     struct errmsg em;
     progress_clear();
-    if (out_write(STDOUT_FILENO, &s->out, &em)) {
+    if (out_print(STDOUT_FILENO, &s->out, &em)) {
         run_fail(s->r, "%s", em.text);
     }
     s->is_closed = s->out.len > 0;

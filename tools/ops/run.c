@@ -157,7 +157,7 @@ void run_print(const struct run *r, struct buf *text)
     if (run_ok(r) && !r->options.json) {
         progress_clear();
         /* a closed pipe must not stop a procedure */
-        (void)out_write(r->says_to_stderr ? STDERR_FILENO : STDOUT_FILENO, text, NULL);
+        (void)out_print(r->says_to_stderr ? STDERR_FILENO : STDOUT_FILENO, text, NULL);
     }
     buf_reset(text);
 }

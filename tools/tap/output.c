@@ -40,7 +40,7 @@ static void *write_lines(void *arg)
         o->is_full = false;
         o->is_writing = true;
         pthread_mutex_unlock(&o->lock);
-        rv = out_write(o->fd, &lines, &em);
+        rv = out_print(o->fd, &lines, &em);
         if (rv) { /* not report_warn, which is for one thread */
             fprintf(stderr, "holdfast: warning: no more lines go to %s: %s\n", o->name, em.text);
         }
