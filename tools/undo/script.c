@@ -5,15 +5,30 @@
  * the rows that it changes. It commits only if each statement has found its row. */
 #include "tools/undo/undo_impl.h"
 
+#include "protocol/base/text.h"
+
 #include <unistd.h>
 
 enum { WRITE_AT_ONCE = 64 << 10 };
 
 static const char USE_APPLY[] = "Use --apply instead of --sql";
 
+/* SQL has no escapes for names. A control character could hide statements from the reviewer, and
+ * some clients take a backslash for an escape even between backquotes. */
+static void check_name(struct undo *u, const struct table *t, const char *name)
+{
+    if (name[text_printable_length(name, strlen(name))] || strchr(name, '\\')) {
+        undo_refuse(
+            u, "sql",
+            "the name of %s or of one of its columns contains a control character or a backslash. %s",
+            t->label, USE_APPLY);
+    }
+}
+
 static void check_table(struct undo *u, const struct table *t)
 {
     bool has_generated = false, has_timestamp = false;
+    check_name(u, t, t->quoted);
     if (t->has_triggers) {
         undo_refuse(u, "sql", "%s has triggers, which statements would fire again. %s", t->label,
                     USE_APPLY);
@@ -30,6 +45,7 @@ static void check_table(struct undo *u, const struct table *t)
         }
     }
     for (size_t i = 0; i < t->schema.n; i++) {
+        check_name(u, t, t->schema.columns[i].name);
         has_generated = has_generated || t->schema.columns[i].is_generated;
         has_timestamp = has_timestamp || !strcmp(t->schema.columns[i].data_type, "timestamp");
     }

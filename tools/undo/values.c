@@ -5,6 +5,8 @@
  * have SESSION_TO_COMPARE, and character_set_results NULL. */
 #include "tools/undo/undo_impl.h"
 
+#include "protocol/base/text.h"
+
 #include <xxhash.h>
 
 void value_set(struct undo *u, const struct table_map_column *column, const struct cell *cell,
@@ -113,12 +115,11 @@ static bool is_readable(const struct value *value, const char *charset)
         }
     }
     for (size_t i = 0; i < value->text.len; i++) {
-        bool is_control = p[i] < 0x20 || p[i] == 0x7f || (i && p[i - 1] == 0xc2 && p[i] < 0xa0);
-        if (is_control || p[i] == '\\' || (p[i] > 0x7f && !is_utf8)) {
+        if (p[i] == '\\' || (p[i] > 0x7f && !is_utf8)) {
             return false;
         }
     }
-    return true;
+    return text_printable_length(p, value->text.len) == value->text.len;
 }
 
 static void put_string(struct buf *sql, const struct value *value, const char *charset)
