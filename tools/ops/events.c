@@ -81,54 +81,61 @@ static char *events_stored_list(struct run *r)
     return mem_str(rows_cell(&r->rows, 0, "List"));
 }
 
+/* Runs `sql` with the database and the character set of the event in this row. */
+static bool events_run_in_context(struct run *r, struct server *s, const struct result *events,
+                                  size_t row, const char *sql)
+{
+    const char *charset = rows_cell(events, row, "CHARACTER_SET_CLIENT");
+    LOCAL_BUF(use, RUN_TEXT_MAX);
+    LOCAL_BUF(set, RUN_TEXT_MAX);
+    LOCAL_BUF(converted, RUN_TEXT_MAX);
+    /* Replicas with replicate_ignore_db go by the default database. */
+    sql_name(&use, "USE ", rows_cell(events, row, "EVENT_SCHEMA"));
+    /* ALTER EVENT stores these two, and would read the event's text differently. */
+    sql_literal(&set, "SET character_set_client = ", charset);
+    sql_literal(&set, ", collation_connection = ", rows_cell(events, row, "COLLATION_CONNECTION"));
+    server_convert_sql(r, s, sql, charset, &converted);
+    server_change(r, s, "%s", buf_cstr(&use));
+    server_change(r, s, "%s", buf_cstr(&set));
+    return server_change(r, s, "%s", buf_cstr(&converted));
+}
+
 /* Alters the events that meet the SQL condition `which`. `wanted_sql` is an SQL expression for the
  * end of ALTER EVENT, such as ENABLE; NULL there means that nobody knows. */
 static void events_alter(struct run *r, struct server *s, const char *which, const char *wanted_sql)
 {
-    LOCAL_BUF(all, RUN_TEXT_MAX);
-    server_ask(
-        r, s,
+    LOCAL_RESULT(events);
+    LOCAL_STR(select) = mem_printf(
         "SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
         "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User, %s AS Wanted "
         "FROM information_schema.EVENTS WHERE %s",
         wanted_sql, which);
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *wanted = rows_cell(&r->rows, i, "Wanted");
-        LOCAL_BUF(sql, RUN_TEXT_MAX);
+    server_query(r, s, select, &events);
+    for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
+        const char *wanted = rows_cell(&events, i, "Wanted");
+        LOCAL_BUF(alter, RUN_TEXT_MAX);
+        LOCAL_BUF(database, RUN_TEXT_MAX);
+        LOCAL_BUF(name, RUN_TEXT_MAX);
         /* without DEFINER the event would run with our privileges from now on */
-        sql_literal(&sql, "ALTER DEFINER = ", rows_cell(&r->rows, i, "User"));
-        sql_literal(&sql, "@", rows_cell(&r->rows, i, "Host"));
-        sql_name(&sql, " EVENT ", rows_cell(&r->rows, i, "EVENT_SCHEMA"));
-        sql_name(&sql, ".", rows_cell(&r->rows, i, "EVENT_NAME"));
-        if (wanted[0]) {
-            /* Replicas with replicate_ignore_db go by the default database. */
-            sql_name(&all, "USE ", rows_cell(&r->rows, i, "EVENT_SCHEMA"));
-            buf_u8(&all, 0);
-            /* ALTER EVENT stores these two, and would read the event's text differently. */
-            sql_literal(&all, "SET character_set_client = ",
-                        rows_cell(&r->rows, i, "CHARACTER_SET_CLIENT"));
-            sql_literal(
-                &all, ", collation_connection = ", rows_cell(&r->rows, i, "COLLATION_CONNECTION"));
-            buf_u8(&all, 0);
-            buf_str(&all, buf_cstr(&sql));
-            buf_str(&all, " ");
-            buf_str_nul(&all, wanted);
-        } else {
+        sql_literal(&alter, "ALTER DEFINER = ", rows_cell(&events, i, "User"));
+        sql_literal(&alter, "@", rows_cell(&events, i, "Host"));
+        sql_name(&database, "", rows_cell(&events, i, "EVENT_SCHEMA"));
+        sql_name(&name, "", rows_cell(&events, i, "EVENT_NAME"));
+        LOCAL_STR(advice) = mem_printf("%s EVENT %s.%s", buf_cstr(&alter), buf_cstr(&database),
+                                       buf_cstr(&name));
+        if (!wanted[0]) {
             report_warn(
                 "it is unknown whether an event should run on %s. If it should, run there: %s ENABLE",
-                s->name, buf_cstr(&sql));
+                s->name, advice);
+            continue;
         }
-    }
-    for (size_t at = 0; run_ok(r) && !all.err && at < all.len;
-         at += strlen((char *)all.data + at) + 1) {
-        const char *sql = (char *)all.data + at;
+        /* Without the database, whose name may not exist in the event's character set. */
+        buf_printf(&alter, " EVENT %s %s", buf_cstr(&name), wanted);
         struct attempt attempt = run_attempt(r);
-        if (!server_change(r, s, "%s", sql) && s->conn) {
+        if (!events_run_in_context(r, s, &events, i, buf_cstr(&alter)) && s->conn) {
             run_recover(r, attempt, "cannot change an event");
-            report_warn("run on %s: %s", s->name, sql);
+            report_warn("run on %s: %s %s", s->name, advice, wanted);
         }
-    }
-    if (all.len) {
         server_ask(r, s, "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci");
     }
 }

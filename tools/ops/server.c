@@ -155,6 +155,30 @@ bool server_change(struct run *r, struct server *s, const char *fmt, ...)
     return server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&sql));
 }
 
+bool server_convert_sql(struct run *r, struct server *s, const char *sql, const char *charset,
+                        struct buf *converted)
+{
+    const char *end = sql;
+    while (*end && !(*end & 0x80)) {
+        end++;
+    }
+    if (!*end) { /* ASCII */
+        buf_str(converted, sql);
+        return run_ok(r);
+    }
+    LOCAL_BUF(call, RUN_TEXT_MAX);
+    sql_literal(&call, "CONVERT(", sql);
+    sql_name(&call, " USING ", charset);
+    buf_str(&call, ")");
+    buf_str(converted,
+            server_value(r, s, "SELECT CAST(%s AS BINARY), CONVERT(%s USING utf8mb4) AS back",
+                         buf_cstr(&call), buf_cstr(&call)));
+    if (strcmp(rows_cell(&r->rows, 0, "back"), sql) != 0) {
+        run_fail(r, "%s: a name cannot be represented in the character set %s", s->name, charset);
+    }
+    return run_ok(r);
+}
+
 /* ---- what the server is ---- */
 
 static int server_read_gtids(const struct server *s, const char *text, struct gtid_set **set,

@@ -127,6 +127,12 @@ bool server_query(struct run *r, struct server *s, const char *sql, struct resul
  * secret. A statement with a secret stays out of MariaDB's general log and slow log. */
 bool server_change(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
 bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown);
+/* Appends UTF-8 `sql` for a session with another character_set_client, and fails if that lacks one
+ * of its characters. Quoting is not safe without this: in gbk, for example, the last byte of a
+ * UTF-8 character and a following backquote form one character. The session must still be in UTF-8.
+ */
+bool server_convert_sql(struct run *r, struct server *s, const char *sql, const char *charset,
+                        struct buf *converted);
 /* Runs a statement that makes the server's clients wait until it gets its lock. It is cancelled
  * after 200 ms, and tried a few times. */
 bool server_lock_quickly(struct run *r, struct server *s, const char *sql);
