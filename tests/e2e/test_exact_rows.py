@@ -149,10 +149,7 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
         site.cluster.refused(reason, *words(new, "--replace", "--yes"))
         source.sql(f"DROP TABLE {table}")
     source.sql("CREATE DATABASE Sys")
-    table = "Sys.t" if source.is_mariadb else "shop.t"
-    if not source.is_mariadb:
-        site.cluster.refused("confuses the two", *words(new, "--replace", "--yes"))
-        source.sql("DROP DATABASE Sys")
+    table = "Sys.t"
     assert new.sql("SHOW TABLES FROM mine")
 
     source.sql(f"CREATE TABLE {table} (e ENUM('?', 'a'',''b'), s SET('why?', 'x'), c CHAR(4) DEFAULT 'ü?', "

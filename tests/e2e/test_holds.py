@@ -148,7 +148,6 @@ def test_a_move_says_that_the_hold_stays_behind_and_a_rebuild_keeps_it(world, to
     moved = cluster.holdfast("replica", "move", replica.address, "--target-user", "ops")
     advice = re.search(r"holdfast (user set \S+ --hold) TIME", moved.err)[1]
     cluster.holdfast(*advice.split(), "2d")
-    replica.use_dump_programs()
     cluster.holdfast("replica", "add", replica.address, "--replace", "--yes", "--target-user", "ops")
     assert sorted(user["hold_seconds"] for user in cluster.json("user", "list") if user["hold_seconds"]) == [86400, 172800]
 

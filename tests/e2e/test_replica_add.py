@@ -1,12 +1,14 @@
 """`holdfast replica add`: a new replica, and the rebuild of a server that has diverged."""
 import json
 import os
+import re
 import signal
 from pathlib import Path
 
 import pytest
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError, Topology,
                      flavours, holds_for, limit, wait_for, wait_until)
+from harness.cable import Fault
 from test_json import differences, promised
 
 SHOP = """
@@ -23,7 +25,7 @@ SHOP = """
 
 
 def make_shop(source):
-    """One statement after the other: MySQL 5.7 would store a semicolon with the trigger, and dump it wrongly."""
+    """One statement after the other: MySQL 5.7 would store a semicolon with the trigger."""
     with source.connect() as session:
         for statement in SHOP.split(";"):
             session.sql(statement)
@@ -37,7 +39,6 @@ class Site:
         self.source = world.server("db1", wait=False)
         self.cluster = world.cluster(1)
         self.source.wait_up()
-        self.source.use_dump_programs()
         world.ledger.prepare(self.source)
         self.source.add_admin()
         make_shop(self.source)
@@ -287,13 +288,21 @@ def test_tables_that_are_not_innodb_are_copied_only_from_a_replica(world):
 
 
 def slow_down_dump(world, server):
-    """Makes a dump to this server stall for a minute. Returns a function: has it stalled?"""
-    client = Path(world.env["PATH"].split(":")[0]) / ("mariadb" if server.is_mariadb else "mysql")
-    hold = world.file("hold", "")
-    client.write_text(client.read_text().replace(
-        "exec", f'[ ! -e {hold} ] || {{ head -c 4000000 | {server.bin}/mysql "$@" 2>/dev/null; '
-        f'touch {hold}.reached; exec sleep 60; }}\nexec'))
-    return lambda: Path(f"{hold}.reached").exists() and not Path(f"{hold}.reached").unlink()
+    """While the file `hold` exists, a dump to this server stalls in its first large table.
+
+    Returns a function: has another dump stalled?
+    """
+    cable, hold = world.cable(server), world.file("hold", "")
+    stalled = []
+
+    class Stall(Fault):
+        def strikes(self, statement):
+            if hold.exists() and re.match(r"INSERT INTO \S+`(big|plain)`", statement.text):
+                stalled.append(statement)
+                return True
+
+    cable.add(Stall("hold"))
+    return lambda: stalled and stalled.pop()
 
 
 def slow_down(world, server):
@@ -411,7 +420,6 @@ def test_a_server_without_a_complete_binlog_is_refused_before_it_loses_anything(
 def test_an_old_source_whose_rewind_was_refused_is_rebuilt_as_the_problem_says(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     cluster, old = topology.cluster, topology.source
-    old.use_dump_programs()
     make_shop(old)
     old.sql("SET GLOBAL event_scheduler = OFF; CREATE TABLE shop.plain (id INT) ENGINE=MyISAM")
     topology.cables[old].cut()
@@ -442,7 +450,6 @@ def test_an_old_source_whose_rewind_was_refused_is_rebuilt_as_the_problem_says(w
 def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_client(world):
     topology = Topology(world).prepare()
     cluster, old = topology.cluster, topology.source
-    old.use_dump_programs()
     make_shop(old)
     topology.heir.catch_up(old)
     old.kill()
@@ -490,7 +497,6 @@ def test_a_dump_does_not_make_writers_wait_for_a_report(world):
 def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
     topology = Topology(world).prepare()
     source, donor, new = topology.source, topology.heir, topology.third
-    source.use_dump_programs()
     source.sql("CREATE TABLE hf_load.plain (t LONGTEXT) ENGINE=MyISAM; "
                + "INSERT INTO hf_load.plain VALUES (REPEAT('x', 1000000));" * 8)
     donor.catch_up(source)

@@ -439,7 +439,7 @@ const struct command COMMANDS_TABLE[] = {
     {"replica add", TASK_PROTECT, NULL, "HOST[:PORT] [--from DONOR[:PORT]] [--replace] [--target-user USER] [--dry-run]",
      "make an empty server a replica, or rebuild one that has diverged",
      "Copies DONOR to HOST, puts HOST below a node, and compares all its tables with the source's. "
-     "MySQL 8.0.17 and later use CLONE, which restarts HOST. Other servers use their dump program and their client, which must be on this machine.\n"
+     "MySQL 8.0.17 and later use CLONE, which restarts HOST. Other servers are copied as SQL statements, through this machine.\n"
      "\n"
      "The account of --target-user must exist on HOST too, with the same password and all privileges. HOST gets the accounts of DONOR in place of its own.\n"
      "\n"

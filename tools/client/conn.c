@@ -396,10 +396,11 @@ void conn_close(struct conn *c)
     conn_free(c);
 }
 
-static int conn_put_query(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
+static int conn_put_query(struct conn *c, const char *sql, size_t n, struct result *result,
+                          struct errmsg *em)
 {
     result_reset(result);
-    int rv = command_put_query(c->wire, c->caps, sql, strlen(sql));
+    int rv = command_put_query(c->wire, c->caps, sql, n);
     return rv ? err_set(em, rv, "cannot send the statement: %s", err_text(rv)) : 0;
 }
 
@@ -422,7 +423,7 @@ static int conn_read_rows(struct conn *c, struct result *result, size_t nrows, s
 
 int conn_query(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
 {
-    int rv = conn_put_query(c, sql, result, em);
+    int rv = conn_put_query(c, sql, strlen(sql), result, em);
     return rv ? rv : conn_await(c, result, em);
 }
 
@@ -431,10 +432,10 @@ int conn_await(struct conn *c, struct result *result, struct errmsg *em)
     return conn_read_rows(c, result, SIZE_MAX, em);
 }
 
-int conn_begin_rows(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
+int conn_begin(struct conn *c, const char *sql, size_t n, struct result *result, struct errmsg *em)
 {
     wire_set_max_packet(c->wire, EVENT_SIZE_MAX); /* a row can be as large as an event */
-    return conn_put_query(c, sql, result, em);
+    return conn_put_query(c, sql, n, result, em);
 }
 
 int conn_next_row(struct conn *c, struct result *result, struct errmsg *em)

@@ -59,9 +59,11 @@ int conn_query(struct conn *conn, const char *sql, struct result *result, struct
 /* After E_TIMEOUT of conn_query or of this function: waits for the same answer once more. */
 int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
 
-/* For an answer of any size. conn_begin_rows sends the statement. Then each conn_next_row returns
- * 1, and `result` has only the next row; 0: the end. After E_TIMEOUT it may be called again. */
-int conn_begin_rows(struct conn *conn, const char *sql, struct result *result, struct errmsg *em);
+/* Queues a statement of n bytes. conn_await or conn_next_row sends it and reads the answer. */
+int conn_begin(struct conn *conn, const char *sql, size_t n, struct result *result,
+               struct errmsg *em);
+/* For an answer of any size. Returns 1, and `result` has only the next row; 0: the end. After
+ * E_TIMEOUT it may be called again. */
 int conn_next_row(struct conn *conn, struct result *result, struct errmsg *em);
 
 /* changes the timeout for all later answers */

@@ -48,12 +48,13 @@ bool copy_set_gtids(struct run *r, struct server *s, const struct gtid_set *gtid
     return server_change(r, s, "SET GLOBAL gtid_binlog_state = '%s'", buf_cstr(&text));
 }
 
-bool copy_ask_databases(struct run *r, struct server *s)
+bool copy_list_databases(struct run *r, struct server *s, struct result *databases)
 {
-    return server_ask(r, s,
-                      "SELECT SCHEMA_NAME AS Name FROM information_schema.SCHEMATA "
-                      "WHERE SCHEMA_NAME NOT LIKE '#mysql50#%%' AND SCHEMA_NAME" IS_USER_SCHEMA
-                      " ORDER BY 1");
+    return server_query(r, s,
+                        "SELECT SCHEMA_NAME AS Name FROM information_schema.SCHEMATA "
+                        "WHERE SCHEMA_NAME NOT LIKE '#mysql50#%' AND SCHEMA_NAME" IS_USER_SCHEMA
+                        " ORDER BY 1",
+                        databases);
 }
 
 uint64_t copy_ask_size(struct run *r, struct server *s)

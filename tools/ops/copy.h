@@ -35,17 +35,35 @@ bool clone_clean_up(struct run *r, struct server *s);
 
 /* ---- copy_dump.c ---- */
 
-/* Fails unless this machine has the programs, and our account the privileges. */
+/* Fails unless our account has the privileges, and a dump can copy the donor exactly. */
 bool dump_check(struct copy *c);
 /* Afterwards the recipient has the donor's data and GTIDs, and an empty binlog. */
 bool dump_copy(struct copy *c);
 /* Ends each dump that another process makes of this server. A failure of that is only a warning. */
 bool dump_end_all(struct run *r, struct server *donor);
 
-/* For copy_rows.c. dump_watch has to be called often, and fails if the dump has to end. */
+/* The session of the load. It must accept any value that a table can hold, whatever the rules were
+ * when the value was stored. */
+#define DUMP_SETTINGS \
+    "SET NAMES utf8mb4, sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00'"
+
+/* For the next two files. dump_watch has to be called often, and fails if the dump has to end. The
+ * other functions call it while they wait. */
 struct dumping;
 bool dump_watch(struct dumping *g);
-bool dump_send(struct dumping *g, const struct buf *statements); /* to the load */
+bool dump_query(struct dumping *g, struct server *s, const char *sql, struct result *answer);
+/* Starts one statement on the recipient. The next dump_send or dump_await_load waits for it. */
+bool dump_send(struct dumping *g, struct span statement);
+bool dump_await_load(struct dumping *g);
+
+/* ---- copy_definitions.c ---- */
+
+enum { DUMP_SCRIPT_MAX = 1 << 30 }; /* bytes */
+
+/* Makes two scripts: one to load before the rows, including the accounts, and one after them. */
+bool dump_read_definitions(struct copy *c, struct dumping *g, struct buf *before,
+                           struct buf *after);
+bool dump_load_script(struct run *r, struct dumping *g, struct buf *script); /* empties it */
 
 /* ---- copy_rows.c ---- */
 
@@ -53,6 +71,9 @@ bool dump_send(struct dumping *g, const struct buf *statements); /* to the load 
 bool dump_check_history(struct copy *c);
 bool dump_open_reader(struct copy *c, struct server *reader); /* one more connection to the donor */
 bool dump_list_tables(struct run *r, struct server *reader, struct result *tables);
+/* Appends the rows of a table to `held`, as length-encoded statements. NULL: sends them at once. */
+void dump_table(struct copy *c, struct dumping *g, struct server *reader, const char *database,
+                const char *name, struct buf *held);
 /* Sends the rows of these tables to the load. The reader must have begun its snapshot. */
 bool dump_rows(struct copy *c, struct dumping *g, struct server *reader,
                const struct result *tables);
@@ -65,7 +86,7 @@ void copy_show_progress(uint64_t bytes, uint64_t total);
 bool copy_forget_gtids(struct run *r, struct server *s);
 bool copy_set_gtids(struct run *r, struct server *s, const struct gtid_set *gtids);
 /* Asks for the databases of the users: the column Name. */
-bool copy_ask_databases(struct run *r, struct server *s);
+bool copy_list_databases(struct run *r, struct server *s, struct result *databases);
 uint64_t copy_ask_size(struct run *r, struct server *s); /* bytes of their rows */
 
 #endif

@@ -1,18 +1,18 @@
-/* copy_dump.c: copies a server as SQL statements, which its own client loads. They go through this
- * process, and are never on a disk.
+/* copy_dump.c: copies a server as SQL statements. They go through this process and its own
+ * connections, and are never on a disk.
  *
  * Happy path:
  * - Our connection begins a snapshot, whose GTIDs have to be known. A MariaDB source tells them.
  *   A MySQL source does so in a pause between its commits. Without such a pause it is locked for
  *   that moment, and so is a replica. The lock ends with this process.
- * - The server's dump program prints the accounts and the definitions, into memory. No snapshot
+ * - The accounts and the definitions are read into memory (copy_definitions.c). No snapshot
  *   covers them, so a replica stays locked until then. If it has tables that are not InnoDB, it
  *   stays locked until all rows are read.
- * - The client loads the accounts and the definitions, then the rows of the snapshot (copy_rows.c),
- *   and the triggers last, so that they do not fire. Nothing goes into the recipient's binlog.
+ * - The recipient gets the accounts and definitions, then the rows of the snapshot (copy_rows.c),
+ *   and finally the views and the triggers, which must not fire. Nothing goes into its binlog.
  *
  * Failure modes:
- * - One of the programs fails, a signal arrives, or a server is lost: the programs are ended.
+ * - A statement fails, a signal arrives, or a server is lost: the connections are closed.
  * - DDL on the source waits for the snapshot, and clients queue up behind it: the dump is ended.
  * - DDL on the source comes between the snapshot and the definitions: the copy has it too early,
  *   and fails at its replication or at the proof.
@@ -20,8 +20,6 @@
  *   dump. */
 #include "tools/ops/copy.h"
 
-#include "protocol/base/mem.h"
-#include "tools/client/parent.h"
 #include "tools/client/progress.h"
 #include "tools/ops/exact.h"
 #include "tools/ops/privileges.h"
@@ -29,88 +27,29 @@
 #include "tools/ops/unprinted.h"
 #include "tools/ops/zoned.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
-#include <signal.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <sys/stat.h>
-#include <sys/wait.h>
 
 enum {
     POLL_MS = 200,
-    CHUNK_SIZE = 1 << 16,
-    DEFINITIONS_MAX = 1 << 30, /* bytes */
-    SOURCE_IDLE_S = 2,         /* a locked donor ends our connection if it is idle for so long */
+    SOURCE_IDLE_S = 2, /* a locked donor ends our connection if it is idle for so long */
     REPLICA_IDLE_S = 120,
     LONG_STATEMENT_WAIT_S = 10, /* for long statements on the donor to end */
     DROP_S = 3600,              /* timeout of DROP DATABASE */
-    OPTIONS_FD = 3              /* where a program finds its options */
 };
 
 /* The dump's connection to the donor holds a lock with this name and its own id. */
 #define DUMP_LOCK "holdfast_dump_"
 
-/* These tables of the schema mysql describe one server, or are dumped as CREATE statements. */
-static const char *const LEFT_OUT[] = {"plugin",
-                                       "component",
-                                       "proc",
-                                       "event",
-                                       "gtid_slave_pos",
-                                       "gtid_executed",
-                                       "slave_master_info",
-                                       "slave_relay_log_info",
-                                       "slave_worker_info",
-                                       "replication_asynchronous_connection_failover",
-                                       "replication_asynchronous_connection_failover_managed",
-                                       "innodb_table_stats",
-                                       "innodb_index_stats"};
-
-struct program {
-    struct buf words; /* each with a NUL */
-    pid_t pid;        /* 0: it does not run */
-    int pipe;         /* our end: its output, or its input; -1: closed */
-};
-
 struct dumping {
     struct copy *c;
-    struct program load;
+    struct server *load;   /* a second connection to the recipient */
+    struct result *answer; /* to the last statement of the load */
+    bool is_loading;       /* that answer has not arrived yet */
     uint64_t bytes, total;
     double watched_at;
 };
 
-/* ---- the programs ---- */
-
-static char *dump_search_path(const char *name)
-{
-    const char *path = getenv("PATH");
-    LOCAL_STR(list) = mem_str(path ? path : "/usr/bin");
-    for (char *rest = list, *dir; (dir = strsep(&rest, ":"));) {
-        LOCAL_STR(file) = mem_printf("%s/%s", dir, name);
-        if (dir[0] && !access(file, X_OK)) {
-            return mem_str(file);
-        }
-    }
-    return NULL;
-}
-
-/* Returns the path of the dump program or the client; NULL after a failure. */
-static char *dump_find_program(struct copy *c, bool client)
-{
-    bool mariadb = c->donor->flavour == FLAVOUR_MARIADB;
-    const char *newer = client ? "mariadb" : "mariadb-dump",
-               *older = client ? "mysql" : "mysqldump";
-    char *path = mariadb ? dump_search_path(newer) : NULL;
-    path = path ? path : dump_search_path(older);
-    if (!path) {
-        run_fail(
-            c->r, "%s is not in the PATH. Install the client programs of %s %s on this machine",
-            mariadb ? newer : older, flavour_name(c->donor->flavour), conn_version(c->donor->conn));
-    }
-    return path;
-}
+/* ---- checks ---- */
 
 /* MySQL's FLUSH TABLES waits for each running statement, and the other clients of its tables then
  * wait for that statement too. Cancelling the FLUSH does not release them. */
@@ -126,7 +65,7 @@ static bool dump_await_no_long_statement(struct run *r, struct server *d)
     return run_ok(r);
 }
 
-/* Fails if the dump program would leave out a table, or change its definition. */
+/* Fails if a dump would leave out a table, or change its definition. */
 static void dump_check_definitions(struct run *r, struct server *d)
 {
     LOCAL_RESULT(columns);
@@ -137,16 +76,6 @@ static void dump_check_definitions(struct run *r, struct server *d)
             r,
             "a dump leaves out the schema sys, and so the table sys.%s of %s. Move that table to another database",
             table, d->name);
-    }
-    if (d->version < 80000 &&
-        server_value(
-            r, d,
-            "SELECT 1 FROM information_schema.SCHEMATA WHERE LOWER(SCHEMA_NAME) = 'sys' AND SCHEMA_NAME" IS_USER_SCHEMA)
-            [0]) {
-        run_fail(
-            r,
-            "%s has a database whose name is sys with a capital letter, and mysqldump 5.7 confuses the two. Build the replica with XtraBackup",
-            d->name);
     }
     unprinted_list(r, d, &columns);
     for (size_t i = 0; i < columns.nrows && run_ok(r); i++) {
@@ -196,122 +125,11 @@ bool dump_check(struct copy *c)
             c->r,
             "The copy gets the donor's accounts, so an interrupted copy could not be repeated. Grant all privileges to that account on the source.");
     }
-    LOCAL_STR(dump) = dump_find_program(c, false);
-    LOCAL_STR(client) = dump_find_program(c, true);
     privileges_need_to_see(c->r, c->donor, true);
     dump_check_definitions(c->r, c->donor);
     dump_check_time_zone(c);
     dump_check_history(c);
     return c->r->options.dry_run ? run_ok(c->r) : dump_await_no_long_statement(c->r, c->donor);
-}
-
-static void dump_put_option(struct buf *file, const char *name, const char *value)
-{
-    if (value) {
-        buf_printf(file, "%s=\"", name);
-        for (; *value; value++) {
-            buf_printf(file, "%s%c", strchr("\\\"", *value) ? "\\" : "", *value);
-        }
-        buf_str(file, "\"\n");
-    }
-}
-
-/* Returns a file in memory with the login. Others could read a command line or the environment. */
-static int dump_make_option_file(struct run *r, const struct server *s)
-{
-    LOCAL_SECRET(file, RUN_TEXT_MAX);
-    enum tls_mode tls = tls_choice_mode(&r->options.tls);
-    buf_printf(&file, "[client]\nprotocol=tcp\nport=%u\n", (unsigned)s->addr.port);
-    dump_put_option(&file, "host", s->addr.host);
-    dump_put_option(&file, "user", r->options.user ? r->options.user : "root");
-    dump_put_option(&file, "password", r->password);
-    dump_put_option(&file, "ssl-ca", r->options.tls.ca);
-    dump_put_option(&file, "ssl-cert", r->options.cert);
-    dump_put_option(&file, "ssl-key", r->options.key);
-    if (s->flavour == FLAVOUR_MYSQL) {
-        dump_put_option(&file, "ssl-mode", tls_mode_name(tls));
-    } else {
-        buf_printf(&file, "ssl-verify-server-cert=%d\nssl=%d\n", tls >= TLS_VERIFY_CA,
-                   tls != TLS_DISABLED);
-    }
-    buf_str(&file, "default-character-set=utf8mb4\nmax-allowed-packet=1G\n");
-    int fd = memfd_create("options", MFD_CLOEXEC);
-    if (fd < 0 || fchmod(fd, 0600) || write(fd, file.data, file.len) != (ssize_t)file.len) {
-        run_fail(r, "cannot make an option file: %s", strerror(errno));
-    }
-    return fd;
-}
-
-static void dump_begin_words(struct copy *c, struct program *p, bool client)
-{
-    LOCAL_STR(path) = dump_find_program(c, client);
-    buf_str_nul(&p->words, path ? path : "");
-    buf_printf(&p->words, "--defaults-file=/proc/self/fd/%d%c", OPTIONS_FD, 0);
-}
-
-enum dump_part { PART_ACCOUNTS, PART_DEFINITIONS, PART_TRIGGERS };
-
-/* Returns false if this part has nothing to dump. */
-static bool dump_put_words(struct copy *c, struct program *p, enum dump_part part)
-{
-    static const char *const options[][5] = {
-        [PART_ACCOUNTS] = {"--hex-blob", "--routines", "--events"},
-        [PART_DEFINITIONS] = {"--no-data", "--skip-triggers", "--routines", "--events"},
-        [PART_TRIGGERS] = {"--no-data", "--triggers", "--no-create-info", "--no-create-db"}};
-    struct buf *words = &p->words;
-    dump_begin_words(c, p, false);
-    buf_str_nul(words, "--single-transaction");
-    for (const char *const *option = options[part]; *option; option++) {
-        buf_str_nul(words, *option);
-    }
-    if (c->donor->flavour == FLAVOUR_MYSQL) {
-        buf_str_nul(words, "--set-gtid-purged=OFF");
-    }
-    for (size_t i = 0; i < sizeof LEFT_OUT / sizeof *LEFT_OUT; i++) {
-        buf_printf(words, "--ignore-table=mysql.%s%c", LEFT_OUT[i], 0);
-    }
-    buf_str_nul(words, "--databases");
-    buf_str_nul(words, "--");
-    if (part == PART_ACCOUNTS) {
-        buf_str_nul(words, "mysql");
-        return true;
-    }
-    copy_ask_databases(c->r, c->donor);
-    for (size_t i = 0; i < c->r->rows.nrows; i++) {
-        buf_str_nul(words, rows_cell(&c->r->rows, i, "Name"));
-    }
-    return c->r->rows.nrows;
-}
-
-/* `standard`: the program's end of the pipe, STDIN_FILENO or STDOUT_FILENO. */
-static void dump_start(struct run *r, struct program *p, const struct server *s, int standard)
-{
-    int options = dump_make_option_file(r, s), ends[2] = {-1, -1};
-    pid_t parent = getpid();
-    if (run_ok(r) && (p->words.err || pipe2(ends, O_CLOEXEC) || (p->pid = fork()) < 0)) {
-        run_fail(r, "cannot start %s: %s", (char *)p->words.data, strerror(errno));
-    }
-    if (run_ok(r) && !p->pid) {
-        char **argv = mem_array(p->words.len + 1, sizeof *argv);
-        for (size_t at = 0, n = 0; at < p->words.len; at += strlen(argv[n++]) + 1) {
-            argv[n] = (char *)p->words.data + at;
-        }
-        end_with_parent(parent, SIGKILL);
-        dup2(STDERR_FILENO, STDOUT_FILENO);
-        dup2(ends[standard], standard);
-        dup2(options, OPTIONS_FD);
-        fcntl(OPTIONS_FD, F_SETFD, 0);
-        unsetenv("HOLDFAST_PASSWORD");
-        unsetenv("HOLDFAST_TARGET_PASSWORD");
-        setenv("MYSQL_TEST_LOGIN_FILE", "/dev/null",
-               1); /* ~/.mylogin.cnf would override our login */
-        execv(argv[0], argv);
-        _exit(report_error("cannot run %s: %s", argv[0], strerror(errno)));
-    }
-    p->pipe = ends[!standard];
-    fcntl(p->pipe, F_SETFL, O_NONBLOCK);
-    close(ends[standard]);
-    close(options);
 }
 
 /* ---- the stream ---- */
@@ -333,87 +151,76 @@ bool dump_watch(struct dumping *g)
     return run_check_interrupt(r);
 }
 
-bool dump_send(struct dumping *g, const struct buf *statements)
+static bool dump_begin(struct dumping *g, struct server *s, const char *sql, size_t n,
+                       struct result *answer)
 {
-    struct run *r = g->c->r;
-    if (statements->err) {
-        run_fail(r, "the dump of %s has a part that is too large", g->c->donor->name);
-    }
-    for (size_t sent = 0; sent < statements->len && dump_watch(g);) {
-        (void)poll(&(struct pollfd){.fd = g->load.pipe, .events = POLLOUT}, 1, POLL_MS);
-        ssize_t n = write(g->load.pipe, statements->data + sent, statements->len - sent);
-        if (n < 0 && errno != EAGAIN) {
-            run_fail(r, "the load into %s has failed", g->c->recipient->name);
-        }
-        sent += n > 0 ? (size_t)n : 0;
-        g->bytes += n > 0 ? (size_t)n : 0;
-    }
-    return run_ok(r);
+    struct errmsg em;
+    return dump_watch(g) && (!conn_begin(s->conn, sql, n, answer, &em) ||
+                             run_fail(g->c->r, "%s: %s", s->name, em.text));
 }
 
-/* Waits for the program. After a failure of the run it is killed. */
-static void dump_end_program(struct dumping *g, struct program *p)
+/* Returns true if the statement is still running after `ms`. */
+static bool dump_poll(struct dumping *g, struct server *s, unsigned ms, struct result *answer)
 {
-    struct run *r = g->c->r;
-    int status = 0;
-    if (p->pid > 0 &&
-        !run_ok(r)) { /* at the end of its input, the client would run half a statement */
-        kill(p->pid, SIGKILL);
+    struct errmsg em;
+    conn_set_timeout(s->conn, ms);
+    int rv = conn_await(s->conn, answer, &em);
+    if (rv && rv != E_TIMEOUT) {
+        run_fail_as(g->c->r, OUTCOME_FAILED, answer->code, "%s: %s", s->name, em.text);
     }
-    close(p->pipe);
-    while (p->pid > 0 && !waitpid(p->pid, &status, WNOHANG)) {
-        clock_nap();
-        if (!dump_watch(g)) {
-            kill(p->pid, SIGKILL);
-        }
-    }
-    if (status) {
-        run_fail(r, "%s has failed", (char *)p->words.data);
-    }
-    buf_free(&p->words);
+    return rv == E_TIMEOUT;
 }
 
-/* Runs the dump program, and appends what it prints. */
-static void dump_read_part(struct dumping *g, enum dump_part part, struct buf *statements)
+bool dump_query(struct dumping *g, struct server *s, const char *sql, struct result *answer)
 {
-    struct program p = {.words.max = RUN_TEXT_MAX, .pipe = -1};
-    if (dump_put_words(g->c, &p, part)) {
-        dump_start(g->c->r, &p, g->c->donor, STDOUT_FILENO);
+    bool is_running = dump_begin(g, s, sql, strlen(sql), answer);
+    while (is_running && dump_watch(g)) {
+        is_running = dump_poll(g, s, POLL_MS, answer);
     }
-    for (bool more = p.pid > 0; more && dump_watch(g);) {
-        char chunk[CHUNK_SIZE];
-        (void)poll(&(struct pollfd){.fd = p.pipe, .events = POLLIN}, 1, POLL_MS);
-        ssize_t n = read(p.pipe, chunk, sizeof chunk);
-        buf_bytes(statements, chunk, n > 0 ? (size_t)n : 0);
-        more = n > 0 || (n < 0 && errno == EAGAIN);
-    }
-    dump_end_program(g, &p);
+    return run_ok(g->c->r);
 }
 
-static void dump_start_load(struct dumping *g)
+bool dump_await_load(struct dumping *g)
 {
-    dump_begin_words(g->c, &g->load, true);
-    buf_str_nul(&g->load.words, "--binary-mode");
-    buf_str_nul(&g->load.words, "--comments");
-    buf_str_nul(&g->load.words, "--init-command=SET SESSION sql_log_bin = 0");
-    dump_start(g->c->r, &g->load, g->c->recipient, STDIN_FILENO);
+    while (g->is_loading && dump_watch(g)) {
+        g->is_loading = dump_poll(g, g->load, POLL_MS, g->answer);
+    }
+    return run_ok(g->c->r);
+}
+
+bool dump_send(struct dumping *g, struct span statement)
+{
+    if (dump_await_load(g) &&
+        dump_begin(g, g->load, (const char *)statement.data, statement.len, g->answer)) {
+        g->is_loading = dump_poll(g, g->load, 0, g->answer);
+        g->bytes += statement.len;
+    }
+    return run_ok(g->c->r);
+}
+
+static void dump_open_load(struct copy *c, struct server *load)
+{
+    server_connect(c->r, load, c->recipient->name);
+    /* The end of a statement may stay in our buffer while we wait for the donor. */
+    server_ask(
+        c->r, load,
+        DUMP_SETTINGS ", sql_log_bin = OFF, foreign_key_checks = OFF, net_read_timeout = %d%s",
+        SERVER_IDLE_S, load->flavour == FLAVOUR_MARIADB ? ", check_constraint_checks = OFF" : "");
 }
 
 /* ---- the servers ---- */
 
 static void dump_drop_databases(struct run *r, struct server *s)
 {
-    LOCAL_BUF(all, RUN_TEXT_MAX);
-    copy_ask_databases(r, s);
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        sql_name(&all, "DROP DATABASE ", rows_cell(&r->rows, i, "Name"));
-        buf_u8(&all, 0);
-    }
+    LOCAL_RESULT(databases);
+    copy_list_databases(r, s, &databases);
     server_ask(r, s, "SET SESSION foreign_key_checks = 0");
     server_limit_lock_waits(r, s, r->node->timeout);
     s->extra_time = DROP_S;
-    for (size_t at = 0; !all.err && at < all.len; at += strlen((char *)all.data + at) + 1) {
-        server_change(r, s, "%s", (char *)all.data + at);
+    for (size_t i = 0; i < databases.nrows; i++) {
+        LOCAL_BUF(sql, RUN_TEXT_MAX);
+        sql_name(&sql, "DROP DATABASE ", rows_cell(&databases, i, "Name"));
+        server_change(r, s, "%s", buf_cstr(&sql));
     }
 }
 
@@ -485,24 +292,26 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
 static void dump_and_load(struct copy *c, struct server *reader, uint64_t size)
 {
     struct run *r = c->r;
-    struct dumping g = {.c = c, .load = {.words.max = RUN_TEXT_MAX, .pipe = -1}, .total = size};
-    LOCAL_BUF(definitions, DEFINITIONS_MAX);
-    LOCAL_BUF(triggers, DEFINITIONS_MAX);
+    LOCAL_SERVER(load);
+    LOCAL_RESULT(answer);
+    struct dumping g = {.c = c, .load = &load, .answer = &answer, .total = size};
+    LOCAL_BUF(before_rows, DUMP_SCRIPT_MAX);
+    LOCAL_BUF(after_rows, DUMP_SCRIPT_MAX);
     LOCAL_RESULT(tables);
-    dump_read_part(&g, PART_ACCOUNTS, &definitions);
-    dump_read_part(&g, PART_DEFINITIONS, &definitions);
+    dump_read_definitions(c, &g, &before_rows, &after_rows);
     dump_list_tables(r, reader, &tables);
-    dump_read_part(&g, PART_TRIGGERS, &triggers);
     if (!c->has_unsafe_tables) {
         dump_unlock_donor(c);
     }
-    dump_start_load(&g);
-    dump_send(&g, &definitions);
+    dump_open_load(c, &load);
+    dump_load_script(r, &g, &before_rows);
     dump_rows(c, &g, reader, &tables);
     server_close(reader);
     dump_unlock_donor(c);
-    dump_send(&g, &triggers);
-    dump_end_program(&g, &g.load);
+    dump_await_load(&g);
+    /* A view that calls a function cannot be created until the definer is known. */
+    server_change(r, c->recipient, "FLUSH LOCAL PRIVILEGES");
+    dump_load_script(r, &g, &after_rows);
     progress_clear();
 }
 
@@ -511,13 +320,10 @@ bool dump_copy(struct copy *c)
     struct run *r = c->r;
     struct server *s = c->recipient;
     LOCAL_SERVER(reader);
-    LOCAL_STR(dump) = dump_find_program(c, false);
-    LOCAL_STR(client) = dump_find_program(c, true);
     uint64_t size = copy_ask_size(r, c->donor);
     dump_drop_databases(r, s);
     if (copy_forget_gtids(r, s)) {
-        run_say(r, "  the definitions from %s, and the rows of one snapshot, go to %s", dump,
-                client);
+        run_say(r, "  dump the accounts, the definitions and the rows of one snapshot");
     }
     LOCAL_GTIDS(gtids) = dump_begin_snapshot(c, &reader);
     if (run_ok(r) && !r->options.dry_run) {
@@ -530,7 +336,6 @@ bool dump_copy(struct copy *c)
     if (r->options.dry_run || !server_look(r, s) || !run_read_status_and_gtids(r)) {
         return run_ok(r);
     }
-    server_change(r, s, "FLUSH LOCAL PRIVILEGES");
     return copy_set_gtids(r, s, gtids);
 }
 

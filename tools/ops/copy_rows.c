@@ -1,5 +1,5 @@
 /* copy_rows.c: reads the rows of all tables in the donor's snapshot, and writes them as INSERT
- * statements for the load (copy_dump.c). A dump program would round each FLOAT to 6 digits.
+ * statements for the load (copy_dump.c).
  *
  * Happy path: one table after the other, row by row. Only the table that is being read is locked
  * against DDL.
@@ -25,11 +25,6 @@ enum {
 #define TABLES_WITH_ROWS \
     "FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA" IS_USER_SCHEMA \
     " AND IFNULL(ENGINE, '') NOT IN ('FEDERATED', 'MRG_MyISAM', 'SPIDER', 'CONNECT', 'OQGRAPH', 'S3')"
-
-/* Any value that a table can hold must be accepted, whatever the rules were when it was stored. */
-static const char LOAD_SETTINGS[] =
-    "SET NAMES utf8mb4;\n"
-    "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', foreign_key_checks = 0, autocommit = 1;\n";
 
 bool dump_check_history(struct copy *c)
 {
@@ -143,17 +138,18 @@ static bool rows_next(struct run *r, struct dumping *g, struct server *reader, s
     return rv > 0;
 }
 
-/* Reads the rows of `select` on the donor, and sends them to the load as INSERT statements that
+/* Reads the rows of `select` on the donor, and turns them into INSERT statements that
  * begin with `insert`. The last column of `select` says whether the row can be copied exactly. */
 static void rows_stream(struct copy *c, struct dumping *g, struct server *reader,
-                        const struct exact_table *table, const char *select, const char *insert)
+                        const struct exact_table *table, const char *select, const char *insert,
+                        struct buf *held)
 {
     struct run *r = c->r;
     struct errmsg em;
     LOCAL_BUF(sql, ROW_MAX);
     LOCAL_RESULT(row);
     result_init(&row, ROW_MAX);
-    if (run_ok(r) && conn_begin_rows(reader->conn, select, &row, &em)) {
+    if (run_ok(r) && conn_begin(reader->conn, select, strlen(select), &row, &em)) {
         run_fail(r, "%s: %s", reader->name, em.text);
     }
     for (bool more = run_ok(r); more;) {
@@ -168,16 +164,21 @@ static void rows_stream(struct copy *c, struct dumping *g, struct server *reader
             buf_str(&sql, sql.len ? "," : insert);
             rows_put_row(table, &row, &sql);
         }
-        if (sql.err || sql.len >= (more ? STATEMENT_SIZE : 1)) {
-            buf_str(&sql, ";\n");
-            dump_send(g, &sql);
+        if (sql.err) {
+            more = run_fail(r, "%s has a row that is too large for a dump", c->locked_table);
+        } else if (sql.len >= (more ? STATEMENT_SIZE : 1)) {
+            if (held) {
+                buf_lenenc_bytes(held, sql.data, sql.len);
+            } else {
+                dump_send(g, (struct span){sql.data, sql.len});
+            }
             buf_reset(&sql);
         }
     }
 }
 
-static void rows_copy_table(struct copy *c, struct dumping *g, struct server *reader,
-                            const char *database, const char *name)
+void dump_table(struct copy *c, struct dumping *g, struct server *reader, const char *database,
+                const char *name, struct buf *held)
 {
     struct run *r = c->r;
     LOCAL_EXACT_TABLE(table);
@@ -186,7 +187,6 @@ static void rows_copy_table(struct copy *c, struct dumping *g, struct server *re
     LOCAL_BUF(values, RUN_TEXT_MAX);
     sql_name(&quoted, "", database);
     sql_name(&quoted, ".", name);
-    server_ask(r, reader, "SAVEPOINT no_table");
     server_ask(r, reader, "SELECT NOW() FROM %s LIMIT 0", buf_cstr(&quoted)); /* takes the lock */
     exact_describe(r, reader, database, name, &table);
     for (size_t i = 0; i < table.n; i++) {
@@ -204,9 +204,8 @@ static void rows_copy_table(struct copy *c, struct dumping *g, struct server *re
         table.has_history ? "SET STATEMENT system_versioning_insert_history = ON FOR " : "",
         buf_cstr(&quoted), buf_cstr(&names));
     c->locked_table = buf_cstr(&quoted);
-    rows_stream(c, g, reader, &table, select, insert);
+    rows_stream(c, g, reader, &table, select, insert, held);
     c->locked_table = NULL;
-    server_ask(r, reader, "ROLLBACK TO SAVEPOINT no_table"); /* ends the lock */
 }
 
 bool dump_open_reader(struct copy *c, struct server *reader)
@@ -233,14 +232,11 @@ bool dump_list_tables(struct run *r, struct server *reader, struct result *table
 bool dump_rows(struct copy *c, struct dumping *g, struct server *reader,
                const struct result *tables)
 {
-    LOCAL_BUF(settings, RUN_TEXT_MAX);
-    buf_str(&settings, LOAD_SETTINGS);
-    buf_str(&settings,
-            reader->flavour == FLAVOUR_MARIADB ? "SET check_constraint_checks = OFF;\n" : "");
-    dump_send(g, &settings);
     for (size_t i = 0; i < tables->nrows && run_ok(c->r); i++) {
-        rows_copy_table(c, g, reader, rows_cell(tables, i, "TABLE_SCHEMA"),
-                        rows_cell(tables, i, "TABLE_NAME"));
+        server_ask(c->r, reader, "SAVEPOINT no_table");
+        dump_table(c, g, reader, rows_cell(tables, i, "TABLE_SCHEMA"),
+                   rows_cell(tables, i, "TABLE_NAME"), NULL);
+        server_ask(c->r, reader, "ROLLBACK TO SAVEPOINT no_table"); /* ends the lock */
     }
     return run_ok(c->r);
 }

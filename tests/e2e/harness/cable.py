@@ -110,7 +110,7 @@ class Cable:
             struck = [fault for fault in self.faults if fault.strikes(statement)]
         if struck:
             struck[0].server = self.server
-            self.world.note(f"the cable to {self.server} strikes ({struck[0].kind}): {statement.text}")
+            self.world.note(f"the cable to {self.server} strikes ({struck[0].kind}): {statement.text[:1000]}")
         return struck[0] if struck else None
 
     def accept(self):
