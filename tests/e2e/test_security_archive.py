@@ -5,6 +5,7 @@ import os
 from harness import BOTH, MARIADB, MYSQL, flavours
 from harness.spare import Shop, orders
 from harness.uploads import Uploads
+from test_archive_offline import Offline
 from test_restore_archive import delete_nodes, wait_archived
 
 
@@ -97,3 +98,19 @@ def test_a_forged_name_does_not_lead_a_restore_into_another_history(world):
             assert result.status and key in result.err
     bucket.spare.restore(*bucket.words, "--era", 1)
     assert orders(bucket.spare) == 2
+
+
+def test_an_authentic_mark_of_expiry_hides_only_the_oldest_files(world):
+    archive = Offline(world, encrypted=True)
+    archive.call("files", 1, 3, 5000)
+    for number in 1, 3:  # a directory in place of the segment interrupts the expiry after its mark
+        key, = archive.keys("/segments/", f"bin.00000{number}", ".zst")
+        data = archive.read(key)
+        archive.write(key, None)
+        (archive.dir / key).mkdir()
+        archive.call("expire", number, number, outcome="IO")
+        (archive.dir / key).rmdir()
+        archive.write(key, data)
+    assert len(archive.keys(".expired")) == 2
+    assert [file["file"] for file in archive.json("list")["files"]] == ["bin.000002", "bin.000003"]
+    assert archive.json("verify")["ok"]
