@@ -1,12 +1,11 @@
-/* fuzz_archive.c: what comes from the storage of an archive: objects, descriptions, keys, XML; and
- * its URL. The first byte chooses one. */
+/* fuzz_archive.c: what comes from the storage of an archive: objects, descriptions, keys, and a
+ * whole encrypted archive with forged objects; also its URL. The first byte chooses one. */
 #include "protocol/base/mem.h"
 #include "tests/fuzz/fuzz.h"
+#include "tools/archive/archive_impl.h"
 #include "tools/archive/description.h"
-#include "tools/archive/layout.h"
-#include "tools/archive/object.h"
+#include "tools/archive/remote_impl.h"
 #include "tools/archive/s3_url.h"
-#include "tools/archive/s3_xml.h"
 
 enum { CONTENT_MAX = 4 << 20 }; /* bytes */
 
@@ -85,10 +84,149 @@ static void fuzz_names(struct span bytes)
     }
 }
 
-static void check_key(void *arg, const char *key, uint64_t size)
+/* ---- an archive in memory ---- */
+
+enum { FILES = 4, OBJECTS_MAX = 20 };
+
+static const uint8_t BINLOG[] = "the bytes of each file";
+/* There is a gap after the second file, and the last one is open. */
+static const struct archive_name NAMES[FILES] = {{1, "b.2"}, {1, "b.3"}, {1, "b.5"}, {1, "b.6"}};
+
+static struct {
+    char *key;
+    uint8_t *data;
+    size_t size;
+} objects[OBJECTS_MAX];
+static size_t n_objects;
+
+static size_t memory_find(const char *key)
 {
-    (void)arg, (void)size;
-    MUST(strlen(key) <= 1024);
+    size_t i = 0;
+    while (i < n_objects && strcmp(objects[i].key, key) != 0) {
+        i++;
+    }
+    return i;
+}
+
+static int memory_put(struct remote *r, const char *key, struct span bytes, struct errmsg *em)
+{
+    (void)r, (void)em;
+    if (memory_find(key) < n_objects) {
+        return E_EXISTS;
+    }
+    objects[n_objects].key = mem_str(key);
+    objects[n_objects].data = fuzz_exact(bytes.data, bytes.len);
+    objects[n_objects++].size = bytes.len;
+    return 0;
+}
+
+static int memory_get(struct remote *r, const char *key, uint64_t from, size_t n, struct buf *out,
+                      struct errmsg *em)
+{
+    size_t i = memory_find(key);
+    MUST(r && !from && !n);
+    if (i == n_objects) {
+        return err_set(em, E_NOTFOUND, "it is missing");
+    }
+    buf_bytes(out, objects[i].data, objects[i].size);
+    return 0;
+}
+
+static int memory_list(struct remote *r, const struct remote_listing *listing, struct errmsg *em)
+{
+    (void)r, (void)em;
+    for (size_t i = 0; i < n_objects; i++) {
+        if (!strncmp(objects[i].key, listing->folder, strlen(listing->folder))) {
+            listing->each(listing->arg, objects[i].key, objects[i].size);
+        }
+    }
+    return 0;
+}
+
+static void put_files(struct archive *a)
+{
+    struct span bytes = {BINLOG, sizeof BINLOG};
+    for (unsigned i = 0; i < FILES; i++) {
+        /* The times go backwards, so that it shows if they decide the order. */
+        struct archive_file file = {
+            .name = NAMES[i], .size = bytes.len, .first_time = FILES - i, .last_time = FILES};
+        file.previous = i % 2 ? NAMES[i - 1] : file.previous;
+        if (i + 1 < FILES) {
+            MUST(!archive_put_segment(a, &file.name, 0, bytes, NULL));
+            MUST(!archive_put_closed(a, &file, bytes, NULL));
+        } else {
+            MUST(!archive_put_piece(a, &file, bytes, NULL));
+        }
+    }
+}
+
+/* Adds arbitrary bytes, a copy of another object, or a valid object without the right key. */
+static void put_forgery(struct cur *in)
+{
+    static const struct cipher guessed = {{2}, "id"};
+    struct layout_object object = {.kind = cur_u8(in) % LAYOUT_KINDS};
+    uint8_t name = cur_u8(in), how = cur_u8(in);
+    object.name.era = 1 + (name >> 7);
+    snprintf(object.name.file, sizeof object.name.file, "%c.%d", name & 8 ? 'a' : 'b', name & 7);
+    object.from = cur_u8(in);
+    object.to = cur_u8(in);
+    LOCAL_STR(key) = layout_key("c", &object);
+    LOCAL_BUF(bytes, CONTENT_MAX);
+    if (how & 1) {
+        buf_bytes(&bytes, objects[how / 2 % n_objects].data, objects[how / 2 % n_objects].size);
+    } else if (how & 2) {
+        MUST(!object_make(how & 4 ? &guessed : CIPHERS, key, (struct span){0}, (struct span){0},
+                          &bytes));
+    } else {
+        size_t n;
+        const uint8_t *data = fuzz_take(in, how / 4, &n);
+        buf_bytes(&bytes, data, n);
+    }
+    memory_put(NULL, key, (struct span){bytes.data, bytes.len}, NULL);
+}
+
+static int check_bytes(void *arg, struct span bytes, struct errmsg *em)
+{
+    (void)arg, (void)em;
+    MUST(bytes.len == sizeof BINLOG && !memcmp(bytes.data, BINLOG, bytes.len));
+    return 0;
+}
+
+/* Objects from somebody without the key may cause an error. They must not hide, reorder, shorten
+ * or add a file. */
+static void fuzz_forgeries(struct cur *in)
+{
+    static const struct remote_kind memory = {
+        .put = memory_put, .get = memory_get, .list = memory_list};
+    char cluster[] = "c";
+    struct remote remote = {.kind = &memory, .url = cluster};
+    struct archive a = {&remote, cluster, CIPHERS[1], {.max = CONTENT_MAX}};
+    struct archive_name *names;
+    struct errmsg em;
+    if (!n_objects) {
+        put_files(&a);
+    }
+    size_t authentic = n_objects, found = 0, n;
+    for (size_t i = n_objects; i < OBJECTS_MAX && cur_left(in); i++) {
+        put_forgery(in);
+    }
+    int listed = archive_list_names(&a, &names, &n, &em);
+    for (size_t i = 0; i < n; i++) {
+        LOCAL_ARCHIVE_FILE(file);
+        bool is_next = found < FILES && archive_same_name(&names[i], &NAMES[found]);
+        int rv = archive_describe(&a, &names[i], &file, &em);
+        MUST(rv ? !archive_may_skip(&a, rv) : is_next && file.size == sizeof BINLOG);
+        rv = rv ? rv : archive_read(&a, &file, check_bytes, NULL, &em);
+        MUST(!rv || n_objects > authentic);
+        found += is_next;
+    }
+    MUST(listed ? n_objects > authentic : found == FILES);
+    while (n_objects > authentic) {
+        mem_free(objects[--n_objects].key);
+        free(objects[n_objects].data);
+    }
+    mem_free(names);
+    buf_free(&a.stored);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -98,17 +236,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct span rest = {in.p, cur_left(&in)};
     const struct cipher *cipher = &CIPHERS[kind >> 7];
     LOCAL_BUF(content, CONTENT_MAX);
-    struct s3_error error;
-    char next[S3_TOKEN_SIZE];
     switch (size ? kind & 7 : 7) {
     case 0: fuzz_object(cipher, &in); break;
     case 1: read_object(cipher, rest, &content); break;
     case 2: fuzz_description(rest); break;
     case 3: fuzz_names(rest); break;
-    case 4:
-        s3_read_error(rest, &error);
-        s3_read_page(rest, check_key, NULL, next);
-        break;
+    case 4: fuzz_forgeries(&in); break;
     }
     return 0;
 }
