@@ -8,6 +8,7 @@
  * Failure mode: the command line is wrong: OUTCOME_USAGE, and a message that says what is wrong and
  * what would be right. */
 #include "tools/cli/commands.h"
+#include "os/owner.h"
 #include "tools/cli/options.h"
 
 #include "build.h"
@@ -271,7 +272,8 @@ static int optfile_read(struct cli *cli, const char *given)
         return OUTCOME_OK;
     }
     snprintf(path, sizeof path, "%s%s", given ? given : home, given ? "" : "/.holdfast.cnf");
-    FILE *file = fopen(path, "re");
+    int fd = owner_open(path, NULL);
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
     if (!file && !given && (errno == ENOENT || errno == EACCES || errno == ENOTDIR)) {
         return OUTCOME_OK;
     }
