@@ -236,20 +236,27 @@ int cmd_compensate(struct cli *cli)
 /* ---- on the machine of a database server ---- */
 
 /* Returns NULL after a failure. */
-static struct local_server *procedure_find_server(struct cli *cli, struct run *r, bool after_gate)
+static struct local_server *procedure_find_server(struct cli *cli, struct run *r)
 {
     static struct local_server server;
     cli->options.gate.server.credentials = cli->defaults_file;
-    return local_server_find(r, &cli->options.gate.server, after_gate, &server) ? &server : NULL;
+    return local_server_find(r, &cli->options.gate.server, &server) ? &server : NULL;
+}
+
+/* The same for the commands that follow a gate. They continue as the server's user. */
+static struct local_server *procedure_enter_server(struct cli *cli, struct run *r)
+{
+    struct local_server *s = procedure_find_server(cli, r);
+    return s && local_server_enter(r, s, true) ? s : NULL;
 }
 
 int cmd_server_gate(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    struct local_server *s = procedure_find_server(cli, r, false);
+    struct local_server *s = procedure_find_server(cli, r);
     if (s && s->options.command) {
         gate_wrap(r, s);
-    } else if (s) {
+    } else if (s && local_server_enter(r, s, false)) {
         gate_pass(r, s);
     }
     return procedure_end(cli, r);
@@ -258,7 +265,7 @@ int cmd_server_gate(struct cli *cli)
 int cmd_server_guard(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    struct local_server *s = procedure_find_server(cli, r, true);
+    struct local_server *s = procedure_enter_server(cli, r);
     if (s) {
         gate_guard(r, s, -1);
     }
@@ -268,7 +275,7 @@ int cmd_server_guard(struct cli *cli)
 int cmd_server_leave(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    struct local_server *s = procedure_find_server(cli, r, true);
+    struct local_server *s = procedure_enter_server(cli, r);
     if (s) {
         gate_leave(r, s);
     }
@@ -278,7 +285,7 @@ int cmd_server_leave(struct cli *cli)
 int cmd_server_open(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    struct local_server *s = procedure_find_server(cli, r, true);
+    struct local_server *s = procedure_enter_server(cli, r);
     if (s && s->credentials[0] && cli->options.gate.writable) {
         args_use_file(cli, s->credentials);
     }
@@ -300,7 +307,7 @@ int cmd_server_install(struct cli *cli)
         return rv;
     }
     struct run *r = procedure_begin(cli);
-    struct local_server *s = procedure_find_server(cli, r, false);
+    struct local_server *s = procedure_find_server(cli, r);
     if (s && cli->dir) {
         gate_install_files(r, s, &token, cli->dir);
     } else if (s) {

@@ -161,7 +161,7 @@ void ask_renew_nodes(struct asker *a, const struct local_server *s)
     node->extra_time = 0;
     if (fetched && strcmp(buf_cstr(&list), buf_cstr(&next)) != 0 &&
         ask_use_list(a, buf_cstr(&next))) {
-        local_file_write(a->r, node->tls.ca, &next, s->uid, s->gid, 0600);
+        local_file_write(a->r, node->tls.ca, &next, s->user.uid, s->user.gid, 0600);
         run_say(a->r, "The nodes have changed. The gate now knows %zu of them.", a->n);
     }
 }

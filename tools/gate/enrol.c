@@ -11,6 +11,7 @@
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
+#include "tools/client/file.h"
 #include "tools/client/input.h"
 #include "tools/client/redeem.h"
 #include "tools/gate/node_list.h"
@@ -20,7 +21,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
-#include <sys/stat.h>
 
 #define UNFINISHED ".new" /* ends the name of a file that the gate does not use yet */
 
@@ -42,6 +42,7 @@ static bool enrol_read_password(const struct enrolment *e, const char *ending,
     LOCAL_STR(path) = mem_printf("%s%s", e->credentials, ending);
     LOCAL_STR(before) = mem_printf("\nuser = %s\npassword = ", e->user);
     LOCAL_SECRET(text, RUN_TEXT_MAX);
+    AS_OWNER(e->owner);
     char *at = input_read_path(path, &text) ? NULL : strstr(buf_cstr(&text), before);
     if (at) {
         at += strlen(before);
@@ -101,23 +102,15 @@ static bool enrol_write_credentials(struct run *r, const struct local_server *s,
                "from the file of ssl-ca.\n[client]\nhost = %s\nuser = %s\npassword = %s\n"
                "ssl-mode = verify_ca\nssl-ca = %s\n",
                e->cluster.client_address, e->user, r->node->password, e->list);
-    return local_file_write(r, path, &text, s->uid, s->gid, 0400);
-}
-
-static void enrol_make_directory(struct run *r, const struct local_server *s, const char *dir)
-{
-    if (!run_ok(r) || !access(dir, F_OK)) {
-        return;
-    }
-    if (mkdir(dir, 0700) || (!geteuid() && lchown(dir, s->uid, s->gid))) {
-        run_fail(r, "cannot create %s: %s", dir, strerror(errno));
-    }
+    return local_file_write(r, path, &text, s->user.uid, s->user.gid, 0400);
 }
 
 /* The login has worked if the account may list the nodes. */
-static bool enrol_try_login(struct run *r, const uint8_t password[TOKEN_CLAIM_BYTES],
-                            struct buf *first, struct buf *all)
+static bool enrol_try_login(struct run *r, const struct enrolment *e,
+                            const uint8_t password[TOKEN_CLAIM_BYTES], struct buf *first,
+                            struct buf *all)
 {
+    AS_OWNER(e->owner); /* the connection reads the list of nodes */
     node_close(r->node);
     hex_write(r->node->password, password, TOKEN_CLAIM_BYTES);
     return run_ok(r) && node_list_fetch(r->node, buf_cstr(first), all);
@@ -128,7 +121,7 @@ static bool enrol_try_stored(struct run *r, const struct enrolment *e, const cha
 {
     uint8_t password[TOKEN_CLAIM_BYTES];
     bool works = e->cluster.has_gate_account && enrol_read_password(e, ending, password) &&
-                 enrol_try_login(r, password, first, all);
+                 enrol_try_login(r, e, password, first, all);
     explicit_bzero(password, sizeof password);
     return works;
 }
@@ -151,7 +144,7 @@ static void enrol_use_token(struct run *r, const struct local_server *s, struct 
                     r->node->error);
     }
     double end = clock_seconds() + LOGIN_S;
-    while (run_ok(r) && !enrol_try_login(r, request.claim, first, all)) {
+    while (run_ok(r) && !enrol_try_login(r, e, request.claim, first, all)) {
         if (clock_seconds() > end) {
             run_fail(
                 r,
@@ -185,13 +178,16 @@ bool enrol_finish(struct run *r, const struct local_server *s, struct enrolment 
     }
     node_list_begin(&first, buf_cstr(&authorities), e->cluster.client_address,
                     e->cluster.certificate);
-    enrol_make_directory(r, s, e->dir);
-    local_file_write(r, new_list, &first, s->uid, s->gid, 0600);
+    if (!file_make_directory(e->dir, 0700, &e->owner)) {
+        return run_fail(r, "cannot create %s for the server's user: %s", e->dir, strerror(errno));
+    }
+    LOCAL_BUF(copy, NODE_LIST_MAX);
+    buf_str(&copy, buf_cstr(&first));
+    local_file_write(r, new_list, &copy, s->user.uid, s->user.gid, 0600);
     node_close(node);
     node->user = e->user;
     node->tls = (struct tls_choice){.has_mode = true, .mode = TLS_VERIFY_CA, .ca = new_list};
-    node->naddrs = node_list_read(node, &first) ? node_list_addresses(buf_cstr(&first), node->addrs)
-                                                : 0;
+    node->naddrs = node_list_addresses(buf_cstr(&first), node->addrs);
     if (!node->naddrs) {
         run_fail(r, "the member that the token names has no port for clients");
     }
@@ -200,10 +196,10 @@ bool enrol_finish(struct run *r, const struct local_server *s, struct enrolment 
         enrol_use_token(r, s, e, &first, &all);
     }
     node->tls.ca = e->list;
-    local_file_write(r, e->list, &all, s->uid, s->gid, 0600);
-    (void)unlink(new_list);
+    local_file_write(r, e->list, &all, s->user.uid, s->user.gid, 0600);
+    (void)file_remove(new_list);
     if (enrol_write_credentials(r, s, e, "")) {
-        (void)unlink(new_credentials);
+        (void)file_remove(new_credentials);
     }
     return run_ok(r);
 }

@@ -8,6 +8,7 @@
 struct enrolment {
     /* The caller sets these. The paths are absolute. */
     struct token token;
+    struct owner owner;         /* of both files: the server's user */
     char credentials[PATH_MAX]; /* the option file with the gate's account */
     char dir[PATH_MAX];         /* for the list of nodes; it will belong to the server's user */
 

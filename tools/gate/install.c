@@ -5,13 +5,16 @@
  * were closed. Create the gate's two accounts: one on the nodes, with a token (enrol.h), and one on
  * the server. Write the files (systemd.h), and start the guard. The server is not restarted.
  *
+ * Both commands need root until their end. So they take on the server's user only for each step
+ * that touches its files (AS_OWNER, and the functions of tools/client/file.h).
+ *
  * Failure modes: a check fails: nothing was changed. A later step fails: the server can still
  * start, because the init file is written before the option that names it, and removed after it.
  * Both commands can be run again. */
 #include "tools/gate/gate.h"
 
-#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "tools/client/file.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/enrol.h"
 #include "tools/gate/start.h"
@@ -33,6 +36,12 @@ static bool install_check_root(struct run *r)
 {
     return !geteuid() || r->options.dry_run ||
            run_fail(r, "this command changes files in /etc; run it as root");
+}
+
+static bool install_read_server(struct run *r, struct local_server *s)
+{
+    AS_OWNER(s->user);
+    return local_server_read(r, s, false);
 }
 
 /* Debian's root needs no password on the socket, so that is tried before a password is asked for.
@@ -87,20 +96,12 @@ static bool install_check_server(struct run *r, const struct local_server *s, st
             install_check_cluster_account(r, session, e->cluster.source_user));
 }
 
-/* The guard runs as the server's user, and so may the gate. `mode`: as for access(2). */
+/* The gate and the guard run as the server's user. `mode`: as for access(2). */
 static bool install_check_access(struct run *r, const struct local_server *s, const char *path,
                                  int mode)
 {
-    if (!run_ok(r) || geteuid()) {
-        return run_ok(r);
-    }
-    /* access(2) judges by the real ids; the effective ones stay those of root */
-    uid_t uid = getuid();
-    gid_t gid = getgid();
-    bool usable = !setresgid(s->gid, (gid_t)-1, (gid_t)-1) &&
-                  !setresuid(s->uid, (uid_t)-1, (uid_t)-1) && !access(path, mode);
-    CHECK(!setresuid(uid, (uid_t)-1, (uid_t)-1) && !setresgid(gid, (gid_t)-1, (gid_t)-1));
-    return usable || run_fail(r, "the owner of %s has no access to %s", s->dir, path);
+    AS_OWNER(s->user);
+    return !access(path, mode) || run_fail(r, "the owner of %s has no access to %s", s->dir, path);
 }
 
 /* ---- the accounts ---- */
@@ -163,22 +164,22 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
     static struct enrolment e; /* r->node points into it */
     LOCAL_SERVER(session);
     char absolute[PATH_MAX];
-    if (!local_server_locker(s)) {
+    if (!install_read_server(r, s) || !local_server_locker(s)) {
         run_fail(r, NOT_RUNNING, s->dir);
         return;
     }
     bool is_missing = r->options.dry_run && access(dir, F_OK);
     if (!r->options.dry_run) {
-        LOCAL_STR(inside) = mem_printf("%s/gate", dir);
-        systemd_make_directory_of(inside);
+        (void)file_make_directory(dir, 0755, NULL);
     }
     if (is_missing) {
         snprintf(absolute, sizeof absolute, "%s", dir);
-    } else if (!realpath(dir, absolute)) {
+    } else if (!file_resolve(dir, absolute)) {
         run_fail(r, "cannot create %s: %s", dir, strerror(errno));
         return;
     }
     e.token = *token;
+    e.owner = s->user;
     snprintf(e.dir, sizeof e.dir, "%.4000s/gate-%" PRIu32, absolute, s->server_id);
     snprintf(e.credentials, sizeof e.credentials, "%.4050s/gate.cnf", e.dir);
     memcpy(s->credentials, e.credentials, sizeof s->credentials);
@@ -186,6 +187,7 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
         (is_missing || install_check_access(r, s, absolute, X_OK))) {
         enrol_finish(r, s, &e);
     }
+    AS_OWNER(s->user);
     /* Otherwise the first gate would report a new data directory. */
     if (!r->options.dry_run && !local_server_is_remembered(s)) {
         local_server_remember(r, s);
@@ -201,7 +203,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     LOCAL_PROCESS(p) = local_server_process(r, s);
     struct installation in = {0};
     char program[PATH_MAX];
-    if (p.fd < 0) {
+    if (!install_read_server(r, s) || p.fd < 0) {
         run_fail(r, NOT_RUNNING, s->dir);
     }
     if (!run_ok(r) || !install_check_root(r) || !systemd_plan(r, s, p.pid, unit, &in)) {
@@ -209,6 +211,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     }
     LOCAL_STR(dir) = systemd_state_directory(&in);
     e.token = *token;
+    e.owner = s->user;
     snprintf(e.dir, sizeof e.dir, "%s", dir);
     memcpy(e.credentials, in.credentials, sizeof e.credentials);
     memcpy(s->credentials, in.credentials, sizeof s->credentials);
@@ -227,6 +230,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     /* This init file is only for a start by hand: systemd runs the gate, which writes its own. */
     run_say(r, "  write %s/" GATE_INIT_FILE, s->dir);
     if (!r->options.dry_run) {
+        AS_OWNER(s->user);
         install_check_access(r, s, in.credentials, R_OK);
         start_write(r, s, (struct start){START_READABLE, false});
     }
@@ -235,6 +239,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
         systemd_remove_options(r, &in); /* without the gate, they would keep it read-only */
         run_cleanup_end(r, &cleanup);
     }
+    server_config_become(r, s->user);
     run_change(r, "ALTER SERVER %" PRIu32 " GATE ON", s->server_id);
     install_finish(r, s, in.unit);
 }
@@ -247,6 +252,10 @@ static bool uninstall_is_same_path(const char *given, const char *stored)
 
 static void uninstall_tell_cluster(struct run *r, const struct installation *in)
 {
+    /* The credentials name a file and addresses. If they are missing, nothing of them is used. */
+    struct owner owner;
+    (void)owner_find(in->credentials, &owner, NULL);
+    AS_OWNER(owner);
     LOCAL_ASKER(a, r, (uint32_t)strtoul(in->server_id, NULL, 10));
     struct standing state;
     run_show(r, NULL, "ALTER SERVER %s GATE OFF", in->server_id);

@@ -198,8 +198,6 @@ static bool torn_check_unacked(struct run *r, const struct local_server *s, cons
                     acked_file, acked_position);
 }
 
-/* The gate may run as root, and the server's user can write any path into the index. So the file
- * has to belong to that user. */
 static void torn_truncate(struct run *r, const struct binlog_walk *w, uint64_t end)
 {
     const struct local_server *s = w->server;
@@ -207,18 +205,15 @@ static void torn_truncate(struct run *r, const struct binlog_walk *w, uint64_t e
     LOCAL_STR(saved) = mem_printf("%.*storn-%" PRIu64 "-%s", (int)(name - w->path), w->path, end,
                                   name);
     LOCAL_BUF(removed, SIZE_MAX);
-    struct stat st;
     buf_bytes(&removed, w->bytes + end, w->n - end);
-    int fd = open(w->path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+    int fd = open(w->path, O_WRONLY | O_CLOEXEC);
     if (fd < 0) {
         run_fail(r, "cannot open %s: %s", w->path, strerror(errno));
         return;
     }
-    if (fstat(fd, &st) || st.st_uid != s->uid) {
-        run_fail(r, "%s does not belong to the owner of the data directory", w->path);
-    } else if (removed.err) {
+    if (removed.err) {
         run_fail(r, "cannot save the end of %s: out of memory", w->path);
-    } else if (!local_file_write(r, saved, &removed, s->uid, s->gid, 0600)) {
+    } else if (!local_server_write(r, s, saved, &removed)) {
         LOCAL_STR(partial) = mem_printf("%s.new", saved);
         (void)unlink(partial); /* it may have filled the disk */
     } else if (ftruncate(fd, (off_t)end) || fsync(fd)) {

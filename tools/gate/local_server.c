@@ -1,9 +1,7 @@
-/* local_server.c: see local_server.h.
- *
- * Failure modes: this program may run as root, in a directory that belongs to the server's user. So
- * it follows no symbolic link when it reads or writes the gate's files. */
+/* local_server.c: see local_server.h. */
 #include "tools/gate/local_server.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/client/file.h"
 #include "tools/client/input.h"
@@ -17,7 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 
 enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
@@ -34,7 +31,8 @@ static bool local_has(const struct local_server *s, const char *name)
 static const char *local_read(const struct local_server *s, const char *name, struct buf *text)
 {
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    CHECK(geteuid() == s->user.uid);
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd >= 0) {
         (void)input_read_all(fd, text);
         close(fd);
@@ -53,7 +51,9 @@ bool local_server_write(struct run *r, const struct local_server *s, const char 
                         struct buf *content)
 {
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
-    return local_file_write(r, path, content, s->uid, s->gid, 0600);
+    CHECK(geteuid() == s->user.uid);
+    return run_ok(r) && (file_replace_as_is(path, content, 0600) ||
+                         run_fail(r, "cannot write %s: %s", path, strerror(errno)));
 }
 
 static bool local_remove(struct run *r, const struct local_server *s, const char *name)
@@ -187,6 +187,7 @@ static bool local_read_config(struct run *r, struct local_server *s)
     }
     if (s->options.command) {
         server_config_take_words(&s->config, s->options.command);
+        s->config.author = 0; /* the command obeys these files with our privileges in any case */
     }
     return run_ok(r);
 }
@@ -197,25 +198,43 @@ static char *local_innodb_path(const struct local_server *s)
                               "/ibdata1");
 }
 
+static bool local_fail_directory(struct run *r, const char *dir)
+{
+    return run_fail(
+        r,
+        "cannot use the data directory %s: %s.\nRun this command as root or as the server's user, and name the server's configuration file with --server-config FILE",
+        dir, strerror(errno));
+}
+
 static bool local_find_directory(struct run *r, struct local_server *s)
 {
     const char *dir = s->options.data_dir    ? s->options.data_dir
                       : s->config.datadir[0] ? s->config.datadir
                                              : "/var/lib/mysql";
-    struct stat st;
-    if (!realpath(dir, s->dir) || stat(s->dir, &st) || access(s->dir, W_OK | X_OK)) {
+    struct owner again; /* a link may be there only for a moment, and s->dir goes into units */
+    if (!realpath(dir, s->dir)) {
+        return local_fail_directory(r, dir);
+    }
+    if (!server_config_find_user(r, &s->config, dir, &s->user) ||
+        !server_config_find_user(r, &s->config, s->dir, &again) || again.uid != s->user.uid) {
+        return run_fail(r, "%s leads to %s, which belongs to another user", dir, s->dir);
+    }
+    /* Otherwise the author could choose the user, by naming one of that user's directories. */
+    if (!s->options.data_dir && s->config.author && s->config.author != s->user.uid) {
         return run_fail(
             r,
-            "cannot use the data directory %s: %s.\nRun this command as root or as the server's user, and name the server's configuration file with --server-config FILE",
-            dir, strerror(errno));
+            "the server's configuration can be changed by a user who does not own %s. If that is the right data directory, name it with --data-dir",
+            dir);
+    }
+    AS_OWNER(s->user);
+    if (access(s->dir, W_OK | X_OK)) {
+        return local_fail_directory(r, dir);
     }
     LOCAL_STR(innodb) = local_innodb_path(s);
     if (access(innodb, F_OK)) {
         return run_fail(r, "%s is missing. Initialize the server's data directory first", innodb);
     }
     snprintf(s->config.datadir, sizeof s->config.datadir, "%s", s->dir);
-    s->uid = st.st_uid;
-    s->gid = st.st_gid;
     /* mysql.ibd comes first: Aria's file may be left over from a migration */
     s->kind = local_has(s, "mysql.ibd")          ? LOCAL_MYSQL_8
               : local_has(s, "aria_log_control") ? LOCAL_MARIADB
@@ -223,27 +242,33 @@ static bool local_find_directory(struct run *r, struct local_server *s)
     return true;
 }
 
-bool local_server_find(struct run *r, const struct local_options *options, bool after_gate,
-                       struct local_server *s)
+bool local_server_find(struct run *r, const struct local_options *options, struct local_server *s)
+{
+    *s = (struct local_server){.options = *options, .config.skips_unreadable = true};
+    return local_read_config(r, s) && local_find_directory(r, s);
+}
+
+bool local_server_read(struct run *r, struct local_server *s, bool after_gate)
 {
     LOCAL_SECRET(persisted, TEXT_MAX);
-    *s = (struct local_server){.options = *options, .config.skips_unreadable = true};
-    if (!local_read_config(r, s) || !local_find_directory(r, s)) {
-        return false;
-    }
     if (s->kind == LOCAL_MYSQL_8) {
         server_config_take_persisted(&s->config, local_read(s, "mysqld-auto.cnf", &persisted));
     }
     if (after_gate) {
         local_recall(s);
     }
-    if (options->credentials && !realpath(options->credentials, s->credentials)) {
+    if (s->options.credentials && !realpath(s->options.credentials, s->credentials)) {
         s->credentials[0] = 0;
     }
     s->server_id = (uint32_t)strtoul(s->config.server_id, NULL, 10);
     s->server_id = s->server_id ? s->server_id : local_binlog_server_id(s);
     return s->server_id ||
            run_fail(r, "the server in %s has no server_id. Set one in its configuration", s->dir);
+}
+
+bool local_server_enter(struct run *r, struct local_server *s, bool after_gate)
+{
+    return server_config_become(r, s->user) && local_server_read(r, s, after_gate);
 }
 
 /* ---- the process ---- */
@@ -254,6 +279,7 @@ pid_t local_server_locker(const struct local_server *s)
     LOCAL_STR(path) = s->kind == LOCAL_MARIADB ? server_config_path(s->dir, "aria_log_control", "")
                                                : local_innodb_path(s);
     struct flock lock = {.l_type = F_WRLCK};
+    AS_OWNER(s->user);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return 0;

@@ -37,18 +37,22 @@ struct local_server {
     struct local_options options;
     struct server_config config; /* what the user has configured, without the gate's options */
     char dir[PATH_MAX];          /* the data directory; absolute */
-    uid_t uid;                   /* of its owner */
-    gid_t gid;
+    struct owner user;           /* as whom the files are read and written */
     enum local_kind kind;
     uint32_t server_id;
     char password[64];          /* of the local account; "": unknown */
     char credentials[PATH_MAX]; /* absolute; "": unknown */
 };
 
-/* Reads the configuration, and looks at the data directory. after_gate: also reads what the last
- * gate knew, which may come from the server's command line. */
-bool local_server_find(struct run *r, const struct local_options *options, bool after_gate,
-                       struct local_server *s);
+/* Reads the configuration, and finds the data directory and its user. Opens nothing in it. */
+bool local_server_find(struct run *r, const struct local_options *options, struct local_server *s);
+/* Completes `s` from the data directory. after_gate: also reads what the last gate knew, which may
+ * come from the server's command line.
+ *
+ * This and all later functions that use the data directory must run as s->user. */
+bool local_server_read(struct run *r, struct local_server *s, bool after_gate);
+/* Becomes s->user irreversibly, and does local_server_read. */
+bool local_server_enter(struct run *r, struct local_server *s, bool after_gate);
 /* Stores what later commands need of `s`. */
 bool local_server_remember(struct run *r, const struct local_server *s);
 /* Has that been done in this data directory, for this server_id? */
@@ -88,7 +92,8 @@ bool local_server_take_lock(struct run *r, struct server *session, char name[SER
 /* Replaces a file atomically. */
 bool local_file_write(struct run *r, const char *path, struct buf *content, uid_t uid, gid_t gid,
                       mode_t mode);
-/* The same for a file in the data directory, which only its owner can read. */
+/* The same for a file that only the server's user can read. `name` is absolute, or in the data
+ * directory. */
 bool local_server_write(struct run *r, const struct local_server *s, const char *name,
                         struct buf *content);
 

@@ -3,6 +3,7 @@
 
 #include "build.h"
 #include "protocol/base/mem.h"
+#include "tools/client/file.h"
 #include "tools/client/input.h"
 #include "tools/gate/start.h"
 
@@ -163,9 +164,7 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
 void systemd_make_directory_of(const char *path)
 {
     LOCAL_STR(dir) = directory_of(path);
-    if (!mkdir(dir, 0755)) {
-        (void)chmod(dir, 0755); /* whatever the umask is, the server's user has to get in */
-    }
+    (void)file_make_directory(dir, 0755, NULL);
 }
 
 static bool systemd_write(struct run *r, const char *path, struct buf *content)
@@ -182,7 +181,7 @@ bool systemd_remove(struct run *r, const char *path)
 {
     if (run_ok(r) && !access(path, F_OK)) {
         run_say(r, "  remove %s", path);
-        if (!r->options.dry_run && unlink(path)) {
+        if (!r->options.dry_run && !file_remove(path)) {
             run_fail(r, "cannot remove %s: %s", path, strerror(errno));
         }
     }
@@ -216,7 +215,7 @@ static bool systemd_set_include(struct run *r, const struct installation *in, bo
     LOCAL_SECRET(old, TEXT_MAX);
     LOCAL_SECRET(new, TEXT_MAX);
     struct stat st;
-    if (stat(in->included_from, &st) || input_read_path(in->included_from, &old)) {
+    if (stat(in->included_from, &st) || !file_read_config(in->included_from, &old, NULL)) {
         return (!wanted && errno == ENOENT) ||
                run_fail(r, "cannot read %s: %s", in->included_from, strerror(errno));
     }
@@ -262,19 +261,22 @@ bool systemd_add_options(struct run *r, const struct local_server *s, struct ins
 {
     LOCAL_STR(drop_in) = systemd_drop_in_path(in);
     struct installation earlier;
+    struct owner owner;
     char dir[PATH_MAX];
     /* The file of an earlier install may be at the other place, where nobody would remove it. */
     if (!access(drop_in, F_OK) && systemd_read_drop_in(r, drop_in, &earlier)) {
         systemd_remove_options(r, &earlier);
     }
-    if (realpath(s->config.last_include_dir, dir)) {
+    /* Whoever can change the configuration must not choose a directory for root to write in. */
+    if (s->config.last_include_dir[0] && file_resolve(s->config.last_include_dir, dir) &&
+        !owner_find(dir, &owner, NULL) && (!s->config.author || s->config.author == owner.uid)) {
         if (!systemd_write_options(r, s, dir, "zz-" GATE_NAME ".cnf", in) ||
             systemd_options_win(r, s)) {
             return run_ok(r);
         }
         systemd_remove(r, in->option_file);
     }
-    if (!realpath(s->config.last_file, in->included_from)) {
+    if (!s->config.last_file[0] || !file_resolve(s->config.last_file, in->included_from)) {
         return run_fail(r, "name the server's configuration file with --server-config FILE");
     }
     LOCAL_STR(beside) = directory_of(in->included_from);
@@ -332,7 +334,7 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
                        "PartOf=%s\nStartLimitIntervalSec=0\n\n"
                        "[Service]\nUser=%u\nGroup=%u\nRestart=always\nRestartSec=1\n"
                        "NoNewPrivileges=yes\nProtectSystem=full\n",
-               in->unit, in->unit, (unsigned)s->uid, (unsigned)s->gid);
+               in->unit, in->unit, (unsigned)s->user.uid, (unsigned)s->user.gid);
     systemd_put_command(r, in, "ExecStart=", "guard", &text);
     systemd_write(r, guard_path, &text);
 

@@ -6,13 +6,16 @@
  * When the server ends, end in the same way, so that the supervisor sees what it would see without
  * the gate.
  *
- * The guard and `leave` are child processes, so that a silent node never delays the wrapper.
+ * The guard and `leave` are child processes, so that a silent node never delays the wrapper. So is
+ * the gate. All three become the server's user. The wrapper itself keeps its privileges, which the
+ * server's command may need, and opens nothing in the data directory.
  *
  * Failure modes: the guard dies: it is started again. The wrapper is killed: the server and the
  * guard run on. */
 #include "tools/gate/gate.h"
 
 #include "protocol/base/mem.h"
+#include "tools/client/parent.h"
 #include "tools/gate/start.h"
 
 #include <errno.h>
@@ -33,7 +36,7 @@ static const int OTHER_SIGNALS[] = {SIGCHLD, SIGHUP, SIGUSR1, SIGUSR2};
 
 struct wrapper {
     struct run *r;
-    const struct local_server *s;
+    struct local_server *s;
     sigset_t handled, mask_before;
     struct local_process server;
     pid_t guard, leave; /* 0 or less: it does not run */
@@ -75,7 +78,9 @@ static void wrapper_start_guard(struct wrapper *w, unsigned pause_s)
     if (!w->guard) {
         sleep(pause_s);
         struct attempt attempt = run_attempt(w->r);
-        gate_guard(w->r, w->s, w->server.fd);
+        if (local_server_enter(w->r, w->s, true)) {
+            gate_guard(w->r, w->s, w->server.fd);
+        }
         _exit(run_recover(w->r, attempt, "the guard has failed"));
     }
 }
@@ -85,7 +90,9 @@ static void wrapper_start_leave(struct wrapper *w)
     w->leave = fork();
     if (!w->leave) {
         struct attempt attempt = run_attempt(w->r);
-        gate_leave(w->r, w->s);
+        if (local_server_enter(w->r, w->s, true)) {
+            gate_leave(w->r, w->s);
+        }
         _exit(run_recover(w->r, attempt, "the server stops without leaving"));
     }
     if (w->leave < 0) {
@@ -125,6 +132,28 @@ static void wrapper_reap(struct wrapper *w)
     }
 }
 
+/* If the gate refuses, it is the child that returns false, and so reports the failure. The wrapper
+ * then ends with the child's status. */
+static bool wrapper_pass_gate(struct wrapper *w)
+{
+    int status;
+    pid_t wrapper = getpid(), pid = fork();
+    if (!pid) {
+        if (local_server_enter(w->r, w->s, false)) {
+            end_with_parent(wrapper, SIGKILL); /* a change of the user would cancel this */
+            gate_pass(w->r, w->s);
+        }
+        if (run_ok(w->r)) {
+            _exit(OUTCOME_OK);
+        }
+    } else if (pid < 0 || waitpid(pid, &status, 0) != pid) {
+        run_fail(w->r, "cannot run the gate: %s", strerror(errno));
+    } else if (status) {
+        wrapper_end_like(w, status);
+    }
+    return run_ok(w->r);
+}
+
 void gate_wrap(struct run *r, struct local_server *s)
 {
     struct wrapper w = {.r = r, .s = s};
@@ -138,11 +167,10 @@ void gate_wrap(struct run *r, struct local_server *s)
     for (size_t i = 0; i < sizeof OTHER_SIGNALS / sizeof *OTHER_SIGNALS; i++) {
         sigaddset(&w.handled, OTHER_SIGNALS[i]);
     }
-    gate_pass(r, s);
-    if (!run_ok(r)) {
+    signal(SIGCHLD, SIG_DFL); /* if it were ignored, the status of a child would be lost */
+    if (!wrapper_pass_gate(&w)) {
         return;
     }
-    signal(SIGCHLD, SIG_DFL); /* if it were ignored, the server's status would be lost */
     sigprocmask(SIG_BLOCK, &w.handled, &w.mask_before);
     pid_t pid = fork();
     if (pid < 0) {

@@ -92,16 +92,24 @@ static bool is_same_file(const char *a, const char *b)
 
 /* ---- the server's configuration ---- */
 
+/* The configuration comes first, because it may be readable only by root. */
+static bool rewind_become_server_user(struct rewind *w)
+{
+    struct owner user;
+    if (w->options->gate_config) { /* the gate has done both */
+        w->config = *w->options->gate_config;
+        return true;
+    }
+    return server_config_read(w->r, w->options->server_config, &w->config) &&
+           server_config_find_user(w->r, &w->config, w->dir, &user) &&
+           server_config_become(w->r, user);
+}
+
 static void rewind_check_options(struct rewind *w)
 {
     const char *given = w->options->server_config;
     LOCAL_STR(kept_path) = rewind_path(w, "mysqld-auto.cnf", "");
     LOCAL_BUF(kept, TEXT_MAX);
-    if (w->options->gate_config) {
-        w->config = *w->options->gate_config;
-    } else {
-        server_config_read(w->r, given, &w->config);
-    }
     const char *harmful = w->config.prevents_rollback, *datadir = w->config.datadir;
     if (!datadir[0]) {
         datadir = given ? w->dir : "/var/lib/mysql";
@@ -344,7 +352,8 @@ static void rewind_rename(struct rewind *w, const char *from, const char *to)
     }
 }
 
-/* Writes a file atomically. It gets the owner and the mode of the binlog index. */
+/* Writes a file atomically. It gets the owner and the mode of the binlog index, and its group if
+ * the owner is a member of that. */
 static void rewind_write(struct rewind *w, const char *path, struct buf *content)
 {
     LOCAL_STR(temporary) = mem_printf("%s.new", path);
@@ -355,7 +364,9 @@ static void rewind_write(struct rewind *w, const char *path, struct buf *content
     (void)unlink(temporary); /* from a run that was interrupted */
     int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     rewind_io(w,
-              fd >= 0 && !stat(w->index_path, &like) && !fchown(fd, like.st_uid, like.st_gid) &&
+              fd >= 0 && !stat(w->index_path, &like) &&
+                  (!fchown(fd, like.st_uid, like.st_gid) ||
+                   (errno == EPERM && like.st_uid == geteuid())) &&
                   !fchmod(fd, like.st_mode & 0777) && !out_write(fd, content, NULL) && !fsync(fd) &&
                   !close(fd),
               "write", temporary);
@@ -523,9 +534,10 @@ bool rewind_server(struct run *r, const struct rewind_options *options)
             r,
             "this cluster has not promoted another server. If this one is its source, just start it; the cluster then takes its last transactions and acknowledges them");
     }
-    rewind_io(w, !access(w->dir, W_OK), "write to", w->dir);
-    rewind_check_options(w);
-    rewind_lock(w);
+    if (rewind_become_server_user(w) && rewind_io(w, !access(w->dir, W_OK), "write to", w->dir)) {
+        rewind_check_options(w);
+        rewind_lock(w);
+    }
     if (run_ok(r) && rewind_read_index(w) && rewind_find_change(w) && rewind_compare_end(w) &&
         rewind_check_not_released(w) && rewind_read_tail(w)) {
         rewind_finish(w);

@@ -4,10 +4,11 @@
 #include "tools/ops/server_config.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
+#include "tools/client/file.h"
 
 #include <errno.h>
 #include <glob.h>
+#include <pwd.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,7 +16,7 @@
 
 enum {
     TEXT_MAX = 64 << 20, /* max bytes of a file */
-    INCLUDE_DEPTH = 10   /* max nesting of !include */
+    INCLUDE_DEPTH = 10,  /* max nesting of !include */
 };
 
 static char *config_trim(char *text)
@@ -90,6 +91,9 @@ static void config_take_option(struct server_config *config, char *name, const c
          !strcmp(name, "skip_log_bin") || !strcmp(name, "disable_log_bin"))) {
         snprintf(config->prevents_rollback, sizeof config->prevents_rollback, "%s", name);
     }
+    if (!strcmp(name, "user") && !config->user[0] && (value || next)) {
+        snprintf(config->user, sizeof config->user, "%s", value ? value : next);
+    }
     bool negated = config_skip_prefix(&name, "skip_") || config_skip_prefix(&name, "disable_");
     config_skip_prefix(&name, "enable_");
     for (const struct config_option *o = KEPT; o < KEPT + N_KEPT; o++) {
@@ -163,6 +167,7 @@ static void config_read_file(struct run *r, struct server_config *config, const 
                              unsigned depth)
 {
     LOCAL_SECRET(text, TEXT_MAX); /* the file may contain passwords */
+    struct owner owner;
     bool for_server = false;
     const char *name = strrchr(path, '/');
     if (depth > INCLUDE_DEPTH || (!config->with_gate && strstr(name ? name : path, GATE_NAME))) {
@@ -171,11 +176,14 @@ static void config_read_file(struct run *r, struct server_config *config, const 
     if (!depth) {
         snprintf(config->last_file, sizeof config->last_file, "%s", path);
     }
-    if (input_read_path(path, &text)) {
+    if (!file_read_config(path, &text, &owner)) {
         if (!depth || !config->skips_unreadable) {
             run_fail(r, "cannot read %s: %s", path, strerror(errno));
         }
         return;
+    }
+    if (owner.uid && owner.uid != config->author) {
+        config->author = config->author ? (uid_t)-1 : owner.uid;
     }
     if (!buf_cstr(&text)[0]) {
         return;
@@ -213,6 +221,25 @@ bool server_config_read(struct run *r, const char *path, struct server_config *c
         }
     }
     return run_ok(r);
+}
+
+bool server_config_find_user(struct run *r, const struct server_config *config, const char *dir,
+                             struct owner *user)
+{
+    struct errmsg em;
+    int rv = owner_find(dir, user, &em);
+    const struct passwd *named = geteuid() || config->author ? NULL : getpwnam(config->user);
+    if (named && (rv || !named->pw_uid)) {
+        *user = (struct owner){named->pw_uid, named->pw_gid};
+        return true;
+    }
+    return !rv || run_fail(r, "%s", em.text);
+}
+
+bool server_config_become(struct run *r, struct owner user)
+{
+    struct errmsg em;
+    return run_ok(r) && (!owner_become(user, &em) || run_fail(r, "%s", em.text));
 }
 
 char *server_config_path(const char *dir, const char *name, const char *ending)

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_OPS_SERVER_CONFIG_H
 #define HOLDFAST_TOOLS_OPS_SERVER_CONFIG_H
 
+#include "os/owner.h"
 #include "tools/ops/run.h"
 
 #include <limits.h>
@@ -23,11 +24,14 @@ struct server_config {
     char semi_sync_source[SERVER_VALUE_SIZE], semi_sync_master[SERVER_VALUE_SIZE];
     char semi_sync_slave[SERVER_VALUE_SIZE], persisted_globals_load[SERVER_VALUE_SIZE];
     char init_rpl_role[SERVER_VALUE_SIZE];
+    char user[SERVER_VALUE_SIZE]; /* the first value counts, as in the server */
     /* name of an option that would prevent the rollback after a crash */
     char prevents_rollback[100];
 
     char last_file[PATH_MAX];        /* the last file that was read, without the included ones */
     char last_include_dir[PATH_MAX]; /* the directory of the last !includedir */
+    /* If root has read the files: the other user who controls any of them. 0: none. -1: several. */
+    uid_t author;
 
     /* set by the caller */
     bool with_gate;        /* also read the gate's option file */
@@ -44,6 +48,14 @@ void server_config_take_line(struct server_config *config, char *line);
 void server_config_take_words(struct server_config *config, char *const *words);
 /* Takes what SET PERSIST has stored. `json` is the content of mysqld-auto.cnf. */
 void server_config_take_persisted(struct server_config *config, const char *json);
+
+/* Finds the user as whom root works on the server's files: the owner of its data directory `dir`.
+ * The option `user` wins if it names root, or if that owner is in doubt, provided that only root
+ * can change the option. */
+bool server_config_find_user(struct run *r, const struct server_config *config, const char *dir,
+                             struct owner *user);
+/* owner_become as a step of a run. */
+bool server_config_become(struct run *r, struct owner user);
 
 /* `unset`: the server's default. */
 bool server_config_is_on(const char *value, bool unset);
