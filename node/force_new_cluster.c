@@ -15,13 +15,13 @@
 #include "node/data_dir.h"
 #include "node/uv/env_uv.h"
 
+#include "os/owner.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 #include "raft/core/known_logs.h"
 #include "raft/new_cluster.h"
 
 #include <errno.h>
-#include <grp.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -244,19 +244,13 @@ static int force_new_cluster(struct recover *r, const char *dir, bool yes)
 
 /* ---- the program ---- */
 
-/* Switches to the user that owns the directory, so that new files belong to the user that the
- * daemon runs as. */
-static int become_owner(const char *dir, struct errmsg *em)
+static int check_is_data_dir(const char *dir, struct errmsg *em)
 {
     struct stat st;
     LOCAL_STR(path) = mem_printf("%s/node", dir);
     if (stat(path, &st)) {
         return err_set(em, E_INVALID, "%s is not a data directory of a node: %s: %s", dir, path,
                        strerror(errno));
-    }
-    bool other = geteuid() == 0 && st.st_uid != 0;
-    if (other && (setgroups(0, NULL) || setgid(st.st_gid) || setuid(st.st_uid))) {
-        return err_errno(em, errno, "cannot switch to the user that owns %s", dir);
     }
     return 0;
 }
@@ -281,7 +275,7 @@ static int recover_in_env(struct env *env, const char *dir, bool yes)
 int recover_data_dir(const char *dir, bool yes)
 {
     struct errmsg em;
-    if (become_owner(dir, &em)) {
+    if (check_is_data_dir(dir, &em) || owner_become_of(dir, &em)) {
         return report_refusal(em.text);
     }
     int lock = data_dir_lock(dir, false, &em);

@@ -15,6 +15,7 @@
 #include "node/source/pem.h"
 #include "node/uv/env_uv.h"
 #include "node/watcher.h"
+#include "os/owner.h"
 #include "protocol/admin/drain.h"
 #include "protocol/admin/first_start.h"
 #include "protocol/base/mem.h"
@@ -210,6 +211,15 @@ static int run_node(struct program *p)
     return p->exit_code;
 }
 
+/* The first start makes the data directory. Until then its parent counts. */
+static int become_node_user(const struct config *config, struct errmsg *em)
+{
+    char parent[sizeof config->data_dir];
+    parent_directory(config->data_dir, parent, sizeof parent);
+    int rv = owner_become_of(access(config->data_dir, F_OK) ? parent : config->data_dir, em);
+    return rv ? err_wrap(em, rv, "[node] data_dir") : 0;
+}
+
 int main(int argc, char **argv)
 {
     static const struct option options[] = {{"config", required_argument, NULL, 'c'},
@@ -236,7 +246,8 @@ int main(int argc, char **argv)
         case 'd': data_dir = optarg; break;
         case 'y': yes = true; break;
         case 's': p.is_seeded = true; break;
-        case 'i': return inspect_file(optarg);
+        case 'i':
+            return owner_become_of(optarg, &em) ? report_refusal(em.text) : inspect_file(optarg);
         case 'V': printf("holdfastd %s\n", HOLDFAST_VERSION); return EXIT_SUCCESS;
         case 'h': print_usage(stdout); return EXIT_SUCCESS;
         default: print_usage(stderr); return EXIT_BAD_START;
@@ -257,7 +268,9 @@ int main(int argc, char **argv)
         return recover_data_dir(data_dir, yes);
     }
     config_defaults(&p.config);
-    if (config_read(p.config_path, &p.config, &em)) {
+    /* The configuration names hooks, so its owner comes before that of the data directory. */
+    if (owner_become_of(p.config_path, &em) || config_read(p.config_path, &p.config, &em) ||
+        become_node_user(&p.config, &em)) {
         return report_refusal(em.text);
     }
     p.env = env_uv_main(p.config.level);

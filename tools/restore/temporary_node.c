@@ -9,6 +9,7 @@
  * one is closed. Both have sessions of their own, so that Ctrl-C reaches only the command. */
 #include "tools/restore/restore_impl.h"
 
+#include "os/owner.h"
 #include "protocol/base/mem.h"
 #include "tools/client/holdfastd.h"
 #include "tools/client/input.h"
@@ -55,8 +56,12 @@ bool temporary_node_make_dir(struct run *r, struct temporary_node *t)
 {
     const char *parent = getenv("TMPDIR");
     int ends[2];
-    snprintf(t->dir, sizeof t->dir, "%s/holdfast-restore.XXXXXX",
-             parent && parent[0] == '/' ? parent : "/var/tmp");
+    struct owner owner;
+    parent = parent && parent[0] == '/' ? parent : "/var/tmp";
+    if (owner_find(parent, &owner, NULL) ? errno == EPERM : owner.uid != geteuid()) {
+        return run_fail(r, "another user controls %s. Set TMPDIR to a directory of root", parent);
+    }
+    snprintf(t->dir, sizeof t->dir, "%s/holdfast-restore.XXXXXX", parent);
     if (pipe2(ends, O_CLOEXEC) || !mkdtemp(t->dir) || (t->remover = fork()) < 0) {
         t->remover = 0;
         return run_fail(r, "cannot make %s: %s. TMPDIR names another place", t->dir,
