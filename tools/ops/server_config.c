@@ -17,6 +17,7 @@
 enum {
     TEXT_MAX = 64 << 20, /* max bytes of a file */
     INCLUDE_DEPTH = 10,  /* max nesting of !include */
+    FILES_MAX = 500      /* files that include each other would take exponential time */
 };
 
 static char *config_trim(char *text)
@@ -173,6 +174,7 @@ static void config_read_file(struct run *r, struct server_config *config, const 
     if (depth > INCLUDE_DEPTH || (!config->with_gate && strstr(name ? name : path, GATE_NAME))) {
         return;
     }
+    config->files_read++;
     if (!depth) {
         snprintf(config->last_file, sizeof config->last_file, "%s", path);
     }
@@ -190,6 +192,9 @@ static void config_read_file(struct run *r, struct server_config *config, const 
     }
     for (char *rest = (char *)text.data, *line; (line = strsep(&rest, "\n"));) {
         line = config_trim(strsep(&line, "#"));
+        if (line[0] == '!' && config->files_read >= FILES_MAX) {
+            continue;
+        }
         if (!strncmp(line, "!includedir", 11)) {
             snprintf(config->last_include_dir, PATH_MAX, "%s", config_trim(line + 11));
             LOCAL_STR(pattern) = mem_printf("%s/*.cnf", config->last_include_dir);

@@ -30,6 +30,7 @@ struct server_config {
 
     char last_file[PATH_MAX];        /* the last file that was read, without the included ones */
     char last_include_dir[PATH_MAX]; /* the directory of the last !includedir */
+    unsigned files_read;
     /* If root has read the files: the other user who controls any of them. 0: none. -1: several. */
     uid_t author;
 
