@@ -376,7 +376,7 @@ def test_a_wrong_expired_revoked_or_used_up_token_gets_nobody_in(world):
                           (gate["token"], "not for a node"), (used["token_id"], "invalid token")]:
         for member in (one, two):
             stranger.refused(reason, *join_words(stranger, {"token": token}, f"{member.address}:4307"))
-    assert not list(stranger.dir.iterdir()) and roles(one) == {1: "voter", 2: "voter"}
+    assert not list(stranger.dir.glob("[!.]*")) and roles(one) == {1: "voter", 2: "voter"}
     # The id is public, and the right key opens the same door.
     assert b"shop" not in speak_tls(world, used["join_address"], f"guest-{used['token_id']}", bytes(32), request())
     assert b"shop" in speak_tls(world, used["join_address"], f"guest-{used['token_id']}", key_of(used), request())

@@ -159,7 +159,7 @@ int cli_read_machine(struct cli *cli, const char *command, struct local_clusters
             "%s is for all clusters of this machine, so it excludes -C, --host and --socket",
             command);
     }
-    if (local_clusters_read(list, dir, &em) ||
+    if (local_clusters_become_owner(cli->dir, &em) || local_clusters_read(list, dir, &em) ||
         (!list->n && !local_clusters_pick(list, dir, NULL, &em))) {
         return report_error("%s", em.text);
     }

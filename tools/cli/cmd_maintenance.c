@@ -70,7 +70,8 @@ int cmd_restart(struct cli *cli)
         return report_usage(
             "restart is for the nodes of this machine; choose one with -C NAME, or give --all");
     }
-    const struct local_cluster *found = local_clusters_read(&list, dir, &em)
+    const struct local_cluster *found = local_clusters_become_owner(cli->dir, &em) ||
+                                                local_clusters_read(&list, dir, &em)
                                             ? NULL
                                             : local_clusters_pick(&list, dir, cli->cluster, &em);
     if (!found) {

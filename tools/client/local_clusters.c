@@ -10,6 +10,7 @@
 #include "protocol/admin/ports.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
+#include "tools/client/file.h"
 
 #include <ctype.h>
 #include <dirent.h>
@@ -18,6 +19,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
 
 enum { NAMES_SHOWN = 8 /* in an error message */ };
 
@@ -33,6 +36,26 @@ const char *local_clusters_dir(const char *option)
 {
     const char *dir = local_clusters_own_dir(option);
     return dir ? dir : HOLDFAST_CONFIG_DIR;
+}
+
+int local_clusters_become_owner(const char *option, struct errmsg *em)
+{
+    const char *dir = local_clusters_own_dir(option);
+    return dir ? owner_become_of(dir, em) : 0;
+}
+
+/* Anybody who can open a file can lock it, so the directory itself will not do. */
+int local_clusters_lock(const char *dir, bool wait)
+{
+    LOCAL_STR(path) = mem_printf("%s/.lock", dir);
+    int fd = file_create(path, 0600);
+    if (fd >= 0 && flock(fd, wait ? LOCK_EX : LOCK_EX | LOCK_NB)) {
+        int failure = errno;
+        close(fd);
+        errno = failure;
+        return -1;
+    }
+    return fd;
 }
 
 bool local_cluster_name_is_valid(const char *name)

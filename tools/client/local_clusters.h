@@ -37,6 +37,12 @@ const char *local_clusters_own_dir(const char *option);
 /* The same, or the directory of the installation, such as /etc/holdfast. */
 const char *local_clusters_dir(const char *option);
 
+/* If there is an own directory, root becomes its owner, whose files say what is run there. */
+int local_clusters_become_owner(const char *option, struct errmsg *em);
+/* Locks `dir` against other commands that change the machine. Returns a descriptor, or -1 with
+ * errno. */
+int local_clusters_lock(const char *dir, bool wait);
+
 /* Replaces the list. A directory that does not exist has no clusters. */
 int local_clusters_read(struct local_clusters *list, const char *dir, struct errmsg *em);
 const struct local_cluster *local_clusters_find(const struct local_clusters *list,

@@ -11,12 +11,12 @@
 #include "protocol/admin/drain.h"
 #include "protocol/base/mem.h"
 #include "tools/client/clock.h"
+#include "tools/client/file.h"
 #include "tools/client/progress.h"
 #include "tools/machine/readiness.h"
 #include "tools/machine/service.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -30,22 +30,13 @@ enum {
 /* The directory is synced, because the file has to outlast a reboot. */
 static int write_drain_file(const struct maintenance *m, bool drained)
 {
-    const char *path = local_clusters_dir(m->dir);
-    int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), file = -1;
-    bool failed = dir < 0;
-    if (!failed && drained) {
-        file = openat(dir, DRAIN_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
-        failed = file < 0 || fsync(file);
-    } else if (!failed) {
-        failed = unlinkat(dir, DRAIN_FILE, 0) && errno != ENOENT;
-    }
-    int rv = failed || fsync(dir)
-                 ? report_error("cannot %s %s/" DRAIN_FILE ": %s", drained ? "write" : "remove",
-                                path, strerror(errno))
-                 : OUTCOME_OK;
-    close(file);
-    close(dir);
-    return rv;
+    LOCAL_STR(path) = mem_printf("%s/" DRAIN_FILE, local_clusters_dir(m->dir));
+    LOCAL_BUF(empty, 1);
+    bool done = drained ? file_replace(path, &empty, geteuid(), getegid(), 0644)
+                        : (file_remove(path) || errno == ENOENT) && file_sync_directory_of(path);
+    return done ? OUTCOME_OK
+                : report_error("cannot %s %s: %s", drained ? "write" : "remove", path,
+                               strerror(errno));
 }
 
 /* ---- drain ---- */

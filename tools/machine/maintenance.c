@@ -4,9 +4,7 @@
 #include "tools/client/progress.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 enum { LINE_MAX_BYTES = 64 << 10 };
@@ -14,8 +12,7 @@ enum { LINE_MAX_BYTES = 64 << 10 };
 int maintenance_lock(const struct maintenance *m)
 {
     const char *path = local_clusters_dir(m->dir);
-    int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (dir < 0 || (!m->dry_run && flock(dir, LOCK_EX | LOCK_NB))) {
+    if (!m->dry_run && local_clusters_lock(path, false) < 0) {
         return report_error(
             "cannot lock %s: %s", path,
             errno == EWOULDBLOCK

@@ -14,15 +14,12 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <ini.h>
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 enum {
@@ -95,9 +92,7 @@ static int new_node_make_directory(const char *path, mode_t mode)
     LOCAL_STR(made) = mem_printf("%s/", path);
     for (char *slash = made; (slash = strchr(slash + 1, '/'));) {
         *slash = 0;
-        if (access(made, F_OK) &&
-            (mkdir(made, mode) ? errno != EEXIST
-                               : chmod(made, mode) || !file_sync_directory_of(made))) {
+        if (!file_make_directory(made, mode, NULL)) {
             return report_error("cannot create %s: %s", made, strerror(errno));
         }
         *slash = '/';
@@ -124,13 +119,19 @@ static int new_node_find_directory(struct new_node *n)
     return OUTCOME_OK;
 }
 
-static int new_node_lock(struct new_node *n)
+static int new_node_enter_directory(struct new_node *n)
 {
+    struct errmsg em;
+    if (n->options->dry_run && access(n->dir, F_OK)) {
+        return OUTCOME_OK;
+    }
     if (new_node_make_directory(n->dir, 0755)) {
         return OUTCOME_FAILED;
     }
-    n->lock = open(n->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return n->lock < 0 || flock(n->lock, LOCK_EX)
+    if (local_clusters_become_owner(n->options->dir, &em)) {
+        return report_error("%s", em.text);
+    }
+    return !n->options->dry_run && (n->lock = local_clusters_lock(n->dir, true)) < 0
                ? report_error("cannot lock %s: %s", n->dir, strerror(errno))
                : OUTCOME_OK;
 }
@@ -147,9 +148,7 @@ int new_node_open(struct new_node *n, const struct setup_options *options,
     int rv = new_node_read_options(n);
     rv = rv ? rv : new_node_find_user(n);
     rv = rv ? rv : new_node_find_directory(n);
-    if (!rv && !options->dry_run) {
-        rv = new_node_lock(n);
-    }
+    rv = rv ? rv : new_node_enter_directory(n);
     return !rv && local_clusters_read(&n->clusters, n->dir, &em) ? report_error("%s", em.text) : rv;
 }
 
@@ -359,11 +358,15 @@ int new_node_write_first_start(struct new_node *n)
     if (new_node_make_directory(dir, 0700)) {
         return OUTCOME_FAILED;
     }
-    if (!geteuid() && lchown(dir, n->uid, n->gid)) {
-        return report_error("cannot change the owner of %s: %s", dir, strerror(errno));
-    }
     buf_str(&text, "The node forms a new cluster at its next start, and deletes this file.\n");
-    return new_node_write(n, path, &text, n->uid, n->gid, 0600);
+    if (access(path, F_OK) && new_node_write(n, path, &text, n->uid, n->gid, 0600)) {
+        return OUTCOME_FAILED;
+    }
+    /* Root gives the directory away last, and only if it is still root's. */
+    struct owner owner;
+    return owner_find(dir, &owner, NULL) || (!owner.uid && lchown(dir, n->uid, n->gid))
+               ? report_error("cannot change the owner of %s: %s", dir, strerror(errno))
+               : OUTCOME_OK;
 }
 
 int new_node_write_config(struct new_node *n, const struct env_addr *member, const char *token_id)
@@ -371,7 +374,7 @@ int new_node_write_config(struct new_node *n, const struct env_addr *member, con
     const struct local_cluster *c = n->cluster;
     char mysql[300], raft[300], other[300];
     LOCAL_BUF(text, FILE_MAX);
-    if (input_read_path(c->config, &text) && errno != ENOENT) {
+    if (!file_read_config(c->config, &text, NULL) && errno != ENOENT) {
         return report_error("cannot read %s: %s", c->config, strerror(errno));
     }
     env_addr_format(&c->mysql, mysql, sizeof mysql);
@@ -400,7 +403,7 @@ int new_node_write_config(struct new_node *n, const struct env_addr *member, con
 
 int new_node_finish(struct new_node *n)
 {
-    return n->options->dry_run || !unlink(n->pending) || errno == ENOENT
+    return n->options->dry_run || file_remove(n->pending) || errno == ENOENT
                ? OUTCOME_OK
                : report_error("cannot remove %s: %s", n->pending, strerror(errno));
 }

@@ -11,6 +11,7 @@
  * If the command is killed, the drain ends by itself. */
 #include "tools/machine/maintenance.h"
 
+#include "os/owner.h"
 #include "protocol/base/mem.h"
 #include "tools/client/clock.h"
 #include "tools/client/holdfastd.h"
@@ -18,13 +19,9 @@
 #include "tools/machine/readiness.h"
 #include "tools/machine/service.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
-#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 
 enum {
@@ -45,16 +42,7 @@ struct restart {
 
 /* ---- the configuration ---- */
 
-/* Root can read files that the node's own user cannot. */
-static bool become_owner_of(const char *path)
-{
-    struct stat st;
-    const struct passwd *owner = geteuid() || stat(path, &st) ? NULL : getpwuid(st.st_uid);
-    return !owner || !owner->pw_uid ||
-           (!initgroups(owner->pw_name, owner->pw_gid) && !setgid(owner->pw_gid) &&
-            !setuid(owner->pw_uid));
-}
-
+/* The check runs as the node's user, because root can read files that this user cannot. */
 static int check_configuration(const struct local_cluster *cluster)
 {
     const char *args[] = {"holdfastd", "--config", cluster->config, "--check-config", NULL};
@@ -65,11 +53,13 @@ static int check_configuration(const struct local_cluster *cluster)
     }
     pid_t pid = fork();
     if (!pid) {
-        dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO);
-        _exit(become_owner_of(cluster->data_dir)
-                  ? holdfastd_exec("restart", (char *const *)(uintptr_t)args)
-                  : report_error("cannot become the owner of %s: %s", cluster->data_dir,
-                                 strerror(errno)));
+        setsid(); /* that user must not control root's terminal */
+        dup2(open("/dev/null", O_RDWR), STDIN_FILENO);
+        dup2(STDIN_FILENO, STDOUT_FILENO);
+        closefrom(STDERR_FILENO + 1);
+        _exit(!access(cluster->data_dir, F_OK) && owner_become_of(cluster->data_dir, &em)
+                  ? report_error("%s", em.text)
+                  : holdfastd_exec("restart", (char *const *)(uintptr_t)args));
     }
     return pid > 0 && waitpid(pid, &status, 0) == pid && !status
                ? OUTCOME_OK

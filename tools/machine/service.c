@@ -8,6 +8,7 @@
  * ignores SIGTERM is reported too, and is not killed: it may be waiting for its disk. */
 #include "tools/machine/service.h"
 
+#include "os/owner.h"
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
 #include "tools/client/clock.h"
@@ -181,12 +182,33 @@ static int detached_wait_ready(const struct service *s, pid_t child, int log, of
                         s->name);
 }
 
+/* Root has become the owner of DIR, unless that is root. Then no part of the service may belong to
+ * another user, who would get root's privileges through a hook or a link. */
+static int detached_check_owner(const struct service *s)
+{
+    LOCAL_STR(home) = service_path(s, "");
+    LOCAL_STR(config) = mem_printf("%s/%s.%s", s->dir, s->name,
+                                   s->listens.is_path ? "conf" : "ini");
+    const char *paths[] = {home, config};
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        struct owner owner;
+        if (owner_find(paths[i], &owner, NULL) ? errno != ENOENT : owner.uid != geteuid()) {
+            return report_error("%s and %s have different owners; give both to the same user",
+                                s->dir, paths[i]);
+        }
+    }
+    return OUTCOME_OK;
+}
+
 static int detached_start(const struct service *s)
 {
     LOCAL_STR(dir) = service_path(s, "");
     LOCAL_STR(path) = service_path(s, "log");
     if (detached_pid(s)) {
         return OUTCOME_OK;
+    }
+    if (detached_check_owner(s)) {
+        return OUTCOME_FAILED;
     }
     (void)mkdir(dir, 0700);
     int log = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -225,7 +247,8 @@ static int detached_restart(const struct service *s)
     pid_t child = fork();
     if (!child) {
         setsid();
-        int rv = detached_stop(s);
+        int rv = detached_check_owner(s);
+        rv = rv ? rv : detached_stop(s);
         _exit(rv ? rv : detached_start(s));
     }
     return child > 0 && waitpid(child, &status, 0) == child && !status
