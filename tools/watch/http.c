@@ -16,6 +16,7 @@
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 enum {
     CONNECTIONS = 500,
@@ -80,8 +81,25 @@ static const char *url_after(const char *url, const char *prefix)
     return strncmp(url, prefix, strlen(prefix)) ? NULL : url + strlen(prefix);
 }
 
+/* A web site can point its own name at 127.0.0.1, and then read our answers in the browser of a
+ * visitor (DNS rebinding). Such a request always has that name in its Host header. */
+static bool names_foreign_host(struct MHD_Connection *c)
+{
+    const char *host = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Host");
+    struct env_addr addr;
+    struct in6_addr binary;
+    return host &&
+           (env_addr_parse(host, PORT_HTTP, &addr, NULL) ||
+            (strcasecmp(addr.host, "localhost") != 0 && !inet_pton(AF_INET, addr.host, &binary) &&
+             !inet_pton(AF_INET6, addr.host, &binary)));
+}
+
 static bool admit(struct MHD_Connection *c, struct watch *watch, struct response *r)
 {
+    if (!server.needs_login && names_foreign_host(c)) {
+        respond(r, MHD_HTTP_FORBIDDEN, "invalid Host header; use localhost or an IP address\n");
+        return false;
+    }
     const char *header = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Authorization");
     const struct sockaddr *from =
         MHD_get_connection_info(c, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
@@ -292,6 +310,12 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
         r.type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     }
     return send_response(c, &r);
+}
+
+bool http_is_public(const char *address)
+{
+    struct env_addr addr;
+    return !env_addr_parse(address, PORT_HTTP, &addr, NULL) && !env_host_is_loopback(addr.host);
 }
 
 int http_listen(const char *address, const char *cert, const char *key, struct watch *only)

@@ -57,7 +57,10 @@ static int take_option(void *arg, const char *section, const char *key, const ch
 
 int machine_read_options(struct watch_options *o)
 {
-    struct env_addr addr;
+    struct errmsg em;
+    if (local_clusters_become_owner(o->dir, &em)) {
+        return report_usage("%s", em.text);
+    }
     machine.dir = local_clusters_dir(o->dir);
     LOCAL_STR(path) = mem_printf("%s/watch.ini", machine.dir);
     int line = ini_parse(path, take_option, o);
@@ -69,9 +72,7 @@ int machine_read_options(struct watch_options *o)
                             line);
     }
     o->listen = o->listen ? o->listen : "127.0.0.1";
-    bool is_public = !env_addr_parse(o->listen, PORT_HTTP, &addr, NULL) &&
-                     !env_host_is_loopback(addr.host);
-    if ((is_public || o->cert || o->key || o->logins_file) &&
+    if ((http_is_public(o->listen) || o->cert || o->key || o->logins_file) &&
         !(o->cert && o->key && o->logins_file)) {
         return report_usage(
             "%s: [http] needs all of ssl_cert, ssl_key and logins_file, or a loopback address and none of them",

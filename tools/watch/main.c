@@ -90,6 +90,9 @@ static void read_command_line(int argc, char **argv)
     if (optind < argc || (o->all ? has_socket : !fits_one_node)) {
         exit(usage(stderr, OUTCOME_USAGE));
     }
+    if (!o->all && o->listen && !o->cert && http_is_public(o->listen)) {
+        exit(report_usage("--listen: any address other than loopback needs --cert and --key"));
+    }
 }
 
 static void take_signal(int signum)

@@ -149,6 +149,7 @@ void watch_unlock(struct watch *watch);
 
 /* ---- http.c ---- */
 
+bool http_is_public(const char *address); /* can other machines reach it? */
 /* Answers requests from now on: about `only`, or with NULL about the machine. `cert` and `key` are
  * texts in PEM format; NULL: no TLS and no login. Returns an enum outcome. */
 int http_listen(const char *address, const char *cert, const char *key, struct watch *only);
