@@ -189,6 +189,7 @@ static int run_node(struct program *p)
     if (lock < 0) {
         return report_refusal(em.text);
     }
+    p->config.watch_uid = watcher_find_uid();
     raise_descriptor_limit();
     return_large_blocks();
     if ((p->is_seeded && seed_data_dir(p->env, &p->config, &em)) || start_daemon(p, &em)) {

@@ -8,14 +8,20 @@
 #include "node/watcher.h"
 
 #include "node/certificate.h"
+#include "node/sql/sql_session.h"
+#include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 
 #include <errno.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
+#include <pwd.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 enum { LOOK_S = 5 /* seconds between two checks whether holdfast-watch still runs */ };
@@ -90,8 +96,35 @@ static void watcher_timer_fired(struct env_timer *timer)
     env_timer_start(timer, LOOK_S * ENV_S);
 }
 
+uint32_t watcher_find_uid(void)
+{
+    const struct passwd *user = getpwnam(WATCH_USER);
+    return user ? user->pw_uid : 0;
+}
+
+/* Adds the service's user to the socket's mode 0660 with an ACL. As a member of the node's group,
+ * that user could read secrets that an administrator has given to the group. */
+static void watcher_share_socket(struct env *loop, const struct config *config)
+{
+    static const uint16_t tags[] = {ACL_USER_OBJ, ACL_USER, ACL_GROUP_OBJ, ACL_MASK, ACL_OTHER};
+    LOCAL_BUF(acl, 256);
+    buf_u32(&acl, POSIX_ACL_XATTR_VERSION);
+    for (size_t i = 0; i < sizeof tags / sizeof *tags; i++) {
+        buf_u16(&acl, tags[i]);
+        buf_u16(&acl, tags[i] == ACL_OTHER ? 0 : ACL_READ | ACL_WRITE);
+        buf_u32(&acl, tags[i] == ACL_USER ? config->watch_uid : (uint32_t)ACL_UNDEFINED_ID);
+    }
+    if (lsetxattr(config->socket, "system.posix_acl_access", acl.data, acl.len, 0)) {
+        env_log(loop, ENV_WARN, "watch: cannot give the user " WATCH_USER " access to %s: %s",
+                config->socket, strerror(errno));
+    }
+}
+
 void watcher_begin(struct env *loop, const struct config *config)
 {
+    if (config->watch_uid) {
+        watcher_share_socket(loop, config);
+    }
     if (!config->has_http_listen && !config->alarm_command[0]) {
         return;
     }

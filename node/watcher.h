@@ -8,7 +8,9 @@
 
 #include "node/daemon.h"
 
-/* `config` must exist until the process ends. */
+uint32_t watcher_find_uid(void); /* for config.watch_uid */
+/* Also opens the node's socket to the machine's service holdfast-watch. `config` must exist until
+ * the process ends. */
 void watcher_begin(struct env *loop, const struct config *config);
 void watcher_reload(void); /* call it when the certificate may have changed */
 /* Tells holdfast-watch that the node is about to end, so that load balancers stop using the

@@ -41,6 +41,7 @@ struct config {
     /* Not in the file. The simulator sets it, because OpenSSL's random numbers cannot be
      * repeated. */
     bool tls_off;
+    uint32_t watch_uid;        /* not in the file: that of WATCH_USER; 0: there is no such user */
     struct state *first_state; /* not in the file: see seed_data_dir */
 };
 

@@ -61,6 +61,7 @@ int control_serve(struct control *control, struct store *store, struct view *vie
     const struct serve_host host = {.loop = control->loop,
                                     .cluster = control->cluster,
                                     .workers = control->config->workers,
+                                    .watch_uid = control->config->watch_uid,
                                     .started_wall = control->started_wall,
                                     .counters = &control->counters,
                                     .control = control,

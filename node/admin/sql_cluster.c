@@ -202,7 +202,7 @@ void sql_transfer_leader(struct sql_call *call)
         sql_syntax(call);
     }
     bool for_balance = to && sql_match(call, "FOR BALANCE");
-    if (!sql_expect_end(call)) {
+    if (!sql_expect_end(call) || (!for_balance && !sql_require_role(call, SQL_ADMIN))) {
         return;
     }
     if (call->request->move.until) {

@@ -341,7 +341,10 @@ void sql_show_events(struct sql_call *call)
     l.has_since = take_since(call, &l.since);
     sql_read_range(call, &l.skip, &l.count);
     l.with_time = sql_take_word(call, "WITH") && sql_need_word(call, "TIME");
-    if (!sql_expect_end(call)) {
+    /* holdfast-watch may see the format description of the oldest file, for its time. */
+    bool is_first_only = !file && position == EVENT_MAGIC_SIZE && !l.has_since && !l.skip &&
+                         l.count == 1;
+    if (!sql_expect_end(call) || (!is_first_only && !sql_require_role(call, SQL_READER))) {
         return;
     }
     if (call->session->files && !sql_ask(call, SQL_CURRENT)) {

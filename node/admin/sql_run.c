@@ -131,7 +131,7 @@ static bool start_statement(struct sql_statement *s, struct sql_session *session
         !run_handler(&call)) {
         return false;
     }
-    if (s->n > LOOP_TEXT_MAX && !s->asks && !session->by_socket) {
+    if (s->n > LOOP_TEXT_MAX && !s->asks && (!session->by_socket || session->roles & ROLE_WATCH)) {
         return sql_fail(&call, "the statement is longer than %d bytes", LOOP_TEXT_MAX);
     }
     return true;

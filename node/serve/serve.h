@@ -66,7 +66,8 @@ struct serve_host {
     struct env *loop;
     /* NULL in some tests: then no other node can have more data than this one */
     struct cluster *cluster;
-    unsigned workers; /* number of worker threads */
+    unsigned workers;   /* number of worker threads */
+    uint32_t watch_uid; /* see struct config */
     uint64_t started_wall;
     struct serve_counters *counters;
     struct control *control; /* passed to the functions below */

@@ -151,8 +151,10 @@ static bool adopt_account(struct session *s, const struct server_auth_result *r)
         return false; /* the account was dropped while the client answered */
     }
     s->sql.by_socket = r->by_socket;
-    s->sql.roles = r->by_socket ? ROLE_REPLICA | ROLE_MONITOR | ROLE_ADMIN : account->roles;
-    snprintf(s->sql.user, sizeof s->sql.user, "%s", r->user);
+    s->sql.roles = r->by_socket ? s->socket_roles : account->roles;
+    /* Under the name root, holdfast-watch could kill the sessions of administrators. */
+    snprintf(s->sql.user, sizeof s->sql.user, "%s",
+             s->sql.roles & ROLE_WATCH ? WATCH_USER : r->user);
     snprintf(s->sql.account_host, sizeof s->sql.account_host, "%s",
              r->by_socket ? "localhost" : account->host);
     return true;
@@ -329,7 +331,7 @@ static struct server_auth *new_server_auth(struct session *s)
         .full = view_may_ask_password(view),
         .peer_host = s->sql.host,
         .is_local = s->is_local,
-        .admit_root = s->admit_root,
+        .admit_root = s->socket_roles != 0,
         .asks_database = true,
         .lookup = lookup_account_secret,
         .lookup_arg = s,
@@ -640,7 +642,11 @@ struct session *session_new(struct worker *worker, struct env_socket *socket,
     }
     s->peer = mem_str(peer.text);
     s->is_local = peer.is_local;
-    s->admit_root = peer.is_local && (peer.uid == 0 || peer.uid == worker->own_uid);
+    if (peer.is_local && (peer.uid == 0 || peer.uid == worker->own_uid)) {
+        s->socket_roles = ROLE_REPLICA | ROLE_MONITOR | ROLE_ADMIN;
+    } else if (peer.is_local && peer.uid == worker->host->watch_uid) {
+        s->socket_roles = ROLE_MONITOR | ROLE_WATCH;
+    }
     snprintf(s->sql.host, sizeof s->sql.host, "%s", peer.host);
     s->wire = wire_new(LOGIN_PACKET_MAX);
     env_timer_open(s->env, &s->timer, login_timer_fired);

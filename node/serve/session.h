@@ -57,7 +57,8 @@ struct session {
         HELD_RIGHT,   /* the OK for a correct password */
         HELD_TURN     /* the request to send the full password */
     } held;
-    bool is_local, admit_root; /* see struct server_auth_opts */
+    bool is_local;         /* see struct server_auth_opts */
+    uint32_t socket_roles; /* what a login as root gets without a password; 0: it is refused */
     uint32_t caps;
     bool many; /* a command may have several statements */
     struct session_batch batch;

@@ -39,6 +39,11 @@ size_t sql_vars_bytes(const struct sql_vars *vars); /* accepts NULL */
 /* Returns the name of variable number i, counted from 0. NULL: there are not so many. */
 const char *sql_vars_name(const struct sql_vars *vars, size_t i);
 
+/* The system user of the service holdfast-watch. The local socket admits it with ROLE_MONITOR and
+ * ROLE_WATCH, which adds one form each of two statements. No account has that role. */
+#define WATCH_USER "holdfast-watch"
+enum { ROLE_WATCH = 1 << 30 };
+
 /* The state that a statement may use on the worker. The session owns all of it. */
 struct sql_session {
     struct env *env;
@@ -49,7 +54,7 @@ struct sql_session {
     char user[97];
     char host[256];                    /* the client's address; "localhost" for the local socket */
     char account_host[USER_HOST_SIZE]; /* the account is 'user'@'account_host' */
-    /* the client is root on the local socket, or the node itself; there is no account */
+    /* the local socket has admitted the client by its uid, or it is the node itself; no account */
     bool by_socket;
     bool greeted_without_files; /* so the version in the greeting was made up */
     bool is_percona_toolkit;    /* the client seems to be: see node/compat/tool_guards.c */
