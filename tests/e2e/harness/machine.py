@@ -118,17 +118,17 @@ class Machine:
         assert done.status == 0, done.text
         (self.root / "usr/sbin/policy-rc.d").unlink()
 
-    def make_package(self):
-        """Makes /root/holdfast_0_all.deb: the programs that were built, and the files and scripts of debian/."""
+    def make_package(self, version="0"):
+        """Makes /root/holdfast_VERSION_all.deb: the programs that were built, and the files and scripts of debian/."""
         debian = SOURCES / "debian"
         files = {"usr/bin/holdfast": built("holdfast"), "usr/sbin/holdfastd": built("holdfastd"),
                  "usr/sbin/holdfast-watch": built("holdfast-watch"),
                  "etc/holdfast/holdfast.conf": debian / "holdfast.conf",
                  "usr/lib/sysusers.d/holdfast.conf": debian / "holdfast.sysusers",
                  **{f"lib/systemd/system/{unit.name}": unit for unit in debian.glob("*.service")}}
-        self.write("/package/DEBIAN/control", "Package: holdfast\nVersion: 0\nArchitecture: all\n"
+        self.write("/package/DEBIAN/control", f"Package: holdfast\nVersion: {version}\nArchitecture: all\n"
                                               "Maintainer: nobody\nDescription: for a test\n")
-        for script, added in (("postinst", "systemd-sysusers"), ("prerm", "")):
+        for script, added in (("postinst", "systemd-sysusers"), ("prerm", ""), ("postrm", "")):
             self.write(f"/package/DEBIAN/{script}",
                        (debian / f"holdfast.{script}").read_text().replace("#DEBHELPER#", added), 0o755)
         for name, source in files.items():
