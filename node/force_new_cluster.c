@@ -15,7 +15,7 @@
 #include "node/data_dir.h"
 #include "node/uv/env_uv.h"
 
-#include "os/owner.h"
+#include "node/os/owner.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 #include "raft/core/known_logs.h"

@@ -15,7 +15,7 @@
 #include "node/source/pem.h"
 #include "node/uv/env_uv.h"
 #include "node/watcher.h"
-#include "os/owner.h"
+#include "node/os/owner.h"
 #include "protocol/admin/drain.h"
 #include "protocol/admin/first_start.h"
 #include "protocol/base/mem.h"

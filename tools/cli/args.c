@@ -8,7 +8,7 @@
  * Failure mode: the command line is wrong: OUTCOME_USAGE, and a message that says what is wrong and
  * what would be right. */
 #include "tools/cli/commands.h"
-#include "os/owner.h"
+#include "node/os/owner.h"
 #include "tools/cli/options.h"
 
 #include "build.h"

@@ -1,11 +1,11 @@
 /* file.h: creates, replaces and removes small files. Root does that with the privileges of the user
- * who owns the file's directory (os/owner.h).
+ * who owns the file's directory (node/os/owner.h).
  *
  * A failure returns false or -1, with errno. */
 #ifndef HOLDFAST_TOOLS_CLIENT_FILE_H
 #define HOLDFAST_TOOLS_CLIENT_FILE_H
 
-#include "os/owner.h"
+#include "node/os/owner.h"
 #include "protocol/base/buf.h"
 
 #include <limits.h>

@@ -11,7 +11,7 @@
  * If the command is killed, the drain ends by itself. */
 #include "tools/machine/maintenance.h"
 
-#include "os/owner.h"
+#include "node/os/owner.h"
 #include "protocol/base/mem.h"
 #include "tools/client/clock.h"
 #include "tools/client/holdfastd.h"

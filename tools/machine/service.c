@@ -8,7 +8,7 @@
  * ignores SIGTERM is reported too, and is not killed: it may be waiting for its disk. */
 #include "tools/machine/service.h"
 
-#include "os/owner.h"
+#include "node/os/owner.h"
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
 #include "tools/client/clock.h"

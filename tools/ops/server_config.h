@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_OPS_SERVER_CONFIG_H
 #define HOLDFAST_TOOLS_OPS_SERVER_CONFIG_H
 
-#include "os/owner.h"
+#include "node/os/owner.h"
 #include "tools/ops/run.h"
 
 #include <limits.h>

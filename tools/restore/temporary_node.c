@@ -9,7 +9,7 @@
  * one is closed. Both have sessions of their own, so that Ctrl-C reaches only the command. */
 #include "tools/restore/restore_impl.h"
 
-#include "os/owner.h"
+#include "node/os/owner.h"
 #include "protocol/base/mem.h"
 #include "tools/client/holdfastd.h"
 #include "tools/client/input.h"

@@ -2,7 +2,7 @@
  *
  * A path is resolved one name at a time, through descriptors. With stat(2), a user could replace
  * a directory by a link to one of root for a moment, and root would keep its privileges. */
-#include "os/owner.h"
+#include "node/os/owner.h"
 
 #include "protocol/base/mem.h"
 

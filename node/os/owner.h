@@ -7,8 +7,8 @@
  *
  * For a process that is not root, these functions check nothing and change nothing. The user of a
  * process is shared by its threads, so call them while there is only one. */
-#ifndef HOLDFAST_OS_OWNER_H
-#define HOLDFAST_OS_OWNER_H
+#ifndef HOLDFAST_NODE_OS_OWNER_H
+#define HOLDFAST_NODE_OS_OWNER_H
 
 #include "protocol/base/err.h"
 
