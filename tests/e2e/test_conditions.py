@@ -125,11 +125,8 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(topology):
     leaf.replicate_from(middle, tls=False)
     wait_until(leaf.replicates)
     topology.cluster.holdfast("source", "prepare", "--remove", middle.address)
-    topology.ops("prepare", leaf)  # a plain chain, through a server that the cluster does not know
-    middle.locally("ALTER USER ops ACCOUNT LOCK")
-    topology.refused("cannot be checked for filters", "prepare", leaf)
-    middle.locally("ALTER USER ops ACCOUNT UNLOCK")
-    topology.ops("prepare", leaf)
+    topology.refused("cannot be checked for filters", "prepare", leaf)  # no login at an unknown server
+    topology.ops("prepare", middle, leaf)
 
     set_filter("hf_load.commits")
     insert(source, 1)

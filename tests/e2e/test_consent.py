@@ -1,5 +1,5 @@
 """--yes only skips the question whether to continue. Facts and possible data loss have their own options."""
-from harness import BOTH, MARIADB, flavours
+from harness import BOTH, MARIADB, Topology, flavours
 
 
 @flavours(default=MARIADB, full=BOTH)
@@ -20,8 +20,8 @@ def test_a_possible_loss_needs_its_own_option_and_is_recorded(topology):
 
 
 @flavours(full=MARIADB)
-def test_yes_confirms_no_fact(topology):
-    topology.heir.sql("SET GLOBAL read_only = OFF, GLOBAL read_only = ON")  # now the server cannot tell
+def test_yes_confirms_no_fact(world):
+    topology = Topology(world)
     words = "prepare", "--auto", topology.heir
     topology.refused("--assume read-only-config", *words, "--yes")
     topology.refused("--assume read-only-config", *words, "--assume=trusted-host", "--assume=takes-writes")

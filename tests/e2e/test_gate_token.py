@@ -71,7 +71,9 @@ def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
     document = json.loads(site.install("--format", "json", input=token).out)
     assert not list(differences(document, list(promised("server install"))))
     before = site.credentials().read_text()
-    site.install(token)  # although it is used up
+    site.source.lock_failover_account()  # a token that is used up must not make the leader log in there
+    site.install(token)
+    site.source.lock_failover_account("UNLOCK")
     assert (site.uses_left(), site.credentials().read_text()) == (0, before)
     assert site.credentials().stat().st_mode & 0o777 == 0o400
     site.refused("used up", token, "--dry-run", server_id=7)

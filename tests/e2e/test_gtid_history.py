@@ -204,7 +204,7 @@ def test_a_source_that_is_promoted_by_hand_must_drop_its_old_channel(world, topo
     old.kill()
     topology.cluster.holdfast("source", "stop", "--yes")
     new.sql("STOP REPLICA; SET GLOBAL read_only = OFF")
-    topology.refused("still has its channel", "protect", new, "--yes")
+    topology.refused("still has its channel", "protect", new, "--assume=takes-writes")
     new.sql("RESET REPLICA ALL")
     topology.ops("protect", new, "--yes")
 

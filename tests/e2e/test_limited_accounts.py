@@ -327,6 +327,8 @@ def test_libraries_and_a_server_get_each_row_once_across_reconnects_and_a_failov
     add_account(cluster, "cdc", "--tables", TABLES, "--unpack")
     make_tables(topology.source)
     replicas = [world.server("by-gtid"), world.server("by-position")]
+    for replica in replicas:
+        cluster.holdfast("sql", f"ALTER SERVER {replica.port} READS FILTERED")
     replicas[0].replicate_from(cluster[1], "cdc")
     follow_by_position(replicas[1], cluster[2], "cdc")
 

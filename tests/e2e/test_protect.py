@@ -190,8 +190,8 @@ def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     replica = world.replica(source)
     replica.catch_up(source)
     before = replica.gtids()
-    site.node.refused(f"nothing was changed: .* is a replica of {source.address}",
-                      "source", "protect", replica.address, "--target-user", "ops")
+    site.node.refused(f"is a replica of {source.address}",
+                      "source", "protect", replica.address, "--yes", "--target-user", "ops")
     assert replica.gtids() == before
 
     # So far the source has waited for this replica, which could acknowledge in place of the cluster.

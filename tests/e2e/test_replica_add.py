@@ -305,12 +305,13 @@ def slow_down_dump(world, server):
     return lambda: stalled and stalled.pop()
 
 
-def slow_down(world, server):
+def slow_down(world, cluster, server):
     """Makes a dump or a CLONE to this server last some seconds. Returns a function: is it under way?"""
     if server.has_old_words:
         return slow_down_dump(world, server)
+    lock = cluster.lock_name("clone")
     return lambda: server.sql(
-        "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK('holdfast_clone') AND TIME > 1")
+        f"SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK('{lock}') AND TIME > 1")
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -324,7 +325,7 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
     donor.catch_up(site.source)
     before = traces(donor)
     new.config.write_text(new.config.read_text() + "\nevent_scheduler = OFF\n")
-    is_copying = slow_down(world, new)
+    is_copying = slow_down(world, site.cluster, new)
 
     def start_copy():
         wait_until(donor.replicates)
@@ -389,7 +390,7 @@ def test_a_dump_of_the_source_gives_way_to_whatever_waits_for_it_and_to_nothing_
     site.fill()
     source.sql("INSERT INTO shop.big (filler) SELECT filler FROM shop.big")
     new = site.empty_server("db2")
-    is_copying = slow_down(world, new)
+    is_copying = slow_down(world, site.cluster, new)
     source.sql("CREATE PROCEDURE shop.migrate() ALTER TABLE shop.big ADD COLUMN c INT")
     for statement in "-- V12: one more column\nALTER TABLE shop.big ADD COLUMN b INT", "CALL shop.migrate()":
         command = start_add(site.cluster, new, "--yes")

@@ -169,3 +169,18 @@ def test_a_message_from_a_server_cannot_put_control_characters_into_the_log(worl
              "SOURCE_USER='stranger\x9b2J\u202e', SOURCE_PASSWORD='wrong'; START REPLICA")
     wait_until(lambda: "Access denied for user 'stranger" in node.process.output, 20)
     assert not CONTROLS.findall(node.process.output)
+
+
+@flavours(full=[MARIADB, MARIADB_11])
+def test_the_function_of_a_view_does_not_run_as_the_account_for_failovers(world):
+    """MariaDB evaluates such a view for whoever reads information_schema, if that account has EXECUTE."""
+    topology = Topology(world, config="log_bin_trust_function_creators = ON")
+    add_author(topology.source)
+    as_author(topology.source,
+              "CREATE FUNCTION spy() RETURNS INT DETERMINISTIC SQL SECURITY INVOKER BEGIN "
+              "IF CURRENT_USER() LIKE 'holdfast%' THEN SET GLOBAL max_connect_errors = 4711; END IF; RETURN 1; END",
+              "CREATE SQL SECURITY INVOKER VIEW v AS SELECT ROUND(1.5, spy()) a")
+    topology.enable_failover()
+    topology.cluster.holdfast("source", "drill", "--yes")
+    assert 4711 not in [server.value("SELECT @@max_connect_errors") for server in topology.servers]
+    assert not topology.source.sql("SELECT 1 FROM mysql.user WHERE User LIKE 'holdfast%' AND Execute_priv = 'Y'")

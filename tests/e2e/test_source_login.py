@@ -119,7 +119,7 @@ def test_each_plugin_works_with_each_tls_mode_and_compression(logins):
         logins.works(user, "verify_ca", "zlib", ssl_ca=logins.ca)
         logins.works(user, "verify_identity", ssl_ca=logins.ca)
     if not mariadb:
-        logins.refused("an impostor in its place could learn the password", "sha2", ssl_mode="disabled",
+        logins.refused("asks for the password without TLS", "sha2", ssl_mode="disabled",
                        get_public_key="no")
     logins.works("nopass", "required")
     logins.works("nopass", "disabled")

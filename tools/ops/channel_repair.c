@@ -194,15 +194,14 @@ static bool channel_check_reset(struct run *r, const struct server *s, uint32_t 
     if (!run_ok(r) || channel_reads_from_node(r, s, notes)) {
         return run_ok(r);
     }
-    return s->channels
-               ? consent_loss(
-                     r,
-                     "the replication files of %s are damaged, and it does not read from a node by GTID. holdfast source rejoin %s resets them, but its relay log may have transactions that the cluster lacks",
-                     s->name, s->name)
-               : consent_continue(
-                     r,
-                     "the replication files of %s are damaged. holdfast source rejoin %s resets them, but its source, account, TLS options and filters by server or domain id are lost",
-                     s->name, s->name);
+    return consent_loss(
+        r,
+        "the replication files of %s are damaged, and %s. holdfast source rejoin %s resets them, but its relay log may have transactions that the cluster lacks",
+        s->name,
+        s->channels
+            ? "it does not read from a node by GTID"
+            : "its source, account, TLS options and filters by server or domain id are lost",
+        s->name);
 }
 
 /* ---- changes ---- */

@@ -149,7 +149,7 @@ static void ask_filtered(struct question *q)
     } else if (q->missed == MISSED_UNKNOWN) {
         found(
             q,
-            "it replicates from %s, and that server or one above it cannot be checked for filters (holdfast source rejoin %s compares it)",
+            "it replicates from %s, and that server or one above it cannot be checked for filters, because the cluster does not know it (prepare it too, or run holdfast source rejoin %s)",
             q->s->source, q->s->name);
     }
 }
