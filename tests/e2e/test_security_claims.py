@@ -137,3 +137,19 @@ def test_an_account_without_privileges_cannot_probe_for_databases(world):
         cluster[1].sql("USE missing", user="repl", password=PASSWORD)
     for name in ("shop", "missing"):
         cluster[1].sql(f"USE {name}", user="guest", password=PASSWORD)
+
+
+@flavours(full="mariadb-10.11")
+def test_no_role_but_admin_changes_the_cluster_or_speaks_for_a_server(world):
+    cluster = world.cluster(1)
+    world.followed_source(cluster)
+    changes = ["SET GLOBAL holdfast_failover = 'off'", "CREATE USER another", "ALTER SERVER 8 GATE ON",
+               "ALTER SERVER 7 SET address = 'elsewhere:3306'", "ALTER SERVER 7 READS FILTERED",
+               "ALTER SERVER 7 CLEAR MARKS", "ALTER SERVER 7 CLEAR CUTS", "TRUST SERVER 'db1'",
+               "REPORT LOGIN AT 'db1' KEY 'tls:none'", "REPORT ACCEPTED LOSS 'x' REASON 'y'"]
+    for user, role in ("watcher", "monitor"), ("reader", "replica"), ("gate_7", "gate"):
+        cluster.add_user(user, role)
+        for statement in changes + ["SHOW BINLOG EVENTS"] * (role != "replica"):
+            with pytest.raises(SqlError, match="1227"):
+                cluster[1].sql(statement, user=user, password=PASSWORD)
+    assert not cluster[1].rows("SHOW LOGIN POLICY FOR 'db1'", user="watcher", password=PASSWORD)[0]["Lock_secret"]
