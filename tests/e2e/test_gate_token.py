@@ -6,6 +6,7 @@ from harness import MARIADB, MYSQL, MYSQL_8_4, Topology, flavours, wait_for, wai
 from harness.node import Node
 from harness.programs import built
 from test_json import differences, promised
+from test_setup import key_of, request, speak_tls
 
 
 class Site:
@@ -71,9 +72,9 @@ def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
     document = json.loads(site.install("--format", "json", input=token).out)
     assert not list(differences(document, list(promised("server install"))))
     before = site.credentials().read_text()
-    site.source.lock_failover_account()  # a token that is used up must not make the leader log in there
-    site.install(token)
-    site.source.lock_failover_account("UNLOCK")
+    site.install(token)  # although it is used up
+    door = world, token.split("@")[1], f"guest-{site.cluster.any().rows('SHOW TOKENS')[0]['Id']}", key_of({"token": token})
+    assert b"used up" in speak_tls(*door, request(kind=1, server_id=site.source.port, lock=b"abcd"))
     assert (site.uses_left(), site.credentials().read_text()) == (0, before)
     assert site.credentials().stat().st_mode & 0o777 == 0o400
     site.refused("used up", token, "--dry-run", server_id=7)

@@ -233,6 +233,7 @@ def test_hidden_events_of_any_size_keep_their_size_for_a_server_by_position(worl
     for n, size in enumerate([10, 100_000, 300_000, 600_000] * 6 + [20 << 20]):
         source.sql(f"INSERT INTO classified.audit VALUES ({n}, REPEAT('x', {size}))")
     cluster[1].wait_files_equal(source)
+    cluster.holdfast("sql", "ALTER SERVER 4711 READS FILTERED")
     events = read_binlog(cluster[1], "cdc", program_name="mysqld")
     assert list(itertools.accumulate([4] + [len(event.bytes) for event in events]))[1:] == [e.end for e in events]
     assert events[-1].end == source.binlogs()[-1].stat().st_size

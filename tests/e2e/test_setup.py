@@ -121,8 +121,9 @@ def extensions_of(server_hello):
         at += 4 + length
 
 
-def request(kind=0, uses=False, address=b""):
-    body = struct.pack("<B?16sB", kind, uses, os.urandom(16), len(address)) + address + struct.pack("<IB", 0, 0)
+def request(kind=0, uses=False, address=b"", server_id=0, lock=b""):
+    body = struct.pack("<B?16sB", kind, uses, os.urandom(16), len(address)) + address
+    body += struct.pack("<IB", server_id, len(lock)) + lock
     return struct.pack("<H", len(body)) + body
 
 
