@@ -323,7 +323,7 @@ def test_leak_that_the_nodes_see(topology):
     hang(topology, ROW)
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
     topology.cluster.wait_variable("source_rewindable_reason", "loss window")
-    topology.refused("Make sure that .* is dead", "promote", topology.heir)
+    topology.refused("Make sure that .* is down", "promote", topology.heir)
     check_noticed(topology, "a loss window was open")
 
 

@@ -154,7 +154,7 @@ def test_the_gate_never_cuts_commits_that_returned_without_an_ack(world, how):
     cluster.holdfast("source", "stop", "--yes")
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
     if how == "release_mark":
-        source.sql("CREATE USER holdfast_released")
+        source.sql("CREATE USER IF NOT EXISTS 'holdfast_released'@'localhost'")
     source.sql(insert(2))
     source.kill()
     if how == "opened":
