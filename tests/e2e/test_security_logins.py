@@ -82,8 +82,19 @@ def test_a_server_that_accepts_any_login_gets_no_replication_password_from_the_l
     impostor.stop()
     impostor.start("--skip-grant-tables", "--skip-slave-start")
     impostor.sql("CHANGE MASTER TO MASTER_PASSWORD = 'guess'; START SLAVE")
-    wait_until(lambda: "gets no password" in topology.cluster.log_text() or impostor.replicates())
-    assert not impostor.replicates()
+    wait_until(lambda: "may be an impostor" in str(topology.cluster.json("status")) or impostor.replicates())
+    holds_for(lambda: not impostor.replicates(), 3)
+
+
+@flavours(full=MYSQL)
+def test_a_server_with_a_changed_key_is_not_promoted_although_it_asks_for_no_password(topology):
+    impostor = topology.heir
+    impostor.renew_key()
+    impostor.sql("SELECT 1", user="ops", password=PASSWORD)  # from now on challenge-response is enough
+    topology.source.kill()
+    topology.refused("has changed", "promote", impostor, "--force")
+    topology.promote("--best")
+    assert topology.source is not impostor
 
 
 def test_an_impostor_of_a_node_gets_no_password(world):

@@ -310,7 +310,6 @@ static void channel_renew_password(struct run *r, struct server *s)
     LOCAL_SECRET(options, RUN_TEXT_MAX);
     LOCAL_STR(shown) = mem_printf("%s='...'", option);
     run_say(r, "The nodes refuse the password of %s:", s->name);
-    server_check_may_get_secret(r, s); /* before the real server's password is replaced */
     replica_make_password(r, password);
     replica_set_password_on_nodes(r, s, s->source_user, password);
     buf_printf(&options, "%s='%s'", option, password);

@@ -218,13 +218,11 @@ bool clone_copy(struct copy *c)
     LOCAL_BUF(shown, RUN_TEXT_MAX);
     LOCAL_BUF(donor, RUN_TEXT_MAX);
     char password[64] = "";
-    const char *require = d->tls_mode >= TLS_REQUIRED || d->peer == PEER_VERIFIED ? " REQUIRE SSL"
-                                                                                  : "";
+    const char *require = d->tls_mode >= TLS_REQUIRED ? " REQUIRE SSL" : "";
     if (!value_is_yes(
             server_value(r, d, "SELECT GET_LOCK(%s, 3)", server_lock_name(r, DONOR_LOCK).sql))) {
         return run_fail(r, "%s is being copied to another server", d->name);
     }
-    server_check_may_get_secret(r, s);
     clone_install(r, d);
     replica_make_password(r, password);
     clone_change_account(r, d, password);

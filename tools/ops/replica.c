@@ -331,9 +331,9 @@ bool replica_follow_node(struct run *r, struct server *s)
     struct env_addr node;
     struct nodes nodes = {.n = 0};
     replica_account_name(s, user);
-    if (!server_check_may_get_secret(r, s) || !own_id_check_may_replicate(r, s) ||
-        !replica_check_gtids_complete(r, s) || !channel_reset_if_damaged(r, s) ||
-        !replica_check_position_is_clear(r, s) || !replica_confirm_relay_log(r, s)) {
+    if (!own_id_check_may_replicate(r, s) || !replica_check_gtids_complete(r, s) ||
+        !channel_reset_if_damaged(r, s) || !replica_check_position_is_clear(r, s) ||
+        !replica_confirm_relay_log(r, s)) {
         return false;
     }
     replica_find_node(r, s, NULL, &node);

@@ -131,11 +131,9 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
 
 bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown)
 {
-    bool has_secret = strcmp(sql, shown) != 0;
-    bool sends = !r->options.dry_run && server_is_usable(r, s) &&
-                 (!has_secret || server_check_may_get_secret(r, s));
+    bool sends = !r->options.dry_run && server_is_usable(r, s);
     /* MySQL takes passwords out of the statements that it logs. MariaDB does not. */
-    bool hides = sends && s->flavour == FLAVOUR_MARIADB && has_secret;
+    bool hides = sends && s->flavour == FLAVOUR_MARIADB && strcmp(sql, shown) != 0;
     run_show(r, s->name, "%s", shown);
     if (hides) {
         server_switch_logs(r, s, false);
@@ -558,6 +556,7 @@ bool server_open(struct run *r, struct server *s, const char *address)
     }
     server_check_flavour(r, s);
     server_limit_lock_waits(r, s, 1);
+    server_check_identity(r, s);
     server_identify(r, s);
     if (s->flavour == FLAVOUR_MYSQL && !s->persists) {
         s->lacks_tls = !strstr(server_value(r, s, "SELECT @@GLOBAL.tls_version"), "TLSv1.2");

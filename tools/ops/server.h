@@ -26,8 +26,7 @@ struct server {
     /* A signal ends the wait for an answer, and the connection. For statements in a transaction,
      * which the server then rolls back. */
     bool stops_at_signal;
-    enum { PEER_UNVERIFIED, PEER_VERIFIED, PEER_KEY_CHANGED } peer; /* by a CA or a pin */
-    enum tls_mode tls_mode;
+    enum tls_mode tls_mode; /* TLS_REQUIRED also if a pin requires it */
     enum flavour flavour;
     unsigned version;          /* the server's version as a number: 80023 is 8.0.23 */
     bool replica_words;        /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
@@ -97,8 +96,7 @@ bool server_allow_login(struct run *r, struct server_list named);
 bool server_authenticate(struct run *r, struct server *s); /* for server.c: opens s->conn */
 /* A connection that is older than an upgrade has no r->lock_secret yet. */
 bool server_read_lock_secret(struct run *r, const struct server *s);
-/* Fails unless a statement to this server may carry a password. server_change_secret calls it. */
-bool server_check_may_get_secret(struct run *r, struct server *s);
+bool server_check_identity(struct run *r, struct server *s); /* a part of server_open */
 
 /* ---- server.c: the connection ---- */
 

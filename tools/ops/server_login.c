@@ -267,12 +267,15 @@ static void login_note_key(struct run *r, struct server *s, struct login_target 
         buf_printf(&sql, "%s KEY '%s' KEY '%s'", s->conn ? "" : " FAILED", seen->tls, seen->rsa);
         (void)node_try(r->node, buf_cstr(&sql), &answer);
     }
+    /* An impostor needs no password: it accepts any login. So nothing that it says may count. */
     if (changed) {
-        s->peer = PEER_KEY_CHANGED;
+        conn_close(s->conn);
+        s->conn = NULL;
+        run_fail(r, "the key of %s has changed", s->name);
         run_explain(r, "If that is the server's own key: holdfast server trust %s %s", s->name,
                     changed);
     } else if (may_pin && seen->tls[0] && strcmp(seen->tls, FINGERPRINT_NO_TLS) != 0) {
-        s->peer = PEER_VERIFIED;
+        s->tls_mode = TLS_REQUIRED;
     }
 }
 
@@ -312,14 +315,13 @@ bool server_authenticate(struct run *r, struct server *s)
             s->name, em.text);
     }
     s->tls_mode = opts.tls_mode;
-    s->peer = s->addr.is_path || opts.tls_mode >= TLS_VERIFY_CA ? PEER_VERIFIED : PEER_UNVERIFIED;
     if (t->trust.rule == TRUST_PINNED) {
         login_note_key(r, s, t, &seen);
     }
     return run_ok(r);
 }
 
-/* ---- passwords in statements ---- */
+/* ---- the identity of a server without a pin ---- */
 
 static bool login_is_proof(const char *answer, const char *nonce, const char *stored)
 {
@@ -355,20 +357,14 @@ static bool login_server_knows_password(struct run *r, struct server *s)
     return login_is_proof(answer, nonce, native) || login_is_proof(answer, nonce, ed25519);
 }
 
-/* Without the second check, whoever listens on the port of a stopped MariaDB replica could feign a
- * broken channel, and the leader would hand out a password that reads the whole binlog. */
-bool server_check_may_get_secret(struct run *r, struct server *s)
+/* Otherwise, whoever listens on the port of a stopped replica could be promoted, or get a password
+ * that reads the whole binlog. An operator's account need not be able to read mysql.user. */
+bool server_check_identity(struct run *r, struct server *s)
 {
-    if (s->peer == PEER_KEY_CHANGED) {
-        return run_fail(
-            r,
-            "the key of %s has changed, so it gets no password; see holdfast server trust --help",
-            s->name);
-    }
-    if (s->peer == PEER_UNVERIFIED && r->options.unattended && s->flavour == FLAVOUR_MARIADB &&
-        !login_server_knows_password(r, s)) {
-        return run_fail(r, "%s cannot prove that it has the account %s, so it gets no password",
-                        s->name, r->options.user);
+    if (run_ok(r) && r->options.unattended && s->flavour == FLAVOUR_MARIADB &&
+        s->tls_mode < TLS_VERIFY_CA && r->password[0] && !login_server_knows_password(r, s)) {
+        run_fail(r, "%s cannot prove that it has the account %s, so it may be an impostor", s->name,
+                 r->options.user);
     }
     return run_ok(r);
 }
