@@ -17,7 +17,8 @@ def test_an_impostor_on_the_port_of_a_replica_gets_no_password(world, topology):
     impostor = Impostor(world, topology.third)
     wait_until(lambda: impostor.users.count(topology.failover_user) > 1)
     check_servers(topology)
-    assert "ops" in impostor.users and not impostor.passwords
+    topology.ops("check", f"localhost:{topology.third.port}", check=False)
+    assert impostor.users.count("ops") > 1 and not impostor.passwords
     if not topology.source.is_mariadb:
         wait_for(lambda: list(key_problems(topology.cluster)), [topology.third.address])
 

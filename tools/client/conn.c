@@ -329,6 +329,26 @@ bool conn_is_listening(const struct env_addr *addr)
     return !rv;
 }
 
+bool conn_is_same_endpoint(const struct env_addr *a, const struct env_addr *b)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *of_a, *of_b;
+    bool is_same = false;
+    if (a->port != b->port || getaddrinfo(a->host, NULL, &hints, &of_a)) {
+        return false;
+    }
+    if (!getaddrinfo(b->host, NULL, &hints, &of_b)) {
+        for (const struct addrinfo *x = of_a; x; x = x->ai_next) {
+            for (const struct addrinfo *y = of_b; y; y = y->ai_next) {
+                is_same |= x->ai_addrlen == y->ai_addrlen &&
+                           !memcmp(x->ai_addr, y->ai_addr, x->ai_addrlen);
+            }
+        }
+        freeaddrinfo(of_b);
+    }
+    freeaddrinfo(of_a);
+    return is_same;
+}
+
 static int conn_exchange_bytes(struct conn *c, struct tls *tls, const struct buf *question,
                                struct buf *answer, struct errmsg *em)
 {

@@ -49,6 +49,9 @@ int conn_exchange(const struct env_addr *addr, struct tls_ctx *tls, unsigned ms,
 /* Does a program accept connections at this address? Nothing is sent. */
 bool conn_is_listening(const struct env_addr *addr);
 
+/* Do these have the same port, and resolve to a common IP address? */
+bool conn_is_same_endpoint(const struct env_addr *a, const struct env_addr *b);
+
 /* Says goodbye to the server, closes and frees. NULL is allowed. */
 void conn_close(struct conn *conn);
 

@@ -224,6 +224,27 @@ static bool login_read_policy(struct run *r, struct login_target *t)
     return true;
 }
 
+/* Another name for a known server is not a first contact. */
+static void login_take_pin_of_alias(struct run *r, struct login_target *t,
+                                    const struct env_addr *addr)
+{
+    LOCAL_RESULT(servers);
+    if (!t->has_policy || !t->is_typed || t->trust.rule != TRUST_PINNED || t->trust.pin.tls[0] ||
+        t->trust.pin.rsa[0] || t->is_known) {
+        return;
+    }
+    (void)node_try(r->node, "SHOW LOCAL SERVERS", &servers);
+    for (size_t i = 0; i < servers.nrows; i++) {
+        struct login_target known = {.is_known = true};
+        struct env_addr other;
+        snprintf(known.address, sizeof known.address, "%s", rows_cell(&servers, i, "Address"));
+        if (!env_addr_parse(known.address, SERVER_PORT, &other, NULL) &&
+            conn_is_same_endpoint(addr, &other) && login_read_policy(r, &known)) {
+            server_key_pin(&t->trust.pin, &known.trust.pin);
+        }
+    }
+}
+
 bool server_read_lock_secret(struct run *r, const struct server *s)
 {
     return run_ok(r) && (r->lock_secret[0] || login_read_policy(r, login_target(r, &s->addr)));
@@ -294,6 +315,7 @@ bool server_authenticate(struct run *r, struct server *s)
                         "no login to %s was tried, because no administrator has named that address",
                         s->name);
     }
+    login_take_pin_of_alias(r, t, &s->addr);
     struct conn_opts opts = {
         .addr = s->addr,
         .user = r->options.user ? r->options.user : "root",
@@ -306,7 +328,8 @@ bool server_authenticate(struct run *r, struct server *s)
         .connect_ms = quickly ? QUICK_CONNECT_MS : r->node->timeout * 1000,
         .answer_ms = r->node->timeout * 1000,
     };
-    if (login_choose_tls(r, t, &opts, &ca) && conn_open(&opts, &s->conn, &refused, &em)) {
+    if (run_ok(r) && login_choose_tls(r, t, &opts, &ca) &&
+        conn_open(&opts, &s->conn, &refused, &em)) {
         run_fail(
             r,
             refused && !server_key_changed(&t->trust.pin, &seen)
