@@ -76,6 +76,24 @@ def test_named_locks_do_not_prevent_a_failover(world, name_has_leaked):
     topology.wait_failover()
 
 
+@flavours(full=BOTH)
+@pytest.mark.parametrize("change", ["UPDATE shop.t SET v = 2", "ALTER TABLE shop.t ADD w INT"], ids=["row", "metadata"])
+def test_the_locks_of_a_reader_do_not_prevent_a_failover(world, change):
+    topology = Unattended(world)
+    topology.source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, v INT); "
+                        "INSERT INTO shop.t VALUES (1, 1)")
+    topology.source.add_user("guest", "SELECT ON shop.*")
+    topology.load()
+    with contextlib.ExitStack() as readers:
+        for server in (topology.heir, topology.third):
+            server.catch_up(topology.source)
+            reader = readers.enter_context(server.connect("guest", password=PASSWORD))
+            reader.sql("BEGIN; SELECT * FROM shop.t LOCK IN SHARE MODE")
+        topology.source.sql(change)
+        topology.switch_off(topology.source)
+        topology.wait_failover()
+
+
 def cut_as_gate(topology, server, gtids):
     topology.cluster.leader().sql(f"ALTER SERVER {server.port} CUT '{gtids}' TABLES ''", user=f"gate_{server.port}",
                                   password=PASSWORD)

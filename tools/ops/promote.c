@@ -11,6 +11,7 @@
 #include "tools/ops/candidate.h"
 #include "tools/ops/consent.h"
 #include "tools/ops/copy.h"
+#include "tools/ops/read_only.h"
 #include "tools/ops/replica.h"
 #include "tools/ops/source_change.h"
 
@@ -21,6 +22,7 @@
 enum {
     CATCH_UP_S = 600, /* for a candidate to apply all that it lacks */
     DUMP_S = 1,       /* if no candidate has caught up by then, their dumps are ended */
+    STALLED_S = 2,    /* how long the best candidate may wait for a lock of its clients */
     PREFERRED_S = 1   /* a candidate that has caught up waits this long for a better one */
 };
 
@@ -32,6 +34,8 @@ struct promotion {
     char from[SERVER_NAME_SIZE];
     bool fenced; /* the cluster has every commit that has returned */
     bool has_ended_dumps;
+    uint64_t lacked; /* by the best candidate, since `lacked_at` */
+    double lacked_at;
 };
 
 /* Needs consent unless the old source is known to be unable to commit without the cluster. */
@@ -122,6 +126,22 @@ static void promote_end_dumps(struct promotion *p)
     p->has_ended_dumps = true;
 }
 
+/* Any reader of a replica can hold a lock that its applier needs. */
+static void promote_unblock_best(struct promotion *p)
+{
+    bool has_advanced = p->lacked != p->progress[0].lacks || p->lacked_at <= 0;
+    if (!has_advanced && clock_seconds() < p->lacked_at + STALLED_S) {
+        return;
+    }
+    if (!has_advanced) {
+        struct attempt attempt = run_attempt(p->r);
+        read_only_unblock_applier(p->r, &p->candidates.all[0].server);
+        run_recover(p->r, attempt, "cannot look for clients that block the applier");
+    }
+    p->lacked = p->progress[0].lacks;
+    p->lacked_at = clock_seconds();
+}
+
 /* Waits until a candidate has caught up, and moves it to *chosen. */
 static bool promote_await_candidate(struct promotion *p, struct server *chosen)
 {
@@ -140,6 +160,7 @@ static bool promote_await_candidate(struct promotion *p, struct server *chosen)
         if (i == p->candidates.n && !p->has_ended_dumps && clock_seconds() - w.began >= DUMP_S) {
             promote_end_dumps(p);
         }
+        promote_unblock_best(p);
         const struct server *best = &p->candidates.all[0].server;
         run_wait(r, &w, "%s lacks %" PRIu64 " transactions%s%s", best->name, p->progress[0].lacks,
                  best->io_error[0] ? "; " : "", best->io_error);

@@ -62,6 +62,22 @@ bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)
     return kill_listed(r, s, "client");
 }
 
+/* A server does not tell who holds a metadata lock, so all clients of other accounts have to go. */
+bool read_only_unblock_applier(struct run *r, struct server *s)
+{
+    if (!server_value(
+            r, s,
+            "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'system user' AND (STATE LIKE 'Waiting for %%lock' "
+            "OR ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_state = 'LOCK WAIT'))")
+            [0]) {
+        return run_ok(r);
+    }
+    server_ask(r, s,
+               CLIENT_SESSIONS
+               " AND CAST(USER AS BINARY) <> CAST(SUBSTRING_INDEX(USER(), '@', 1) AS BINARY)");
+    return kill_listed(r, s, "client, because the applier waits for a lock");
+}
+
 static bool list_open_writers(struct run *r, struct server *s)
 {
     return server_ask(

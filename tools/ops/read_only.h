@@ -6,6 +6,8 @@
 #include "tools/ops/server.h"
 
 bool read_only_set(struct run *r, struct server *s);
+/* Kills the clients of a replica if its applier waits for a lock. */
+bool read_only_unblock_applier(struct run *r, struct server *s);
 /* read_only_set, and what that does not stop: scheduled events and, on MariaDB, administrators. The
  * latter wait for a lock, which lasts until read_only_unlock or the end of the connection. */
 bool read_only_stop_all_writes(struct run *r, struct server *s);
