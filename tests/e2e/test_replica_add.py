@@ -137,7 +137,8 @@ def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_
         cluster.refused(r"(?s)destroys.*stray \(1 table\).*transactions that the cluster lacks.*--yes",
                         *words(second, "--replace"))
         assert second.sql("SHOW TABLES FROM stray")
-        add(cluster, second, "--replace", "--yes")
+        cluster.refused("--accept-data-loss", *words(second, "--replace", "--yes"))
+        add(cluster, second, "--replace", "--yes", "--accept-data-loss=test")
         world.ledger.wait_commits()
     print(f"the longest pause of commits: {world.ledger.longest_pause():.3f} s")
     assert world.ledger.longest_pause() < limit(2)
@@ -438,7 +439,7 @@ def test_an_old_source_whose_rewind_was_refused_is_rebuilt_as_the_problem_says(w
     world.run(*old.gate_command("open"))
     old.start()
     with topology.load(topology.source):
-        add(cluster, old, "--replace", "--yes")
+        add(cluster, old, "--replace", "--yes", "--accept-data-loss=test")
     check_is_copy(old, topology.source)
     assert not [each for each in cluster.json("status")["problems"] if each["kind"] == "server_refused"]
     topology.switch(old)
@@ -465,7 +466,7 @@ def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_cli
     start_writable()
     commit = world.background(old.sql, "INSERT INTO hf_load.commits VALUES (1, 1, '')", user="app", password=PASSWORD)
     wait_until(lambda: old.semi_sync()["wait_sessions"])
-    cluster.refused("wait for an ACK that nobody sends", *words(old, "--replace", "--yes"))
+    cluster.refused("wait for an ACK that nobody sends", *words(old, "--replace", "--yes", "--accept-data-loss=test"))
     holds_for(lambda: not commit.done(), 1)
     old.kill()
     assert isinstance(commit.exception(), SqlError)
@@ -473,7 +474,7 @@ def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_cli
     start_writable()
     old.sql("SET GLOBAL event_scheduler = ON")
     wait_until(lambda: old.semi_sync()["wait_sessions"])
-    add(cluster, old, "--replace", "--yes")
+    add(cluster, old, "--replace", "--yes", "--accept-data-loss=test")
     check_is_copy(old, topology.source)
 
 

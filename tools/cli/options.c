@@ -241,7 +241,7 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define ASKS_FOR_FACTS \
     "compensate, source check, source fill, source protect, source release, restore, " CHANGES_ROLES
 #define MAY_LOSE_DATA \
-    "compensate, source protect, source release, server open, server clear, source rejoin, replica move, " SWITCH \
+    "compensate, source protect, source release, server open, server clear, source rejoin, replica move, replica add, " SWITCH \
     ", " PROMOTE
 #define ASKS \
     "compensate, source check, source fill, source protect, source release, source stop, source reset, source drill, server open, log purge, undo, restore, archive off, archive forget, recover, member accept-loss, " CHANGES_ROLES

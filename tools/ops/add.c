@@ -156,6 +156,12 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
     } else {
         consent_continue(r, "%.*s", (int)loss.len - 1, buf_cstr(&loss));
     }
+    if (!r->options.dry_run && !is_ours && !gtid_set_is_empty(own)) {
+        buf_reset(&loss);
+        gtid_lacking_print(own, r->held, NAMED_MAX, &loss);
+        consent_loss(r, "the rebuild of %s may destroy the only copy of the transactions %s",
+                     s->name, buf_cstr(&loss));
+    }
     return true;
 }
 
