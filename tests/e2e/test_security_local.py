@@ -84,6 +84,23 @@ def test_the_gate_copies_no_file_of_root_for_the_servers_user(world, victim, mar
     assert CANARY not in as_nobody(world, data, "cat holdfast-gate.sql").out
 
 
+def test_the_name_of_the_data_directory_adds_no_option_to_the_server_that_root_starts(world, victim):
+    data, config = made_up_server(world)
+    as_nobody(world, data.parent, 'name="x\nchroot=chosen\nloose-y="; mv data "$name"; ln -s "$name" data')
+    result = server_command(world, "gate", config, "--", "echo", check=False)
+    assert "--chroot" not in result.out and result.status == 1
+
+
+@pytest.mark.full
+def test_the_gate_does_not_stay_root_in_a_directory_that_the_servers_group_can_write(world, victim):
+    data, config = made_up_server(world)
+    os.chown(data.parent, 0, 0)
+    os.chown(data, 0, NOBODY)
+    data.chmod(0o2770)
+    server_command(world, "gate", config, "--", "true", "--user=nobody")
+    assert (data / "holdfast-gate.sql").stat().st_uid == NOBODY
+
+
 @pytest.mark.parametrize("trick", ["link", "rename", "configuration"])
 def test_the_servers_user_cannot_pass_off_a_directory_of_root_as_the_data_directory(world, victim, trick):
     data, config = made_up_server(world)

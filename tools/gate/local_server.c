@@ -215,6 +215,9 @@ static bool local_find_directory(struct run *r, struct local_server *s)
     if (!realpath(dir, s->dir)) {
         return local_fail_directory(r, dir);
     }
+    if (strchr(s->dir, '\n')) { /* each further line would become an option of the server */
+        return run_fail(r, "%s leads to a directory whose path contains a newline", dir);
+    }
     if (!server_config_find_user(r, &s->config, dir, &s->user) ||
         !server_config_find_user(r, &s->config, s->dir, &again) || again.uid != s->user.uid) {
         return run_fail(r, "%s leads to %s, which belongs to another user", dir, s->dir);

@@ -215,6 +215,11 @@ static bool systemd_set_include(struct run *r, const struct installation *in, bo
     LOCAL_SECRET(old, TEXT_MAX);
     LOCAL_SECRET(new, TEXT_MAX);
     struct stat st;
+    /* The owner of the directory gets the new file, and so must be able to read the old one. */
+    LOCAL_STR(dir) = directory_of(in->included_from);
+    struct owner owner;
+    (void)owner_find(dir, &owner, NULL);
+    AS_OWNER(owner);
     if (stat(in->included_from, &st) || !file_read_config(in->included_from, &old, NULL)) {
         return (!wanted && errno == ENOENT) ||
                run_fail(r, "cannot read %s: %s", in->included_from, strerror(errno));

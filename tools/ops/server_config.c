@@ -234,7 +234,7 @@ bool server_config_find_user(struct run *r, const struct server_config *config, 
     struct errmsg em;
     int rv = owner_find(dir, user, &em);
     const struct passwd *named = geteuid() || config->author ? NULL : getpwnam(config->user);
-    if (named && (rv || !named->pw_uid)) {
+    if (named && (rv || !named->pw_uid || !user->uid)) {
         *user = (struct owner){named->pw_uid, named->pw_gid};
         return true;
     }

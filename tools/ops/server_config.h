@@ -51,8 +51,8 @@ void server_config_take_words(struct server_config *config, char *const *words);
 void server_config_take_persisted(struct server_config *config, const char *json);
 
 /* Finds the user as whom root works on the server's files: the owner of its data directory `dir`.
- * The option `user` wins if it names root, or if that owner is in doubt, provided that only root
- * can change the option. */
+ * The option `user` wins if it names root, or if that owner is root or in doubt, provided that only
+ * root can change the option. */
 bool server_config_find_user(struct run *r, const struct server_config *config, const char *dir,
                              struct owner *user);
 /* owner_become as a step of a run. */
