@@ -94,6 +94,23 @@ def test_the_locks_of_a_reader_do_not_prevent_a_failover(world, change):
         topology.wait_failover()
 
 
+@flavours(full=BOTH)
+def test_idle_connections_do_not_prevent_a_failover(world):
+    topology = Unattended(world)
+    topology.source.add_user("guest", "USAGE ON *.*")
+    for server in (topology.heir, topology.third):
+        server.catch_up(topology.source)
+        wait_until(lambda: server.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST "
+                                        "WHERE USER LIKE 'holdfast_failover%'") >= 3)
+    with contextlib.ExitStack() as idle:
+        for server in (topology.heir, topology.third):
+            with contextlib.suppress(SqlError):
+                while True:
+                    idle.enter_context(server.connect("guest", password=PASSWORD))
+        topology.switch_off(topology.source)
+        wait_for(lambda: topology.change()["step"], "done")
+
+
 def cut_as_gate(topology, server, gtids):
     topology.cluster.leader().sql(f"ALTER SERVER {server.port} CUT '{gtids}' TABLES ''", user=f"gate_{server.port}",
                                   password=PASSWORD)

@@ -17,6 +17,8 @@ enum {
 #define CLIENT_SESSIONS \
     "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() " \
     "AND USER <> 'system user' AND COMMAND <> 'Daemon' AND COMMAND NOT LIKE 'Binlog Dump%%'"
+#define OTHER_ACCOUNTS \
+    CLIENT_SESSIONS " AND CAST(USER AS BINARY) <> CAST(SUBSTRING_INDEX(USER(), '@', 1) AS BINARY)"
 
 bool read_only_set(struct run *r, struct server *s)
 {
@@ -62,6 +64,22 @@ bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)
     return kill_listed(r, s, "client");
 }
 
+bool read_only_free_connections(struct run *r, struct server *s)
+{
+    enum { NEEDED = 20 }; /* by the nodes, to promote a server and to follow it */
+    if (value_is_yes(server_value(
+            r, s,
+            "SELECT COUNT(*) + %d > @@max_connections FROM information_schema.PROCESSLIST WHERE USER <> 'system user'",
+            NEEDED)) &&
+        server_ask(r, s,
+                   OTHER_ACCOUNTS " AND COMMAND = 'Sleep' AND TIME > 1 ORDER BY TIME DESC LIMIT %d",
+                   NEEDED) &&
+        r->rows.nrows) {
+        kill_listed(r, s, "of the longest idle clients, because a failover needs connections");
+    }
+    return run_ok(r);
+}
+
 /* A server does not tell who holds a metadata lock, so all clients of other accounts have to go. */
 bool read_only_unblock_applier(struct run *r, struct server *s)
 {
@@ -72,9 +90,7 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
             [0]) {
         return run_ok(r);
     }
-    server_ask(r, s,
-               CLIENT_SESSIONS
-               " AND CAST(USER AS BINARY) <> CAST(SUBSTRING_INDEX(USER(), '@', 1) AS BINARY)");
+    server_ask(r, s, OTHER_ACCOUNTS);
     return kill_listed(r, s, "client, because the applier waits for a lock");
 }
 

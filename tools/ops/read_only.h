@@ -6,6 +6,8 @@
 #include "tools/ops/server.h"
 
 bool read_only_set(struct run *r, struct server *s);
+/* Kills some idle clients if the server is close to max_connections. */
+bool read_only_free_connections(struct run *r, struct server *s);
 /* Kills the clients of a replica if its applier waits for a lock. */
 bool read_only_unblock_applier(struct run *r, struct server *s);
 /* read_only_set, and what that does not stop: scheduled events and, on MariaDB, administrators. The

@@ -51,6 +51,7 @@ struct watched {
     uint32_t upstream_id; /* server_id of its source at the last missed_check */
     bool had_filters;     /* at that time */
     double missed_checked_at;
+    double source_lost_at; /* 0: the source answers */
     struct auto_move move;
     double next_move_at;
     char last_error[512]; /* of a move; it is logged once */
@@ -177,6 +178,23 @@ static void watched_check_missed(struct watched *w)
     }
 }
 
+/* Clients that have lost the source often fill the replicas' connections. The failover could then
+ * not log in, but this session is open already. */
+static void watched_make_room(struct watched *w)
+{
+    enum { LOST_S = 3 }; /* longer than an election */
+    struct run *r = w->r;
+    struct known_server k;
+    enum source_phase phase = run_source_phase(r);
+    bool is_lost = phase != SOURCE_STREAMING && phase != SOURCE_OFF && phase != SOURCE_REFUSED;
+    w->source_lost_at = !is_lost ? 0 : w->source_lost_at > 0 ? w->source_lost_at : clock_seconds();
+    if (is_lost && r->options.unattended && clock_seconds() >= w->source_lost_at + LOST_S &&
+        run_read_settings(r) && !strcmp(run_setting(r, "failover"), "auto") &&
+        known_server_read(r, w->known->server_id, &k) && k.candidate) {
+        read_only_free_connections(r, &w->server);
+    }
+}
+
 static void watch_one_server(struct run *r, const struct known_server *known)
 {
     struct watched w = {.r = r, .known = known};
@@ -194,6 +212,8 @@ static void watch_one_server(struct run *r, const struct known_server *known)
             watched_report(&w, attempt, state);
         }
         if (run_ok(r) && state != REPLICATION_UNREACHABLE) {
+            watched_make_room(&w);
+            run_recover(r, attempt, NULL);
             watched_move(&w);
             run_recover(r, attempt, NULL);
             watched_check_missed(&w);
