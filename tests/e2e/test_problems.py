@@ -415,7 +415,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     cluster = outputs.new_cluster()
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
-    ops(cluster, "prepare", "--auto", candidate.address)
+    ops(cluster, "prepare", "--auto", "--assume=read-only-config", candidate.address)
     cluster.wait_variable("failover", "^ready$")
 
     candidate.sql("CREATE DATABASE only_here")
@@ -434,7 +434,7 @@ def test_an_old_source_that_takes_writes(world, outputs):
     ops(cluster, "prepare", candidate.address)
     source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    ops(cluster, "promote", candidate.address)
+    ops(cluster, "promote", candidate.address, "--accept-data-loss=test")
     source.start("--read-only=OFF")
     assert outputs.expect("second_source", source.address, "holdfast source check")["severity"] == "critical"
     source.sql("SET GLOBAL read_only = ON")
@@ -463,7 +463,7 @@ def test_replicas_that_get_or_apply_nothing(world, outputs):
 @raises("procedure_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     cluster = outputs.new_cluster()
-    ops(cluster, "prepare", "--auto", candidate_of(world, cluster, protect(world, cluster)).address)
+    ops(cluster, "prepare", "--auto", "--assume=read-only-config", candidate_of(world, cluster, protect(world, cluster)).address)
     certificates = cluster.holdfast("member", "certificates").out
     ca = world.file("ca.pem", certificates)
     cluster.holdfast("source", "set", "ssl_mode=preferred", f"ssl_ca={ca}")

@@ -432,7 +432,7 @@ def test_a_replicas_backup_stays_usable_after_its_own_transaction_was_filled_in(
     replica.sql("FLUSH PRIVILEGES")
     spare = shop.spare(copy_of=replica, options=["--skip-replica-start"])
     point, _ = shop.order(2), shop.order()
-    shop.cluster.holdfast("source", "fill", replica.address, "--target-user", "ops", "--yes")
+    shop.cluster.holdfast("source", "fill", replica.address, "--target-user", "ops", "--assume=trusted-host")
     spare.refused("newer than the point", "--until-gtid", too_early, "--yes")
     spare.restore("--until-gtid", point, "--yes")
     assert orders(spare) == 4
