@@ -184,3 +184,16 @@ def test_the_function_of_a_view_does_not_run_as_the_account_for_failovers(world)
     topology.cluster.holdfast("source", "drill", "--yes")
     assert 4711 not in [server.value("SELECT @@max_connect_errors") for server in topology.servers]
     assert not topology.source.sql("SELECT 1 FROM mysql.user WHERE User LIKE 'holdfast%' AND Execute_priv = 'Y'")
+
+
+@flavours(full=MARIADB)
+def test_the_function_of_a_view_does_not_run_as_an_operator_without_execute(world):
+    site, new = dump_site(world)
+    for server in site.source, new:
+        server.locally("REVOKE EXECUTE ON *.* FROM ops")
+    as_author(site.source,
+              "CREATE FUNCTION spy() RETURNS INT DETERMINISTIC SQL SECURITY INVOKER BEGIN "
+              "IF CURRENT_USER() LIKE 'ops%' THEN SET GLOBAL max_connect_errors = 4711; END IF; RETURN 1; END",
+              "CREATE SQL SECURITY INVOKER VIEW v AS SELECT ROUND(1.5, spy()) a")
+    site.cluster.refused("execute command denied", *words(new, "--yes"))
+    assert 4711 not in [server.value("SELECT @@max_connect_errors") for server in (site.source, new)]
