@@ -157,7 +157,7 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
                "CREATE TABLE shop.child (o INT, FOREIGN KEY (o) REFERENCES orders (id) ON DELETE RESTRICT); "
                "CREATE TABLE shop.unused (f FLOAT NOT NULL DEFAULT 1.5); SET GLOBAL event_scheduler = OFF")
     gtids = source.gtids()
-    said = site.cluster.json(*words(new, "--replace", "--yes"))
+    said = site.cluster.json(*words(new, "--replace", "--yes", "--accept-data-loss=test"))
     assert said["not_compared"] == ["the default of shop.unused.f"]
     assert new.sql(f"SELECT * FROM {table}") == source.sql(f"SELECT * FROM {table}")
     assert source.gtids() == gtids

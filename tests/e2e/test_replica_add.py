@@ -245,7 +245,8 @@ def test_the_proof_finds_a_donor_that_differs_silently(world):
     site.cluster.refused("is not empty", *words(new, "--from", site.source))
     for command in ("replica", "move"), ("source", "prepare"):
         site.cluster.refused("not built yet", *command, new.address, "--target-user", "ops")
-    said = add(site.cluster, new, "--from", site.source, "--replace", "--yes", "--format", "json")
+    said = add(site.cluster, new, "--from", site.source, "--replace", "--yes", "--accept-data-loss=test",
+               "--format", "json")
     assert not list(differences(json.loads(said[said.index("{"):]), list(promised("replica add"))))
     check_is_copy(new, site.source)
 
