@@ -28,7 +28,7 @@ bool server_key_set(struct server_key *key, const char *fingerprint)
     if (!field || (!has_digest && strcmp(fingerprint, FINGERPRINT_NO_TLS) != 0)) {
         return false;
     }
-    strcpy(field, fingerprint);
+    snprintf(field, FINGERPRINT_SIZE, "%s", fingerprint);
     return true;
 }
 

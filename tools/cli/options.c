@@ -8,6 +8,7 @@
 
 #include <limits.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 
 /* TIMEOUT_MAX: seconds. EVENTS_MAX: most events that `log events` lists. RATE_MAX: MiB per
@@ -98,7 +99,8 @@ static int option_add_fact(struct cli *cli, const struct option_row *row, const 
         return report_usage("--%s: unknown fact '%s'; valid facts: " ALL_FACTS, row->name, value);
     }
     if (!strstr(assumed, word)) {
-        strcat(assumed, word);
+        size_t n = strlen(assumed);
+        snprintf(assumed + n, sizeof cli->options.run.assumed - n, "%s", word);
     }
     return OUTCOME_OK;
 }
