@@ -73,7 +73,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
         } else if (failures++ == a->n) {
             report_warn("the guard reaches no majority of the nodes: %s", a->error);
         }
-        run_recover(a->r, attempt, "the guard goes on");
+        run_recover(a->r, attempt, "the guard continues");
     } while (!local_process_has_ended(p, a->denied ? DENIED_MS : ASK_MS));
 }
 

@@ -30,7 +30,7 @@ void maintenance_say(const struct maintenance *m, const char *fmt, ...)
     out_text(&line, "", buf_cstr(&text), "\n");
     progress_clear();
     if (!m->json) {
-        (void)out_print(STDOUT_FILENO, &line, NULL); /* the work goes on without a reader */
+        (void)out_print(STDOUT_FILENO, &line, NULL); /* a closed pipe must not stop the work */
     }
 }
 

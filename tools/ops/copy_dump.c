@@ -355,6 +355,6 @@ bool dump_end_all(struct run *r, struct server *donor)
         run_say(r, "End the dump of holdfast replica add, which may hold up %s:", donor->name);
         server_change(r, donor, "KILL %s", rows_cell(&dumps, i, "ID"));
     }
-    run_recover(r, attempt, "a dump may go on");
+    run_recover(r, attempt, "a dump may still be running");
     return true;
 }

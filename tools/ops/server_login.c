@@ -33,7 +33,8 @@ struct login_target {
     char ca[512];
 };
 
-/* The result is valid until the next call. */
+/* Finds or adds the entry for an address. The next call may move the entries, and so invalidates
+ * the pointer. */
 static struct login_target *login_target(struct run *r, const struct env_addr *addr)
 {
     struct login_target added = {.tls_mode = TLS_PREFERRED};
