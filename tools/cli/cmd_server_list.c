@@ -2,6 +2,7 @@
 #include "tools/cli/cli.h"
 
 #include "tools/ops/known_servers.h"
+#include "tools/ops/missed.h"
 
 enum { FOR_PEOPLE = 7 }; /* columns in the table; the later ones are for the procedures */
 

@@ -19,6 +19,7 @@
 #include "tools/ops/difference.h"
 #include "tools/ops/events.h"
 #include "tools/ops/inspect.h"
+#include "tools/ops/missed.h"
 #include "tools/ops/own_id.h"
 #include "tools/ops/privileges.h"
 #include "tools/ops/read_only.h"
@@ -58,7 +59,7 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
     } else if (s->channels > 1) {
         run_fail(r, "%s replicates over several channels, so it has data that no donor has",
                  s->name);
-    } else if (s->filters || inspect_has_global_filters(r, s)) {
+    } else if (s->filters || missed_has_global_filters(r, s)) {
         run_fail(r, "%s has replication filters, so it would not stay equal to the source",
                  s->name);
     }

@@ -14,20 +14,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-void candidate_each(struct run *r, struct server_list named,
-                    void (*visit)(struct run *r, const char *address, void *arg), void *arg)
-{
-    for (size_t i = 0; i < named.n && run_ok(r); i++) {
-        visit(r, named.addresses[i], arg);
-    }
-    for (size_t i = 0; !named.n && i < r->n_servers && run_ok(r); i++) {
-        struct known_server k = r->servers[i]; /* visit() may read the list again */
-        if (k.candidate && k.address[0] && !known_server_is_source(r, &k)) {
-            visit(r, k.address, arg);
-        }
-    }
-}
-
 /* ---- one server ---- */
 
 static void candidate_measure(struct run *r, const struct inspection *in, struct candidate *c)
@@ -170,7 +156,7 @@ bool candidates_find(struct run *r, const struct candidate_options *options, boo
         r->connect_quickly = true; /* one dead candidate must not delay the others for long */
         run_say(r, "Compare the candidates:");
     }
-    candidate_each(r, options->named, candidate_rank, &k);
+    known_candidates_each(r, options->named, candidate_rank, &k);
     if (!list->n) {
         run_fail(
             r, "there is no candidate: %s",

@@ -36,8 +36,4 @@ void candidates_remove(struct candidates *list, size_t i, struct server *to);
 /* Do two candidates differ only in what they lack? Then the one that catches up first is better. */
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b);
 
-/* Calls visit() for each named server; if there is none, for each known candidate. */
-void candidate_each(struct run *r, struct server_list named,
-                    void (*visit)(struct run *r, const char *address, void *arg), void *arg);
-
 #endif

@@ -95,21 +95,6 @@ static void ask_waiting_commits(struct question *q)
     }
 }
 
-bool inspect_has_global_filters(struct run *r, struct server *s)
-{
-    if (s->flavour == FLAVOUR_MARIADB) {
-        return server_value(
-            r, s,
-            "SELECT CONCAT(@@replicate_do_db, @@replicate_ignore_db, @@replicate_do_table, @@replicate_ignore_table, @@replicate_wild_do_table, @@replicate_wild_ignore_table)")
-            [0];
-    }
-    return s->persists &&
-           server_value(
-               r, s,
-               "SELECT 1 FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> ''")
-               [0];
-}
-
 static void ask_replication(struct question *q)
 {
     const struct server *s = q->s;
@@ -120,7 +105,7 @@ static void ask_replication(struct question *q)
                                    : "with filters");
     }
     /* Filters of the configuration would also apply to a channel that a failover makes. */
-    if (!s->channels && inspect_has_global_filters(q->r, q->s)) {
+    if (!s->channels && missed_has_global_filters(q->r, q->s)) {
         found(q, "it has replication filters");
     }
     if (s->apply_failed && !channel_is_unreadable(s)) { /* a failover repairs a relay log */
@@ -296,26 +281,13 @@ static void ask_durability(struct question *q)
     }
 }
 
-bool inspect_may_have_crashed(struct run *r, struct server *s)
-{
-    struct known_server k = known_server_find(r, s->server_id);
-    return k.crashed || (k.checked_start && k.checked_start != server_start_time(r, s));
-}
-
-bool inspect_may_lack_rows(struct run *r, struct server *s)
-{
-    struct known_server k = known_server_find(r, s->server_id);
-    return s->flavour == FLAVOUR_MYSQL && (k.relaxed || server_is_relaxed(r, s)) &&
-           inspect_may_have_crashed(r, s);
-}
-
 void inspect_note_start(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     if (k.replaced_by || k.refusal[0] || k.unfinished & UNFINISHED_BUILD) {
         return; /* it will be compared */
     }
-    if (!inspect_may_have_crashed(r, s)) {
+    if (!missed_may_have_crashed(r, s)) {
         known_server_checked(r, s);
     } else if (!k.relaxed && server_is_relaxed(r, s)) {
         known_server_alter(r, s->server_id, "SET relaxed = 1");
@@ -325,7 +297,7 @@ void inspect_note_start(struct run *r, struct server *s)
 static void ask_restart(struct question *q)
 {
     bool is_unwatched = !q->known.checked_start && !q->known.gate;
-    if (inspect_may_lack_rows(q->r, q->s)) {
+    if (missed_may_lack_rows(q->r, q->s)) {
         found(
             q,
             "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast source rejoin %s compares it)",
@@ -336,7 +308,7 @@ static void ask_restart(struct question *q)
             q,
             "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may lack rows if it has crashed (holdfast source promote %s asks about that)",
             q->s->name);
-    } else if (inspect_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
+    } else if (missed_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
         found(
             q,
             "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast source rejoin %s compares them)",

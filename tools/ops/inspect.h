@@ -38,16 +38,9 @@ bool inspect_load(struct run *r, uint32_t server_id, struct inspection *in);
 /* Returns the transactions that this server has and the cluster lacks, except those that came from
  * the source; the caller frees them. */
 struct gtid_set *inspect_own_transactions(struct run *r, const struct server *s);
-/* Has it replication filters that would apply to a new channel? */
-bool inspect_has_global_filters(struct run *r, struct server *s);
-/* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.
- */
-bool inspect_may_have_crashed(struct run *r, struct server *s);
 /* Stores the start and the durability of a replica that is no candidate, because it may be promoted
  * all the same. A restart stays in doubt until `source prepare`, `rejoin` or `promote` judges it.
  */
 void inspect_note_start(struct run *r, struct server *s);
-/* May a crash have cost this MySQL server rows, although its GTIDs are complete? */
-bool inspect_may_lack_rows(struct run *r, struct server *s);
 
 #endif

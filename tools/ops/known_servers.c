@@ -6,7 +6,6 @@
 
 #include "protocol/admin/conditions.h"
 #include "protocol/base/mem.h"
-#include "tools/ops/missed.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -114,20 +113,6 @@ bool known_server_check_uuid(struct run *r, const struct server *s)
     return run_ok(r);
 }
 
-bool known_server_is_filtered(struct run *r, const struct server *s)
-{
-    if (known_server_find(r, s->server_id).filtered) {
-        return true;
-    }
-    /* Version 0.2 marked any server_id that a reader claimed, even 0 or that of a node. */
-    bool inherits = s->channels && s->source_id && known_server_find(r, s->source_id).filtered &&
-                    !missed_reads_from_node(r, s);
-    if (inherits && !server_is_source(r, s)) {
-        known_server_alter(r, s->server_id, "SET filtered = 1");
-    }
-    return inherits;
-}
-
 bool known_server_is_source(struct run *r, const struct known_server *k)
 {
     return k->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
@@ -193,4 +178,18 @@ bool known_server_checked(struct run *r, struct server *s)
                            k.starts);
     }
     return run_ok(r);
+}
+
+void known_candidates_each(struct run *r, struct server_list named,
+                           void (*visit)(struct run *r, const char *address, void *arg), void *arg)
+{
+    for (size_t i = 0; i < named.n && run_ok(r); i++) {
+        visit(r, named.addresses[i], arg);
+    }
+    for (size_t i = 0; !named.n && i < r->n_servers && run_ok(r); i++) {
+        struct known_server k = r->servers[i]; /* visit() may read the list again */
+        if (k.candidate && k.address[0] && !known_server_is_source(r, &k)) {
+            visit(r, k.address, arg);
+        }
+    }
 }

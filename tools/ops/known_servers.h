@@ -31,12 +31,6 @@ struct known_server known_server_find(const struct run *r, uint32_t server_id);
 const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s);
 /* Fails if there is such a server. */
 bool known_server_check_uuid(struct run *r, const struct server *s);
-/* Has the server, or its source, the mark of missed.h? Then it must be neither a candidate nor a
- * donor, and nothing is restored to it. The cluster does not see who reads from such a server, so
- * this also stores that. */
-bool known_server_is_filtered(struct run *r, const struct server *s);
-#define KNOWN_SERVER_FILTERED \
-    "it may lack changes, because it or a server above it has replicated only some tables, was set to skip changes or not to log them, or may have skipped those with its own server_id, or have come from a backup"
 /* Needs the status. The role does not tell this during a source change, or without protection. */
 bool known_server_is_source(struct run *r, const struct known_server *k);
 
@@ -53,5 +47,9 @@ void known_server_check_gate(struct run *r, struct server *s);
 /* Stores that the server is as it should be since its last start. Fails if it has passed its gate
  * again since r->servers was read. Stores its address if none is known. */
 bool known_server_checked(struct run *r, struct server *s);
+
+/* Calls visit() for each named server; if there is none, for each known candidate. */
+void known_candidates_each(struct run *r, struct server_list named,
+                           void (*visit)(struct run *r, const char *address, void *arg), void *arg);
 
 #endif

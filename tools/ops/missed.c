@@ -8,7 +8,6 @@
 #include "tools/ops/missed.h"
 
 #include "protocol/admin/node_id.h"
-#include "tools/ops/inspect.h"
 #include "tools/ops/nodes.h"
 #include "tools/ops/own_id.h"
 
@@ -17,6 +16,48 @@
 enum { CHAIN_MAX = 8 }; /* a longer chain is probably a ring */
 
 static enum missed missed_check_chain(struct run *r, struct server *s, unsigned depth);
+
+bool missed_is_marked(struct run *r, const struct server *s)
+{
+    if (known_server_find(r, s->server_id).filtered) {
+        return true;
+    }
+    /* Version 0.2 marked any server_id that a reader claimed, even 0 or that of a node. */
+    bool inherits = s->channels && s->source_id && known_server_find(r, s->source_id).filtered &&
+                    !missed_reads_from_node(r, s);
+    if (inherits && !server_is_source(r, s)) {
+        known_server_alter(r, s->server_id, "SET filtered = 1");
+    }
+    return inherits;
+}
+
+bool missed_has_global_filters(struct run *r, struct server *s)
+{
+    if (s->flavour == FLAVOUR_MARIADB) {
+        return server_value(
+            r, s,
+            "SELECT CONCAT(@@replicate_do_db, @@replicate_ignore_db, @@replicate_do_table, @@replicate_ignore_table, @@replicate_wild_do_table, @@replicate_wild_ignore_table)")
+            [0];
+    }
+    return s->persists &&
+           server_value(
+               r, s,
+               "SELECT 1 FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> ''")
+               [0];
+}
+
+bool missed_may_have_crashed(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    return k.crashed || (k.checked_start && k.checked_start != server_start_time(r, s));
+}
+
+bool missed_may_lack_rows(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    return s->flavour == FLAVOUR_MYSQL && (k.relaxed || server_is_relaxed(r, s)) &&
+           missed_may_have_crashed(r, s);
+}
 
 bool missed_has_cause(struct run *r, struct server *s)
 {
@@ -127,7 +168,7 @@ static bool missed_own_transactions(struct run *r, struct server *s)
 
 static enum missed missed_check_chain(struct run *r, struct server *s, unsigned depth)
 {
-    if (known_server_is_filtered(r, s)) {
+    if (missed_is_marked(r, s)) {
         return MISSED_MARKED;
     }
     if (missed_own_transactions(r, s)) {
@@ -201,7 +242,7 @@ static const char *missed_doubt_of_known(struct run *r, struct server *s)
     }
     /* A server that is not known may never have been a replica. */
     if (!k.filtered && (k.address[0] || s->channels) &&
-        (missed_has_cause(r, s) || inspect_has_global_filters(r, s))) {
+        (missed_has_cause(r, s) || missed_has_global_filters(r, s))) {
         known_server_alter(r, s->server_id, "SET filtered = 1");
         k.filtered = true;
     }
@@ -209,7 +250,7 @@ static const char *missed_doubt_of_known(struct run *r, struct server *s)
            : !k.address[0]                   ? NULL
            : k.unfinished & UNFINISHED_BUILD ? "holdfast replica add has not finished it"
            : k.refusal[0] && !k.replaced_by  ? "it was refused; holdfast server list says why"
-           : inspect_may_lack_rows(r, s)
+           : missed_may_lack_rows(r, s)
                ? "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows"
                : NULL;
 }

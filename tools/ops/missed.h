@@ -51,4 +51,18 @@ bool missed_has_cause(struct run *r, struct server *s);
 /* Is the source to which the server has last connected a node of this cluster? */
 bool missed_reads_from_node(struct run *r, const struct server *s);
 
+/* Has the server, or its source, the mark of missed.h? Then it must be neither a candidate nor a
+ * donor, and nothing is restored to it. The cluster does not see who reads from such a server, so
+ * this also stores that. */
+bool missed_is_marked(struct run *r, const struct server *s);
+#define KNOWN_SERVER_FILTERED \
+    "it may lack changes, because it or a server above it has replicated only some tables, was set to skip changes or not to log them, or may have skipped those with its own server_id, or have come from a backup"
+/* Has it replication filters that would apply to a new channel? */
+bool missed_has_global_filters(struct run *r, struct server *s);
+/* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.
+ */
+bool missed_may_have_crashed(struct run *r, struct server *s);
+/* May a crash have cost this MySQL server rows, although its GTIDs are complete? */
+bool missed_may_lack_rows(struct run *r, struct server *s);
+
 #endif

@@ -222,14 +222,14 @@ static void prepare_run(struct run *r, struct preparation *p)
     prepare_check_cluster(r, p);
     p->named = true;
     if (options->named.n) {
-        candidate_each(r, options->named, prepare_add, p);
+        known_candidates_each(r, options->named, prepare_add, p);
     }
     p->named = false;
     if (run_ok(r)) {
         prepare_add(r, run_status(r, STATUS_source), p);
     }
     if (options->automatic || options->start_read_only) { /* that concerns all candidates */
-        candidate_each(r, (struct server_list){.n = 0}, prepare_add, p);
+        known_candidates_each(r, (struct server_list){.n = 0}, prepare_add, p);
     }
     if (p->refusals.len) {
         run_fail(r, "%s", buf_cstr(&p->refusals));

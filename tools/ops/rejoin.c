@@ -14,7 +14,7 @@
 #include "tools/ops/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/ops/candidate.h"
+#include "tools/ops/known_servers.h"
 #include "tools/ops/channel_repair.h"
 #include "tools/ops/compare.h"
 #include "tools/ops/difference.h"
@@ -185,13 +185,13 @@ static void rejoin_choose_scope(struct rejoining *j)
     } else if (j->options->no_checksum) {
         j->scope = COMPARE_NOTHING;
     } else if (j->is_filtered || j->known.unfinished & UNFINISHED_BUILD ||
-               inspect_may_lack_rows(r, j->s)) {
+               missed_may_lack_rows(r, j->s)) {
         j->scope = COMPARE_ALL;
     } else if (j->known.replaced_by) { /* the cluster may have forgotten so old a change */
         j->scope = change ? compare_scope_after(change) : COMPARE_ALL;
     }
     /* Without a gate, a crash may be older than the cluster's first check of the server. */
-    bool may_have_crashed = inspect_may_have_crashed(r, j->s) ||
+    bool may_have_crashed = missed_may_have_crashed(r, j->s) ||
                             (!j->known.gate && !r->options.unattended);
     if (!j->options->no_checksum && j->scope == COMPARE_NOTHING &&
         (may_have_crashed || j->known.refusal[0]) && compare_has_unsafe_tables(r, j->s)) {
@@ -275,7 +275,7 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
     if (rewound) {
         struct server_list replicas = {j->options->named.addresses + 1, j->options->named.n - 1};
         r->connect_quickly = true;
-        candidate_each(r, replicas, rejoin_check_replica, s);
+        known_candidates_each(r, replicas, rejoin_check_replica, s);
     }
     json_close(&r->json, ']');
     if (!keeps_source) {
