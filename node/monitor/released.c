@@ -1,5 +1,5 @@
 /* released.c: a node remembers a `holdfast source release` that ran without a majority, until the
- * cluster has stored it. tools/ops/release_mark.h tells the whole story.
+ * cluster has stored it. tools/inspect/release_mark.h tells the whole story.
  *
  * Happy path: the node writes the source's server_id to a file, and sends it with its reports. The
  * next leader stores the condition `released` for that server. The node then removes the file.

@@ -4,8 +4,8 @@
  * Pure: it makes statements and takes answers. Call checks_begin. Then, as long as checks_query
  * returns a statement, send it and give its answer to checks_answer.
  *
- * The monitor checks the source with it, and tools/ops/inspect.c the candidates. Nothing has to be
- * freed. */
+ * The monitor checks the source with it, and tools/inspect/inspect.c the candidates. Nothing has to
+ * be freed. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_CHECKS_H
 #define HOLDFAST_PROTOCOL_ADMIN_CHECKS_H
 

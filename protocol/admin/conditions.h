@@ -4,8 +4,8 @@
  * The column `asked` says how a condition is checked:
  * - SETTING: with the statement in protocol/admin/checks.c. That needs only the cluster's own
  *   account, so the leader checks the source all the time.
- * - ADMIN: by the function ask_NAME in tools/ops/inspect.c, with an administrator's account. The
- *   cluster stores what was found (raft/state/servers.h), so it is known when the server is dead.
+ * - ADMIN: by the function ask_NAME in tools/inspect/inspect.c, with an administrator's account.
+ * The cluster stores what was found (raft/state/servers.h), so it is known when the server is dead.
  *
  * CONTRIBUTING.md says how to add a condition. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_CONDITIONS_H

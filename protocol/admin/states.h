@@ -82,7 +82,7 @@ enum unfinished_work {
 };
 
 /* The higher bits of the same field: what a replica may forget about its channel in a power cut
- * (tools/ops/channel_repair.c). Version 0.2 keeps them, but could not read a new field. */
+ * (tools/db/channel_repair.c). Version 0.2 keeps them, but could not read a new field. */
 enum channel_note {
     CHANNEL_IS_STANDARD = 128, /* it reads from a node, with the options that Holdfast sets */
     CHANNEL_IS_STOPPED = 256,  /* an operator has stopped a thread */

@@ -2,7 +2,7 @@
  * code says "handover", because many other things are changes too.
  *
  * A program outside of the node, the runner, sends the statements to the database servers
- * (tools/ops/run.h). The runner records each step here. So another runner can finish or undo
+ * (tools/run/run.h). The runner records each step here. So another runner can finish or undo
  * the handover if the first one dies.
  *
  * The steps also decide which server the cluster follows. The step CLOSED fixes the end of the old

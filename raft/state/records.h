@@ -56,10 +56,10 @@ struct record_server {
     /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
     char accepted[256];
     /* MariaDB: transactions with its own server_id that its binlog lacks, and whose rows a
-     * comparison has found there (tools/ops/own_id.h) */
+     * comparison has found there (tools/db/own_server_id.h) */
     char compared[256];
-    /* It may have GTIDs without their rows: see tools/ops/missed.h. That stays true until all its
-     * tables have been compared, or it is rebuilt. */
+    /* It may have GTIDs without their rows: see tools/db/missing_rows.h. That stays true until all
+     * its tables have been compared, or it is rebuilt. */
     bool filtered;
 
     /* When the server had started that a procedure last opened or checked, in seconds since 1970
@@ -96,7 +96,7 @@ struct record_condition {
 /* Which scheduled events run on the source. A replica cannot tell: it has them all disabled. */
 struct record_events {
     bool scheduler;  /* event_scheduler is ON */
-    char list[4096]; /* only tools/ops/events.c understands it */
+    char list[4096]; /* only tools/db/scheduled_events.c understands it */
 };
 
 /* A variable that says how the source writes its binlog: see node/monitor/source_variables.h. */

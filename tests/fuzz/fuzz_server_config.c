@@ -7,7 +7,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/scratch_dir.h"
 #include "tools/client/input.h"
-#include "tools/ops/server_config.h"
+#include "tools/db/server_config.h"
 
 enum { WORDS_MAX = 32, TEXT_MAX = 16 << 20 };
 

@@ -3,7 +3,7 @@
  *
  * There is one thread, and one struct cli for the whole run of main(). A command checks its
  * arguments, asks for secrets, sends SQL to a node, and builds its output in `out`. main() writes
- * the output. Commands that log in to database servers only call a procedure of tools/ops.
+ * the output. Commands that log in to database servers only call a procedure.
  *
  * Commands return an enum outcome, and have reported the reason of a failure. docs/json.md is the
  * contract for their output with --format=json. */
@@ -21,7 +21,13 @@
 #include "tools/log/find.h"
 #include "tools/log/show.h"
 #include "tools/machine/setup.h"
-#include "tools/ops/procedures.h"
+#include "tools/account/failover_account.h"
+#include "tools/clone/add.h"
+#include "tools/failover/procedures.h"
+#include "tools/gate/rewind.h"
+#include "tools/inspect/procedures.h"
+#include "tools/replica/procedures.h"
+#include "tools/source/procedures.h"
 #include "tools/restore/restore.h"
 #include "tools/tap/tap.h"
 #include "tools/undo/undo.h"

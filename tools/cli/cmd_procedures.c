@@ -1,4 +1,4 @@
-/* cmd_procedures.c: the commands that run a procedure of tools/ops or tools/gate. Each checks its
+/* cmd_procedures.c: the commands that run a procedure. Each checks its
  * arguments, and gives the procedure its options.
  *
  * A node that starts such a command (node/jobs.c) learns from the exit status whether it has
@@ -111,7 +111,7 @@ int cmd_source_prepare(struct cli *cli)
             r,
             "source prepare: name the servers. To check the present ones: holdfast server check");
     } else if (options->remove && (options->automatic || options->start_read_only ||
-                                   options->has_priority || options->accept_own)) {
+                                   options->has_priority || options->allow_errant)) {
         run_fail_usage(
             r, "source prepare --remove: no other option of this command can be given with it");
     } else if (options->remove) {

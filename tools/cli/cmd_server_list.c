@@ -1,8 +1,8 @@
 /* cmd_server_list.c: `holdfast server list`: the database servers that the cluster knows. */
 #include "tools/cli/cli.h"
 
-#include "tools/ops/known_servers.h"
-#include "tools/ops/missed.h"
+#include "tools/run/known_servers.h"
+#include "tools/db/missing_rows.h"
 
 enum { FOR_PEOPLE = 7 }; /* columns in the table; the later ones are for the procedures */
 

@@ -4,7 +4,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/log/when.h"
-#include "tools/ops/consent.h"
+#include "tools/run/consent.h"
 
 #include <limits.h>
 #include <stddef.h>
@@ -391,11 +391,11 @@ const struct option_row OPTIONS[] = {
      "of equally fit servers, take the one with the highest priority, then the least lag", PROMOTE,
      "", FLAG(options.promote.candidate.best)},
     {0, "accept-own", NULL, "accept transactions that only HOST has", SWITCH, "",
-     FLAG(options.switchover.accept_own)},
+     FLAG(options.switchover.allow_errant)},
     {0, "accept-own", NULL, "accept transactions that only HOST has", PROMOTE, "",
-     FLAG(options.promote.candidate.accept_own)},
+     FLAG(options.promote.candidate.allow_errant)},
     {0, "accept-own", NULL, "accept transactions that only HOST has", PREPARE, "",
-     FLAG(options.prepare.accept_own)},
+     FLAG(options.prepare.allow_errant)},
     {0, "force", NULL, "promote although the source answers", PROMOTE, "",
      FLAG(options.promote.force)},
     {0, "auto", NULL, "let the cluster fail over to one of them by itself", PREPARE, "",

@@ -21,7 +21,7 @@
 #include "protocol/base/mem.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/start.h"
-#include "tools/ops/procedures.h"
+#include "tools/gate/rewind.h"
 
 #include <inttypes.h>
 #include <stdio.h>

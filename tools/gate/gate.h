@@ -10,7 +10,7 @@
  *     enrol.c      gets the account on the nodes with a token; node_list.c knows the nodes
  *     open.c       the way out if no node answers
  *
- * They are procedures (tools/ops/run.h): the caller does run_begin before and run_end after. It
+ * They are procedures (tools/run/run.h): the caller does run_begin before and run_end after. It
  * also does local_server_enter, except for gate_wrap and the installation, which need root. */
 #ifndef HOLDFAST_TOOLS_GATE_GATE_H
 #define HOLDFAST_TOOLS_GATE_GATE_H

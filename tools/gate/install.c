@@ -19,7 +19,7 @@
 #include "tools/gate/enrol.h"
 #include "tools/gate/start.h"
 #include "tools/gate/systemd.h"
-#include "tools/ops/read_only.h"
+#include "tools/db/read_only.h"
 
 #include <errno.h>
 #include <glob.h>

@@ -9,8 +9,8 @@
 #include "tools/gate/gate.h"
 
 #include "tools/gate/ask.h"
-#include "tools/ops/read_only.h"
-#include "tools/ops/semi_sync.h"
+#include "tools/db/read_only.h"
+#include "tools/db/semi_sync.h"
 
 enum {
     SILENCE_S = 2,    /* give up on the cluster if it has not answered for this time */

@@ -8,7 +8,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
 #include "tools/client/input.h"
-#include "tools/ops/release_mark.h"
+#include "tools/inspect/release_mark.h"
 
 #include <errno.h>
 #include <fcntl.h>

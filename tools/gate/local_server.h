@@ -13,8 +13,8 @@
 #define HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
 
 #include "protocol/admin/token.h"
-#include "tools/ops/server.h"
-#include "tools/ops/server_config.h"
+#include "tools/run/server.h"
+#include "tools/db/server_config.h"
 
 #include <sys/types.h>
 

@@ -9,8 +9,8 @@
 
 #include "tools/gate/ask.h"
 #include "tools/gate/start.h"
-#include "tools/ops/consent.h"
-#include "tools/ops/semi_sync.h"
+#include "tools/run/consent.h"
+#include "tools/db/semi_sync.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -18,7 +18,7 @@
 #include "protocol/base/mem.h"
 #include "tools/log/find.h"
 #include "tools/log/names.h"
-#include "tools/ops/missed.h"
+#include "tools/db/missing_rows.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -236,10 +236,10 @@ static bool point_check_backup(struct restore *x)
     LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
     LOCAL_GTIDS(own) = gtid_set_copy(x->backup);
     (void)gtid_set_keep_related(related, x->r->held);
-    LOCAL_GTIDS(imported) = missed_imported(x->r); /* in no file, so never after the point */
+    LOCAL_GTIDS(imported) = missing_rows_imported(x->r); /* in no file, so never after the point */
     (void)gtid_set_subtract(imported, x->point.gtids);
     (void)gtid_set_subtract(related, imported);
-    if (missed_put_imported(x->r, &x->server, &text)) {
+    if (missing_rows_put_imported(x->r, &x->server, &text)) {
         report_warn("%s %s. If the point is after that import, its data will be missing",
                     x->server.name, buf_cstr(&text));
         buf_reset(&text);

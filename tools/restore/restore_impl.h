@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 
 #include "tools/log/reader.h"
-#include "tools/ops/server.h"
+#include "tools/run/server.h"
 #include "tools/restore/restore.h"
 
 #include <limits.h>

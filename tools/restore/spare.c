@@ -6,9 +6,9 @@
  * for MySQL's filters, which only a channel shows. */
 #include "tools/restore/restore_impl.h"
 
-#include "tools/ops/known_servers.h"
-#include "tools/ops/missed.h"
-#include "tools/ops/own_id.h"
+#include "tools/run/known_servers.h"
+#include "tools/db/missing_rows.h"
+#include "tools/db/own_server_id.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -36,7 +36,7 @@ bool spare_check_unknown(struct restore *x)
             "%s is the cluster's %s %s, or has its identity. A restore needs a spare server.\n" IF_A_COPY
             ".\nTo make the cluster forget that server: holdfast source prepare --remove %s",
             s->name, same->candidate ? "candidate" : "known server", same->address, same->address);
-    } else if (missed_is_marked(r, s)) {
+    } else if (missing_rows_is_marked(r, s)) {
         run_fail(r,
                  "%s cannot be restored to: " KNOWN_SERVER_FILTERED
                  ".\nIf it was loaded from a complete backup since, give it another server_id",

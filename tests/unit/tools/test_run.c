@@ -1,5 +1,5 @@
 /* test_run.c: the sticky errors of a procedure. */
-#include "tools/ops/run.h"
+#include "tools/run/run.h"
 
 #include "tests/unit/unit.h"
 

@@ -1,0 +1,16 @@
+/* add.h: `holdfast replica add` builds a replica from a copy of another server. The caller does
+ * run_begin before and run_end after a procedure (tools/run/run.h). */
+#ifndef HOLDFAST_TOOLS_CLONE_ADD_H
+#define HOLDFAST_TOOLS_CLONE_ADD_H
+
+#include "tools/run/server.h"
+
+struct add_options {
+    char *address;
+    const char *donor; /* NULL: choose one */
+    bool replace, no_checksum;
+};
+
+void add_replica(struct run *r, const struct add_options *options);
+
+#endif

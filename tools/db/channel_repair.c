@@ -1,0 +1,376 @@
+/* channel_repair.c: see channel_repair.h. By default a server syncs neither its relay log nor, on
+ * MariaDB, master.info and relay-log.info. Its executed GTIDs are crash-safe, however.
+ *
+ * Happy path: RESET REPLICA deletes the damaged files, and the server fetches the transactions
+ * again by GTID. Without ALL, that statement keeps the address, the account and the filters. It
+ * drops the delay, so the cluster stores the delay first.
+ *
+ * Failure modes:
+ * - The server has lost its info files. The cluster's notes (enum channel_note) have the delay, and
+ *   say whether replica_follow_node would create the same channel again.
+ * - The relay log may have the last copy of a transaction. Nothing is changed.
+ * - This process dies. UNFINISHED_RESTART tells the next one to set the delay and start the
+ *   channel.
+ * - A new password has reached only the nodes, or only the server. Both get another one. */
+#include "tools/db/channel_repair.h"
+
+#include "protocol/admin/node_id.h"
+#include "protocol/base/mem.h"
+#include "tools/run/consent.h"
+#include "tools/run/known_servers.h"
+#include "tools/db/missing_rows.h"
+#include "tools/db/replication.h"
+
+#include <signal.h>
+#include <string.h>
+
+enum { CHANGE_S = 60 }; /* timeout of the statements between STOP and START, which write to disk */
+
+/* Error numbers of the servers. Since 8.0, MySQL's replica status has numbers of its own. */
+enum {
+    ACCESS_DENIED = 1045,
+    NOT_CONFIGURED = 1200,
+    MASTER_INFO = 1201,
+    RELAY_LOG_INIT = 1380,
+    RELAY_LOG_READ = 1594,
+    CONNECTION_METADATA_INIT = 1871,
+    APPLIER_METADATA_INIT = 1872,
+    STATUS_FATAL = 13117,
+    STATUS_RELAY_LOG_READ = 13121,
+    STATUS_APPLIER_METADATA_INIT = 13124
+};
+
+/* ---- what the cluster remembers ---- */
+
+/* Needs no majority, because `compensate` has to work without one. */
+static struct known_server channel_record(struct run *r, const struct server *s)
+{
+    struct known_server k = {.server_id = s->server_id};
+    known_server_read_local(r, s->server_id, &k);
+    return k;
+}
+
+static uint32_t channel_delay_note(unsigned long seconds)
+{
+    const uint32_t most = UINT32_MAX / CHANNEL_DELAY_UNIT;
+    return (seconds < most ? (uint32_t)seconds : most) * CHANNEL_DELAY_UNIT;
+}
+
+static bool channel_has_our_account(const struct server *s)
+{
+    char user[32];
+    replica_account_name(s, user);
+    return !strcmp(user, s->source_user);
+}
+
+/* Returns the notes that describe an undamaged channel now. */
+static uint32_t channel_notes(const struct server *s, const struct known_server *k)
+{
+    if (!s->channels) {
+        return 0;
+    }
+    bool is_on_node = s->source_id ? s->source_id - NODE_SERVER_ID_FIRST < NODE_SERVER_IDS
+                                   : (k->unfinished & CHANNEL_IS_STANDARD) != 0;
+    bool is_standard = is_on_node && channel_has_our_account(s) && s->by_gtid && !s->has_ca &&
+                       !s->filters_ids;
+    bool is_stopped = s->has_until || (!s->applies && !s->sql_errno) ||
+                      (!s->receives && !s->io_errno);
+    return channel_delay_note(s->delay) | (is_standard ? CHANNEL_IS_STANDARD : 0) |
+           (is_stopped && !k->interrupted ? CHANNEL_IS_STOPPED : 0);
+}
+
+bool channel_begin_change(struct run *r, struct server *s)
+{
+    return known_server_mark(r, s->server_id, UNFINISHED_RESTART | channel_delay_note(s->delay),
+                             CHANNEL_NOTES & ~(uint32_t)CHANNEL_IS_STANDARD);
+}
+
+bool channel_end_change(struct run *r, struct server *s, uint32_t notes)
+{
+    s->has_lost_channel = false;
+    if (notes || channel_record(r, s).unfinished & UNFINISHED_RESTART) {
+        known_server_mark(r, s->server_id, notes, UNFINISHED_RESTART | CHANNEL_IS_STOPPED);
+    }
+    return run_ok(r);
+}
+
+/* ---- is it damaged? ---- */
+
+bool channel_is_unreadable(const struct server *s)
+{
+    unsigned e = s->sql_errno;
+    return s->apply_failed && !s->has_named_channel &&
+           (e == RELAY_LOG_READ || e == APPLIER_METADATA_INIT || e == STATUS_FATAL ||
+            e == STATUS_RELAY_LOG_READ || e == STATUS_APPLIER_METADATA_INIT);
+}
+
+/* A server that could not open these files at its start shows no error. Its channel looks stopped,
+ * or is missing if MariaDB's master.info is empty. */
+static bool channel_may_not_open(const struct server *s)
+{
+    return !s->channel_opens && !s->has_named_channel &&
+           (s->channels ? !s->source_id : s->flavour == FLAVOUR_MARIADB);
+}
+
+static bool channel_is_damaged(struct run *r, struct server *s)
+{
+    if (!run_ok(r) || channel_is_unreadable(s)) {
+        return run_ok(r);
+    }
+    if (!channel_may_not_open(s) || r->options.dry_run) {
+        return false;
+    }
+    struct attempt attempt = run_attempt(r);
+    /* Only START returns the error number. Do not try it if the relay log is open. */
+    if (s->channels && server_ask(r, s, "SHOW RELAYLOG EVENTS LIMIT 1") && r->rows.nrows) {
+        s->channel_opens = true;
+        return false;
+    }
+    if (s->conn && r->failure.number) { /* the account may lack the privilege */
+        run_recover(r, attempt, NULL);
+    }
+    if (server_ask(r, s, "START %s IO_THREAD", server_replica_word(s))) {
+        s->channel_opens = server_ask(r, s, "STOP %s IO_THREAD", server_replica_word(s));
+        return false;
+    }
+    unsigned e = r->failure.number;
+    bool is_damaged = e == MASTER_INFO || e == RELAY_LOG_INIT || e == CONNECTION_METADATA_INIT ||
+                      e == APPLIER_METADATA_INIT;
+    s->channel_opens = e == NOT_CONFIGURED;
+    if (is_damaged || s->channel_opens) {
+        run_recover(r, attempt, NULL);
+    }
+    return is_damaged;
+}
+
+bool channel_is_broken(struct run *r, struct server *s)
+{
+    return channel_is_damaged(r, s) ||
+           (!s->channels && channel_record(r, s).unfinished & UNFINISHED_RESTART);
+}
+
+/* ---- may the relay log be deleted? ---- */
+
+static bool channel_reads_from_node(struct run *r, const struct server *s, uint32_t notes)
+{
+    struct nodes nodes;
+    if (!s->channels) {
+        return notes & CHANNEL_IS_STANDARD;
+    }
+    /* With --via, the address is not one that a node advertises. */
+    return s->by_gtid &&
+           ((nodes_read(r, s, &nodes) && nodes_find(&nodes, s->source)) ||
+            (s->source_id ? missing_rows_reads_from_node(r, s)
+                          : notes & CHANNEL_IS_STANDARD && channel_has_our_account(s)));
+}
+
+/* Can the nodes, with their archive, serve everything that the server has not executed? */
+static bool channel_can_refetch(struct run *r, const struct server *s)
+{
+    LOCAL_GTIDS(purged) = replica_purged_on_nodes(r);
+    struct gtid gone, applied;
+    bool newest;
+    if (s->flavour == FLAVOUR_MYSQL) {
+        return gtid_set_subset(purged, s->has);
+    }
+    /* MariaDB continues at gtid_slave_pos. After a crash its binlog may be ahead of that. */
+    for (size_t at = 0; gtid_set_next(purged, &at, &gone, &newest);) {
+        if (newest &&
+            !(gtid_set_newest(s->applied, gone.domain, &applied) && applied.gno >= gone.gno)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool channel_check_reset(struct run *r, const struct server *s, uint32_t notes)
+{
+    if (!channel_can_refetch(r, s)) {
+        run_fail(
+            r,
+            "the replication files of %s are damaged, and the cluster has purged transactions that it has not applied. Rebuild it: holdfast replica add %s --replace",
+            s->name, s->name);
+    }
+    if (!run_ok(r) || channel_reads_from_node(r, s, notes)) {
+        return run_ok(r);
+    }
+    return consent_loss(
+        r,
+        "the replication files of %s are damaged, and %s. holdfast source rejoin %s resets them, but its relay log may have transactions that the cluster lacks",
+        s->name,
+        s->channels
+            ? "it does not read from a node by GTID"
+            : "its source, account, TLS options and filters by server or domain id are lost",
+        s->name);
+}
+
+/* ---- changes ---- */
+
+static bool channel_set(struct run *r, struct server *s, const char *options, const char *shown)
+{
+    const char *change = s->replica_words ? "CHANGE REPLICATION SOURCE TO" : "CHANGE MASTER TO";
+    LOCAL_SECRET(sql, RUN_TEXT_MAX);
+    LOCAL_STR(sql_shown) = mem_printf("%s %s", change, shown);
+    buf_printf(&sql, "%s %s", change, options);
+    return server_change_secret(r, s, buf_cstr(&sql), sql_shown);
+}
+
+bool channel_reset_if_damaged(struct run *r, struct server *s)
+{
+    struct known_server k = channel_record(r, s);
+    bool is_damaged = channel_is_damaged(r, s);
+    /* A former source or a new copy has no channel, and no relay log that is worth keeping. */
+    bool was_replica = s->channels || !(k.replaced_by || k.unfinished & UNFINISHED_BUILD);
+    bool is_resumed = was_replica && k.unfinished & UNFINISHED_RESTART;
+    if (!(is_damaged || is_resumed) ||
+        (is_damaged && was_replica && !channel_check_reset(r, s, k.unfinished))) {
+        return run_ok(r);
+    }
+    bool has_lost_delay = was_replica && !s->delay && (is_resumed || !s->has_relay_position);
+    s->delay = has_lost_delay ? k.unfinished / CHANNEL_DELAY_UNIT : s->delay;
+    s->has_lost_channel = was_replica && !s->channels;
+    if (is_damaged) {
+        run_say(r, "The relay log or the info files of %s are damaged:", s->name);
+        /* This needs a majority. An operator can do without it if nothing has to be remembered. */
+        if (r->options.unattended || s->delay || s->has_lost_channel) {
+            channel_begin_change(r, s);
+        }
+        replica_stop(r, s);
+        s->channel_opens = server_change(r, s, "RESET %s", server_replica_word(s));
+        s->apply_failed = s->receives = false;
+        gtid_set_free(s->received);
+        s->received = NULL;
+    }
+    if (s->delay && (is_damaged || has_lost_delay)) {
+        LOCAL_STR(delay) = mem_printf("%s_DELAY=%lu", s->replica_words ? "SOURCE" : "MASTER",
+                                      s->delay);
+        if (s->receives || s->applies) {
+            replica_stop(r, s);
+        }
+        channel_set(r, s, delay, delay);
+    }
+    return run_ok(r);
+}
+
+static void channel_restart(struct run *r, struct server *s, const char *options, const char *shown)
+{
+    bool stops_both = options && s->flavour == FLAVOUR_MARIADB;
+    LOCAL_GTIDS(unapplied) = replica_unapplied(s);
+    sigset_t all, before;
+    /* MariaDB changes options only while both threads are stopped, and deletes its relay log. */
+    if (stops_both && !(channel_can_refetch(r, s) && gtid_set_subset(unapplied, r->held))) {
+        run_fail(
+            r,
+            "its relay log would be deleted, and the nodes lack transactions that it has not applied yet");
+    }
+    if (!channel_begin_change(r, s)) {
+        return;
+    }
+    const char *thread = stops_both ? "" : " IO_THREAD";
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, &before);
+    r->must_finish = true;
+    s->extra_time = CHANGE_S;
+    struct attempt attempt = run_attempt(r);
+    server_change(r, s, "STOP %s%s", server_replica_word(s), thread);
+    if (options) {
+        channel_set(r, s, options, shown);
+    }
+    struct failure failure = r->failure;
+    run_recover(r, attempt, NULL);
+    /* A source change ends our connection when it takes the server. Then the server is its own. */
+    if (s->conn || (server_reconnect(r, s) && !server_is_claimed(r, s))) {
+        server_change(r, s, "START %s%s", server_replica_word(s), thread);
+        channel_end_change(r, s, 0);
+    }
+    r->failure = run_ok(r) ? failure : r->failure;
+    s->extra_time = 0;
+    r->must_finish = false;
+    sigprocmask(SIG_SETMASK, &before, NULL);
+}
+
+void channel_restart_receiver(struct run *r, struct server *s, const char *options)
+{
+    channel_restart(r, s, options, options);
+}
+
+/* ---- the leader's part ---- */
+
+static bool channel_has_wrong_password(struct run *r, const struct server *s, uint32_t notes)
+{
+    return s->applies && !s->connected && !s->has_until && s->io_errno == ACCESS_DENIED &&
+           channel_has_our_account(s) && channel_reads_from_node(r, s, notes);
+}
+
+/* This fails if an operator has dropped the account, and grants nothing. */
+static void channel_renew_password(struct run *r, struct server *s)
+{
+    const char *option = s->replica_words ? "SOURCE_PASSWORD" : "MASTER_PASSWORD";
+    char password[64] = "";
+    LOCAL_SECRET(options, RUN_TEXT_MAX);
+    LOCAL_STR(shown) = mem_printf("%s='...'", option);
+    run_say(r, "The nodes refuse the password of %s:", s->name);
+    replica_make_password(r, password);
+    replica_set_password_on_nodes(r, s, s->source_user, password);
+    buf_printf(&options, "%s='%s'", option, password);
+    explicit_bzero(password, sizeof password);
+    channel_restart(r, s, buf_cstr(&options), shown);
+}
+
+/* Other commands are responsible for these servers. */
+static bool channel_is_off_limits(const struct server *s, const struct known_server *k)
+{
+    return s->has_named_channel || k->role == SERVER_SOURCE || k->replaced_by || k->refusal[0] ||
+           k->unfinished & (UNFINISHED_BUILD | UNFINISHED_MOVE);
+}
+
+/* Older servers have no variable for skip-slave-start. */
+static bool channel_must_stay_stopped(struct run *r, struct server *s, uint32_t notes)
+{
+    return notes & CHANNEL_IS_STOPPED || (s->channels && s->has_until) ||
+           (!s->channel_opens &&
+            server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'skip\\_%%\\_start'") &&
+            value_is_yes(rows_cell(&r->rows, 0, "Value")));
+}
+
+bool channel_needs_attention(struct run *r, struct server *s)
+{
+    struct known_server k = channel_record(r, s);
+    return run_ok(r) && !channel_is_off_limits(s, &k) &&
+           (k.unfinished & UNFINISHED_RESTART || channel_is_unreadable(s) ||
+            channel_may_not_open(s) || channel_has_wrong_password(r, s, k.unfinished) ||
+            channel_notes(s, &k) != (k.unfinished & CHANNEL_NOTES));
+}
+
+bool channel_repair(struct run *r, struct server *s)
+{
+    struct known_server k;
+    if (!known_server_read(r, s->server_id, &k) || channel_is_off_limits(s, &k)) {
+        return false;
+    }
+    /* A writable server without a channel may have been promoted manually since. */
+    bool is_resumed = k.unfinished & UNFINISHED_RESTART &&
+                      (s->channels ? s->by_gtid : s->read_only);
+    if (is_resumed || channel_is_damaged(r, s)) {
+        if (!is_resumed && channel_must_stay_stopped(r, s, k.unfinished)) {
+            return run_fail(
+                r,
+                "the replication files of %s are damaged, but its replication was stopped on purpose. To repair and start it: holdfast source rejoin %s",
+                s->name, s->name);
+        }
+        if (s->channels) {
+            channel_reset_if_damaged(r, s);
+            replica_start(r, s);
+            channel_end_change(r, s, 0);
+        } else if (run_read_cluster(r) && server_find_plugin(r, s)) {
+            replica_follow_node(r, s);
+        }
+    } else if (channel_has_wrong_password(r, s, k.unfinished)) {
+        channel_renew_password(r, s);
+    } else {
+        known_server_mark(r, s->server_id, channel_notes(s, &k),
+                          CHANNEL_NOTES | UNFINISHED_RESTART);
+        return false;
+    }
+    return server_look(r, s);
+}

@@ -1,0 +1,69 @@
+/* missing_rows.h: detects replicas whose data may differ from the source's although their GTIDs
+ * match.
+ *
+ * The causes, on the replica itself or on a server upstream of it:
+ * - a replication filter, or a setting such as replica_skip_errors
+ * - an account that is limited to some tables
+ * - events that were skipped because they had the server's own server_id (own_server_id.h)
+ * - an upstream server that leaves changes out of its binlog
+ * - a backup that was restored while newer binlog files stayed in place
+ *
+ * Removing the cause does not repair the data. So the server is marked `filtered` until all its
+ * tables have been compared, or it has been rebuilt. */
+#ifndef HOLDFAST_TOOLS_DB_MISSING_ROWS_H
+#define HOLDFAST_TOOLS_DB_MISSING_ROWS_H
+
+#include "tools/run/known_servers.h"
+
+enum missing_rows {
+    MISSING_ROWS_NOTHING,
+    MISSING_ROWS_UNKNOWN, /* a server above it is not known to the cluster, and cannot be checked */
+    MISSING_ROWS_MARKED
+};
+
+/* Checks an open server, and logs in to the known or named servers above it, up to a node or the
+ * source. Marks each one that may have missed changes. Needs run_read_cluster. */
+enum missing_rows missing_rows_check(struct run *r, struct server *s);
+/* The same, for a caller that is about to give the server another source. Nobody could see the
+ * doubt afterwards, so MISSING_ROWS_UNKNOWN marks it too. Returns whether it is marked. */
+bool missing_rows_check_before_move(struct run *r, struct server *s);
+/* Call it when an old source becomes a replica. If that server does not log what it replicates,
+ * this marks the known servers that read from it. A later check might not see the cause any more.
+ */
+void missing_rows_mark_replicas_of(struct run *r, struct server *old);
+/* For a failover by hand, also without a leader. Returns why the server may lack rows, judged by
+ * the cluster's record of it and by its present settings; NULL: no reason was found. Needs the
+ * status and server_look_at_replication. */
+const char *missing_rows_find_doubt(struct run *r, struct server *s);
+/* The same for a command that only reports. If a query fails, the run goes on with a warning, and
+ * the unfinished check is returned as the reason. */
+const char *missing_rows_find_doubt_or_warn(struct run *r, struct server *s);
+/* MariaDB: has the source logged old GTIDs again, and no new one since? Needs the status. */
+bool missing_rows_gtids_went_back(struct run *r, const struct server *s);
+#define MISSING_ROWS_GTIDS_WENT_BACK \
+    "the source's GTIDs have gone back, as in the replay of a binlog or by DELETE_DOMAIN_ID, so they do not show what a replica lacks"
+/* MySQL: the GTIDs that a source has got without logging them. The caller frees the set. Needs the
+ * status. */
+struct gtid_set *missing_rows_imported(struct run *r);
+/* Does the server lack imported GTIDs? Then appends a phrase about that to `finding`. */
+bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf *finding);
+/* Has the server itself a filter, or a setting that skips changes, at present? */
+bool missing_rows_has_cause(struct run *r, struct server *s);
+/* Is the source to which the server has last connected a node of this cluster? */
+bool missing_rows_reads_from_node(struct run *r, const struct server *s);
+
+/* Has the server, or its source, the mark of missing_rows.h? Then it must be neither a candidate
+ * nor a donor, and nothing is restored to it. The cluster does not see who reads from such a
+ * server, so this also stores that. */
+bool missing_rows_is_marked(struct run *r, const struct server *s);
+#define KNOWN_SERVER_FILTERED \
+    "it may lack changes, because it or a server above it has replicated only some tables, was set to skip changes or not to log them, or may have skipped those with its own server_id, or have come from a backup"
+/* Has it replication filters that would apply to a new channel? */
+bool missing_rows_has_global_filters(struct run *r, struct server *s);
+/* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.
+ */
+bool missing_rows_may_have_crashed(struct run *r, struct server *s);
+/* May a crash have cost this MySQL server rows, although its GTIDs are complete? */
+bool missing_rows_may_lack_rows(struct run *r, struct server *s);
+
+#endif

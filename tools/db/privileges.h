@@ -1,0 +1,30 @@
+/* privileges.h: which privileges an account has on a database server, and which ones the account
+ * for failovers needs. docs/automatic-failover.md has the same list, with the reason for each. */
+#ifndef HOLDFAST_TOOLS_DB_PRIVILEGES_H
+#define HOLDFAST_TOOLS_DB_PRIVILEGES_H
+
+#include "tools/run/server.h"
+
+/* Does this answer to SHOW GRANTS have the global privilege, by its name or through ALL? */
+bool privileges_have(const struct result *grants, const char *name);
+
+/* Fails unless our account has these privileges globally, and without a partial revoke. The list
+ * ends with NULL. */
+bool privileges_need(struct run *r, struct server *s, const char *const *names);
+/* information_schema leaves out what an account may not see, without an error. This fails unless
+ * our account sees all tables; with `definitions`, also all views, routines, triggers and events.
+ */
+bool privileges_need_to_see(struct run *r, struct server *s, bool definitions);
+
+enum privilege_need {
+    NEEDED_TO_PROMOTE,
+    NEEDED_TO_SWITCH,
+    NEEDED_BY_LEADER /* to compare a server, and to restore or disable scheduled events */
+};
+
+/* Appends a line "PRIVILEGE, ... ON OBJECT" for each object on which `grants` lack something, up to
+ * this need. `grants` NULL: the account has nothing yet. `s` gives the flavour and the version. */
+void privileges_put_missing(const struct server *s, const struct result *grants,
+                            enum privilege_need need, struct buf *lines);
+
+#endif

@@ -1,0 +1,225 @@
+/* read_only.c: stops and allows writes on a server. */
+#include "tools/db/read_only.h"
+
+#include "protocol/base/mem.h"
+#include "tools/db/scheduled_events.h"
+#include "tools/run/known_servers.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    SESSIONS_TEXT_MAX = 16 << 20, /* max bytes of the ids of all sessions */
+    KILL_S = 3                    /* how long to keep trying to kill sessions */
+};
+
+#define CLIENT_SESSIONS \
+    "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() " \
+    "AND USER <> 'system user' AND COMMAND <> 'Daemon' AND COMMAND NOT LIKE 'Binlog Dump%%'"
+#define OTHER_ACCOUNTS \
+    CLIENT_SESSIONS " AND CAST(USER AS BINARY) <> CAST(SUBSTRING_INDEX(USER(), '@', 1) AS BINARY)"
+
+bool read_only_set(struct run *r, struct server *s)
+{
+    const char *name = s->flavour == FLAVOUR_MYSQL ? "super_read_only" : "read_only";
+    char sql[64];
+    snprintf(sql, sizeof sql, "SET GLOBAL %s = ON", name);
+    return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.%s", name)) ||
+           server_lock_quickly(r, s, sql);
+}
+
+bool read_only_stop_all_writes(struct run *r, struct server *s)
+{
+    events_stop_scheduler(r, s);
+    read_only_set(r, s);
+    /* MariaDB's read_only does not stop administrators. This lock does, until UNLOCK TABLES. */
+    if (s->flavour == FLAVOUR_MARIADB && !s->locked) {
+        s->locked = server_lock_quickly(r, s, "FLUSH TABLES WITH READ LOCK");
+    }
+    return run_ok(r);
+}
+
+/* Kills the sessions that the last query has listed. `which` describes them for the output. */
+static bool kill_listed(struct run *r, struct server *s, const char *which)
+{
+    LOCAL_BUF(list, SESSIONS_TEXT_MAX);
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        buf_printf(&list, "%s,", rows_cell(&r->rows, i, "ID"));
+    }
+    LOCAL_STR(ids) = mem_str(buf_cstr(&list));
+    run_show(r, s->name, "KILL ..., for each %s", which);
+    for (char *rest = ids, *id; !r->options.dry_run && run_ok(r) && (id = strsep(&rest, ","));) {
+        struct attempt attempt = run_attempt(r);
+        if (id[0] && !server_ask(r, s, "KILL %s", id) && s->conn) {
+            run_recover(r, attempt, NULL); /* that client has just left */
+        }
+    }
+    return run_ok(r);
+}
+
+bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)
+{
+    server_ask(r, s, CLIENT_SESSIONS " AND TIME >= %u", seconds);
+    return kill_listed(r, s, "client");
+}
+
+bool read_only_free_connections(struct run *r, struct server *s)
+{
+    enum { NEEDED = 20 }; /* by the nodes, to promote a server and to follow it */
+    if (value_is_yes(server_value(
+            r, s,
+            "SELECT COUNT(*) + %d > @@max_connections FROM information_schema.PROCESSLIST WHERE USER <> 'system user'",
+            NEEDED)) &&
+        server_ask(r, s,
+                   OTHER_ACCOUNTS " AND COMMAND = 'Sleep' AND TIME > 1 ORDER BY TIME DESC LIMIT %d",
+                   NEEDED) &&
+        r->rows.nrows) {
+        kill_listed(r, s, "of the longest idle clients, because a failover needs connections");
+    }
+    return run_ok(r);
+}
+
+/* A server does not tell who holds a metadata lock, so all clients of other accounts have to go. */
+bool read_only_unblock_applier(struct run *r, struct server *s)
+{
+    if (!server_value(
+            r, s,
+            "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'system user' AND (STATE LIKE 'Waiting for %%lock' "
+            "OR ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_state = 'LOCK WAIT'))")
+            [0]) {
+        return run_ok(r);
+    }
+    server_ask(r, s, OTHER_ACCOUNTS);
+    return kill_listed(r, s, "client, because the applier waits for a lock");
+}
+
+static bool list_open_writers(struct run *r, struct server *s)
+{
+    return server_ask(
+               r, s,
+               CLIENT_SESSIONS
+               " AND COMMAND <> 'Killed' AND ID IN "
+               "(SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0)") &&
+           r->rows.nrows;
+}
+
+bool read_only_end_open_writes(struct run *r, struct server *s)
+{
+    struct waiting w = {.began = clock_seconds(), .timeout = KILL_S};
+    while (list_open_writers(r, s) && kill_listed(r, s, "client with uncommitted changes") &&
+           !r->options.dry_run) {
+        run_wait(
+            r, &w,
+            "%s has open transactions that KILL does not end; information_schema.INNODB_TRX lists them",
+            s->name);
+    }
+    return run_ok(r);
+}
+
+bool read_only_unlock(struct run *r, struct server *s)
+{
+    if (s->locked) {
+        s->locked = !server_change(r, s, "UNLOCK TABLES");
+    }
+    return run_ok(r);
+}
+
+bool read_only_at_start(struct run *r, struct server *s)
+{
+    if (s->persists) { /* the cluster has to know it first, or it would not open a restarted source
+                        */
+        known_server_alter(r, s->server_id, "SET starts_read_only = 1");
+        server_change(r, s, "SET PERSIST_ONLY read_only = ON, super_read_only = ON");
+    }
+    return run_ok(r);
+}
+
+bool read_only_is_opened_by_cluster(struct run *r, const struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    return k.gate || k.starts_read_only || run_setting_is_on(r, "start_read_only");
+}
+
+bool read_only_allow_writes(struct run *r, struct server *s)
+{
+    bool only_now = run_setting_is_on(r, "start_read_only");
+    read_only_unlock(r, s);
+    if (only_now && !known_server_find(r, s->server_id).starts_read_only) {
+        read_only_at_start(r, s);
+    }
+    return server_change(r, s, "SET %s %sread_only = OFF",
+                         only_now ? "GLOBAL" : server_lasting_scope(s),
+                         s->flavour == FLAVOUR_MYSQL ? "super_read_only = OFF, " : "");
+}
+
+/* ---- for a moment, only for administrators ---- */
+
+bool read_only_admit_administrators(struct run *r, struct server *s)
+{
+    if (s->flavour == FLAVOUR_MYSQL &&
+        value_is_yes(server_value(r, s, "SELECT @@GLOBAL.super_read_only"))) {
+        known_server_mark(r, s->server_id, UNFINISHED_WRITES, 0);
+        server_change(r, s, "SET GLOBAL super_read_only = OFF");
+    }
+    return run_ok(r);
+}
+
+bool read_only_stop_administrators(struct run *r, struct server *s)
+{
+    if (known_server_unfinished(r, s->server_id) & UNFINISHED_WRITES) {
+        /* It may have become the source since an interrupted command. */
+        if (value_is_yes(server_value(r, s, "SELECT @@GLOBAL.read_only")) &&
+            !server_is_source(r, s)) {
+            read_only_set(r, s);
+        }
+        known_server_mark(r, s->server_id, 0, UNFINISHED_WRITES);
+    }
+    return run_ok(r);
+}
+
+/* ---- closed to ordinary accounts ---- */
+
+bool read_only_is_closed(struct run *r, struct server *s)
+{
+    return value_is_yes(
+        server_value(r, s, "SELECT @@GLOBAL.%s",
+                     s->flavour == FLAVOUR_MYSQL ? "offline_mode" : "max_user_connections = -1"));
+}
+
+bool read_only_admit_clients(struct run *r, struct server *s)
+{
+    if (!read_only_is_closed(r, s)) {
+        return run_ok(r);
+    }
+    if (s->flavour == FLAVOUR_MYSQL) {
+        return server_change(r, s, "SET GLOBAL offline_mode = OFF");
+    }
+    return server_change(r, s, "SET GLOBAL max_user_connections = %" PRIu32,
+                         known_server_find(r, s->server_id).max_user_connections);
+}
+
+bool read_only_check_cluster_login(struct run *r, struct server *s, const char *account,
+                                   const char *separator, struct buf *remedy)
+{
+    bool mariadb = s->flavour == FLAVOUR_MARIADB, old = s->version < 80000;
+    const char *gets_in =
+        mariadb ? "max_user_connections > 0"
+        : old
+            ? "Super_priv = 'Y'"
+            : "Super_priv = 'Y' OR (User, Host) IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'CONNECTION_ADMIN')";
+    LOCAL_BUF(user, RUN_TEXT_MAX);
+    sql_literal(&user, "", account);
+    server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = %s AND User != '' AND NOT (%s)",
+               buf_cstr(&user), gets_in);
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        buf_printf(remedy, "%s%s %s", separator,
+                   mariadb ? "ALTER USER"
+                   : old   ? "GRANT SUPER ON *.* TO"
+                           : "GRANT CONNECTION_ADMIN ON *.* TO",
+                   buf_cstr(&user));
+        sql_literal(remedy, "@", rows_cell(&r->rows, i, "Host"));
+        buf_str(remedy, mariadb ? " WITH MAX_USER_CONNECTIONS 1000;" : ";");
+    }
+    return run_ok(r);
+}

@@ -1,0 +1,41 @@
+/* read_only.h: the steps that stop and allow writes on a server, now and at its next start. They
+ * need server_open, and each can be run again. */
+#ifndef HOLDFAST_TOOLS_DB_READ_ONLY_H
+#define HOLDFAST_TOOLS_DB_READ_ONLY_H
+
+#include "tools/run/server.h"
+
+bool read_only_set(struct run *r, struct server *s);
+/* Kills some idle clients if the server is close to max_connections. */
+bool read_only_free_connections(struct run *r, struct server *s);
+/* Kills the clients of a replica if its applier waits for a lock. */
+bool read_only_unblock_applier(struct run *r, struct server *s);
+/* read_only_set, and what that does not stop: scheduled events and, on MariaDB, administrators. The
+ * latter wait for a lock, which lasts until read_only_unlock or the end of the connection. */
+bool read_only_stop_all_writes(struct run *r, struct server *s);
+/* Kills the client sessions that have been in their present state for at least `seconds`. */
+bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds);
+/* Kills the client sessions that have uncommitted changes. */
+bool read_only_end_open_writes(struct run *r, struct server *s);
+bool read_only_unlock(struct run *r, struct server *s);
+bool read_only_allow_writes(struct run *r, struct server *s);
+
+/* Makes the server read-only at its future starts, if it has SET PERSIST. */
+bool read_only_at_start(struct run *r, struct server *s);
+/* If this server is the source, does the leader make it writable after each start? */
+bool read_only_is_opened_by_cluster(struct run *r, const struct server *s);
+
+/* Switches MySQL's super_read_only off, and on again if it was on. read_only stays. The cluster
+ * remembers the first step, so another process can take the second. */
+bool read_only_admit_administrators(struct run *r, struct server *s);
+bool read_only_stop_administrators(struct run *r, struct server *s);
+
+/* Was it started so that only administrators can log in, by the gate or after a rewind? */
+bool read_only_is_closed(struct run *r, struct server *s);
+bool read_only_admit_clients(struct run *r, struct server *s);
+/* Appends the statements that would let the cluster's own account into the server while it is
+ * closed; nothing if it gets in. Each has a `separator` before it. */
+bool read_only_check_cluster_login(struct run *r, struct server *s, const char *account,
+                                   const char *separator, struct buf *remedy);
+
+#endif

@@ -1,0 +1,185 @@
+/* candidate.c: finds the servers that may become the source, and ranks them.
+ *
+ * Happy path: each server is inspected now, whatever the cluster has stored about it. Of equal
+ * ones, the first that was named wins.
+ *
+ * Failure modes: the error lists everything that speaks against each server, so that a person can
+ * fix all of it at once. */
+#include "tools/failover/candidate.h"
+
+#include "protocol/base/mem.h"
+#include "tools/run/consent.h"
+#include "tools/db/gtid_difference.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+/* ---- one server ---- */
+
+static void candidate_measure(struct run *r, const struct inspection *in, struct candidate *c)
+{
+    struct server *s = &c->server;
+    LOCAL_DIFFERENCE(d) = difference_of(r, s);
+    LOCAL_GTIDS(own) = inspect_errant(r, s);
+    LOCAL_GTIDS(received) = gtid_lacking(s->received ? s->received : s->has, r->held, NULL);
+    LOCAL_BUF(delays, RUN_TEXT_MAX);
+    (void)gtid_set_union(received, d.errant);
+    (void)gtid_set_subtract(received, own);
+    c->has_errant = in->allow_errant && !gtid_set_is_empty(own);
+    c->extra = gtid_lacking_count(received, r->held);
+    c->delayed = inspect_objects(in, DANGER_FAILOVER, CONDITION_DELAYS, &delays);
+    c->newer = in->found[CONDITION_version][0];
+    c->priority = known_server_find(r, s->server_id).priority;
+    c->lacks = d.n_lacking;
+}
+
+/* A server may lack rows. The operator may know that nothing is missing, or may prefer a loss to an
+ * outage. Moves the finding to `doubts`. */
+static void candidate_take_doubt(char *finding, struct buf *doubts)
+{
+    buf_printf(doubts, "%s%s", doubts->len && finding[0] ? "; " : "", finding);
+    finding[0] = 0;
+}
+
+static bool candidate_check(struct run *r, const struct candidate_options *options, bool planned,
+                            struct candidate *c)
+{
+    struct server *s = &c->server;
+    struct inspection in = {.as = OF_CANDIDATE,
+                            .planned = planned,
+                            .urgent = !planned,
+                            .allow_errant = options->allow_errant};
+    LOCAL_BUF(against, RUN_TEXT_MAX);
+    LOCAL_BUF(doubts, RUN_TEXT_MAX);
+    if (run_ok(r) && server_is_source(r, s)) {
+        return run_fail(r,
+                        s->channels
+                            ? "%s cannot become the source: it has the same server_id as the source"
+                            : "%s is the source already",
+                        s->name);
+    }
+    if (!inspect_server(r, s, &in)) {
+        return false;
+    }
+    /* The candidate shows that the source was released without a majority. Store that in the
+     * cluster at once: it forbids an automatic failover, and a rewind of the old source. */
+    if (in.found[CONDITION_released][0]) {
+        known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
+    }
+    if (!planned && !options->best) {
+        candidate_take_doubt(in.found[CONDITION_restart], &doubts);
+        candidate_take_doubt(in.found[CONDITION_gtid_order], &doubts);
+    }
+    if (inspect_objects(&in, DANGER_FAILOVER, planned ? CONDITION_DELAYS : CONDITION_BLOCKS,
+                        &against)) {
+        return run_fail(r, "%s cannot become the source: %s", s->name, buf_cstr(&against));
+    }
+    if (doubts.len && !consent_loss(r, "%s: %s", s->name, buf_cstr(&doubts))) {
+        return false;
+    }
+    if (!options->best) {
+        inspect_warn(s, &in);
+    }
+    candidate_measure(r, &in, c);
+    c->extra = planned ? 0
+                       : c->extra; /* while the source lives, the cluster gets them in a moment */
+    return run_ok(r);
+}
+
+/* ---- the ranking ---- */
+
+bool candidates_are_equal(const struct candidate *a, const struct candidate *b)
+{
+    return a->has_errant == b->has_errant && a->extra == b->extra && a->delayed == b->delayed &&
+           a->newer == b->newer && a->priority == b->priority;
+}
+
+static bool candidate_is_better(const struct candidate *a, const struct candidate *b)
+{
+    if (a->has_errant != b->has_errant) {
+        return b->has_errant;
+    }
+    if (a->extra != b->extra) {
+        return a->extra > b->extra;
+    }
+    if (a->delayed != b->delayed) {
+        return b->delayed;
+    }
+    if (a->newer != b->newer) {
+        return b->newer;
+    }
+    return a->priority != b->priority ? a->priority > b->priority : a->lacks < b->lacks;
+}
+
+struct ranking {
+    const struct candidate_options *options;
+    bool planned;
+    struct candidates *list;
+    struct buf *refusals;
+};
+
+static void candidate_rank(struct run *r, const char *address, void *arg)
+{
+    struct ranking *k = arg;
+    struct candidate c = {.lacks = 0};
+    size_t at = k->list->n;
+    if (at == SERVERS_MAX || (k->options->best && !strcmp(address, run_status(r, STATUS_source)))) {
+        return;
+    }
+    struct attempt attempt = run_attempt(r);
+    server_open(r, &c.server, address);
+    if (!candidate_check(r, k->options, k->planned, &c)) {
+        server_close(&c.server);
+        if (k->options->best) {
+            buf_printf(k->refusals, "%s%s", k->refusals->len ? "; " : "", r->failure.text);
+            run_recover(r, attempt, "left out");
+        }
+        return;
+    }
+    if (k->options->best) {
+        run_say(r, "  %s lacks %" PRIu64 " transactions%s", c.server.name, c.lacks,
+                c.extra ? ", and has read more from the source than the cluster" : "");
+    }
+    for (k->list->n++; at && candidate_is_better(&c, &k->list->all[at - 1]); at--) {
+        k->list->all[at] = k->list->all[at - 1];
+    }
+    k->list->all[at] = c;
+}
+
+bool candidates_find(struct run *r, const struct candidate_options *options, bool planned,
+                     struct candidates *list)
+{
+    LOCAL_BUF(refusals, RUN_TEXT_MAX);
+    struct ranking k = {
+        .options = options, .planned = planned, .list = list, .refusals = &refusals};
+    if (options->best) {
+        r->connect_quickly = true; /* one dead candidate must not delay the others for long */
+        run_say(r, "Compare the candidates:");
+    }
+    known_candidates_each(r, options->named, candidate_rank, &k);
+    if (!list->n) {
+        run_fail(
+            r, "there is no candidate: %s",
+            refusals.len
+                ? buf_cstr(&refusals)
+                : "name the replicas after --best, or beforehand with holdfast source prepare HOST...");
+    }
+    return run_ok(r);
+}
+
+void candidates_remove(struct candidates *list, size_t i, struct server *to)
+{
+    if (to) {
+        *to = list->all[i].server;
+    } else {
+        server_close(&list->all[i].server);
+    }
+    memmove(&list->all[i], &list->all[i + 1], (--list->n - i) * sizeof *list->all);
+}
+
+void candidates_free(struct candidates *list)
+{
+    while (list->n) {
+        candidates_remove(list, 0, NULL);
+    }
+}

@@ -1,0 +1,221 @@
+/* failover.c: `holdfast source promote`, a failover: a replica becomes the source after the source
+ * was lost. With failover=auto the leader runs it by itself.
+ *
+ * Happy path: all candidates catch up at once. The change (change_runner.c) begins only when one of
+ * them has everything. Until then the old source keeps its role, so it can still come back.
+ *
+ * Failure modes: if a candidate fails, before or during the change, the next one is taken at once.
+ */
+#include "tools/failover/procedures.h"
+
+#include "tools/failover/candidate.h"
+#include "tools/run/consent.h"
+#include "tools/clone/copy.h"
+#include "tools/db/read_only.h"
+#include "tools/db/replication.h"
+#include "tools/failover/change_runner.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    CATCH_UP_S = 600, /* for a candidate to apply all that it lacks */
+    DUMP_S = 1,       /* if no candidate has caught up by then, their dumps are ended */
+    STALLED_S = 2,    /* how long the best candidate may wait for a lock of its clients */
+    PREFERRED_S = 1   /* a candidate that has caught up waits this long for a better one */
+};
+
+struct promotion {
+    struct run *r;
+    const struct promote_options *options;
+    struct candidates candidates;
+    struct catch_up progress[SERVERS_MAX]; /* in the order of `candidates` */
+    char from[SERVER_NAME_SIZE];
+    bool fenced; /* the cluster has every commit that has returned */
+    bool has_ended_dumps;
+    uint64_t lacked; /* by the best candidate, since `lacked_at` */
+    double lacked_at;
+};
+
+/* Needs consent unless the old source is known to be unable to commit without the cluster. */
+static void promote_confirm_unfenced(struct promotion *p)
+{
+    struct run *r = p->r;
+    run_read_status(r); /* a candidate may just have told of a release */
+    p->fenced = run_status_is_yes(r, STATUS_source_fenced);
+    const char *reason = run_status(r, STATUS_source_fenced_reason);
+    if (!p->fenced) {
+        consent_loss(
+            r,
+            "%s. It may have commits that the cluster lacks, and the new source would lack them too.\nMake sure that %s is down, and cannot restart or be reached by clients",
+            reason, p->from);
+    }
+}
+
+/* Fails if the source is there, or is on its way. */
+static bool promote_check_source_is_gone(struct promotion *p)
+{
+    struct run *r = p->r;
+    if (r->options.unattended) {
+        if (run_status_state(r, STATUS_failover, FAILOVER_STATE_NAMES, FAILOVER_STATES) ==
+                FAILOVER_READY ||
+            run_source_phase(r) == SOURCE_STREAMING ||
+            run_status_is_yes(r, STATUS_source_starting)) {
+            run_fail(r, "%s is back, so it stays the source", p->from);
+        }
+    } else if (run_source_phase(r) == SOURCE_STREAMING && !p->options->force) {
+        run_fail(
+            r,
+            "%s still answers. For a switchover: holdfast source switch. If it hangs, --force promotes all the same",
+            p->from);
+    }
+    return run_ok(r);
+}
+
+static void promote_remove(struct promotion *p, size_t i, struct server *to)
+{
+    candidates_remove(&p->candidates, i, to);
+    memmove(&p->progress[i], &p->progress[i + 1], (p->candidates.n - i) * sizeof *p->progress);
+}
+
+/* A candidate must also apply what it has received beyond the cluster's end. */
+static bool promote_is_ready(struct promotion *p, size_t i)
+{
+    struct candidate *c = &p->candidates.all[i];
+    if (!replica_has_caught_up(p->r, &c->server, &p->progress[i])) {
+        return false;
+    }
+    LOCAL_GTIDS(unapplied) = replica_unapplied(&c->server);
+    return gtid_set_is_empty(unapplied) || !c->server.applies || p->options->force;
+}
+
+/* Lets every candidate go on. Returns the best one that is ready; p->candidates.n: none is. */
+static size_t promote_find_ready(struct promotion *p)
+{
+    for (size_t i = 0; i < p->candidates.n && run_ok(p->r);) {
+        struct attempt attempt = run_attempt(p->r);
+        if (promote_is_ready(p, i)) {
+            return i;
+        }
+        if (!run_ok(p->r) && p->candidates.n > 1) {
+            run_recover(p->r, attempt, "skipping a candidate");
+            promote_remove(p, i, NULL);
+        } else {
+            i++;
+        }
+    }
+    return p->candidates.n;
+}
+
+/* If the source was not fenced, what the best candidate has received may be commits that have
+ * returned. Then no other candidate will do. */
+static bool promote_may_take(const struct promotion *p, size_t i, double ready_since)
+{
+    const struct candidate *best = &p->candidates.all[0], *c = &p->candidates.all[i];
+    return candidates_are_equal(best, c) ||
+           (clock_seconds() - ready_since >= PREFERRED_S && (p->fenced || c->extra >= best->extra));
+}
+
+/* The locks of a dump can keep its donor from catching up. */
+static void promote_end_dumps(struct promotion *p)
+{
+    for (size_t i = 0; i < p->candidates.n; i++) {
+        dump_end_all(p->r, &p->candidates.all[i].server);
+    }
+    p->has_ended_dumps = true;
+}
+
+/* Any reader of a replica can hold a lock that its applier needs. */
+static void promote_unblock_best(struct promotion *p)
+{
+    bool has_advanced = p->lacked != p->progress[0].lacks || p->lacked_at <= 0;
+    if (!has_advanced && clock_seconds() < p->lacked_at + STALLED_S) {
+        return;
+    }
+    if (!has_advanced) {
+        struct attempt attempt = run_attempt(p->r);
+        read_only_unblock_applier(p->r, &p->candidates.all[0].server);
+        run_recover(p->r, attempt, "cannot look for clients that block the applier");
+    }
+    p->lacked = p->progress[0].lacks;
+    p->lacked_at = clock_seconds();
+}
+
+/* Waits until a candidate has caught up, and moves it to *chosen. */
+static bool promote_await_candidate(struct promotion *p, struct server *chosen)
+{
+    struct run *r = p->r;
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    double ready_since = 0;
+    while (run_ok(r)) {
+        size_t i = promote_find_ready(p);
+        if (run_ok(r) && i < p->candidates.n) {
+            ready_since = ready_since > 0 ? ready_since : clock_seconds();
+            if (promote_may_take(p, i, ready_since)) {
+                promote_remove(p, i, chosen);
+                return true;
+            }
+        }
+        if (i == p->candidates.n && !p->has_ended_dumps && clock_seconds() - w.began >= DUMP_S) {
+            promote_end_dumps(p);
+        }
+        promote_unblock_best(p);
+        const struct server *best = &p->candidates.all[0].server;
+        run_wait(r, &w, "%s lacks %" PRIu64 " transactions%s%s", best->name, p->progress[0].lacks,
+                 best->io_error[0] ? "; " : "", best->io_error);
+        run_read_status(r);
+        promote_check_source_is_gone(p);
+        if (p->fenced && !run_status_is_yes(r, STATUS_source_fenced)) {
+            run_fail(r, "%s may now commit without the cluster, so it stays the source: %s",
+                     p->from, run_status(r, STATUS_source_fenced_reason));
+        }
+    }
+    return false;
+}
+
+/* True: the attempt has failed, and another candidate may be tried. */
+static bool promote_attempt(struct promotion *p)
+{
+    struct run *r = p->r;
+    LOCAL_CHANGE_RUNNER(c) = {.r = r, .accepts_loss = !p->fenced && !r->options.unattended};
+    snprintf(c.from, sizeof c.from, "%s", p->from);
+    struct attempt attempt = run_attempt(r);
+    promote_await_candidate(p, &c.new);
+    change_runner_run(&c, r->options.unattended ? HANDOVER_AUTO : HANDOVER_PROMOTE,
+                      p->options->force);
+    if (run_ok(r) || !c.taken_back || !p->candidates.n) {
+        return false;
+    }
+    struct failure failure = r->failure;
+    run_recover(r, attempt, "the next candidate is tried");
+    if (!run_check_interrupt(r)) { /* it was a signal */
+        r->failure = failure;
+        return false;
+    }
+    run_read_cluster(r);
+    change_runner_choose_number(r);
+    return promote_check_source_is_gone(p);
+}
+
+void promote_replica(struct run *r, const struct promote_options *options)
+{
+    struct promotion p = {.r = r, .options = options};
+    if (!server_prepare_login(r, options->candidate.named) || !run_read_cluster(r)) {
+        return;
+    }
+    snprintf(p.from, sizeof p.from, "%s", run_status(r, STATUS_source));
+    change_runner_choose_number(r);
+    promote_check_source_is_gone(&p);
+    candidates_find(r, &options->candidate, false, &p.candidates);
+    promote_confirm_unfenced(&p);
+    for (size_t i = 0; i < p.candidates.n; i++) {
+        p.progress[i].may_point = true;
+    }
+    if (!run_ok(r)) {
+        run_explain(r, "No server was changed.");
+    }
+    while (run_ok(r) && promote_attempt(&p)) {
+    }
+    candidates_free(&p.candidates);
+}

@@ -1,0 +1,26 @@
+/* procedures.h: the commands that change the source, or reopen it after a restart. The caller does
+ * run_begin before and run_end after a procedure (tools/run/run.h). */
+#ifndef HOLDFAST_TOOLS_FAILOVER_PROCEDURES_H
+#define HOLDFAST_TOOLS_FAILOVER_PROCEDURES_H
+
+#include "tools/run/server.h"
+
+/* Which server is to become the source. */
+struct candidate_options {
+    struct server_list named; /* without `best`, exactly one */
+    bool best;                /* the best of the named ones, or else of the known candidates */
+    bool allow_errant;        /* accept transactions that only that server has */
+};
+
+struct promote_options {
+    struct candidate_options candidate;
+    bool force; /* promote although the source answers */
+};
+
+void switch_source(struct run *r, const struct candidate_options *options);
+void promote_replica(struct run *r, const struct promote_options *options);
+void resume_change(struct run *r);
+void reopen_source(struct run *r);
+void drill_failover(struct run *r);
+
+#endif

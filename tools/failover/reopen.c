@@ -1,0 +1,162 @@
+/* reopen.c: `holdfast source reopen` protects a source again that was restarted, and lets clients
+ * write there. The leader runs it by itself whenever it has connected to the source.
+ *
+ * It acts once for each start of the server. So what a person changes afterwards, such as
+ * read_only, stays as it is.
+ *
+ * A protected MariaDB server starts with semi-sync off. After a crash in a DDL statement it writes
+ * to its binlog before anybody can connect, and would wait for that ACK forever. Switching
+ * semi-sync on is all that the cluster's own account is used for here.
+ *
+ * Failure modes: the start is recorded last, so a run that has failed is repeated. */
+#include "tools/failover/procedures.h"
+
+#include "protocol/base/mem.h"
+#include "tools/compare/compare.h"
+#include "tools/db/scheduled_events.h"
+#include "tools/run/known_servers.h"
+#include "tools/db/replication.h"
+#include "tools/db/semi_sync.h"
+#include "tools/failover/change_runner.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Needs no privilege on the server. */
+static bool reopen_is_needed(struct run *r, struct server *s)
+{
+    server_identify(r, s);
+    server_find_plugin(r, s);
+    server_claim(r, s, false);
+    /* Ask a majority after the lock was taken: a source change takes it from us. */
+    run_read_changes(r);
+    run_read_settings(r);
+    run_read_status(r);
+    return run_ok(r) && run_setting_is_on(r, "protect") && !changes_unfinished(&r->changes) &&
+           server_is_source(r, s) &&
+           server_start_time(r, s) != known_server_find(r, s->server_id).checked_start && run_ok(r);
+}
+
+/* A failover may rely on the timeout of a server that is protected or read-only, so that is never
+ * lowered. The server decides it in the statement itself, because it may change until then. */
+static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
+{
+    struct semi_sync_settings settings =
+        semi_sync_protecting(s, strtoull(run_setting(r, "give_up_after"), NULL, 10));
+    LOCAL_STR(wanted) = mem_str(settings.variables[SEMI_SYNC_TIMEOUT].value);
+    snprintf(
+        settings.variables[SEMI_SYNC_TIMEOUT].value, sizeof settings.variables->value,
+        "CAST(GREATEST(%.20s, IF(CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF') AND NOT "
+        "@@GLOBAL.rpl_semi_sync_master_enabled, 0, @@GLOBAL.rpl_semi_sync_master_timeout)) AS UNSIGNED)",
+        wanted);
+    if (!run_status_is_yes(r, STATUS_source_registered)) {
+        run_fail(r, "the cluster does not acknowledge the commits of %s yet, so they would wait",
+                 s->name);
+    }
+    semi_sync_apply(r, s, &settings, false);
+}
+
+/* A cluster that was recovered from a lagging node may have missed a source change. Its source is
+ * then a replica of a node by now. But a real source may also read from a node, of another cluster.
+ * So it is opened if all other known servers prove to be replicas. */
+static void reopen_check_not_replaced(struct run *r, struct server *s)
+{
+    char user[32];
+    replica_account_name(s, user);
+    if (!server_look_at_replication(r, s) || !s->channels || strcmp(s->source_user, user) != 0) {
+        return;
+    }
+    r->connect_quickly = true;
+    for (size_t i = 0; run_ok(r) && i < r->n_servers; i++) {
+        const struct known_server *k = &r->servers[i];
+        LOCAL_SERVER(other);
+        struct attempt attempt = run_attempt(r);
+        if (k->server_id != s->server_id && k->address[0] &&
+            !(server_open(r, &other, k->address) && other.channels)) {
+            run_recover(r, attempt, NULL);
+            run_fail(
+                r,
+                "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: holdfast source stop && holdfast source protect %s. Otherwise remove the channel",
+                s->name, k->address, k->address);
+        }
+    }
+}
+
+/* After a torn binlog, MariaDB may report older GTIDs than it has recovered. So GTIDs show that the
+ * cluster has caught up only when it has also reached the file that the server writes now. */
+static void reopen_await_current_file(struct run *r, struct server *s)
+{
+    enum { CATCH_UP_S = 10 };
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    while (s->flavour == FLAVOUR_MARIADB && !r->options.dry_run &&
+           server_ask(r, s, "SHOW STATUS LIKE 'Binlog_snapshot_file'")) {
+        LOCAL_STR(file) = mem_str(rows_cell(&r->rows, 0, "Value"));
+        run_read_status(r);
+        const char *held = run_status(r, STATUS_committed_position);
+        if (!strncmp(held, file, strlen(file)) && held[strlen(file)] == ':') {
+            return;
+        }
+        run_wait(r, &w, "the cluster is at %s, and has not reached %s of %s yet", held, file,
+                 s->name);
+    }
+}
+
+static bool reopen_restarted(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    bool gate = server_has_passed_gate(r, s);
+    /* Without an earlier start, the server has become the source by other means than ours. */
+    bool waits = gate || ((k.starts_read_only || run_setting_is_on(r, "start_read_only")) &&
+                          k.checked_start);
+    bool may_open = !r->options.unattended || run_status_is_yes(r, STATUS_failover_account);
+    known_server_check_gate(r, s);
+    /* Whoever opens a source switches semi-sync on first. So this one has started writable. */
+    if (k.starts_read_only && !s->semi_sync_on &&
+        !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.read_only"))) {
+        known_server_alter(r, s->server_id, "SET starts_read_only = 0");
+    }
+    if (waits && may_open) {
+        run_read_status_and_gtids(r);
+        reopen_check_not_replaced(r, s);
+        reopen_await_current_file(r, s);
+        change_runner_open(r, s);
+    } else if (s->flavour == FLAVOUR_MARIADB) {
+        reopen_switch_semi_sync_on(r, s);
+    }
+    if (gate && may_open) {
+        events_start_scheduler(r, s);
+    }
+    if (may_open || !waits) { /* otherwise a leader with an account has to finish it */
+        known_server_checked(r, s);
+    }
+    if (run_ok(r) && k.crashed && may_open) {
+        struct attempt attempt = run_attempt(r);
+        if (compare_has_unsafe_tables(r, s)) {
+            report_warn(
+                "%s has crashed, and has tables that are not InnoDB. Check them: they may be corrupt, or differ from those of the replicas",
+                s->name);
+        }
+        run_recover(r, attempt, "cannot list the source's tables");
+    }
+    return waits && may_open;
+}
+
+void reopen_source(struct run *r)
+{
+    LOCAL_SERVER(s);
+    server_prepare_login(r, (struct server_list){.n = 0});
+    known_servers_read(r); /* before the server is asked: see known_server_checked */
+    run_read_status(r);
+    server_connect(r, &s, run_status(r, STATUS_source));
+    bool needed = reopen_is_needed(r, &s), opened = needed && reopen_restarted(r, &s);
+    json_bool(&r->json, "reopened", needed);
+    if (needed) {
+        run_done(r, "%s was restarted. It is still the source%s.", s.name,
+                 opened                         ? ", and takes writes again"
+                 : s.flavour == FLAVOUR_MARIADB ? "; switched semi-sync on"
+                                                : "");
+    } else if (!r->options.unattended) {
+        run_done(r, "Nothing was changed: the source has not been restarted, or is not protected.");
+    }
+}

@@ -1,0 +1,49 @@
+/* resume.c: `holdfast source resume` finishes or undoes a source change whose runner has died. A
+ * leader with an account for failovers runs it by itself. */
+#include "tools/failover/procedures.h"
+
+#include "tools/failover/change_runner.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+static void resume_unfinished(struct run *r)
+{
+    LOCAL_CHANGE_RUNNER(c) = {.r = r};
+    if (!change_runner_take(&c)) {
+        return;
+    }
+    enum handover_step step = r->change.step;
+    bool final = step == HANDOVER_FINAL || step == HANDOVER_WRITABLE;
+    bool undoing = step == HANDOVER_UNDOING;
+    run_say(r, "Change %" PRIu64 " from %s to %s was left at the step \"%s\".", r->change.number,
+            c.from, c.to, HANDOVER_STEP_NAMES[step]);
+    if ((final || undoing) && strcmp(run_status(r, STATUS_source), final ? c.to : c.from) != 0) {
+        run_record(r, final ? HANDOVER_DONE : HANDOVER_UNDONE);
+        run_done(r, "Somebody has set another source since then, so no server was changed.");
+    } else if (undoing || (c.planned && !final)) {
+        r->must_finish = true;
+        change_runner_undo(&c);
+        run_done(r, "The change was undone: the cluster follows %s.", c.from);
+    } else {
+        change_runner_drive(&c);
+    }
+    change_runner_put_json(&c);
+    if (!run_ok(r)) {
+        change_runner_abandon(r);
+    }
+}
+
+void resume_change(struct run *r)
+{
+    if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_cluster(r)) {
+        return;
+    }
+    if (changes_unfinished(&r->changes)) {
+        resume_unfinished(r);
+    } else {
+        json_str(&r->json, "protected", NULL);
+        json_str(&r->json, "change", NULL);
+        run_done(r, "No source change is unfinished.");
+    }
+}

@@ -1,0 +1,179 @@
+/* switchover.c: `holdfast source switch`, a switchover: a replica becomes the source while the
+ * source is alive, and the source becomes a replica.
+ *
+ * This file has the checks before the change; change_runner.c has the change. Clients cannot write
+ * during it, so whatever could fail or take long there is refused here. */
+#include "tools/failover/procedures.h"
+
+#include "tools/failover/candidate.h"
+#include "tools/run/consent.h"
+#include "tools/db/scheduled_events.h"
+#include "tools/db/errant.h"
+#include "tools/db/replication.h"
+#include "tools/failover/change_runner.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    CONNECT_S = 3,       /* for a new leader to connect to the source */
+    CATCH_UP_S = 5,      /* for the new source to nearly catch up, before anything is changed */
+    LONG_STATEMENT_S = 2 /* a statement that has run this long would delay read_only */
+};
+
+static bool switch_read_cluster(struct run *r)
+{
+    double until = clock_seconds() + CONNECT_S;
+    while (run_read_cluster(r) && run_source_phase(r) != SOURCE_STREAMING &&
+           clock_seconds() < until) {
+        clock_nap();
+    }
+    return run_ok(r);
+}
+
+static void switch_check_cluster(struct run *r, const char *from)
+{
+    if (run_check_no_change(r) && run_source_phase(r) != SOURCE_STREAMING) {
+        run_fail(
+            r,
+            "the cluster does not get the binlog of %s. If that server is lost: holdfast source promote",
+            from);
+    } else if (!run_setting_is_on(r, "protect") && !run_status_is_yes(r, STATUS_source_status)) {
+        run_fail(r, "%s is not protected. Run first: holdfast source protect %s", from, from);
+    }
+}
+
+static void switch_confirm_no_account(struct run *r)
+{
+    if (!r->options.dry_run && !run_status_is_yes(r, STATUS_failover_account)) {
+        consent_continue(
+            r,
+            "the cluster has no account for failovers (holdfast source prepare creates it).\nIf this command is killed, clients cannot write until an operator runs holdfast source resume");
+    }
+}
+
+static void switch_object(struct buf *against, const char *text)
+{
+    buf_printf(against, "%s%s", against->len ? "; " : "", text);
+}
+
+static void switch_check_old(struct run *r, struct server *s)
+{
+    LOCAL_BUF(against, RUN_TEXT_MAX);
+    struct inspection in = {.as = OF_SOURCE, .planned = true};
+    inspect_server(r, s, &in);
+    inspect_objects(&in, DANGER_FAILOVER, CONDITION_DELAYS, &against);
+    /* The old source stays within the clients' reach. What it would do after a restart or a
+     * partition does not matter here: a switchover may be the way to get rid of it. */
+    static const enum condition_id leaks[] = {CONDITION_administrators, CONDITION_definers,
+                                              CONDITION_prepared_xa};
+    for (size_t i = 0; i < sizeof leaks / sizeof *leaks; i++) {
+        if (in.found[leaks[i]][0]) {
+            switch_object(&against, in.found[leaks[i]]);
+        }
+    }
+    if (!server_is_source(r, s)) {
+        switch_object(&against,
+                      "from this machine, its address leads to another server than from the nodes");
+    }
+    if (s->read_only || s->channels) {
+        switch_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
+    }
+    server_put_long_statements(r, s, LONG_STATEMENT_S, &against);
+    if (against.len) {
+        run_fail(r, "%s is not ready for a switchover: %s", s->name, buf_cstr(&against));
+    }
+}
+
+/* Direct replicas stay below the old source. They get the new source's transactions only if the old
+ * source logs what it replicates, and MariaDB does not by default. */
+static void switch_confirm_direct_replicas(struct run *r, struct change_runner *c)
+{
+    if (r->options.unattended || server_logs_updates(r, &c->old)) {
+        return;
+    }
+    unsigned long cluster_id = strtoul(run_setting(r, "cluster_server_id"), NULL, 10);
+    bool has_others = false;
+    server_ask(r, &c->old, "SHOW %s",
+               c->old.flavour == FLAVOUR_MYSQL && c->old.replica_words ? "REPLICAS"
+                                                                       : "SLAVE HOSTS");
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        const char *text = result_value(&r->rows, i, 0, NULL);
+        unsigned long id = text ? strtoul(text, NULL, 10) : 0;
+        has_others = has_others || (id != cluster_id && id != c->new.server_id);
+    }
+    if (!has_others) {
+        return;
+    }
+    consent_continue(
+        r,
+        "%s runs with %s = OFF, so its direct replicas would miss all transactions of the new source. Move them below the nodes first: holdfast replica move HOST",
+        c->from, server_log_updates_name(&c->old));
+}
+
+/* Waits until the new source has nearly caught up. During the switchover, clients cannot write
+ * while it applies the rest. */
+static void switch_await_caught_up(struct run *r, struct server *s)
+{
+    const double CLOSE_S = 0.2;
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    double began;
+    if (!run_ok(r)) {
+        return;
+    }
+    struct attempt attempt = run_attempt(r);
+    do {
+        began = clock_seconds();
+    } while (run_read_status_and_gtids(r) && replica_catch_up(r, s, &w, false) &&
+             clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s does not keep up", s->name));
+    if (run_recover(r, attempt, "the new source has not caught up")) {
+        run_fail(r, "%s lags; --wait DURATION waits longer for it", s->name);
+    }
+}
+
+/* Makes the replica write to its disk. An idle replica answers queries even if its disk hangs, and
+ * the switchover would then block while the source is read-only. */
+static void switch_check_disk(struct run *r, struct server *s)
+{
+    if (run_ok(r) && !r->options.dry_run && !server_ask(r, s, "FLUSH LOCAL RELAY LOGS")) {
+        run_explain(r, "It cannot begin a new relay log. Does its disk hang?");
+    }
+}
+
+/* The old source must have all that the new one passes on, or the switchover could not be undone.
+ * The inspection has shown that these transactions change no data. */
+static void switch_fill_harmless(struct run *r, struct change_runner *c)
+{
+    LOCAL_GTIDS(own) = run_ok(r) && c->new.flavour == FLAVOUR_MYSQL ? inspect_errant(r, &c->new)
+                                                                    : NULL;
+    if (own && !gtid_set_is_empty(own)) {
+        switch_await_caught_up(r, &c->new); /* if it lags, nothing may be changed */
+        errant_fill(r, &c->old, own);
+    }
+}
+
+void switch_source(struct run *r, const struct candidate_options *options)
+{
+    LOCAL_CHANGE_RUNNER(c) = {.r = r, .planned = true};
+    LOCAL_CANDIDATES(candidates);
+    struct env_addr node;
+    if (!server_prepare_login(r, options->named) || !switch_read_cluster(r)) {
+        return;
+    }
+    snprintf(c.from, sizeof c.from, "%s", run_status(r, STATUS_source));
+    change_runner_choose_number(r);
+    switch_check_cluster(r, c.from);
+    if (candidates_find(r, options, true, &candidates)) {
+        candidates_remove(&candidates, 0, &c.new);
+    }
+    switch_confirm_no_account(r);
+    server_open(r, &c.old, c.from);
+    switch_check_old(r, &c.old);
+    switch_confirm_direct_replicas(r, &c);
+    replica_find_node(r, &c.old, NULL, &node);
+    switch_check_disk(r, &c.new);
+    switch_fill_harmless(r, &c);
+    events_remember(r, &c.old);
+    switch_await_caught_up(r, &c.new);
+    change_runner_run(&c, HANDOVER_SWITCH, false);
+}

@@ -1,0 +1,19 @@
+/* rewind.h: cuts the unacknowledged tail from the binlog of an old source. The caller does
+ * run_begin before and run_end after a procedure (tools/run/run.h). */
+#ifndef HOLDFAST_TOOLS_GATE_REWIND_H
+#define HOLDFAST_TOOLS_GATE_REWIND_H
+
+#include "tools/db/server_config.h"
+
+struct rewind_options {
+    const char *data_dir;
+    const char *server_config; /* NULL: the usual files */
+    /* Only the gate sets this: the configuration, which it has read already. The gate starts the
+     * server itself, so the rewind does not say how to. */
+    const struct server_config *gate_config;
+};
+
+/* Returns false if the cluster did not answer: then the failure of the run is not a refusal. */
+bool rewind_server(struct run *r, const struct rewind_options *options);
+
+#endif

@@ -1,0 +1,67 @@
+/* clear_marks.c: `holdfast server clear`: removes what the cluster has stored against a server.
+ *
+ * The server keeps its address and its role, so a replaced source stays replaced. The next check
+ * stores again whatever it still finds. */
+#include "tools/inspect/procedures.h"
+
+#include "tools/run/consent.h"
+#include "tools/run/known_servers.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void clear_put_mark(struct buf *marks, bool is_set, const char *name, const char *detail)
+{
+    if (is_set) {
+        buf_printf(marks, "%s%s%s", marks->len ? "; " : "", name, detail);
+    }
+}
+
+void clear_marks(struct run *r, uint32_t server_id)
+{
+    LOCAL_BUF(marks, RUN_TEXT_MAX);
+    LOCAL_BUF(conditions, RUN_TEXT_MAX); /* quoted names, each with a NUL */
+    struct known_server k;
+    if (!run_read_changes(r) || !run_check_no_change(r) || !known_server_read(r, server_id, &k)) {
+        return;
+    }
+    for (const struct change *c = r->changes.list; c < r->changes.list + r->changes.n; c++) {
+        clear_put_mark(&marks, c->from_id == server_id && c->cut[0], "cut ", c->cut);
+    }
+    bool has_cuts = marks.len;
+    clear_put_mark(&marks, k.filtered, "filtered", "");
+    clear_put_mark(&marks, k.crashed, "crashed", "");
+    clear_put_mark(&marks, k.relaxed, "relaxed durability", "");
+    clear_put_mark(&marks, k.interrupted || k.unfinished & (UNFINISHED_MOVE | UNFINISHED_BUILD),
+                   "unfinished work", "");
+    clear_put_mark(&marks, k.refusal[0], "refused: ", k.refusal);
+    run_sql(r, "SHOW SERVER CONDITIONS");
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        if (strtoul(rows_cell(&r->rows, i, "Server_id"), NULL, 10) == server_id) {
+            clear_put_mark(&marks, true, "condition ", rows_cell(&r->rows, i, "Name"));
+            sql_literal(&conditions, "", rows_cell(&r->rows, i, "Name"));
+            buf_u8(&conditions, 0);
+        }
+    }
+    if (!marks.len) {
+        run_done(r, "Server %" PRIu32 " has no marks.", server_id);
+        return;
+    }
+    if (r->options.dry_run) {
+        run_say(r, "Server %" PRIu32 " has these marks: %s", server_id, buf_cstr(&marks));
+    } else {
+        consent_loss(r,
+                     "without the marks of server %" PRIu32
+                     ", a failover may promote a server whose rows differ: %s",
+                     server_id, buf_cstr(&marks));
+    }
+    run_change(r, "ALTER SERVER %" PRIu32 " CLEAR MARKS", server_id);
+    for (size_t at = 0; at < conditions.len; at += strlen((char *)conditions.data + at) + 1) {
+        run_change(r, "ALTER SERVER %" PRIu32 " CONDITION %s ''", server_id, conditions.data + at);
+    }
+    if (has_cuts) {
+        run_change(r, "ALTER SERVER %" PRIu32 " CLEAR CUTS", server_id);
+    }
+    run_done(r, r->options.dry_run ? "Nothing was changed." : "The marks are cleared.");
+}

@@ -1,0 +1,13 @@
+/* procedures.h: the commands that report on database servers. The caller does run_begin before and
+ * run_end after a procedure (tools/run/run.h). */
+#ifndef HOLDFAST_TOOLS_INSPECT_PROCEDURES_H
+#define HOLDFAST_TOOLS_INSPECT_PROCEDURES_H
+
+#include "tools/run/server.h"
+
+void check_servers(struct run *r);
+void examine_server(struct run *r, char *address);
+/* server clear */
+void clear_marks(struct run *r, uint32_t server_id);
+
+#endif

@@ -1,0 +1,360 @@
+/* report_errant.c: `holdfast source check HOST` examines a server, for example an old source that
+ * came back. It shows which transactions only this server has, and their events. It says whether
+ * the server may rejoin, and prints the command for that. Nothing is changed.
+ *
+ * Happy path: read its errant transactions (errant.h), and list their events as SHOW
+ * BINLOG EVENTS does, EVENTS_LISTED at most.
+ *
+ * Failure mode: the server refuses the dump, because the account lacks the privilege or the files
+ * are purged. Then the events in its last files are listed, and the reason is printed. */
+#include "tools/inspect/procedures.h"
+
+#include "protocol/base/mem.h"
+#include "tools/run/advice.h"
+#include "tools/db/gtid_difference.h"
+#include "tools/db/missing_rows.h"
+#include "tools/run/node_addresses.h"
+#include "tools/db/own_server_id.h"
+#include "tools/db/errant.h"
+#include "tools/db/semi_sync.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+enum {
+    FILES_LISTED = 3,          /* without a dump, list the events of this many binlog files */
+    EVENTS_LISTED = 200,       /* list at most this many events */
+    INFO_MAX = 120,            /* print at most this many bytes of an event's content */
+    STATEMENTS_MAX = 64 << 10, /* max bytes of SQL statements */
+    SET_MAX = 64 << 20,        /* max bytes of a GTID set */
+    EMPTY_MAX = 20             /* print empty transactions for at most this many GTIDs */
+};
+
+struct listing {
+    struct run *r;
+    const struct difference *d;
+    unsigned left; /* how many more events may be listed */
+    bool errant;   /* the current transaction is errant */
+};
+
+/* ---- one event ---- */
+
+static void examine_list_event(struct listing *l, const char *file, const char *pos,
+                               const char *type, const char *info, size_t n)
+{
+    struct json *j = &l->r->json;
+    LOCAL_BUF(line, RUN_TEXT_MAX);
+    json_open(j, NULL, '{');
+    json_str(j, "file", file);
+    json_number(j, "position", pos);
+    json_str(j, "type", type);
+    json_text(j, "info", info, n);
+    json_close(j, '}');
+    out_text(&line, "  ", file, "");
+    buf_printf(&line, " %10s  %-16s ", pos, type);
+    out_plain(&line, info, n < INFO_MAX ? n : INFO_MAX);
+    buf_str(&line, "\n");
+    run_print(l->r, &line);
+    l->left--;
+}
+
+/* Is this one of the errant transactions that were found when the command started? Those that a
+ * running server has committed since then do not count. (A MariaDB set contains every GTID up to
+ * its last sequence number. So exclude what the cluster holds.) */
+static bool examine_is_errant(const struct listing *l, const struct gtid *gtid)
+{
+    return gtid_set_contains(l->d->errant, gtid) && !gtid_set_contains(l->r->held, gtid);
+}
+
+/* ---- events from a dump ---- */
+
+static bool examine_take_event(void *arg, const struct own_event *e)
+{
+    struct listing *l = arg;
+    const struct event_header *h = e->header;
+    LOCAL_BUF(info, SET_MAX);
+    char pos[24];
+    event_info(e->format, e->bytes, h->size, &info);
+    snprintf(pos, sizeof pos, "%" PRIu32, h->log_pos > h->size ? h->log_pos - h->size : 0);
+    examine_list_event(l, e->file, pos, event_type_name(h->type), buf_cstr(&info), info.len);
+    return l->left > 0;
+}
+
+/* ---- events from the last files ---- */
+
+/* Reads the GTID from a row of SHOW BINLOG EVENTS. False: no transaction begins in this row. */
+static bool examine_read_gtid(const struct server *s, const struct result *r, size_t row,
+                              struct gtid *gtid)
+{
+    const char *type = rows_cell(r, row, "Event_type");
+    const char *before = s->flavour == FLAVOUR_MARIADB ? "GTID " : "'";
+    const char *at = strstr(rows_cell(r, row, "Info"), before);
+    char text[GTID_TEXT_SIZE];
+    if (!at || strncasecmp(type, "Gtid", 4) != 0 || strcasecmp(type, "Gtid_list") == 0) {
+        return false;
+    }
+    at += strlen(before);
+    snprintf(text, sizeof text, "%.*s", (int)strcspn(at, "' "), at);
+    return gtid_parse(gtid, s->flavour, text, NULL) == 0;
+}
+
+/* Lists the events in one file that belong to errant transactions. */
+static void examine_list_file(struct listing *l, const char *file)
+{
+    LOCAL_RESULT(r);
+    struct errmsg em;
+    LOCAL_BUF(sql, STATEMENTS_MAX);
+    struct gtid gtid;
+    sql_literal(&sql, "SHOW BINLOG EVENTS IN ", file);
+    if (conn_query(l->d->server->conn, buf_cstr(&sql), &r, &em)) {
+        run_say(l->r, "  %s cannot be listed: %s", file, em.text);
+    }
+    l->errant = false;
+    for (size_t i = 0; i < r.nrows && l->left; i++) {
+        const char *type = rows_cell(&r, i, "Event_type"), *info = rows_cell(&r, i, "Info");
+        bool of_file = !strcasecmp(type, "Rotate") || !strcasecmp(type, "Stop");
+        l->errant = examine_read_gtid(l->d->server, &r, i, &gtid) ? examine_is_errant(l, &gtid)
+                                                                  : l->errant && !of_file;
+        if (l->errant) {
+            examine_list_event(l, file, rows_cell(&r, i, "Pos"), type, info, strlen(info));
+        }
+    }
+}
+
+static void examine_list_last_files(struct listing *l)
+{
+    LOCAL_RESULT(logs);
+    struct errmsg em;
+    if (conn_query(l->d->server->conn, "SHOW BINARY LOGS", &logs, &em)) {
+        run_say(l->r, "  its files cannot be listed: %s", em.text);
+    }
+    for (size_t i = logs.nrows > FILES_LISTED ? logs.nrows - FILES_LISTED : 0; i < logs.nrows;
+         i++) {
+        const char *file = result_value(&logs, i, 0, NULL);
+        examine_list_file(l, file ? file : "");
+    }
+}
+
+static void examine_list_errant(struct listing *l)
+{
+    struct errmsg em = {""};
+    run_say(l->r, "%s", "");
+    run_say(l->r, "Their events:");
+    if (errant_read(l->r, l->d->server, l->d->errant, l->r->held, examine_take_event, l, &em) &&
+        l->left == EVENTS_LISTED) {
+        run_say(l->r,
+                "  (they cannot be read one by one: %s; these are the last events in its files:)",
+                em.text);
+        examine_list_last_files(l);
+    }
+    if (!l->left) {
+        run_say(l->r, "  ... and more");
+    } else if (l->left == EVENTS_LISTED) {
+        run_say(
+            l->r,
+            "  none are available: its files were purged, it does not log them, or the account may not read them (REPLICATION SLAVE)");
+    }
+}
+
+/* ---- the verdict ---- */
+
+/* Does the server have errant transactions with the server_uuid of the source? */
+static bool examine_has_source_uuid(struct run *r, const struct difference *d)
+{
+    LOCAL_GTIDS(of_source) = gtid_set_new(FLAVOUR_MYSQL);
+    LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
+    run_sql(r, "SHOW REPLICA STATUS");
+    LOCAL_STR(one) = mem_printf("%s:1", rows_either(&r->rows, "Source_UUID", "Master_UUID"));
+    return gtid_set_parse(of_source, one, strlen(one), NULL) ||
+           gtid_set_keep_related(related, of_source) || !gtid_set_is_empty(related);
+}
+
+/* Would the nodes refuse this server as a replica? node/admin/errant.c decides in the same way. A
+ * MariaDB replica tells the nodes the position to which it has replicated. Transactions that it
+ * logged itself do not count. But a server that is not a replica yet begins at its newest GTID. */
+static bool examine_is_refused(struct run *r, const struct difference *d)
+{
+    const struct server *s = d->server;
+    struct gtid pair, applied;
+    size_t at = 0;
+    if (s->flavour == FLAVOUR_MYSQL) {
+        LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
+        return cut || examine_has_source_uuid(r, d);
+    }
+    while (gtid_set_next(d->errant, &at, &pair, NULL)) {
+        /* A replica does not ask for a domain in which only it has written. */
+        if (s->channels && s->applied && !gtid_set_newest(s->applied, pair.domain, &applied) &&
+            !gtid_set_newest(r->held, pair.domain, &applied)) {
+            continue;
+        }
+        if (!s->applied || !gtid_set_newest(s->applied, pair.domain, &applied) ||
+            !gtid_set_contains(r->held, &applied) || (!s->channels && applied.gno < pair.gno)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void examine_say_empty_transactions(struct run *r, const struct difference *d)
+{
+    LOCAL_BUF(sql, STATEMENTS_MAX);
+    errant_put_fill(d->errant, &sql);
+    run_say(r,
+            "Another way: on this server, run SET sql_log_bin = 0 and undo these changes by hand.");
+    run_say(
+        r,
+        "Then run the following on the source. It creates an empty transaction for each of these GTIDs on all servers:");
+    advice_say(r, &sql);
+    run_say(r, "Then run holdfast source check again.");
+}
+
+/* May the errant transactions be the tail of an old source? Others are more likely the load of a
+ * dump. */
+static bool examine_has_tail(const struct run *r, const struct difference *d)
+{
+    LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
+    struct gtid pair;
+    if (d->server->flavour == FLAVOUR_MYSQL) {
+        return gtid_set_keep_related(related, r->held) || !gtid_set_is_empty(related);
+    }
+    for (size_t at = 0; gtid_set_next(d->errant, &at, &pair, NULL);) {
+        if (changes_that_replaced(&r->changes, pair.server)) {
+            return true;
+        }
+    }
+    return d->diverges;
+}
+
+static void examine_say_cannot_rejoin(const struct run *r, bool refused)
+{
+    run_say(
+        r, "It cannot rejoin as it is: it has transactions that no other server has, %s.",
+        refused
+            ? "so the nodes refuse it"
+            : "so its tables differ. The nodes would serve it all the same, as the source would");
+    run_say(
+        r,
+        "Check these transactions. Repeat those that you need on the source, and rebuild this server: holdfast replica add HOST --replace");
+    run_say(
+        r,
+        "While the cluster protected this server, no client was told that these committed, unless holdfast alarm list shows a loss window.");
+}
+
+static void examine_say_may_rejoin(const struct run *r, const struct difference *d, bool harmless,
+                                   bool needs_rejoin)
+{
+    const char *user = r->options.user, *via = r->options.via;
+    if (!needs_rejoin) {
+        run_say(r, "It replicates from the node %s already, so it need not rejoin.",
+                d->server->source);
+    } else if (d->n_errant || d->doubt) {
+        run_say(r, "It can rejoin as a replica; the nodes serve it.");
+    } else if (d->n_lacking) {
+        run_say(r, "It can rejoin as a replica: it has nothing that the others lack.");
+    } else {
+        run_say(
+            r,
+            "It can rejoin as a replica, or become the source: it has exactly the transactions of the cluster.");
+    }
+    if (needs_rejoin) {
+        run_say(r, "To make it a replica: holdfast source rejoin %s --target-user %s%s%s",
+                d->server->name, user ? user : "root", via ? " --via " : "", via ? via : "");
+    }
+    if (harmless) {
+        return;
+    }
+    if (d->server->flavour == FLAVOUR_MARIADB) {
+        run_say(
+            r,
+            "The errant transactions were made on this server itself. If it was built from a dump, they are the load of that dump, and harmless. If it became the source, the others would not get them.");
+    } else {
+        run_say(
+            r,
+            "The errant transactions were made on this server itself. If it became the source, the others would run them too.");
+    }
+}
+
+static void examine_say_verdict(struct run *r, const struct difference *d)
+{
+    struct server *s = d->server;
+    bool needs_rejoin = true;
+    bool harmless = errant_classify(r, s, d->errant, NULL, NULL) == ERRANT_HARMLESS,
+         refused = d->n_errant && examine_is_refused(r, d);
+    bool may_rejoin = !refused && (harmless || !examine_has_tail(r, d));
+    run_say(r, "%s", "");
+    if (!may_rejoin) {
+        examine_say_cannot_rejoin(r, refused);
+    } else {
+        struct nodes nodes;
+        nodes_read(r, s, &nodes);
+        needs_rejoin = !s->running || s->semi_sync_on || !nodes_find(&nodes, s->source);
+        examine_say_may_rejoin(r, d, harmless, needs_rejoin);
+    }
+    if (d->n_errant && harmless && s->flavour == FLAVOUR_MYSQL) {
+        run_say(
+            r,
+            "The errant transactions change no data. This command gives their GTIDs to all servers: holdfast source fill %s",
+            s->name);
+    } else if (d->n_errant && harmless) {
+        run_say(r, "The errant transactions change no data.");
+    } else if (s->flavour == FLAVOUR_MYSQL && d->n_errant && d->n_errant <= EMPTY_MAX) {
+        examine_say_empty_transactions(r, d);
+    }
+    if (d->doubt) {
+        run_say(r, "It must not become the source: %s.", d->doubt);
+    }
+    if (!s->read_only) {
+        run_say(r, "It is writable. Before clients connect to it: SET GLOBAL read_only = ON");
+    }
+    json_bool(&r->json, "harmless", harmless);
+    json_bool(&r->json, "served", !refused);
+    json_bool(&r->json, "may_rejoin", may_rejoin);
+    json_bool(&r->json, "needs_rejoin", may_rejoin && needs_rejoin);
+}
+
+/* Refuses a server on which commits wait for an ACK that nobody sends. These transactions are in
+ * its binlog only, and not yet among its GTIDs. If semi-sync were switched off now, their clients
+ * would hear that the commits succeeded. */
+static void examine_refuse_waiting(struct run *r, struct server *s)
+{
+    struct semi_sync_counters counters = semi_sync_count(r, s);
+    bool one = counters.waiting == 1;
+    if (counters.waiting && !counters.clients) {
+        run_fail(
+            r,
+            "%" PRIu64
+            " commit%s on %s wait%s for an ACK that nobody sends, and no other server has %s.\n"
+            "Do not switch semi-sync off there: the clients would hear that their commits succeeded.\n"
+            "Keep clients away from this server, and end it with SIGKILL.\n"
+            "If holdfast source promote has replaced it, run holdfast source rewind on its machine before it starts. Otherwise start it again, and run this command once more",
+            counters.waiting, one ? "" : "s", s->name, one ? "s" : "", one ? "it" : "them");
+    }
+}
+
+void examine_server(struct run *r, char *address)
+{
+    LOCAL_SERVER(s);
+    server_prepare_login(r, (struct server_list){&address, 1});
+    server_connect(r, &s, address);
+    server_look(r, &s);
+    run_read_status_and_gtids(r);
+    server_check_flavour(r, &s);
+    server_find_plugin(r, &s);
+    examine_refuse_waiting(r, &s);
+    if (!own_id_prepare(r, &s) || !own_id_check_complete(r, &s)) {
+        return;
+    }
+    LOCAL_DIFFERENCE(d) = difference_of(r, &s);
+    d.doubt = missing_rows_find_doubt_or_warn(r, &s);
+    difference_say(r, &d);
+    difference_put_json(r, &d);
+    json_open(&r->json, "events", '[');
+    if (d.n_errant && run_read_changes(r)) {
+        examine_list_errant(&(struct listing){.r = r, .d = &d, .left = EVENTS_LISTED});
+    }
+    json_close(&r->json, ']');
+    examine_say_verdict(r, &d);
+}

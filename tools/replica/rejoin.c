@@ -1,0 +1,364 @@
+/* rejoin.c: `holdfast source rejoin HOST` makes an old source, or one of its replicas, a replica of
+ * a node, and proves that it equals the source.
+ *
+ * Happy path: the server has no transaction that the cluster lacks, or only harmless ones. It
+ * replicates until it has caught up. Then its data is compared with the source's (compare.h): after
+ * a crash, equal GTIDs do not prove equal tables. Only then may clients connect.
+ *
+ * The leader runs it by itself for an old source that has passed its gate, and for a candidate that
+ * has crashed or was left behind by a source change. Such a candidate keeps its own source.
+ *
+ * Failure modes: a server with transactions of its own is refused before anything is changed. If
+ * its data differs, replication is stopped, and the server stays closed to clients. The cluster
+ * stores such a refusal, shows it as a problem, and does not try again. */
+#include "tools/replica/procedures.h"
+
+#include "protocol/base/mem.h"
+#include "tools/run/known_servers.h"
+#include "tools/db/channel_repair.h"
+#include "tools/compare/compare.h"
+#include "tools/db/gtid_difference.h"
+#include "tools/db/scheduled_events.h"
+#include "tools/db/missing_rows.h"
+#include "tools/db/own_server_id.h"
+#include "tools/db/errant.h"
+#include "tools/db/read_only.h"
+#include "tools/db/replication.h"
+#include "tools/db/semi_sync.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    CATCH_UP_S = 3600,
+    NAMED_MAX = 300 /* max bytes of GTIDs in a message */
+};
+
+/* Returns the errant transactions that would make the server differ, if they change data.
+ *
+ * On MariaDB, older ones are usually the load of a dump. That is not so if a former source wrote
+ * them. Example: db1 dies with the unacknowledged 0-1-91, and commits it at its next start. It
+ * replicates 0-2-91 and 0-2-92 from the new source. Now its newest GTID looks right. */
+static struct gtid_set *rejoin_find_suspects(struct run *r, const struct difference *d)
+{
+    struct gtid pair;
+    bool newest;
+    if (d->server->flavour == FLAVOUR_MYSQL) {
+        return gtid_set_copy(d->errant);
+    }
+    struct gtid_set *suspects = gtid_set_new(FLAVOUR_MARIADB);
+    for (size_t at = 0; gtid_set_next(d->server->has, &at, &pair, &newest);) {
+        if (!gtid_set_contains(r->held, &pair) &&
+            (newest || changes_that_replaced(&r->changes, pair.server))) {
+            (void)gtid_set_add(suspects, &pair);
+        }
+    }
+    return suspects;
+}
+
+/* *differs: trying again will not help. */
+static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
+{
+    LOCAL_BUF(named, RUN_TEXT_MAX);
+    if (!server_look(r, s) || !run_read_status_and_gtids(r)) {
+        return false;
+    }
+    LOCAL_DIFFERENCE(d) = difference_of(r, s);
+    LOCAL_GTIDS(suspects) = rejoin_find_suspects(r, &d);
+    LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
+    /* A MariaDB server that is not a replica yet would ask for what follows its newest GTID. */
+    bool unservable = s->flavour == FLAVOUR_MARIADB && d.diverges && !s->channels;
+    enum errant_kind kind = cut || unservable ? ERRANT_CHANGES_DATA
+                                              : errant_classify(r, s, suspects, NULL, NULL);
+    if (kind != ERRANT_HARMLESS) {
+        *differs = kind == ERRANT_CHANGES_DATA;
+        gtid_lacking_print(d.n_errant ? d.errant : cut, r->held, NAMED_MAX, &named);
+        run_fail(
+            r,
+            "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast source check %s lists them. Rebuild it: holdfast replica add %s --replace",
+            s->name, cut ? "were cut from the old source" : "the cluster does not hold",
+            buf_cstr(&named), s->name, s->name);
+    }
+    return run_ok(r);
+}
+
+/* Stops the replication of a server that has read transactions which a rewind has cut from the old
+ * source. A direct replica of that source reconnects as soon as the old source admits clients. It
+ * would keep the rows of the cut transactions, and no error would say so. */
+static void rejoin_check_replica(struct run *r, const char *address, void *arg)
+{
+    const struct server *old = arg;
+    bool differs;
+    LOCAL_SERVER(s);
+    if (!strcmp(address, old->name) || !strcmp(address, run_status(r, STATUS_source))) {
+        return;
+    }
+    struct attempt attempt = run_attempt(r);
+    if (!server_open(r, &s, address)) {
+        run_recover(r, attempt, "a server was not checked for the cut transactions");
+        return;
+    }
+    LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s.has, r->held);
+    cut = cut ? cut : changes_find_cut(&r->changes, s.received, r->held);
+    if (cut && s.channels && replica_stop(r, &s)) {
+        if (rejoin_check_gtids(r, &s, &differs)) {
+            run_fail(
+                r,
+                "%s has cut transactions in its relay log. Do not start its replication; holdfast source rejoin %s discards them",
+                s.name, s.name);
+        }
+        run_recover(r, attempt, "the replication of a server is stopped");
+        json_str(&r->json, NULL, s.name);
+    }
+}
+
+/* ---- the procedure ---- */
+
+struct rejoining {
+    struct run *r;
+    const struct rejoin_options *options;
+    struct server *s;
+    struct known_server known;
+    enum compare_scope scope;
+    bool may_be_restored; /* from a backup; it then gets the mark `filtered` (missing_rows.h) */
+    bool is_filtered;     /* it has that mark, and this run is to remove it */
+    bool differs;         /* the run has failed, and trying again will not help */
+};
+
+static void rejoin_check_cluster(struct run *r, const struct server *s)
+{
+    if (server_is_source(r, s)) {
+        run_fail(r, "%s is the source%s", s->name, s->channels ? ", or has its server_id" : "");
+    }
+    run_check_no_change(r);
+    known_server_check_uuid(r, s);
+    if (s->has_named_channel) {
+        run_fail(
+            r,
+            "%s replicates over several channels, or a named channel; point the right one at a node by hand",
+            s->name);
+    }
+}
+
+/* An address may lead to another server by now. And an old source that has not passed its gate may
+ * still have commits that wait. */
+static void rejoin_check_unattended(struct rejoining *j)
+{
+    if (strcmp(j->known.address, j->s->name) != 0 || j->known.must_end) {
+        run_fail(j->r, "%s is not the server that waits for a rejoin", j->s->name);
+    }
+}
+
+/* MariaDB: does gtid_slave_pos name one of the server's own commits, but not its last? That
+ * happens if a replica's backup is restored beside the server's binlog files. */
+static bool rejoin_position_looks_restored(const struct server *s)
+{
+    struct gtid applied, logged;
+    for (size_t at = 0; s->applied && gtid_set_next(s->applied, &at, &applied, NULL);) {
+        if (applied.server == s->server_id && gtid_set_newest(s->has, applied.domain, &logged) &&
+            logged.server == s->server_id && logged.gno > applied.gno) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void rejoin_choose_scope(struct rejoining *j)
+{
+    struct run *r = j->r;
+    const struct change *change = changes_that_replaced(&r->changes, j->s->server_id);
+    j->is_filtered = r->options.unattended ? missing_rows_check(r, j->s) == MISSING_ROWS_MARKED
+                                           : missing_rows_check_before_move(r, j->s);
+    j->may_be_restored = !j->options->no_checksum && !r->options.unattended &&
+                         j->known.replaced_by && rejoin_position_looks_restored(j->s);
+    j->is_filtered = j->is_filtered || j->may_be_restored;
+    /* It may be meant to differ, and a comparison would stop its replication. */
+    if (j->is_filtered && missing_rows_has_cause(r, j->s)) {
+        report_warn(
+            "%s has a replication filter, or a setting that skips changes. It cannot become a candidate until you remove that, and run this command again",
+            j->s->name);
+        j->is_filtered = false;
+    }
+    if (j->options->no_checksum && j->is_filtered) {
+        run_fail(r, "%s has to be compared: " KNOWN_SERVER_FILTERED, j->s->name);
+    } else if (j->options->no_checksum) {
+        j->scope = COMPARE_NOTHING;
+    } else if (j->is_filtered || j->known.unfinished & UNFINISHED_BUILD ||
+               missing_rows_may_lack_rows(r, j->s)) {
+        j->scope = COMPARE_ALL;
+    } else if (j->known.replaced_by) { /* the cluster may have forgotten so old a change */
+        j->scope = change ? compare_scope_after(change) : COMPARE_ALL;
+    }
+    /* Without a gate, a crash may be older than the cluster's first check of the server. */
+    bool may_have_crashed = missing_rows_may_have_crashed(r, j->s) ||
+                            (!j->known.gate && !r->options.unattended);
+    if (!j->options->no_checksum && j->scope == COMPARE_NOTHING &&
+        (may_have_crashed || j->known.refusal[0]) && compare_has_unsafe_tables(r, j->s)) {
+        j->scope = COMPARE_AFTER_CRASH;
+    }
+    /* Now, because a privilege that arrives by replication does not count for this session. */
+    compare_check_privileges(r, j->s, j->scope);
+    if (j->scope == COMPARE_ALL && r->options.unattended) {
+        j->differs = run_ok(r);
+        run_fail(
+            r,
+            "%s may lack rows, so all tables have to be compared. That loads the source, so a person has to start it",
+            j->s->name);
+    }
+}
+
+static void rejoin_replicate(struct rejoining *j)
+{
+    struct run *r = j->r;
+    struct server *s = j->s;
+    rejoin_check_gtids(r, s, &j->differs);
+    if (run_ok(r) && !gtid_set_subset(s->has, r->held)) {
+        report_warn(
+            "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast source check %s lists them",
+            s->name, s->name);
+    }
+    /* Mark the server first. The next steps erase the evidence of a restored backup, so if one of
+     * them fails, a second rejoin could not detect it. */
+    if (j->may_be_restored && known_server_alter(r, s->server_id, "SET filtered = 1")) {
+        run_say(r, "%s may have been restored from a backup, so all tables have to be compared.",
+                s->name);
+    }
+    run_say(r, "Make %s a replica:", s->name);
+    if (!s->channels) {
+        events_disable_on_old_source(r, s);
+        missing_rows_mark_replicas_of(r, s);
+    }
+    if (j->is_filtered) {
+        replica_lift_account_limit(r, s);
+    }
+    if (run_ok(r)) {
+        replica_follow_node(r, s);
+    }
+}
+
+/* Takes back what a source change did to a candidate, if that change could not. */
+static void rejoin_restore_replica(struct rejoining *j)
+{
+    if (j->known.interrupted) {
+        semi_sync_switch_off(j->r, j->s);
+    }
+    if ((j->known.interrupted || j->scope != COMPARE_NOTHING) && !j->s->running) {
+        replica_start(j->r, j->s);
+    }
+    /* Fail early if it cannot connect: nobody can repair the server while this run holds it. */
+    if (j->scope != COMPARE_NOTHING) {
+        replica_await_running(j->r, j->s, j->r->node->timeout);
+    }
+}
+
+static void rejoin_prove(struct rejoining *j, bool keeps_source)
+{
+    struct run *r = j->r;
+    struct server *s = j->s;
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    if (!s->delay && (!keeps_source || j->scope != COMPARE_NOTHING)) {
+        replica_catch_up(r, s, &w, false);
+        j->differs = j->differs || (s->apply_failed && !channel_is_unreadable(s));
+    }
+    const struct change *change = j->known.replaced_by
+                                      ? changes_that_replaced(&r->changes, s->server_id)
+                                      : NULL;
+    bool rewound = change && change->cut[0];
+    if (run_ok(r)) {
+        compare_with_source(r, s, j->scope, change ? change->tables : NULL, &j->differs);
+    }
+    if (!keeps_source) {
+        rejoin_check_gtids(r, s, &j->differs);
+    }
+    json_open(&r->json, "stopped_replicas", '[');
+    if (rewound) {
+        struct server_list replicas = {j->options->named.addresses + 1, j->options->named.n - 1};
+        r->connect_quickly = true;
+        known_candidates_each(r, replicas, rejoin_check_replica, s);
+    }
+    json_close(&r->json, ']');
+    if (!keeps_source) {
+        replica_await_running(r, s, r->node->timeout);
+    }
+}
+
+static void rejoin_store_refusal(struct rejoining *j)
+{
+    struct run *r = j->r;
+    if (j->differs && j->known.address[0] && !run_ok(r)) {
+        struct cleanup cleanup = run_cleanup_begin(r);
+        const char *text = cleanup.before.text;
+        LOCAL_STR(line) = mem_printf("%.*s", (int)strcspn(text, "\n"), text);
+        known_server_alter_text(r, j->s->server_id, "REFUSED", line);
+        run_cleanup_end(r, &cleanup);
+    }
+}
+
+bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_options *options)
+{
+    struct rejoining j = {.r = r, .options = options, .s = s};
+    run_read_cluster(r);
+    j.known = known_server_find(r, s->server_id);
+    rejoin_check_cluster(r, s);
+    if (r->options.unattended) {
+        rejoin_check_unattended(&j);
+    }
+    semi_sync_check_no_waiting(r, s);
+    rejoin_choose_scope(&j);
+    if (r->options.unattended) {
+        (void)channel_repair(r, s);
+    }
+    bool keeps_source = r->options.unattended && !j.known.replaced_by && s->channels;
+    if (keeps_source) {
+        rejoin_restore_replica(&j);
+    } else {
+        rejoin_replicate(&j);
+    }
+    if (run_ok(r) && !r->options.dry_run) {
+        rejoin_prove(&j, keeps_source);
+    }
+    if (!run_ok(r) || r->options.dry_run) {
+        rejoin_store_refusal(&j);
+        return j.differs;
+    }
+    json_str(&r->json, "reads_from", s->source);
+    read_only_admit_clients(r, s);
+    known_server_checked(r, s);
+    known_server_alter(r, s->server_id, "REJOINED");
+    if (j.is_filtered) {
+        own_id_accept(r, s);
+        known_server_alter(r, s->server_id, "SET filtered = 0");
+    }
+    if (j.known.replaced_by && s->flavour == FLAVOUR_MYSQL && !s->persists && !j.known.gate) {
+        report_warn(
+            "take the semi-sync lines out of the configuration file of %s. Otherwise its replication waits for ACKs after its next start",
+            s->name);
+    }
+    if (keeps_source) {
+        run_done(r, "%s was checked after a restart or an interrupted source change.", s->name);
+    } else if (s->delay) {
+        run_done(
+            r,
+            "%s is a replica of %s. It is delayed by %lu s, so this command has not waited for it to catch up.",
+            s->name, s->source, s->delay);
+    } else {
+        run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s->name,
+                 s->source, j.scope >= COMPARE_OLD_SOURCE ? " and the data that was compared" : "");
+    }
+    return false;
+}
+
+void rejoin_server(struct run *r, const struct rejoin_options *options)
+{
+    LOCAL_SERVER(s);
+    if (!server_prepare_login(r, options->named) || !run_read_cluster(r)) {
+        return;
+    }
+    r->connect_quickly = r->options.unattended;
+    server_open(r, &s, options->named.addresses[0]);
+    json_str(&r->json, "server", s.name);
+    server_claim(r, &s, false);
+    server_look(r, &s); /* the leader may have repaired it meanwhile */
+    rejoin_open_server(r, &s, options);
+}

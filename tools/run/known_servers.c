@@ -1,0 +1,195 @@
+/* known_servers.c: see known_servers.h.
+ *
+ * Failure mode: the node runs another version, and lacks a column or sends an unknown role. That is
+ * an error, because an empty value would mean "not replaced" or "has not crashed". */
+#include "tools/run/known_servers.h"
+
+#include "protocol/admin/conditions.h"
+#include "protocol/base/mem.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static bool known_server_parse(struct run *r, size_t row, struct known_server *k)
+{
+    struct row_reader in = {.rows = &r->rows, .row = row};
+    *k = (struct known_server){
+        .server_id = (uint32_t)row_number(&in, "Server_id"),
+        .role = (enum server_role)row_state(&in, "Role", SERVER_ROLE_NAMES, SERVER_ROLES),
+        .candidate = row_is_yes(&in, "Candidate"),
+        .gate = row_is_yes(&in, "Gate"),
+        .must_end = row_is_yes(&in, "Must_end"),
+        .interrupted = row_is_yes(&in, "Interrupted"),
+        .crashed = row_is_yes(&in, "Crashed"),
+        .relaxed = row_is_yes(&in, "Relaxed"),
+        .starts_read_only = row_is_yes(&in, "Starts_read_only"),
+        .filtered = row_is_yes(&in, "Filtered"),
+        .leaving = (enum leave_state)row_state(&in, "Leaving", LEAVE_STATE_NAMES, LEAVE_STATES),
+        .priority = (uint32_t)row_number(&in, "Priority"),
+        .version = (uint32_t)row_number(&in, "Version"),
+        .max_user_connections = (uint32_t)row_number(&in, "Max_user_connections"),
+        .unfinished = (uint32_t)row_number(&in, "Unfinished"),
+        .replaced_by = row_number(&in, "Replaced_by"),
+        .starts = row_number(&in, "Starts"),
+        .checked_start = row_number(&in, "Checked_start")};
+    snprintf(k->address, sizeof k->address, "%s", row_text(&in, "Address"));
+    snprintf(k->refusal, sizeof k->refusal, "%s", row_text(&in, "Refusal"));
+    snprintf(k->accepted, sizeof k->accepted, "%s", row_text(&in, "Accepted"));
+    snprintf(k->compared, sizeof k->compared, "%s", row_text(&in, "Compared"));
+    snprintf(k->uuid, sizeof k->uuid, "%s", row_text(&in, "Uuid"));
+    return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
+}
+
+static bool known_servers_read_with(struct run *r, const char *sql)
+{
+    if (!run_sql(r, "%s", sql)) {
+        return false;
+    }
+    mem_free(r->servers);
+    r->servers = mem_array(r->rows.nrows + 1, sizeof *r->servers);
+    for (r->n_servers = 0; r->n_servers < r->rows.nrows; r->n_servers++) {
+        known_server_parse(r, r->n_servers, &r->servers[r->n_servers]);
+    }
+    return run_ok(r);
+}
+
+bool known_servers_read(struct run *r)
+{
+    return known_servers_read_with(r, "SHOW SERVERS");
+}
+
+bool known_servers_read_local(struct run *r)
+{
+    return known_servers_read_with(r, "SHOW LOCAL SERVERS");
+}
+
+bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k)
+{
+    return run_sql(r, "SHOW SERVERS %" PRIu32, server_id) && known_server_parse(r, 0, k);
+}
+
+bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k)
+{
+    run_sql(r, "SHOW LOCAL SERVERS"); /* a node of version 0.2 takes no server_id here */
+    for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
+        if (strtoul(rows_cell(&r->rows, row, "Server_id"), NULL, 10) == server_id) {
+            return known_server_parse(r, row, k);
+        }
+    }
+    return run_ok(r);
+}
+
+struct known_server known_server_find(const struct run *r, uint32_t server_id)
+{
+    for (size_t i = 0; i < r->n_servers; i++) {
+        if (r->servers[i].server_id == server_id) {
+            return r->servers[i];
+        }
+    }
+    return (struct known_server){.server_id = server_id, .role = SERVER_UNMANAGED};
+}
+
+const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s)
+{
+    for (size_t i = 0; s->uuid[0] && i < r->n_servers; i++) {
+        const struct known_server *k = &r->servers[i];
+        if (k->server_id != s->server_id && k->address[0] && strcmp(k->address, s->name) != 0 &&
+            !strcmp(k->uuid, s->uuid)) {
+            return k;
+        }
+    }
+    return NULL;
+}
+
+bool known_server_check_uuid(struct run *r, const struct server *s)
+{
+    const struct known_server *twin = known_server_with_same_uuid(r, s);
+    if (twin) {
+        run_fail(r, "%s has the same server_uuid as %s.\n%s", s->name, twin->address,
+                 CONDITION_ROWS[CONDITION_server_uuid].remedy);
+    }
+    return run_ok(r);
+}
+
+bool known_server_is_source(struct run *r, const struct known_server *k)
+{
+    return k->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
+}
+
+bool known_server_alter(struct run *r, uint32_t server_id, const char *fmt, ...)
+{
+    LOCAL_BUF(words, RUN_TEXT_MAX);
+    BUF_FORMAT(&words, fmt);
+    return r->options.dry_run
+               ? run_ok(r)
+               : run_sql(r, "ALTER SERVER %" PRIu32 " %s", server_id, buf_cstr(&words));
+}
+
+bool known_server_alter_text(struct run *r, uint32_t server_id, const char *words, const char *text)
+{
+    LOCAL_BUF(literal, RUN_TEXT_MAX);
+    sql_literal(&literal, " ", text);
+    return known_server_alter(r, server_id, "%s%s", words, buf_cstr(&literal));
+}
+
+uint32_t known_server_unfinished(struct run *r, uint32_t server_id)
+{
+    struct known_server k;
+    return known_server_read(r, server_id, &k) ? k.unfinished : 0;
+}
+
+bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear)
+{
+    uint32_t before = known_server_unfinished(r, server_id), after = (before & ~clear) | set;
+    return after == before ? run_ok(r)
+                           : known_server_alter(r, server_id, "SET unfinished = %" PRIu32, after);
+}
+
+void known_server_check_gate(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    /* A gate may have been installed on the running server. Only a later start has to pass it. */
+    if (k.gate && (k.checked_start ? server_start_time(r, s) != k.checked_start : k.starts) &&
+        !server_has_passed_gate(r, s)) {
+        known_server_alter(r, s->server_id, "GATE OFF");
+    }
+}
+
+bool known_server_checked(struct run *r, struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    uint64_t started = server_start_time(r, s);
+    bool relaxed = server_is_relaxed(r, s);
+    if (!k.address[0]) {
+        known_server_alter_text(r, s->server_id, "SET address =", s->name);
+    }
+    /* The server that had the UUID first keeps it, so only the copy is refused. */
+    if (strcmp(k.uuid, s->uuid) != 0 && !known_server_with_same_uuid(r, s)) {
+        known_server_alter_text(r, s->server_id, "SET uuid =", s->uuid);
+    }
+    if (k.relaxed != relaxed || k.version != s->version) {
+        known_server_alter(r, s->server_id, "SET relaxed = %d, version = %u", relaxed, s->version);
+    }
+    if (k.checked_start != started || k.crashed) {
+        known_server_check_gate(r, s);
+        known_server_alter(r, s->server_id, "CHECKED %" PRIu64 " AFTER %" PRIu64, started,
+                           k.starts);
+    }
+    return run_ok(r);
+}
+
+void known_candidates_each(struct run *r, struct server_list named,
+                           void (*visit)(struct run *r, const char *address, void *arg), void *arg)
+{
+    for (size_t i = 0; i < named.n && run_ok(r); i++) {
+        visit(r, named.addresses[i], arg);
+    }
+    for (size_t i = 0; !named.n && i < r->n_servers && run_ok(r); i++) {
+        struct known_server k = r->servers[i]; /* visit() may read the list again */
+        if (k.candidate && k.address[0] && !known_server_is_source(r, &k)) {
+            visit(r, k.address, arg);
+        }
+    }
+}

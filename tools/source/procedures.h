@@ -1,0 +1,30 @@
+/* procedures.h: the commands that change the mode of the cluster, and its candidates. The caller
+ * does run_begin before and run_end after a procedure (tools/run/run.h). */
+#ifndef HOLDFAST_TOOLS_SOURCE_PROCEDURES_H
+#define HOLDFAST_TOOLS_SOURCE_PROCEDURES_H
+
+#include "tools/run/server.h"
+
+struct protect_options {
+    char *address;
+    unsigned long give_up_after; /* seconds after which commits return without an ACK; 0: never */
+    bool has_give_up_after;      /* false: the cluster's setting stays as it is */
+};
+
+struct prepare_options {
+    struct server_list named;
+    bool allow_errant;
+    bool start_read_only; /* let all servers start read-only */
+    bool automatic;       /* that, and set failover=auto */
+    bool remove, has_priority;
+    unsigned long priority;
+};
+
+void protect_source(struct run *r, const struct protect_options *options);
+/* `address`: the source as this machine reaches it; NULL: not given. */
+void release_source(struct run *r, char *address);
+void stop_following(struct run *r);
+void prepare_candidates(struct run *r, const struct prepare_options *options);
+void remove_candidates(struct run *r, struct server_list named);
+
+#endif
