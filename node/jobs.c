@@ -1,6 +1,6 @@
 /* jobs.c: starts the programs with which the leader checks and changes the database servers.
  *
- * Happy path: node/monitor/job_queue.c names a job. The node runs `holdfast ...` for it, with the
+ * Happy path: node/failover/job_queue.c names a job. The node runs `holdfast ...` for it, with the
  * account for failovers, just as a person would. When a new source takes writes, the node runs the
  * operator's hook ([failover] command), and records in the cluster that it has succeeded. The
  * output of both programs goes to the node's log.
@@ -18,7 +18,7 @@
 
 #include "node/archive_children.h"
 #include "node/child.h"
-#include "node/monitor/failover.h"
+#include "node/failover/failover.h"
 #include "raft/state/servers.h"
 
 #include <inttypes.h>

@@ -4,7 +4,7 @@
  * Exit status: 0: ended in order. 1: a failure while running. 2: an option, the configuration, the
  * data directory or an address cannot be used, or the cluster refuses this node. */
 #include "build.h"
-#include "node/admin/roster.h"
+#include "node/admin/replicas/roster.h"
 #include "node/admin/config.h"
 #include "node/data_dir.h"
 #include "node/free_memory.h"

@@ -36,7 +36,7 @@ enum cluster_need_cause {
     NEED_JUST_STARTED /* the member does not know yet which replicas will come back */
 };
 
-/* The disk space that a member needs. The rules are in node/admin/disk_budget.h. */
+/* The disk space that a member needs. The rules are in node/admin/retention/disk_budget.h. */
 struct disk_need {
     /* bytes that have to be freed, so that the disk is no longer almost full, and so that it has at
      * least half of that room */

@@ -7,9 +7,9 @@
 #define HOLDFAST_NODE_ADMIN_CONTROL_H
 
 #include "node/admin/config.h"
-#include "node/admin/roster.h"
+#include "node/admin/replicas/roster.h"
 #include "node/admin/sql.h"
-#include "node/admin/uploaders.h"
+#include "node/admin/archive/uploaders.h"
 #include "node/serve/serve.h"
 
 struct source;

@@ -146,7 +146,7 @@ struct sql_request {
     /* Result of the wait for wants_current. 0: no result yet; 1: this node is up to date; E_...: it
      * did not catch up in time. */
     int current;
-    /* for ALTER CLUSTER LEADER, see node/admin/sql_cluster.c: the old leader, and the time
+    /* for ALTER CLUSTER LEADER, see node/admin/members/sql_cluster.c: the old leader, and the time
      * limit; both 0 at first */
     struct {
         uint64_t from, until;

@@ -1,6 +1,6 @@
 /* problem_kinds.h: every kind of problem that a node can report. SHOW PROBLEMS lists the problems
- * that exist now (node/admin/problems.h). Status, JSON, the page, the alarm hook and the metrics
- * only show that list, so a new kind needs no code in any of them.
+ * that exist now (node/admin/status/problems.h). Status, JSON, the page, the alarm hook and the
+ * metrics only show that list, so a new kind needs no code in any of them.
  *
  * CONTRIBUTING.md says how to add a kind. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_PROBLEM_KINDS_H

@@ -27,7 +27,7 @@ struct record_address {
     char address[MEMBER_ADDRESS_SIZE];
 };
 
-/* The last answers of the source to the checks of its settings: see node/monitor/fence.c. */
+/* The last answers of the source to the checks of its settings: see node/failover/fence.c. */
 struct record_fence {
     uint64_t era; /* 0: the source has not been checked */
     char cluster[UUID_TEXT_SIZE];
@@ -106,7 +106,7 @@ struct record_variable {
     char value[256];
 };
 
-/* Where replicas reach a node: see node/admin/sql_nodes.c. */
+/* Where replicas reach a node: see node/admin/members/sql_nodes.c. */
 struct record_node {
     uint64_t id;
     char address[MEMBER_ADDRESS_SIZE];
@@ -162,7 +162,8 @@ struct record_backup {
 
 enum place_state { PLACE_HELD, PLACE_GIVEN_UP, PLACE_RELEASED };
 
-/* The files that stay for one reader of an account with a hold: see node/admin/holds.h. */
+/* The files that stay for one reader of an account with a hold: see node/admin/retention/holds.h.
+ */
 struct record_place {
     uint32_t slot;
     uint64_t hold;   /* account_hold.id; the slot is free if no account has it */
@@ -178,7 +179,7 @@ struct record_place {
     uint64_t next_at, seen_at; /* microseconds since 1970; seen_at: the last news of the reader */
 };
 
-/* A token (protocol/admin/token.h): see node/admin/sql_tokens.c. */
+/* A token (protocol/admin/token.h): see node/admin/accounts/sql_tokens.c. */
 struct record_token {
     uint32_t slot;
     char id[TOKEN_ID_SIZE]; /* "": the slot is free */

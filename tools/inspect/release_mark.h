@@ -5,7 +5,7 @@
  * a mark they would promote db2, which lacks those commits, and the gate would cut them from db1.
  *
  * So the release leaves a mark wherever the next majority, or a rewind, looks:
- * - on the node that it uses, which tells the next leader (node/monitor/released.c);
+ * - on the node that it uses, which tells the next leader (node/failover/released.c);
  * - on each known replica that may be promoted: the account RELEASED_USER, created with sql_log_bin
  * = 0;
  * - on the source: the same account. Its CREATE USER is in the binlog, where rewind.c finds it.

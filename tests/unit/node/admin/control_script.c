@@ -5,10 +5,10 @@
 #include "tests/unit/node/admin/control_script.h"
 
 #include "node/admin/forward.h"
-#include "node/admin/problems.h"
+#include "node/admin/status/problems.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
-#include "node/monitor/failover.h"
+#include "node/failover/failover.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
 #include "node/source/schema_query.h"

@@ -1,6 +1,6 @@
 /* test_disk_budget: what a node asks for as its disk fills. The disk has 100 GB, and the node's
  * budget is 5 GB. */
-#include "node/admin/disk_budget.h"
+#include "node/admin/retention/disk_budget.h"
 #include "tests/unit/unit.h"
 
 #define GB UINT64_C(1000000000)

@@ -1,0 +1,531 @@
+/* sql_servers.c: the statements with which procedures and gates read and write what the cluster
+ * knows of the database servers (raft/state/servers.h).
+ *
+ * Happy path of a start: the gate of a server sends STARTS, and then reads the server's role.
+ * STARTS and the beginning of a failover go through one queue (control_change.c). So a crashed
+ * source is either replaced first, or the cluster waits for it.
+ *
+ * Failure modes: a statement that got no answer is sent again, so each may run twice. Reading fails
+ * without a majority: a stale role could let an old source start as the source. */
+#include "node/admin/handler.h"
+#include "node/failover/failover.h"
+#include "protocol/base/fields.h"
+#include "raft/core/message.h"
+#include "raft/state/servers.h"
+#include "raft/state/settings.h"
+
+#include <inttypes.h>
+#include <stddef.h>
+#include <stdio.h>
+
+enum { SERVERS_MAX = 256 }; /* records; they are never removed */
+
+static const char *yes_no(bool value)
+{
+    return value ? "yes" : "no";
+}
+
+static bool is_gate_of(const struct sql_call *call, uint32_t server_id)
+{
+    char account[32];
+    snprintf(account, sizeof account, GATE_USER_FORMAT, server_id);
+    return !strcmp(call->session->user, account);
+}
+
+/* The machine of a replica must not be able to speak for the source. */
+static bool may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles)
+{
+    return is_gate_of(call, server_id) || sql_require_role(call, roles);
+}
+
+static bool read_u32(struct sql_call *call, uint32_t *value)
+{
+    uint64_t number = 0;
+    if (sql_read_number(call, &number) && number > UINT32_MAX) {
+        sql_fail(call, "invalid number %" PRIu64 " (0-4294967295)", number);
+    }
+    *value = (uint32_t)number;
+    return !call->failed;
+}
+
+/* ---- reading ---- */
+
+static void put_server(struct table *table, const struct control *control,
+                       const struct record_server *s)
+{
+    enum server_role role = servers_role(cluster_state(control->cluster), s->server_id);
+    /* Without an account on the servers, no node would make the source writable after its start. */
+    if (role == SERVER_SOURCE && !servers_account(cluster_state(control->cluster))) {
+        role = SERVER_UNMANAGED;
+    }
+    TABLE_ROW(table, s->server_id, s->address, SERVER_ROLE_NAMES[role], yes_no(s->candidate),
+              s->priority, yes_no(s->gate), s->refusal, s->version,
+              yes_no(role == SERVER_REPLACED && s->must_end),
+              LEAVE_STATE_NAMES[failover_leave_state(control->failover, s->server_id)]);
+    TABLE_10(table, s->replaced_by, yes_no(s->interrupted), s->starts, yes_no(s->crashed),
+             s->checked_start, yes_no(s->relaxed), yes_no(s->starts_read_only),
+             s->max_user_connections, s->accepted, s->uuid);
+    TABLE_3(table, yes_no(s->filtered), s->unfinished, s->compared);
+    /* No commit beyond this position has returned, so the gate may truncate a torn binlog there. */
+    const struct state *state = cluster_state(control->cluster);
+    bool known = role == SERVER_SOURCE && state_file(state) &&
+                 state_era(state)->origin.server_id == s->server_id &&
+                 failover_holds_all_commits(control->failover);
+    TABLE_2(table, known ? state_file(state)->name : "", known ? state->boundary : 0);
+}
+
+void sql_show_servers(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    uint32_t server_id = 0;
+    bool one = sql_peek(call)->kind != TOKEN_END;
+    if ((one && !read_u32(call, &server_id)) || !sql_expect_end(call) ||
+        !(one ? may_speak_for(call, server_id, SQL_MONITOR)
+              : sql_require_role(call, SQL_MONITOR)) ||
+        (!sql_row_has(call, "LOCAL") && !sql_majority_confirms(call))) {
+        return;
+    }
+    if (one && server_id == servers_source_id(state) && is_gate_of(call, server_id)) {
+        failover_hear_guard(call->control->failover);
+    }
+    struct table *table = table_of(
+        "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
+        "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
+        "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
+        "#Acked_position");
+    struct record_server wanted = servers_get(state, server_id);
+    const struct record_server *s;
+    if (one) {
+        put_server(table, call->control, &wanted);
+    }
+    for (size_t at = 0; !one && (s = servers_next(state, &at));) {
+        if (s->address[0] || s->gate || s->filtered || s->unfinished & UNFINISHED_BUILD) {
+            put_server(table, call->control, s);
+        }
+    }
+    reply_rows(call->reply, table);
+}
+
+/* Lists all stored conditions, also those of a server's earlier role: a check has to clear them. */
+void sql_show_conditions(struct sql_call *call)
+{
+    const struct records *records = &cluster_state(call->control->cluster)->records;
+    if (!sql_majority_confirms(call)) {
+        return;
+    }
+    struct table *table = table_of("#Server_id Name Text");
+    for (size_t i = 0; i < records->n; i++) {
+        const struct record_condition *c = &records->all[i].condition;
+        if (records->all[i].kind == RECORD_CONDITION && c->text[0]) {
+            TABLE_ROW(table, c->server_id, c->name, c->text);
+        }
+    }
+    reply_rows(call->reply, table);
+}
+
+/* A server_id does not identify a server: many have 1, and a copy of a machine has everything that
+ * the original has. But a lock exists only in the process in which it was taken. */
+void sql_check_server(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    const struct record_failover_account *account = servers_account(state);
+    char lock[SERVER_LOCK_SIZE] = "";
+    struct env_addr addr;
+    uint32_t server_id = 0;
+    if (!read_u32(call, &server_id) || !sql_need_word(call, "HAS") ||
+        !sql_need_word(call, "LOCK") || !sql_read_text(call, "LOCK", lock, sizeof lock) ||
+        !sql_expect_end(call) || !may_speak_for(call, server_id, SQL_ADMIN)) {
+        return;
+    }
+    struct record_server server = servers_get(state, server_id);
+    bool is_source = server_id && server_id == servers_source_id(state);
+    if (!server_lock_is_valid(lock)) {
+        sql_fail(call, "invalid name of a lock; only hexadecimal digits are allowed");
+    } else if (!account) {
+        sql_fail(call, "the cluster has no account for failovers");
+    } else if (!is_source &&
+               (!server.address[0] || env_addr_parse(server.address, 0, &addr, NULL))) {
+        sql_fail(
+            call,
+            "the cluster knows no server with the server_id %" PRIu32
+            "; a replica becomes known through holdfast source prepare or holdfast replica move",
+            server_id);
+    } else {
+        struct source_settings login = servers_login(state, account);
+        sql_find_lock(call, &login, is_source ? NULL : &addr, lock);
+    }
+}
+
+void sql_check_filtered(struct sql_call *call)
+{
+    uint32_t server_id = 0;
+    if (!read_u32(call, &server_id) || !sql_expect_end(call) || !sql_majority_confirms(call)) {
+        return;
+    }
+    if (servers_get(cluster_state(call->control->cluster), server_id).filtered) {
+        reply_ok(call->reply);
+    } else {
+        sql_fail_as(call, ADMIN_STEP_REFUSED, "this server is not marked as filtered");
+    }
+}
+
+/* ---- ALTER SERVER ---- */
+
+/* The verbs from VERB_SET on are not for a gate. */
+enum server_verb {
+    VERB_STARTS,
+    VERB_STARTED, /* it runs already: no majority answered its gate */
+    VERB_GATE,
+    VERB_REFUSED,
+    VERB_CUT,
+    VERB_SET,
+    VERB_READS_FILTERED,
+    VERB_CHECKED,
+    VERB_REJOINED,
+    VERB_CLEAR_MARKS,
+    VERB_CLEAR_CUTS,
+    VERB_CONDITION
+};
+
+static const struct field settable[] = {
+#define F(type, name) FIELD(type, struct record_server, name)
+    F(text, address),  F(flag, candidate),        F(u32, priority),  F(u32, version),
+    F(text, accepted), F(flag, starts_read_only), F(flag, relaxed),  F(text, uuid),
+    F(flag, filtered), F(u32, unfinished),        F(text, compared),
+#undef F
+};
+enum { N_SETTABLE = sizeof settable / sizeof *settable };
+
+struct server_change {
+    enum server_verb verb;
+    struct record_server with; /* the server_id, and the fields that the verb sets */
+    unsigned set;              /* VERB_SET: a bit for each row of `settable` */
+    bool new_data; /* a start: no gate of this server has seen its data directory before */
+    bool by_admin;
+    struct record_condition condition;
+    struct entry_handover cut;
+};
+
+/* A start voids the last check of a server. */
+static void note_start(const struct state *state, const struct server_change *change,
+                       struct record_server *s)
+{
+    s->gate = true;
+    s->starts++;
+    s->checked_start = 0;
+    s->crashed = s->crashed || change->with.crashed;
+    s->max_user_connections = change->with.max_user_connections;
+    /* The leader must not make a copy a replica by itself. Until a person has set its position, it
+     * would apply transactions twice. */
+    if (change->new_data && s->server_id != servers_source_id(state) &&
+        (s->replaced_by || s->interrupted || s->crashed)) {
+        snprintf(s->refusal, sizeof s->refusal,
+                 "it has a new data directory, so a person has to finish its rebuild");
+        s->not_started = false;
+        /* Require a comparison of all tables. A backup that is restored while the old binlog
+         * files stay in place reports the GTIDs of transactions that it does not contain. */
+        s->filtered = s->filtered || !(s->unfinished & UNFINISHED_BUILD);
+    }
+}
+
+/* Has a check found a restart that no gate has told of, and that may have cost rows? */
+static bool restart_is_in_doubt(const struct state *state, uint32_t server_id)
+{
+    struct unmet_condition unmet;
+    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
+        if (unmet.server.server_id == server_id &&
+            unmet.row == &CONDITION_ROWS[CONDITION_restart]) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* False: the gate has to ask again. */
+static bool admit_start(struct control *control, const struct server_change *change,
+                        struct record_server *s, struct reply *reply)
+{
+    const struct state *state = cluster_state(control->cluster);
+    enum server_role role = servers_role(state, s->server_id);
+    if (role == SERVER_CHANGING ||
+        (role == SERVER_SOURCE && failover_is_imminent(control->failover))) {
+        return reply_fail_as(reply, ADMIN_BUSY, "the source is being changed; ask again");
+    }
+    /* The wait is not extended. Otherwise a source that crashes at each start would never be
+     * replaced. */
+    if (role == SERVER_SOURCE && env_wall(control->loop) >= s->recovery_until) {
+        s->recovery_until = env_wall(control->loop) +
+                            setting_number(state, SETTING_ID_recovery_wait) * 1000000;
+    }
+    s->must_end = false;
+    s->crashed = s->crashed || (s->checked_start && restart_is_in_doubt(state, s->server_id));
+    if (s->not_started) {
+        s->refusal[0] = 0;
+    }
+    note_start(state, change, s);
+    return true;
+}
+
+static bool build_cut(const struct state *state, const struct server_change *change,
+                      struct reply *reply, struct buf *entry)
+{
+    struct entry_handover e = change->cut;
+    for (size_t i = 0; i < state->n_handovers; i++) {
+        const struct handover *h = &state->handovers[i];
+        if (handover_is_final(h) && h->from_id == change->with.server_id) {
+            e.with.number = h->number;
+        }
+    }
+    if (!e.with.number || change->with.server_id == servers_source_id(state) ||
+        handover_obstacle(state, &e)) {
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED,
+                             "no other server has become the source in place of this one");
+    }
+    if (!change->by_admin && !servers_cut_is_plausible(state, change->with.server_id, e.with.cut)) {
+        return reply_fail_as(
+            reply, ADMIN_STEP_REFUSED,
+            "a gate may cut only its own server's unacknowledged transactions; run holdfast source rewind as an administrator");
+    }
+    entry_put_handover(entry, &e);
+    return true;
+}
+
+static bool has_room(const struct state *state, const struct record *record)
+{
+    size_t n = 0;
+    for (size_t at = 0; servers_next(state, &at);) {
+        n++;
+    }
+    return n < SERVERS_MAX || records_find(&state->records, record);
+}
+
+static bool build_server(struct control *control, const void *what, struct reply *reply,
+                         struct buf *entry)
+{
+    const struct server_change *change = what;
+    const struct state *state = cluster_state(control->cluster);
+    struct record record = {.kind = RECORD_SERVER,
+                            .server = servers_get(state, change->with.server_id)};
+    struct record_server *s = &record.server;
+    if (!cluster_leading(control->cluster)) {
+        return reply_fail_as(reply, ADMIN_NO_LEADER,
+                             "this node is not the leader any more; try again");
+    }
+    if (!has_room(state, &record)) {
+        return reply_fail(reply, "the cluster knows %d servers already", SERVERS_MAX);
+    }
+    switch (change->verb) {
+    case VERB_STARTS:
+        if (!admit_start(control, change, s, reply)) {
+            return false;
+        }
+        break;
+    case VERB_STARTED:
+        if (s->server_id == servers_source_id(state)) { /* `source reopen` notices its start */
+            s->max_user_connections = change->with.max_user_connections;
+        } else {
+            note_start(state, change, s);
+        }
+        break;
+    case VERB_GATE: s->gate = change->with.gate; break;
+    case VERB_REFUSED:
+        memcpy(s->refusal, change->with.refusal, sizeof s->refusal);
+        s->not_started = change->with.not_started;
+        break;
+    case VERB_CUT: return build_cut(state, change, reply, entry);
+    case VERB_SET:
+        for (size_t i = 0; i < N_SETTABLE; i++) {
+            if (change->set >> i & 1) {
+                memcpy((char *)s + settable[i].at, (const char *)&change->with + settable[i].at,
+                       settable[i].size);
+            }
+        }
+        break;
+    case VERB_READS_FILTERED:
+        if (s->candidate || s->server_id == servers_source_id(state)) {
+            return reply_fail_as(
+                reply, ADMIN_STEP_REFUSED,
+                "the source and the candidates need all tables; see holdfast source prepare --remove");
+        }
+        s->filtered = true;
+        break;
+    case VERB_CHECKED:
+        if (s->starts != change->with.starts) {
+            return reply_fail_as(reply, ADMIN_STEP_REFUSED,
+                                 "the server has been restarted meanwhile");
+        }
+        s->checked_start = change->with.checked_start;
+        s->recovery_until = 0;
+        s->crashed = false;
+        break;
+    case VERB_REJOINED:
+        s->replaced_by = 0;
+        s->must_end = s->interrupted = false;
+        s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
+        s->refusal[0] = 0;
+        break;
+    case VERB_CLEAR_MARKS:
+        s->filtered = s->crashed = s->relaxed = s->interrupted = s->not_started = false;
+        s->refusal[0] = 0;
+        s->recovery_until = 0;
+        s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
+        break;
+    case VERB_CLEAR_CUTS:
+        entry_put_handover(entry, &(struct entry_handover){.verb = HANDOVER_CLEAR_CUTS,
+                                                           .with.from_id = s->server_id});
+        return true;
+    case VERB_CONDITION:
+        record = (struct record){.kind = RECORD_CONDITION, .condition = change->condition};
+        break;
+    }
+    entry_put_record(entry, &record);
+    return true;
+}
+
+static void read_assignment(struct sql_call *call, struct server_change *change)
+{
+    size_t i = 0;
+    uint32_t number = 0;
+    while (i < N_SETTABLE && !sql_take_word(call, settable[i].name)) {
+        i++;
+    }
+    if (i == N_SETTABLE || !sql_need_mark(call, "=")) {
+        sql_syntax(call);
+        return;
+    }
+    void *member = (char *)&change->with + settable[i].at;
+    change->set |= 1u << i;
+    if (settable[i].type == FIELD_text) {
+        sql_read_text(call, settable[i].name, member, settable[i].size);
+    } else if (read_u32(call, &number) && settable[i].type == FIELD_flag) {
+        *(bool *)member = number != 0;
+    } else if (!call->failed) {
+        *(uint32_t *)member = number;
+    }
+}
+
+static void read_condition(struct sql_call *call, struct server_change *change)
+{
+    struct record_condition *c = &change->condition;
+    c->server_id = change->with.server_id;
+    if (sql_read_text(call, "CONDITION", c->name, sizeof c->name) &&
+        sql_read_text(call, "CONDITION", c->text, sizeof c->text) && !condition_find(c->name)) {
+        sql_fail(call, "unknown condition '%s'", c->name);
+    }
+}
+
+static void read_server_change(struct sql_call *call, struct server_change *change)
+{
+    struct record_server *with = &change->with;
+    bool starts = sql_take_word(call, "STARTS");
+    if (starts || sql_take_word(call, "STARTED")) {
+        change->verb = starts ? VERB_STARTS : VERB_STARTED;
+        with->crashed = sql_match(call, "AFTER CRASH");
+        change->new_data = sql_match(call, "WITH NEW DATA");
+        if (sql_take_word(call, "MAX_USER_CONNECTIONS")) {
+            read_u32(call, &with->max_user_connections);
+        }
+    } else if (sql_take_word(call, "GATE")) {
+        change->verb = VERB_GATE;
+        with->gate = !sql_take_word(call, "OFF") && sql_need_word(call, "ON");
+    } else if (sql_take_word(call, "REFUSED")) {
+        with->not_started = sql_match(call, "TO START");
+        const char *why = sql_take_string(call); /* a long reason is cut, and not lost */
+        change->verb = VERB_REFUSED;
+        snprintf(with->refusal, sizeof with->refusal, "%s", why ? why : "");
+    } else if (sql_take_word(call, "CUT")) {
+        change->verb = VERB_CUT;
+        change->cut.verb = HANDOVER_CUT;
+        sql_read_text(call, "CUT", change->cut.with.cut, sizeof change->cut.with.cut);
+        sql_need_word(call, "TABLES");
+        sql_read_text(call, "TABLES", change->cut.with.tables, sizeof change->cut.with.tables);
+    } else if (sql_take_word(call, "SET")) {
+        change->verb = VERB_SET;
+        do {
+            read_assignment(call, change);
+        } while (!call->failed && sql_take_mark(call, ","));
+    } else if (sql_take_word(call, "CHECKED")) {
+        change->verb = VERB_CHECKED;
+        sql_read_number(call, &with->checked_start);
+        sql_need_word(call, "AFTER");
+        sql_read_number(call, &with->starts);
+    } else if (sql_match(call, "READS FILTERED")) {
+        change->verb = VERB_READS_FILTERED;
+    } else if (sql_match(call, "CLEAR MARKS")) {
+        change->verb = VERB_CLEAR_MARKS;
+    } else if (sql_match(call, "CLEAR CUTS")) {
+        change->verb = VERB_CLEAR_CUTS;
+        sql_require_level(call, LEVEL_TRUST);
+    } else if (sql_take_word(call, "REJOINED")) {
+        change->verb = VERB_REJOINED;
+    } else if (sql_need_word(call, "CONDITION")) {
+        change->verb = VERB_CONDITION;
+        read_condition(call, change);
+    }
+}
+
+void sql_alter_server(struct sql_call *call)
+{
+    struct server_change change = {.by_admin = call->session->roles & ROLE_ADMIN};
+    if (!read_u32(call, &change.with.server_id) ||
+        !may_speak_for(call, change.with.server_id, SQL_ADMIN)) {
+        return;
+    }
+    if (sql_take_word(call, "LEAVES")) {
+        if (sql_expect_end(call)) {
+            failover_ask_leave(call->control->failover, change.with.server_id);
+            reply_ok(call->reply);
+        }
+        return;
+    }
+    read_server_change(call, &change);
+    if (sql_expect_end(call) && (change.verb < VERB_SET || sql_require_role(call, SQL_ADMIN))) {
+        sql_propose(call, build_server, &change, sizeof change);
+    }
+}
+
+void sql_note_release(struct sql_call *call)
+{
+    struct errmsg em;
+    if (sql_expect_end(call) && failover_note_release(call->control->failover, &em)) {
+        sql_fail(call, "%s", em.text);
+    }
+}
+
+/* ---- the scheduled events of the source ---- */
+
+void sql_show_source_events(struct sql_call *call)
+{
+    const struct records *records = &cluster_state(call->control->cluster)->records;
+    const struct record *stored = records_find(records, &(struct record){.kind = RECORD_EVENTS});
+    if (!sql_majority_confirms(call)) {
+        return;
+    }
+    struct table *table = table_of("Scheduler List");
+    if (stored) {
+        TABLE_ROW(table, yes_no(stored->events.scheduler), stored->events.list);
+    }
+    reply_rows(call->reply, table);
+}
+
+/* Example for the refusal: a check reads the events of db1. A switchover to db2 begins, and stops
+ * the scheduler of db1. If the check stored what it sees then, no event would run on db2. */
+static bool build_events(struct control *control, const void *what, struct reply *reply,
+                         struct buf *entry)
+{
+    if (handover_unfinished(cluster_state(control->cluster))) {
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "a source change is not finished");
+    }
+    entry_put_record(entry, what);
+    return true;
+}
+
+void sql_alter_source_events(struct sql_call *call)
+{
+    struct record record = {.kind = RECORD_EVENTS};
+    sql_read_text(call, "EVENTS", record.events.list, sizeof record.events.list);
+    record.events.scheduler = sql_match(call, "WITH SCHEDULER");
+    if (sql_expect_end(call)) {
+        sql_propose(call, build_events, &record, sizeof record);
+    }
+}

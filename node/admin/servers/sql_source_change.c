@@ -1,0 +1,228 @@
+/* sql_source_change.c: the statements with which `holdfast source switch`, `promote` and `resume`
+ * read and write the record of a source change (raft/state/handover.h).
+ *
+ * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded
+ * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
+ * a stale answer could name the wrong source, or make somebody cut acknowledged transactions. */
+#include "node/admin/handler.h"
+#include "node/failover/failover.h"
+#include "raft/state/servers.h"
+
+#include <stdio.h>
+#include <strings.h>
+
+/* Returns the reason why the old source's binlog must not be cut at the end of its era. "": cutting
+ * is safe. */
+static const char *doubt_about_end(const struct cluster *cluster, const struct era_end *end)
+{
+    const struct state *state = cluster_state(cluster);
+    if (end->era && strcmp(end->cluster, cluster_name(cluster)) != 0) {
+        return "the cluster went through --force-new-cluster, and may lack acknowledged commits";
+    }
+    if (end->era && end->era <= state->era_floor) {
+        return "the cluster has forgotten that history (holdfast source reset)";
+    }
+    for (size_t i = 0; end->era && i < state->n_eras; i++) {
+        if (state->eras[i].id > end->era && state->eras[i].origin.server_id == end->server_id) {
+            return "the cluster has followed that server again since this change";
+        }
+    }
+    for (size_t i = 0; end->era && i < state->n_alarms; i++) {
+        if (state->alarms[i].kind == ALARM_COMMITS_LOST && !state->alarms[i].acknowledged) {
+            return "the cluster may lack acknowledged commits (alarm commits_lost)";
+        }
+    }
+    return end->doubt;
+}
+
+void sql_show_handovers(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    if (!sql_majority_confirms(call)) {
+        return;
+    }
+    struct table *table = table_of(
+        "#Number Kind Step Since Old New File #Position Cut #Era "
+        "#Server_id #Checksum Doubt #Fenced_until Stops_old Tables #Old_id #New_id");
+    for (size_t i = state->n_handovers; i--;) {
+        const struct handover *h = &state->handovers[i];
+        char since[SQL_TIME_SIZE], from[MEMBER_ADDRESS_SIZE], to[MEMBER_ADDRESS_SIZE];
+        sql_time_text(h->since, since);
+        handover_address(h->from_host, h->from_port, from);
+        handover_address(h->to_host, h->to_port, to);
+        TABLE_ROW(table, h->number, HANDOVER_KIND_NAMES[h->kind], HANDOVER_STEP_NAMES[h->step],
+                  since, from, to, h->end.file, h->end.offset, h->cut, h->end.era, h->end.server_id,
+                  h->end.crc);
+        TABLE_6(table, doubt_about_end(call->control->cluster, &h->end), h->end.fenced_until,
+                h->stops_old ? "yes" : "no", h->tables, h->from_id, h->to_id);
+    }
+    reply_rows(call->reply, table);
+}
+
+/* SHOW SOURCE: the address at which clients should write. There is no row during a handover, from
+ * the end of the old source's era until the new source is writable. */
+void sql_show_source(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    const struct handover *h = handover_unfinished(state);
+    char address[MEMBER_ADDRESS_SIZE];
+    if (!sql_majority_confirms(call)) {
+        return;
+    }
+    struct table *table = table_of("Address Host #Port");
+    if (state->source.host[0] && !strchr(state->source.host, ',') &&
+        !(h && h->step > HANDOVER_BEGUN && h->step < HANDOVER_WRITABLE)) {
+        handover_address(state->source.host, state->source.port, address);
+        TABLE_ROW(table, address, state->source.host, state->source.port);
+    }
+    reply_rows(call->reply, table);
+}
+
+/* ---- ALTER SOURCE CHANGE ---- */
+
+static bool build_handover(struct control *control, const void *what, struct reply *reply,
+                           struct buf *entry)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct entry_handover e = *(const struct entry_handover *)what;
+    const struct handover *h = handover_find(state, e.with.number);
+    const char *obstacle = handover_obstacle(state, &e);
+    if (!cluster_leading(control->cluster)) {
+        return reply_fail_as(reply, ADMIN_NO_LEADER,
+                             "this node is not the leader any more; try again");
+    }
+    if (h && h->runner == e.with.runner && (e.verb != HANDOVER_STEP || h->step == e.with.step)) {
+        failover_runner_lives(control->failover);
+        reply_ok(reply);
+        return false;
+    }
+    if (!obstacle && e.with.kind == HANDOVER_AUTO && !failover_is_due(control->failover)) {
+        obstacle = "a failover is not due any more";
+    }
+    if (!obstacle && e.verb == HANDOVER_BEGIN && e.with.to_id == servers_source_id(state)) {
+        obstacle = "that server is the source already";
+    }
+    if (obstacle) {
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "%s", obstacle);
+    }
+    bool takes = e.verb == HANDOVER_TAKE ||
+                 (e.verb == HANDOVER_BEGIN && handover_unfinished(state));
+    if (takes && !failover_runner_is_gone(control->failover)) {
+        return reply_fail_as(reply, ADMIN_BUSY,
+                             "another program is still working on a source change");
+    }
+    e.with.since = env_wall(control->loop);
+    failover_judge_end(control->failover, &e.with.end);
+    failover_runner_lives(control->failover);
+    entry_put_handover(entry, &e);
+    return true;
+}
+
+/* Reads one of `words`, and returns its index. Any other token is a syntax error. */
+static size_t read_one_of(struct sql_call *call, const char *const *words, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (sql_take_word(call, words[i])) {
+            return i;
+        }
+    }
+    sql_syntax(call);
+    return 0;
+}
+
+/* Refuses a promotion while the cluster receives a source's binlog, or waits for its start. The
+ * runner has checked that too, but the source may have changed since then. */
+static void refuse_if_source_lives(struct sql_call *call)
+{
+    struct source_status link;
+    source_get_status(call->control->source, &link);
+    if (link.phase == SOURCE_STREAMING) {
+        sql_fail_as(call, ADMIN_STEP_REFUSED, "the source %s answers", link.address);
+    } else if (failover_awaits_recovery(call->control->failover)) {
+        sql_fail_as(call, ADMIN_STEP_REFUSED,
+                    "the source %s is starting. Wait for it; after --force it may need a rebuild",
+                    link.address);
+    }
+}
+
+static void read_begin(struct sql_call *call, struct handover *with)
+{
+    struct env_addr to;
+    uint64_t to_id = 0;
+    with->kind = (enum handover_kind)read_one_of(call, HANDOVER_KIND_NAMES, HANDOVER_KINDS);
+    sql_read_server_address(call, &to);
+    sql_read_number(call, &to_id);
+    memcpy(with->to_host, to.host, sizeof with->to_host);
+    with->to_port = to.port;
+    with->to_id = (uint32_t)to_id;
+    if (!sql_take_word(call, "FORCE") && with->kind == HANDOVER_PROMOTE) {
+        refuse_if_source_lives(call);
+    }
+}
+
+/* The runner gives up. Another one need not wait for its silence then. */
+static void abandon_handover(struct sql_call *call, const struct handover *with)
+{
+    const struct handover *h = handover_unfinished(cluster_state(call->control->cluster));
+    if (h && h->number == with->number && h->runner == with->runner) {
+        failover_runner_gives_up(call->control->failover);
+    }
+    reply_ok(call->reply);
+}
+
+void sql_alter_handover(struct sql_call *call)
+{
+    struct entry_handover e = {0};
+    struct handover *with = &e.with;
+    sql_read_number(call, &with->number);
+    if (!sql_need_word(call, "RUNNER") || !sql_read_number(call, &with->runner)) {
+        return;
+    }
+    if (sql_take_word(call, "BEGIN")) {
+        e.verb = HANDOVER_BEGIN;
+        read_begin(call, with);
+    } else if (sql_take_word(call, "STEP")) {
+        e.verb = HANDOVER_STEP;
+        with->step = (enum handover_step)read_one_of(call, HANDOVER_STEP_NAMES, HANDOVER_STEPS);
+    } else if (sql_take_word(call, "TAKE")) {
+        e.verb = HANDOVER_TAKE;
+    } else {
+        sql_need_word(call, "ABANDON");
+    }
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    if (e.verb) {
+        sql_propose(call, build_handover, &e, sizeof e);
+    } else {
+        abandon_handover(call, with);
+    }
+}
+
+/* ---- candidates ---- */
+
+void sql_check_login(struct sql_call *call)
+{
+    struct env_addr addr;
+    if (sql_read_server_address(call, &addr) && sql_expect_end(call)) {
+        sql_try_login_at(call, &addr);
+    }
+}
+
+void sql_start_drill(struct sql_call *call)
+{
+    bool dry = sql_match(call, "DRY RUN");
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    struct failover_obstacle obstacle = failover_unready(call->control->failover);
+    if (obstacle.text) {
+        sql_fail(call, "a failover would not be possible: %s. %s%s%s", obstacle.text,
+                 obstacle.action, obstacle.command ? ": " : "",
+                 obstacle.command ? obstacle.command : "");
+    } else if (!failover_ask_drill(call->control->failover, dry)) {
+        sql_fail_as(call, ADMIN_BUSY, "another drill is running");
+    } else {
+        reply_ok(call->reply);
+    }
+}

@@ -1,0 +1,287 @@
+/* failover.c: decides whether a replica may be promoted without a person, and says why not; see
+ * failover.h.
+ *
+ * Happy path: the source is gone for the leader and a majority of the voters, and it cannot commit
+ * if it is only cut off. The procedure then looks at the candidates as they are at that moment.
+ *
+ * Failure mode: the source comes back meanwhile. The procedure's first log entry is refused then,
+ * because failover_is_due is asked again for it. */
+#include "node/failover/failover_impl.h"
+
+#include "node/source/client.h"
+
+#include "protocol/base/check.h"
+#include "protocol/base/mem.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    TICK_MS = 500,
+    HURRIED_TICK_MS = 20, /* while the source may have just died */
+    IMMINENT_S = 3        /* the gate holds a crashed source back for this long, for a failover */
+};
+
+bool failover_setting_is(const struct failover *f, enum setting_id id, const char *value)
+{
+    return !strcmp(setting_text(failover_state(f), id), value);
+}
+
+struct record_server failover_source(const struct failover *f)
+{
+    return servers_get(failover_state(f), servers_source_id(failover_state(f)));
+}
+
+/* ---- obstacles ---- */
+
+static bool failover_has_candidates(const struct failover *f)
+{
+    const struct record_server *s;
+    for (size_t at = 0; (s = servers_next(failover_state(f), &at));) {
+        if (s->candidate && s->server_id != servers_source_id(failover_state(f))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns what forbids even an attempt. */
+static struct failover_obstacle failover_obstacle(struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    if (!failover_has_account(f) || !failover_has_candidates(f) ||
+        !failover_setting_is(f, SETTING_ID_start_read_only, "on")) {
+        return (struct failover_obstacle){
+            "the servers are not prepared", "Name the replicas that may take over",
+            "holdfast source prepare --auto HOST... --target-user USER"};
+    }
+    /* A handover that is decided cannot end while its source is dead. A failover replaces it. */
+    if (handover_owns_source(state) || (handover_unfinished(state) && !failover_is_silent(f))) {
+        return (struct failover_obstacle){"a source change is in progress",
+                                          "Wait. To see how far it is", "holdfast source changes"};
+    }
+    if (!state->source.running) {
+        return (struct failover_obstacle){"the cluster does not follow a source",
+                                          "Protect the source",
+                                          "holdfast source protect HOST --target-user USER"};
+    }
+    if (strchr(state->source.host, ',')) {
+        return (struct failover_obstacle){"the cluster does not follow exactly one address",
+                                          "Protect the source under one address",
+                                          "holdfast source protect HOST --target-user USER"};
+    }
+    return (struct failover_obstacle){
+        failover_fence_fault(f),
+        "If the source is alive, see what has to be corrected. If it is gone, only a person can "
+        "promote a replica",
+        "holdfast server check --target-user USER"};
+}
+
+/* Why would this candidate not take over at once, by the last check? NULL: it would. */
+static const char *failover_objection(const struct state *state, const struct record_server *s)
+{
+    struct unmet_condition unmet;
+    if (s->replaced_by) {
+        return "it has not rejoined yet";
+    }
+    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
+        if (unmet.server.server_id == s->server_id &&
+            condition_has(unmet.row, DANGER_FAILOVER, CONDITION_DELAYS)) {
+            return unmet.text;
+        }
+    }
+    return NULL;
+}
+
+struct failover_obstacle failover_unready(struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    struct failover_obstacle obstacle = failover_obstacle(f);
+    const struct record_server *s;
+    if (obstacle.text) {
+        return obstacle;
+    }
+    if (failover_job_error(f, LANE_CHECK)) { /* the stored conditions may be stale */
+        return (struct failover_obstacle){failover_job_error(f, LANE_CHECK), FAILOVER_JOB_ACTION,
+                                          NULL};
+    }
+    for (size_t at = 0; (s = servers_next(state, &at));) {
+        if (s->candidate && s->server_id != servers_source_id(state)) {
+            const char *objection = failover_objection(state, s);
+            if (!objection) {
+                return obstacle;
+            }
+            snprintf(f->obstacle, sizeof f->obstacle, "no candidate is ready; %s: %s", s->address,
+                     objection);
+        }
+    }
+    return (struct failover_obstacle){f->obstacle, "See what speaks against each candidate",
+                                      "holdfast server check --target-user USER"};
+}
+
+/* ---- the decision ---- */
+
+/* A new wait, or a new leader, begins with a fresh record. */
+static struct recovery *failover_recovery(struct failover *f)
+{
+    uint64_t until = failover_source(f).recovery_until, term = cluster_term(f->cluster);
+    if (f->recovery.until != until || f->recovery.term != term) {
+        f->recovery = (struct recovery){until, term, failover_source(f).starts, env_now(f->loop)};
+    }
+    return &f->recovery;
+}
+
+void failover_hear_guard(struct failover *f)
+{
+    failover_recovery(f)->heard_at = env_now(f->loop);
+}
+
+bool failover_awaits_recovery(struct failover *f)
+{
+    enum {
+        GUARD_SILENT_S = 15, /* the guard asks twice a second once the server has opened its data */
+        RESTARTS_MAX = 1     /* within one wait; more are a crash loop */
+    };
+    const struct recovery *r = failover_recovery(f);
+    return env_wall(f->loop) < r->until &&
+           env_now(f->loop) - r->heard_at < GUARD_SILENT_S * ENV_S &&
+           failover_source(f).starts - r->starts <= RESTARTS_MAX;
+}
+
+/* As far as this node can tell without the other members. */
+static bool failover_is_necessary(struct failover *f)
+{
+    bool necessary = cluster_leading(f->cluster) && failover_is_silent(f) &&
+                     !failover_awaits_recovery(f) && !failover_obstacle(f).text;
+    f->due_since = !necessary ? 0 : f->due_since ? f->due_since : env_now(f->loop);
+    return necessary;
+}
+
+bool failover_is_due(struct failover *f)
+{
+    return failover_is_necessary(f) && silence_has_majority(f);
+}
+
+bool failover_is_imminent(struct failover *f)
+{
+    return failover_is_necessary(f) && !f->refusal[0] &&
+           env_now(f->loop) - f->due_since < IMMINENT_S * ENV_S;
+}
+
+void failover_get_report(struct failover *f, struct failover_report *report)
+{
+    bool silent = failover_is_silent(f);
+    struct failover_obstacle obstacle = silent ? failover_obstacle(f) : failover_unready(f);
+    const char *reason = "";
+    *report = (struct failover_report){.drill = f->drill_state, .drill_result = f->drill_result};
+    if (!failover_setting_is(f, SETTING_ID_failover, "auto")) {
+        report->state = FAILOVER_OFF;
+    } else if (!cluster_leading(f->cluster)) {
+        report->state = FAILOVER_UNKNOWN;
+    } else if (failover_awaits_recovery(f)) {
+        report->state = FAILOVER_WAITING;
+        reason = "the source is starting, and has recovery_wait seconds for that";
+    } else if (obstacle.text) {
+        report->state = FAILOVER_NOT_POSSIBLE;
+        reason = obstacle.text;
+        report->action = obstacle.action;
+        report->command = obstacle.command;
+    } else if (!silent) {
+        report->state = FAILOVER_READY;
+    } else if (!silence_has_majority(f)) {
+        report->state = FAILOVER_WAITING;
+        reason = "the source does not answer the leader, but may answer other members";
+    } else if (f->refusal[0]) {
+        report->state = FAILOVER_NOT_POSSIBLE;
+        reason = f->refusal;
+        report->action = "The source is gone. Correct the candidate, or promote another replica";
+        report->command = "holdfast source promote HOST --target-user USER";
+    } else {
+        report->state = FAILOVER_PROMOTING;
+        reason = "the source does not answer a majority";
+    }
+    snprintf(report->reason, sizeof report->reason, "%s", reason);
+}
+
+void failover_log_decision(void *failover)
+{
+    struct failover *f = failover;
+    struct failover_report r;
+    char text[sizeof f->logged];
+    if (!f->ticking || !failover_setting_is(f, SETTING_ID_failover, "auto")) {
+        return;
+    }
+    failover_get_report(f, &r);
+    snprintf(text, sizeof text, "%s%s%s", FAILOVER_STATE_NAMES[r.state], r.reason[0] ? ": " : "",
+             r.reason);
+    if (strcmp(text, f->logged) != 0) {
+        env_log(f->loop, failover_is_silent(f) ? ENV_WARN : ENV_INFO, "failover: %s", text);
+        memcpy(f->logged, text, sizeof text);
+    }
+}
+
+static void failover_ticked(struct env_timer *timer)
+{
+    struct failover *f = CONTAINER_OF(timer, struct failover, tick);
+    bool hurry = silence_is_watched(f) && silence_probe(f);
+    env_timer_start(timer, (hurry ? HURRIED_TICK_MS : TICK_MS) * ENV_MS);
+    if (!cluster_leading(f->cluster)) {
+        return;
+    }
+    released_store(f);
+    fence_renew(f);
+    (void)failover_is_necessary(f); /* notes since when */
+    if (failover_is_silent(f)) {    /* do not wait for the members' next regular reports */
+        cluster_poll(f->cluster, failover_log_decision, f);
+    } else {
+        f->refusal[0] = 0;
+        failover_log_decision(f);
+    }
+}
+
+/* ---- start, stop and settings ---- */
+
+void failover_settings_changed(struct failover *f)
+{
+    silence_settings_changed(f);
+    released_forget_if_stored(f);
+    bool wanted = failover_setting_is(f, SETTING_ID_protect, "on") || silence_is_watched(f);
+    if (wanted && !f->ticking) {
+        env_timer_start(&f->tick, 0);
+    } else if (!wanted) {
+        env_timer_stop(&f->tick);
+    }
+    f->ticking = wanted;
+}
+
+void failover_leading(struct failover *f)
+{
+    f->heard_at = env_now(f->loop);
+    f->fence_seen = 0;
+    f->refusal[0] = 0;
+    job_queue_leading(f);
+}
+
+static bool failover_answer_link(const void *failover)
+{
+    return failover_holds_all_commits(failover);
+}
+
+struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
+                              struct monitor *monitor)
+{
+    struct failover *f = MEM_NEW(struct failover, .loop = loop, .cluster = cluster,
+                                 .source = source, .monitor = monitor);
+    env_timer_open(loop, &f->tick, failover_ticked);
+    source_set_fence(source, failover_answer_link, f);
+    failover_settings_changed(f);
+    return f;
+}
+
+void failover_stop(struct failover *f)
+{
+    f->ticking = false;
+    source_set_fence(f->source, NULL, NULL);
+    env_timer_close(&f->tick);
+    client_end(&f->probe);
+}

@@ -1,0 +1,132 @@
+/* failover.h: decides when the cluster acts on the database servers without a person. It never
+ * changes a server itself: node/jobs.c starts the procedure that does the work.
+ *
+ * - silence.c: is the source gone?
+ * - fence.c: could the source commit without our ACK? A dead source cannot be asked, so its last
+ *   answers are replicated while it lives.
+ * - released.c: was it released while the cluster had no majority?
+ * - failover.c: may a replica be promoted?
+ * - job_queue.c: which procedure has to run next?
+ *
+ * The daemon owns struct failover; everything runs on its loop. */
+#ifndef HOLDFAST_NODE_FAILOVER_FAILOVER_H
+#define HOLDFAST_NODE_FAILOVER_FAILOVER_H
+
+#include "node/monitor/monitor.h"
+
+struct failover;
+
+struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
+                              struct monitor *monitor);
+void failover_stop(struct failover *f); /* then free `f` with mem_free when cluster_close is done */
+void failover_leading(struct failover *f); /* this node has begun or ceased to lead */
+/* call it when the replicated state has changed, apart from binlog events */
+void failover_settings_changed(struct failover *f);
+
+/* ---- silence.c ---- */
+
+/* Is the source gone, as far as this node can tell? */
+bool failover_is_silent(const struct failover *f);
+
+/* ---- fence.c ---- */
+
+/* Why could the source commit without the cluster? NULL: it cannot. Valid until the next call. */
+const char *failover_fence_fault(struct failover *f);
+/* Call it when the source's era is closed. Fills in end->cluster, end->doubt and end->fenced_until,
+ * which later decide whether that source may be rewound. */
+void failover_judge_end(const struct failover *f, struct era_end *end);
+/* Is it known that the source has committed nothing that the cluster lacks, other than by its crash
+ * recovery? A rewind relies on the same facts. */
+bool failover_holds_all_commits(const struct failover *f);
+/* Why might a rewind be refused if the source crashed now? "": no reason is known. Valid until the
+ * next call. */
+const char *failover_rewind_risk(struct failover *f);
+
+/* ---- released.c ---- */
+
+/* Reads the server_id of a release that the cluster has not stored yet; 0: there is none. */
+int released_load(struct env *env, const char *data_dir, uint32_t *server_id, struct errmsg *em);
+/* Call it once, after failover_new, with that server_id. `data_dir` has to outlive `f`. */
+void failover_resume_release(struct failover *f, const char *data_dir, uint32_t server_id);
+/* The source is about to be released without a majority. Waits for the disk. */
+int failover_note_release(struct failover *f, struct errmsg *em);
+/* For this node's reports: `released` in struct cluster_handler. */
+uint32_t failover_released(const struct failover *f);
+
+/* ---- failover.c; all of it is for the leader ---- */
+
+/* The obstacle to a failover, and the action and command that remove it (struct
+ * problem). */
+struct failover_obstacle {
+    const char *text; /* NULL: nothing does */
+    const char *action, *command;
+};
+
+/* Would a failover fail if the source died now? The text is valid until the next call. */
+struct failover_obstacle failover_unready(struct failover *f);
+/* Is the source gone, and does nothing speak against a failover? */
+bool failover_is_due(struct failover *f);
+/* Will a failover begin in a moment? Then the gate must not let the source start. */
+bool failover_is_imminent(struct failover *f);
+/* Has the gate let the source start, and is the cluster still waiting for it? */
+bool failover_awaits_recovery(struct failover *f);
+/* The source's gate or guard has asked for its role, so the source is starting or running. */
+void failover_hear_guard(struct failover *f);
+
+struct failover_report {
+    enum failover_state state;
+    /* why a failover is not possible, or what it waits for; "": nothing */
+    char reason[800];
+    const char *action, *command; /* if a failover is not possible: those of the obstacle */
+    enum drill_state drill;
+    const char *drill_result; /* the last message of the drill */
+};
+
+/* The pointers are valid until the loop runs its next callback. */
+void failover_get_report(struct failover *f, struct failover_report *report);
+
+/* ---- job_queue.c ---- */
+
+enum failover_job {
+    JOB_NONE,
+    JOB_PROMOTE,
+    JOB_RESUME, /* finish or undo a handover whose runner is gone */
+    JOB_REOPEN, /* protect a restarted source again, and make it writable */
+    JOB_SWITCH, /* to the best candidate: for a drill, or before the source is shut down */
+    JOB_DRY_SWITCH,
+    JOB_CHECK, /* check the conditions of all known servers, and store what was found */
+    JOB_REJOIN,
+    JOB_WATCH_REPLICAS /* never queued: it runs all the time, on every node */
+};
+
+/* Each lane runs one job at a time. So neither a check that hangs nor a long rejoin delays a
+ * failover. */
+enum job_lane { LANE_SOURCE, LANE_CHECK, LANE_REJOIN, JOB_LANES };
+
+/* Returns the job to start now. The lane gets no other job until failover_job_ended. `address`
+ * gets the server of a JOB_REJOIN. */
+enum failover_job failover_take_job(struct failover *f, enum job_lane lane,
+                                    char address[MEMBER_ADDRESS_SIZE]);
+/* Must the job of this lane be killed? */
+bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane);
+/* `result`: the error or the final message of the job, which is only shown. */
+void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const char *result);
+
+/* Why do the jobs of this lane keep failing? NULL: they do not. */
+const char *failover_job_error(const struct failover *f, enum job_lane lane);
+#define FAILOVER_JOB_ACTION \
+    "Remove the cause that the text names. The leader uses the account for failovers (holdfast source account), and tries again by itself"
+
+/* Call these when the runner of the unfinished handover gives a sign of life, or gives up. */
+void failover_runner_lives(struct failover *f);
+void failover_runner_gives_up(struct failover *f);
+bool failover_runner_is_gone(const struct failover *f);
+
+/* requests a drill; false: a switchover that was requested is pending or running */
+bool failover_ask_drill(struct failover *f, bool dry);
+/* A server is about to be shut down. Requests a switchover if it is the source and failover=auto.
+ */
+void failover_ask_leave(struct failover *f, uint32_t server_id);
+enum leave_state failover_leave_state(const struct failover *f, uint32_t server_id);
+
+#endif

@@ -1,0 +1,106 @@
+/* failover_impl.h: private to the files that failover.h names. Everything runs on the loop. */
+#ifndef HOLDFAST_NODE_FAILOVER_FAILOVER_IMPL_H
+#define HOLDFAST_NODE_FAILOVER_FAILOVER_IMPL_H
+
+#include "node/failover/failover.h"
+
+#include "raft/state/servers.h"
+#include "raft/state/settings.h"
+
+/* All times are ns of the loop's clock, unless a comment says otherwise. */
+struct failover {
+    struct env *loop;
+    struct cluster *cluster;
+    struct source *source;
+    struct monitor *monitor;
+    struct env_timer tick;
+    bool ticking;
+
+    /* silence.c */
+    struct client *probe; /* the connection that tests whether the source answers */
+    struct env_addr address;
+    uint64_t heard_at, opened_at; /* when the source last answered, and when `probe` was opened */
+    uint64_t link_counts_from;    /* what the link heard before may be from another server */
+    bool was_changing;            /* a handover decided where the link connects */
+    uint64_t closed_at;           /* when the source closed our connection; 0: it has not */
+    bool refused;                 /* it has refused the last attempt to connect */
+
+    /* fence.c */
+    bool proposing;
+    /* when the source was last seen to wait for our ACKs, seconds since 1970 */
+    uint64_t fence_seen;
+
+    /* released.c */
+    const char *data_dir;
+    uint32_t released; /* see failover_released */
+
+    /* failover.c */
+    struct recovery {                 /* the wait for a source that its gate has let start */
+        uint64_t until, term, starts; /* recovery_until, the term and the starts when it began */
+        uint64_t heard_at;            /* see failover_hear_guard */
+    } recovery;
+    uint64_t due_since; /* since when this node finds a failover necessary and allowed; 0: not */
+    char refusal[512];  /* why the last JOB_PROMOTE failed */
+    char obstacle[800], logged[900];
+
+    /* job_queue.c */
+    struct lane {
+        enum failover_job running;
+        uint64_t began_at, next_at; /* no job starts before next_at */
+        unsigned failures;          /* in a row */
+        char error[500];            /* of the last one; "": it has a problem of its own */
+    } lanes[JOB_LANES];
+    uint64_t runner_at; /* when the handover's runner last gave a sign of life; 0: it gave up */
+    /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the
+     * link has reconnected, so the source may have restarted. */
+    uint64_t link_seen;
+    uint64_t checked_change; /* the newest handover when JOB_CHECK was last started */
+    uint32_t rejoined_last;  /* the server of the last JOB_REJOIN */
+    enum failover_job wanted_switch;
+    enum drill_state drill_state;
+    char drill_result[512];
+    uint32_t leaving; /* the server that `leave_state` is about */
+    enum leave_state leave_state;
+};
+
+static inline const struct state *failover_state(const struct failover *f)
+{
+    return cluster_state(f->cluster);
+}
+
+static inline bool failover_has_account(const struct failover *f)
+{
+    return servers_account(failover_state(f)) != NULL;
+}
+
+bool failover_setting_is(const struct failover *f, enum setting_id id, const char *value);
+struct record_server failover_source(const struct failover *f);
+void failover_log_decision(void *failover);
+
+/* ---- silence.c ---- */
+
+bool silence_is_watched(const struct failover *f);
+void silence_settings_changed(struct failover *f);
+/* Sends the next probe. True: the source may have just died, so call it again very soon. */
+bool silence_probe(struct failover *f);
+/* True if the source is gone for a majority of the voters, and no voter reaches it. */
+bool silence_has_majority(const struct failover *f);
+
+/* ---- fence.c ---- */
+
+void fence_renew(struct failover *f);
+/* f->proposing is set until the record is stored, or that has failed. */
+void fence_propose(struct failover *f, struct record *record);
+
+/* ---- released.c ---- */
+
+void released_forget_if_stored(struct failover *f);
+void released_store(struct failover *f); /* only on the leader */
+/* Does a member or a stored condition say that the source was released? */
+bool released_is_known(const struct failover *f);
+
+/* ---- job_queue.c ---- */
+
+void job_queue_leading(struct failover *f);
+
+#endif

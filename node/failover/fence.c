@@ -1,0 +1,225 @@
+/* fence.c: keeps the fence record, the source's last answers to the checks of its settings. After
+ * the source is lost, the record says whether it could commit without the cluster, and whether it
+ * may be rewound. See failover.h.
+ *
+ * Failure modes: the record is missing, or is about another source or cluster. Then the source
+ * counts as unprotected. */
+#include "node/failover/failover_impl.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    RENEW_S = 3600,          /* the record is written at least this often */
+    NEVER_GIVES_UP = 4294967 /* seconds; the longest semi-sync timeout that MySQL documents */
+};
+
+static struct record_fence fence_read(const struct failover *f)
+{
+    return records_get(&failover_state(f)->records, RECORD_FENCE)->fence;
+}
+
+/* ---- writing ---- */
+
+/* Keeps the first reason. */
+static void fence_note(char *reason, size_t size, bool applies, const struct check_result *c)
+{
+    if (applies && !reason[0]) {
+        snprintf(reason, size, "its %.40s was %.60s", c->name, c->value);
+    }
+}
+
+/* False: a check that matters has no result. */
+static bool fence_from_checks(const struct checks *checks, struct record_fence *r)
+{
+    const unsigned failover = DANGER_TWO_SOURCES | DANGER_FAILOVER;
+    bool known = checks_timeout(checks, &r->timeout);
+    for (size_t i = 0; i < checks->n; i++) {
+        const struct check_result *c = &checks->results[i];
+        const struct condition *row = &CONDITION_ROWS[c->id];
+        known = known && !check_is_missing(c, failover | DANGER_REWIND);
+        if (c->state > CHECK_OK) {
+            fence_note(r->no_failover, sizeof r->no_failover,
+                       condition_has(row, failover, CONDITION_BLOCKS), c);
+            fence_note(r->no_rewind, sizeof r->no_rewind,
+                       condition_has(row, DANGER_REWIND, CONDITION_BLOCKS), c);
+            fence_note(r->rewind_risk, sizeof r->rewind_risk, row->dangers & DANGER_REWIND, c);
+        }
+    }
+    if (checks->counters.known && !checks->counters.on) {
+        snprintf(r->no_failover, sizeof r->no_failover, "its semi-sync status was OFF");
+        memcpy(r->no_rewind, r->no_failover, sizeof r->no_rewind);
+    }
+    return known;
+}
+
+static void fence_stored(void *arg, int status)
+{
+    struct failover *f = arg;
+    (void)status; /* after a failure the next tick tries again */
+    f->proposing = false;
+}
+
+void fence_propose(struct failover *f, struct record *record)
+{
+    f->proposing = true;
+    cluster_propose_record(f->cluster, record, fence_stored, f);
+}
+
+static struct record_fence fence_current(const struct failover *f);
+
+void fence_renew(struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    struct record_fence old = fence_read(f), now = {0};
+    uint64_t wall_s = env_wall(f->loop) / 1000000;
+    struct source_status link;
+    struct monitor_report report;
+    source_get_status(f->source, &link);
+    monitor_get_report(f->monitor, &report);
+    if (link.phase != SOURCE_STREAMING || link.catching_up || !state_era(state) ||
+        handover_owns_source(state) || f->proposing || !report.checks->n) {
+        return;
+    }
+    /* The record also vouches that a commit without an ACK would be noticed. */
+    bool known = fence_from_checks(report.checks, &now) && report.counts_losses;
+    /* A source that has just restarted read-only commits nothing, whatever its other settings are.
+     * A procedure corrects them before it makes the source writable. */
+    if (report.checks->read_only &&
+        (now.no_failover[0] || now.no_rewind[0] || now.timeout < old.timeout)) {
+        return;
+    }
+    /* An incomplete check can only make the record worse. */
+    if (!known && !now.no_failover[0] && !now.no_rewind[0] &&
+        !(now.timeout && now.timeout < fence_current(f).timeout)) {
+        return;
+    }
+    /* Use the time when the source last sent something, not the present time: the results of the
+     * checks stay valid for some seconds after the source has fallen silent. */
+    f->fence_seen = wall_s - (env_now(f->loop) - link.heard_at) / ENV_S - 1;
+    if (old.era == state_era(state)->id && !strcmp(old.cluster, cluster_name(f->cluster)) &&
+        old.timeout == now.timeout && !strcmp(old.no_failover, now.no_failover) &&
+        !strcmp(old.no_rewind, now.no_rewind) && !strcmp(old.rewind_risk, now.rewind_risk) &&
+        wall_s < old.seen + RENEW_S) {
+        return;
+    }
+    now.era = state_era(state)->id;
+    now.seen = f->fence_seen;
+    snprintf(now.cluster, sizeof now.cluster, "%s", cluster_name(f->cluster));
+    fence_propose(f, &(struct record){.kind = RECORD_FENCE, .fence = now});
+}
+
+/* ---- reading ---- */
+
+/* Returns the record of the present source; its era is 0 if there is none.
+ *
+ * A new source may die before its first check. The runner of its handover has checked and protected
+ * it while it was read-only, so it counts as protected since then. */
+static struct record_fence fence_current(const struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    struct record_fence r = fence_read(f);
+    uint32_t source_id = servers_source_id(state);
+    uint64_t give_up_s = setting_number(state, SETTING_ID_give_up_after), checked_era = r.era;
+    bool is_of_source = state_era(state) && r.era == state_era(state)->id;
+    /* After a handover that was undone, the same source has a later era. */
+    for (size_t i = state->n_handovers; !is_of_source && i--;) {
+        const struct handover *h = &state->handovers[i];
+        if (handover_is_final(h)) {
+            if (h->to_id != source_id || checked_era > h->end.era) {
+                break;
+            }
+            r = (struct record_fence){.era = h->end.era + 1,
+                                      .seen = h->since / 1000000,
+                                      .timeout = give_up_s ? give_up_s : NEVER_GIVES_UP};
+            memcpy(r.cluster, h->end.cluster, sizeof r.cluster);
+            return r;
+        }
+        is_of_source = h->end.era && h->end.era == checked_era && h->from_id == source_id;
+    }
+    return is_of_source ? r : (struct record_fence){0};
+}
+
+/* Returns the record, with the reasons added that are not settings of the source. */
+static struct record_fence fence_judge(const struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    struct record_fence r = fence_current(f);
+    const char *why =
+        !failover_setting_is(f, SETTING_ID_protect, "on")
+            ? "holdfast source protect was not in effect"
+        : released_is_known(f) ? RELEASED_FINDING
+        : !r.era               ? "its settings had not been checked"
+        : strcmp(r.cluster, cluster_name(f->cluster)) != 0
+            ? "the cluster went through --force-new-cluster, and may lack acknowledged commits"
+        : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"
+        : state_alarm_open(state, ALARM_OTHER_CLIENT) ? "it had another semi-sync replica"
+                                                      : NULL;
+    if (why) {
+        snprintf(r.no_failover, sizeof r.no_failover, "%s", why);
+        snprintf(r.no_rewind, sizeof r.no_rewind, "%s", why);
+    }
+    return r;
+}
+
+/* MySQL 8 and later start with the semi-sync that was persisted. Other servers start without. */
+static bool fence_survives_restart(const struct failover *f)
+{
+    const struct state_era *era = state_era(failover_state(f));
+    /* Without the account, the gate lets the source start as it is configured. */
+    return (failover_source(f).gate && failover_has_account(f)) ||
+           failover_setting_is(f, SETTING_ID_start_read_only, "on") ||
+           (era->origin.flavour == FLAVOUR_MYSQL && strncmp(era->origin.version, "5.", 2) != 0);
+}
+
+const char *failover_fence_fault(struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    struct record_fence fence = fence_judge(f);
+    struct unmet_condition unmet;
+    if (fence.no_failover[0]) {
+        snprintf(f->obstacle, sizeof f->obstacle, "the source was not protected when last seen: %s",
+                 fence.no_failover);
+        return f->obstacle;
+    }
+    if (fence.timeout < NEVER_GIVES_UP) {
+        return "the source's semi-sync timeout is not endless, so two sources could commit";
+    }
+    if (!state_era(state) || !fence_survives_restart(f)) {
+        return "the source takes writes again if it restarts, so two sources could commit";
+    }
+    /* It does not matter yet whether a replica would be a safe source. Only what it can do as a
+     * replica does. */
+    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
+        if (condition_has(unmet.row, DANGER_TWO_SOURCES, CONDITION_BLOCKS) &&
+            (unmet.server.server_id == servers_source_id(state) || unmet.row->servers & OF_OTHER)) {
+            snprintf(f->obstacle, sizeof f->obstacle, "two sources could commit, because of %s: %s",
+                     unmet.server.address, unmet.text);
+            return f->obstacle;
+        }
+    }
+    return NULL;
+}
+
+void failover_judge_end(const struct failover *f, struct era_end *end)
+{
+    struct record_fence r = fence_judge(f);
+    snprintf(end->cluster, sizeof end->cluster, "%s", cluster_name(f->cluster));
+    snprintf(end->doubt, sizeof end->doubt, "%s", r.no_rewind);
+    end->fenced_until = (f->fence_seen > r.seen ? f->fence_seen : r.seen) + r.timeout;
+}
+
+bool failover_holds_all_commits(const struct failover *f)
+{
+    struct era_end end;
+    failover_judge_end(f, &end);
+    return !end.doubt[0] && env_wall(f->loop) / 1000000 < end.fenced_until;
+}
+
+const char *failover_rewind_risk(struct failover *f)
+{
+    struct record_fence r = fence_judge(f);
+    snprintf(f->obstacle, sizeof f->obstacle, "%s", r.no_rewind[0] ? r.no_rewind : r.rewind_risk);
+    return f->obstacle;
+}

@@ -1,0 +1,256 @@
+/* job_queue.c: chooses the procedure that the leader runs next; see failover.h.
+ *
+ * Nothing is queued for long: each job follows from the replicated state and from the link. So the
+ * next leader finds the same work. Only a requested switchover is lost with its leader.
+ *
+ * Failure modes: a job that fails is tried again, after a pause that grows. */
+#include "node/failover/failover_impl.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    RUNNER_SILENT_S = 5,  /* a runner that gives no sign of life for this long is gone */
+    RETRY_FIRST_MS = 250, /* pause after a job that failed; it doubles with each failure in a row */
+    RETRY_DOUBLINGS = 4,
+    CHECK_EVERY_S = 5,
+    REJOIN_RETRY_S = 1, /* it doubles, too, if the rejoin had run for long: that loads the source */
+    REJOIN_DOUBLINGS = 10,
+    LONG_REJOIN_S = 15
+};
+
+/* ---- the runner of a handover ---- */
+
+void failover_runner_lives(struct failover *f)
+{
+    f->runner_at = env_now(f->loop);
+}
+
+void failover_runner_gives_up(struct failover *f)
+{
+    f->runner_at = 0;
+}
+
+bool failover_runner_is_gone(const struct failover *f)
+{
+    return !f->runner_at || env_now(f->loop) - f->runner_at >= RUNNER_SILENT_S * ENV_S;
+}
+
+/* ---- which job? ---- */
+
+static void switch_ended(struct failover *f, bool ok, const char *result)
+{
+    if (f->drill_state == DRILL_RUNNING) {
+        f->drill_state = ok ? DRILL_PASSED : DRILL_FAILED;
+        snprintf(f->drill_result, sizeof f->drill_result, "%s", result);
+    }
+    if (f->leave_state == LEAVE_RUNNING) {
+        f->leave_state = ok ? LEAVE_DONE : LEAVE_FAILED;
+    }
+    f->wanted_switch = JOB_NONE;
+}
+
+/* Only a server that forgets its semi-sync, or that starts read-only, needs anything after a start.
+ * Semi-sync on MariaDB can be switched on with the cluster's own account. */
+static bool source_needs_reopening(const struct failover *f)
+{
+    const struct state_era *era = state_era(failover_state(f));
+    return era && failover_setting_is(f, SETTING_ID_protect, "on") &&
+           (era->origin.flavour == FLAVOUR_MARIADB ||
+            (failover_has_account(f) &&
+             (failover_source(f).gate || failover_source(f).starts_read_only ||
+              failover_setting_is(f, SETTING_ID_start_read_only, "on"))));
+}
+
+static enum failover_job choose_source_job(struct failover *f, const struct source_status *link)
+{
+    bool unfinished = handover_unfinished(failover_state(f));
+    if (unfinished && !(failover_has_account(f) && failover_runner_is_gone(f))) {
+        return JOB_NONE;
+    }
+    if (failover_is_due(f)) {
+        failover_log_decision(f);
+        if (f->wanted_switch) { /* it must not move the role away from the new source */
+            switch_ended(f, false, "the source was lost before the switchover began");
+        }
+        return JOB_PROMOTE;
+    }
+    if (unfinished) {
+        return JOB_RESUME;
+    }
+    struct record_server source = failover_source(f);
+    bool has_passed_gate = failover_has_account(f) && source.starts && !source.checked_start;
+    if (link->registered && (link->since_wall != f->link_seen || has_passed_gate) &&
+        source_needs_reopening(f)) {
+        f->link_seen = link->since_wall;
+        return JOB_REOPEN;
+    }
+    return f->wanted_switch;
+}
+
+/* A source that a failover has replaced waits for its gate. Without one, a person has to rewind it
+ * first. */
+static bool server_needs_rejoin(const struct state *state, const struct record_server *s)
+{
+    return s->address[0] && s->server_id != servers_source_id(state) && !s->must_end &&
+           !s->refusal[0] && (s->replaced_by || s->interrupted || (s->crashed && s->candidate));
+}
+
+/* Takes the servers in turn, so that a dead one does not keep the others waiting. */
+static enum failover_job choose_rejoin(struct failover *f, char address[MEMBER_ADDRESS_SIZE])
+{
+    const struct record_server *s, *next = NULL;
+    uint32_t after = f->rejoined_last + 1;
+    for (size_t at = 0; (s = servers_next(failover_state(f), &at));) {
+        if (server_needs_rejoin(failover_state(f), s) &&
+            (!next || s->server_id - after < next->server_id - after)) {
+            next = s;
+        }
+    }
+    if (!next) {
+        return JOB_NONE;
+    }
+    f->rejoined_last = next->server_id;
+    memcpy(address, next->address, MEMBER_ADDRESS_SIZE);
+    return JOB_REJOIN;
+}
+
+enum failover_job failover_take_job(struct failover *f, enum job_lane which,
+                                    char address[MEMBER_ADDRESS_SIZE])
+{
+    const struct state *state = failover_state(f);
+    struct lane *lane = &f->lanes[which];
+    struct source_status link;
+    uint64_t change = state->n_handovers ? handover_newest(state)->number : 0;
+    bool roles_are_new = which == LANE_CHECK && change != f->checked_change;
+    if (lane->running || !cluster_leading(f->cluster) ||
+        (env_now(f->loop) < lane->next_at && !roles_are_new)) {
+        return JOB_NONE;
+    }
+    source_get_status(f->source, &link);
+    bool calm = failover_has_account(f) && link.registered && !handover_unfinished(state) &&
+                failover_setting_is(f, SETTING_ID_protect, "on");
+    if (which == LANE_SOURCE) {
+        lane->running = choose_source_job(f, &link);
+    } else if (which == LANE_REJOIN && calm) {
+        lane->running = choose_rejoin(f, address);
+        lane->failures = lane->running ? lane->failures : 0;
+    } else if (calm) {
+        f->checked_change = change;
+        lane->running = JOB_CHECK;
+    }
+    lane->began_at = env_now(f->loop);
+    return lane->running;
+}
+
+/* JOB_REOPEN may hang on a source that has died again, and no promotion can start meanwhile. A node
+ * that does not lead any more must leave the servers to the new leader. */
+bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane)
+{
+    enum failover_job job = f->lanes[lane].running;
+    return (job == JOB_REOPEN && failover_is_silent(f)) ||
+           ((job == JOB_REJOIN || job == JOB_CHECK) && !cluster_leading(f->cluster));
+}
+
+/* Returns the pause after this failure, if it doubles each time. */
+static uint64_t lane_failed(struct lane *lane, const char *what, const char *result, uint64_t first,
+                            unsigned doublings)
+{
+    uint64_t pause = first << (lane->failures < doublings ? lane->failures : doublings);
+    lane->failures++;
+    lane->error[0] = 0;
+    if (what) {
+        snprintf(lane->error, sizeof lane->error, "the leader cannot %s: %s", what, result);
+    }
+    return pause;
+}
+
+void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const char *result)
+{
+    struct lane *lane = &f->lanes[which];
+    uint64_t now = env_now(f->loop);
+    enum failover_job job = lane->running;
+    lane->running = JOB_NONE;
+    lane->next_at = now + (job == JOB_CHECK    ? CHECK_EVERY_S
+                           : job == JOB_REJOIN ? REJOIN_RETRY_S
+                                               : 0) *
+                              ENV_S;
+    if (job == JOB_SWITCH || job == JOB_DRY_SWITCH) {
+        switch_ended(f, ok, result);
+    } else if (ok) {
+        lane->failures = 0;
+    } else if (job == JOB_CHECK) {
+        (void)lane_failed(lane, "check the database servers", result, 0, 0);
+    } else if (job != JOB_REJOIN) {
+        snprintf(f->refusal, sizeof f->refusal, "%s", job == JOB_PROMOTE ? result : "");
+        lane->next_at =
+            now + lane_failed(lane, job == JOB_REOPEN ? "open the source after its restart" : NULL,
+                              result, RETRY_FIRST_MS * ENV_MS, RETRY_DOUBLINGS);
+        f->link_seen = 0;
+    } else if (now - lane->began_at >= LONG_REJOIN_S * ENV_S) {
+        lane->next_at = now + lane_failed(lane, "make a server a replica again", result,
+                                          REJOIN_RETRY_S * ENV_S, REJOIN_DOUBLINGS);
+    }
+    if (ok && job != JOB_CHECK) { /* status should show at once what the job has changed */
+        f->lanes[LANE_CHECK].next_at = 0;
+    }
+}
+
+/* One failure is normal: a source change may begin during a check. */
+const char *failover_job_error(const struct failover *f, enum job_lane which)
+{
+    const struct lane *lane = &f->lanes[which];
+    return lane->failures > 1 && lane->error[0] && failover_setting_is(f, SETTING_ID_protect, "on")
+               ? lane->error
+               : NULL;
+}
+
+/* ---- requested switchovers ---- */
+
+bool failover_ask_drill(struct failover *f, bool dry)
+{
+    if (f->wanted_switch) {
+        return false;
+    }
+    f->wanted_switch = dry ? JOB_DRY_SWITCH : JOB_SWITCH;
+    f->drill_state = DRILL_RUNNING;
+    f->drill_result[0] = 0;
+    return true;
+}
+
+void failover_ask_leave(struct failover *f, uint32_t server_id)
+{
+    if (servers_role(failover_state(f), server_id) != SERVER_SOURCE) {
+        return;
+    }
+    f->leaving = server_id;
+    if (!failover_has_account(f) || !failover_setting_is(f, SETTING_ID_failover, "auto")) {
+        f->leave_state = LEAVE_NONE;
+    } else if (f->wanted_switch == JOB_DRY_SWITCH) {
+        f->leave_state = LEAVE_FAILED;
+    } else {
+        f->wanted_switch = JOB_SWITCH;
+        f->leave_state = LEAVE_RUNNING;
+    }
+}
+
+enum leave_state failover_leave_state(const struct failover *f, uint32_t server_id)
+{
+    return server_id == f->leaving ? f->leave_state : LEAVE_NONE;
+}
+
+/* Drops a switchover that was requested but has not started. Otherwise it would start unexpectedly
+ * when this node leads again. */
+void job_queue_leading(struct failover *f)
+{
+    f->runner_at = env_now(f->loop);
+    f->link_seen = 0;
+    for (size_t i = 0; i < JOB_LANES; i++) {
+        f->lanes[i].failures = 0;
+    }
+    if (f->wanted_switch != f->lanes[LANE_SOURCE].running) {
+        f->wanted_switch = JOB_NONE;
+        f->drill_state = DRILL_NONE;
+        f->leave_state = LEAVE_NONE;
+    }
+}
