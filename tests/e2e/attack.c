@@ -1,4 +1,4 @@
-/* attack: attacks a node as a hostile client would, for tests/e2e/test_abuse.py.
+/* attack: attacks a node as a hostile client would, for tests/e2e/security/test_abuse.py.
  *
  *     attack KIND CONNECTIONS SECONDS USER PASSWORD PORT...
  *

@@ -2,7 +2,7 @@
  * of their own on some systems; without them only ASCII and UTF-8 are converted.
  *
  * For a few characters iconv and the database servers do not agree. A text with one of those is not
- * converted. tests/e2e/test_log_show.py compares the characters with real servers. */
+ * converted. tests/e2e/undo/test_log_show.py compares the characters with real servers. */
 #include "tools/log/charset.h"
 
 #include "protocol/binlog/collation.h"

@@ -111,8 +111,8 @@ static void check_text(const struct sample_event *e, const struct event_format *
 }
 
 /* Checks the text that SHOW BINLOG EVENTS prints for the event. It must contain the values of
- * the listing, which an independent decoder has made. The end-to-end test tests/e2e/test_show.py
- * compares the whole text with that of real servers. */
+ * the listing, which an independent decoder has made. The end-to-end test
+ * tests/e2e/clients/test_show.py compares the whole text with that of real servers. */
 static void check_info(const struct sample_event *e, const struct event_format *f,
                        const uint8_t *event)
 {

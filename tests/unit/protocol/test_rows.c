@@ -1,6 +1,6 @@
 /* test_rows: the row events of the recorded binlogs, values at the edges of their types, and JSON
- * documents that no server would write. tests/e2e/test_log_show.py compares values of every type
- * with real servers. */
+ * documents that no server would write. tests/e2e/undo/test_log_show.py compares values of every
+ * type with real servers. */
 #include "protocol/binlog/value.h"
 #include "protocol/wire/packet.h"
 #include "tests/unit/sample.h"

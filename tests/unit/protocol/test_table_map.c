@@ -10,7 +10,7 @@
 #include <string.h>
 
 /* The body of a recorded event, and the first five columns of SHOW FULL COLUMNS on its server.
- * tests/e2e/test_table_columns.py tests more types. */
+ * tests/e2e/clients/test_table_columns.py tests more types. */
 static const struct recorded {
     enum flavour flavour;
     const char *body, *columns;
@@ -229,7 +229,8 @@ static void compressed_transactions(void)
     UNIT_TRUE(payloads > 5);
 }
 
-/* A few examples. tests/e2e/test_table_columns.py compares all collations with the servers. */
+/* A few examples. tests/e2e/clients/test_table_columns.py compares all collations with the servers.
+ */
 static void collations(void)
 {
     static const struct {

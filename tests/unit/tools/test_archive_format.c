@@ -1,5 +1,5 @@
 /* test_archive_format.c: the objects, names and URLs of an archive, and an archive in a directory.
- * S3 is tested in tests/e2e/test_archive_s3.py. */
+ * S3 is tested in tests/e2e/archive/test_archive_s3.py. */
 #include "protocol/base/mem.h"
 #include "tests/unit/tools/made_archive.h"
 #include "tests/unit/unit.h"

@@ -1,5 +1,5 @@
 /* test_source: the parts of the link to the source that need no connection. For the others see
- * test_traps_source and tests/e2e/test_follow.py. */
+ * test_traps_source and tests/e2e/source/test_follow.py. */
 #include "node/source/pem.h"
 #include "node/source/source_impl.h"
 #include "tests/unit/storage/env_test.h"

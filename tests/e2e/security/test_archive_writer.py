@@ -5,8 +5,8 @@ import os
 from harness import BOTH, MARIADB, MYSQL, flavours
 from harness.spare import Shop, orders
 from harness.uploads import Uploads
-from test_archive_offline import Offline
-from test_restore_archive import delete_nodes, wait_archived
+from archive.test_archive_offline import Offline
+from archive.test_restore_archive import delete_nodes, wait_archived
 
 
 class Bucket:

@@ -15,8 +15,8 @@ import pytest
 from harness import BOTH, MARIADB, MYSQL, SOURCES, flavours, need_program, wait_for, wait_until
 from harness.machine import Machine
 from harness.programs import built
-from test_gate_token import Site
-from test_rewind import ROW, hang, lose_source
+from gate.test_gate_token import Site
+from gate.test_rewind import ROW, hang, lose_source
 
 NOBODY = 65534
 AS_NOBODY = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]

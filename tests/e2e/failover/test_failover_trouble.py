@@ -6,7 +6,7 @@ import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, SqlError, Topology, flavours,
                      holds_for, limit, now, wait_for, wait_until)
-from test_conditions import acknowledge_commits_of, count, insert
+from failover.test_checks import acknowledge_commits_of, count, insert
 
 
 def start_until(world, topology, step, *words):

@@ -11,7 +11,7 @@ from harness import MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, flavours, ho
 from harness.machine import Machine
 from harness.server import Server
 from harness.sql import SqlEndpoint
-from test_json import differences, promised
+from status.test_json import differences, promised
 
 NODES = [f"127.0.0.1:330{n}" for n in (7, 8, 9)]
 NODE_UNITS = ["holdfast@1", "holdfast@2", "holdfast@3"]

@@ -4,8 +4,8 @@ import random
 import pytest
 from harness import ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, flavours
 from harness.values import all_columns, selected
-from test_log_show import draw
-from test_replica_add import Site, add, words
+from undo.test_log_show import draw
+from replica.test_replica_add import Site, add, words
 
 LOOSE = "SET sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00'"
 ZONED = "(v DATETIME AS (ts + INTERVAL 1 HOUR) VIRTUAL, d DATE AS (DATE(v)) VIRTUAL, ts TIMESTAMP NULL, KEY (d))"

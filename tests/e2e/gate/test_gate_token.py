@@ -5,8 +5,8 @@ import re
 from harness import MARIADB, MYSQL, MYSQL_8_4, Topology, flavours, wait_for, wait_until
 from harness.node import Node
 from harness.programs import built
-from test_json import differences, promised
-from test_setup import key_of, request, speak_tls
+from status.test_json import differences, promised
+from machine.test_setup import key_of, request, speak_tls
 
 
 class Site:

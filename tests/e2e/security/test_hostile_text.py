@@ -3,7 +3,7 @@ import re
 
 from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, PASSWORD, Topology, flavours, wait_until
 from harness.spare import last_gtid
-from test_replica_add import Site, add, words
+from replica.test_replica_add import Site, add, words
 
 CONTROLS = re.compile("[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 

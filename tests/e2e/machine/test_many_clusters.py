@@ -20,8 +20,8 @@ from harness.fleet import Fleet
 from harness.machine import Machine
 from harness.node import Answer
 from harness.programs import built
-from test_alerts import Prometheus
-from test_json import differences, promised
+from status.test_alerts import Prometheus
+from status.test_json import differences, promised
 
 
 def get(address, path, login=None, tls=None, client="127.0.0.1"):

@@ -9,7 +9,7 @@ import pytest
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError, Topology,
                      flavours, holds_for, limit, wait_for, wait_until)
 from harness.cable import Fault
-from test_json import differences, promised
+from status.test_json import differences, promised
 
 SHOP = """
     CREATE DATABASE shop; USE shop;

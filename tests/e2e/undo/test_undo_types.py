@@ -4,7 +4,7 @@ import json
 
 from harness import ALL, BOTH, MARIADB, MYSQL_5_7, flavours
 from harness.values import all_columns
-from test_log_show import Log, create_tables, draw, insert_rows, new_rng, snapshot, tables_with_hidden_columns
+from undo.test_log_show import Log, create_tables, draw, insert_rows, new_rng, snapshot, tables_with_hidden_columns
 
 
 def undo(log, gtid, *words):

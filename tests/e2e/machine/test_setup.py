@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from harness import MARIADB, PASSWORD, flavours, need_program, wait_for, wait_until
-from test_json import differences, promised
+from status.test_json import differences, promised
 
 USED_UP, UNKNOWN = "the token is used up", "does not accept the token"
 KEY_SHARE = 51  # an extension of TLS 1.3

@@ -9,8 +9,8 @@ import pytest
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
                      flavours, holds_for, limit, now, wait_for, wait_until)
 from harness.process import children_of
-from test_json import differences, promised
-from test_rewind import ROW, hang, has_row
+from status.test_json import differences, promised
+from gate.test_rewind import ROW, hang, has_row
 
 APP = {"user": "app", "password": PASSWORD, "timeout": 5}
 

@@ -5,7 +5,7 @@ import pytest
 
 from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, Topology, flavours, holds_for, wait_for, wait_until
 from harness.disk import SickDisk
-from test_gate import gated, lone_source, server_command, wait_rejoined, writes
+from gate.test_gate import gated, lone_source, server_command, wait_rejoined, writes
 
 BLOCK = 4096
 

@@ -1,0 +1,1 @@
+"""Clients and tools that read from the nodes."""

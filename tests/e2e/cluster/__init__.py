@@ -1,0 +1,1 @@
+"""The nodes: members, leaders, disks and upgrades."""

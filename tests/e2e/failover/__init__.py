@@ -1,0 +1,1 @@
+"""Switchovers and failovers, and the checks before them."""

@@ -1,0 +1,1 @@
+"""Installation, and several clusters on one machine."""

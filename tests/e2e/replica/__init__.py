@@ -1,0 +1,1 @@
+"""Serving, moving, building and comparing replicas."""

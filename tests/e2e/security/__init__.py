@@ -1,0 +1,1 @@
+"""What each role can read, change or stop."""

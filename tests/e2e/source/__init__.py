@@ -1,0 +1,1 @@
+"""Following, protecting and releasing a source."""

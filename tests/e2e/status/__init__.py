@@ -1,0 +1,1 @@
+"""Status, problems, JSON, metrics and the page."""
