@@ -120,7 +120,7 @@ static struct view *new_view(const struct daemon *d)
     put_server_version(state, view->version, sizeof view->version);
     snprintf(view->server_uuid, sizeof view->server_uuid, "%s", d->identity.server_uuid);
     LOCAL_BUF(cuts, ENTRY_MAX);
-    handovers_put_cuts(state, &cuts);
+    source_changes_put_cuts(state, &cuts);
     view->cuts = cuts.len ? mem_str(buf_cstr(&cuts)) : NULL;
     view->seal_key = *cluster_seal_key(d->cluster);
     return view;
@@ -208,12 +208,12 @@ static void cluster_is_leading(void *owner, bool leading)
     retention_leading(d->retention, leading);
 }
 
-static void log_handover(const struct daemon *d)
+static void log_source_change(const struct daemon *d)
 {
-    const struct handover *h = handover_newest(cluster_state(d->cluster));
+    const struct source_change *h = source_change_newest(cluster_state(d->cluster));
     env_log(d->loop, ENV_INFO, "source: change=%llu kind=%s step=%s old=%s:%u new=%s:%u",
-            (unsigned long long)h->number, HANDOVER_KIND_NAMES[h->kind],
-            HANDOVER_STEP_NAMES[h->step], h->from_host, h->from_port, h->to_host, h->to_port);
+            (unsigned long long)h->number, SOURCE_CHANGE_KIND_NAMES[h->kind],
+            SOURCE_CHANGE_STEP_NAMES[h->step], h->from_host, h->from_port, h->to_host, h->to_port);
 }
 
 static void cluster_applied(void *owner, const struct state_effect *effect)
@@ -244,9 +244,9 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
         retention_settings_changed(d->retention);
         renew_view_later(d); /* this also applies the limits for clients */
         break;
-    case ENTRY_HANDOVER:
+    case ENTRY_SOURCE_CHANGE:
         if (effect->stepped) {
-            log_handover(d);
+            log_source_change(d);
         }
         d->settings_changed = d->settings_changed || effect->redirected;
         renew_view_later(d);

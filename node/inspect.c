@@ -121,7 +121,7 @@ static int print_small(enum entry_kind kind, struct cur *body)
     struct entry_alarm alarm;
     struct source_settings source;
     struct entry_user user;
-    struct entry_handover handover;
+    struct entry_source_change source_change;
     int rv = 0;
     switch (kind) {
     case ENTRY_SETTING:
@@ -142,11 +142,11 @@ static int print_small(enum entry_kind kind, struct cur *body)
             printf(" first_that_stays=%" PRIu64 "/%s", purge.era, purge.name);
         }
         break;
-    case ENTRY_HANDOVER:
-        rv = entry_read_handover(body, &handover);
+    case ENTRY_SOURCE_CHANGE:
+        rv = entry_read_source_change(body, &source_change);
         if (!rv) {
-            printf(" change=%" PRIu64 " verb=%d step=%s", handover.with.number, handover.verb,
-                   HANDOVER_STEP_NAMES[handover.with.step]);
+            printf(" change=%" PRIu64 " verb=%d step=%s", source_change.with.number,
+                   source_change.verb, SOURCE_CHANGE_STEP_NAMES[source_change.with.step]);
         }
         break;
     case ENTRY_RESET:
@@ -183,9 +183,9 @@ static int print_small(enum entry_kind kind, struct cur *body)
 
 static int print_entry(const uint8_t *data, size_t n)
 {
-    static const char *const names[] = {"?",     "noop",     "file",   "events",  "source",
-                                        "user",  "setting",  "alarm",  "purge",   "member",
-                                        "reset", "handover", "record", "imported"};
+    static const char *const names[] = {"?",     "noop",          "file",   "events",  "source",
+                                        "user",  "setting",       "alarm",  "purge",   "member",
+                                        "reset", "source_change", "record", "imported"};
     struct entry_head head;
     struct cur body;
     int rv = entry_read(data, n, &head, &body);

@@ -151,8 +151,9 @@ static void hook_ended(struct cluster *cluster, bool ok)
             jobs.hook_change);
     jobs.hook_at = env_now(jobs.loop) + HOOK_RETRY_S * ENV_S;
     if (ok) {
-        entry_put_handover(&entry, &(struct entry_handover){.verb = HANDOVER_TOLD,
-                                                            .with.number = jobs.hook_change});
+        entry_put_source_change(&entry,
+                                &(struct entry_source_change){.verb = SOURCE_CHANGE_TOLD,
+                                                              .with.number = jobs.hook_change});
         cluster_propose(cluster, &entry, NULL, NULL);
     }
 }
@@ -160,7 +161,7 @@ static void hook_ended(struct cluster *cluster, bool ok)
 static void tend_hook(void)
 {
     struct cluster *cluster = daemon_cluster(jobs.daemon);
-    const struct handover *h = handover_untold(cluster_state(cluster));
+    const struct source_change *h = source_change_untold(cluster_state(cluster));
     uint64_t now = env_now(jobs.loop);
     bool ok;
     if (jobs.hook.pid && child_has_ended(&jobs.hook, &ok)) {
@@ -172,8 +173,8 @@ static void tend_hook(void)
         char number[24], from[MEMBER_ADDRESS_SIZE], to[MEMBER_ADDRESS_SIZE];
         const char *const argv[] = {jobs.config->failover_command, number, from, to, NULL};
         snprintf(number, sizeof number, "%" PRIu64, h->number);
-        handover_address(h->from_host, h->from_port, from);
-        handover_address(h->to_host, h->to_port, to);
+        source_change_address(h->from_host, h->from_port, from);
+        source_change_address(h->to_host, h->to_port, to);
         jobs.hook_change = h->number;
         if (!child_start(&jobs.hook, argv, environ)) {
             hook_ended(cluster, false);

@@ -135,7 +135,7 @@ void cluster_snapshot_renew(struct cluster *c)
     /* Clients wait during a source change, and a snapshot would add its writes to that pause. */
     bool is_overdue = s->manifest_old || s->in_memory || s->quiet ||
                       cluster_has_damaged_log_file(c) ||
-                      (s->configuration_old && !handover_unfinished(c->state));
+                      (s->configuration_old && !source_change_unfinished(c->state));
     if (is_overdue || cluster_has_become_quiet(c)) {
         LOCAL_BUF(b, ENTRY_MAX);
         s->renewed_at = now;

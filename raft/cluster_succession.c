@@ -302,7 +302,7 @@ static bool hold_lasts(const struct cluster *c)
 
 static bool move_would_disturb(const struct cluster *c)
 {
-    return unfinished_bytes(c) >= LARGE_TRANSACTION || handover_unfinished(c->state);
+    return unfinished_bytes(c) >= LARGE_TRANSACTION || source_change_unfinished(c->state);
 }
 
 static void succession_note_move(struct cluster *c)

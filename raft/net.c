@@ -161,9 +161,9 @@ static bool net_caller_has_new_address(const struct cluster *c, const struct for
 static bool net_caller_is_superseded(const struct cluster *c, const struct message_hello *h)
 {
     bool has_replaced = false;
-    for (size_t i = 0; i < c->state->n_handovers; i++) {
-        const struct handover *change = &c->state->handovers[i];
-        has_replaced = has_replaced || (handover_is_final(change) &&
+    for (size_t i = 0; i < c->state->n_source_changes; i++) {
+        const struct source_change *change = &c->state->source_changes[i];
+        has_replaced = has_replaced || (source_change_is_final(change) &&
                                         !strcmp(change->end.cluster, c->formation.cluster));
     }
     /* A recovery keeps the random part of the incarnation, and raises its counter. */

@@ -188,7 +188,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(check_source) X(release_source) X(check_logs) X(show_all_logs) X(show_events) \
     X(show_problems) X(show_alarms) X(acknowledge_alarm) X(report_loss) X(transfer_leader) X(flush_status) \
     X(show_tokens) X(create_token) X(use_token) X(drop_token) X(expect_member) \
-    X(change_member) X(show_handovers) X(show_source) X(alter_handover) X(check_login) X(start_drill) \
+    X(change_member) X(show_source_changes) X(show_source) X(alter_source_change) X(check_login) X(start_drill) \
     X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events) \
     X(alter_failover_account) X(drop_failover_account) X(check_failover_account) X(check_server) \
     X(show_login_policy) X(report_login) X(trust_server) X(check_filtered) X(show_certificates) X(show_restore) \

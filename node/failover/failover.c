@@ -55,8 +55,10 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
             "the servers are not prepared", "Name the replicas that may take over",
             "holdfast source prepare --auto HOST... --target-user USER"};
     }
-    /* A handover that is decided cannot end while its source is dead. A failover replaces it. */
-    if (handover_owns_source(state) || (handover_unfinished(state) && !failover_is_silent(f))) {
+    /* A source change that is decided cannot end while its source is dead. A failover replaces it.
+     */
+    if (source_change_owns_source(state) ||
+        (source_change_unfinished(state) && !failover_is_silent(f))) {
         return (struct failover_obstacle){"a source change is in progress",
                                           "Wait. To see how far it is", "holdfast source changes"};
     }

@@ -90,7 +90,7 @@ void failover_get_report(struct failover *f, struct failover_report *report);
 enum failover_job {
     JOB_NONE,
     JOB_PROMOTE,
-    JOB_RESUME, /* finish or undo a handover whose runner is gone */
+    JOB_RESUME, /* finish or undo a source change whose runner is gone */
     JOB_REOPEN, /* protect a restarted source again, and make it writable */
     JOB_SWITCH, /* to the best candidate: for a drill, or before the source is shut down */
     JOB_DRY_SWITCH,
@@ -117,7 +117,7 @@ const char *failover_job_error(const struct failover *f, enum job_lane lane);
 #define FAILOVER_JOB_ACTION \
     "Remove the cause that the text names. The leader uses the account for failovers (holdfast source account), and tries again by itself"
 
-/* Call these when the runner of the unfinished handover gives a sign of life, or gives up. */
+/* Call these when the runner of the unfinished source change gives a sign of life, or gives up. */
 void failover_runner_lives(struct failover *f);
 void failover_runner_gives_up(struct failover *f);
 bool failover_runner_is_gone(const struct failover *f);

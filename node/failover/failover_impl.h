@@ -21,7 +21,7 @@ struct failover {
     struct env_addr address;
     uint64_t heard_at, opened_at; /* when the source last answered, and when `probe` was opened */
     uint64_t link_counts_from;    /* what the link heard before may be from another server */
-    bool was_changing;            /* a handover decided where the link connects */
+    bool was_changing;            /* a source change decided where the link connects */
     uint64_t closed_at;           /* when the source closed our connection; 0: it has not */
     bool refused;                 /* it has refused the last attempt to connect */
 
@@ -50,11 +50,12 @@ struct failover {
         unsigned failures;          /* in a row */
         char error[500];            /* of the last one; "": it has a problem of its own */
     } lanes[JOB_LANES];
-    uint64_t runner_at; /* when the handover's runner last gave a sign of life; 0: it gave up */
+    uint64_t
+        runner_at; /* when the source change's runner last gave a sign of life; 0: it gave up */
     /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the
      * link has reconnected, so the source may have restarted. */
     uint64_t link_seen;
-    uint64_t checked_change; /* the newest handover when JOB_CHECK was last started */
+    uint64_t checked_change; /* the newest source change when JOB_CHECK was last started */
     uint32_t rejoined_last;  /* the server of the last JOB_REJOIN */
     enum failover_job wanted_switch;
     enum drill_state drill_state;

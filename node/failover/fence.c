@@ -79,7 +79,7 @@ void fence_renew(struct failover *f)
     source_get_status(f->source, &link);
     monitor_get_report(f->monitor, &report);
     if (link.phase != SOURCE_STREAMING || link.catching_up || !state_era(state) ||
-        handover_owns_source(state) || f->proposing || !report.checks->n) {
+        source_change_owns_source(state) || f->proposing || !report.checks->n) {
         return;
     }
     /* The record also vouches that a commit without an ACK would be noticed. */
@@ -114,8 +114,8 @@ void fence_renew(struct failover *f)
 
 /* Returns the record of the present source; its era is 0 if there is none.
  *
- * A new source may die before its first check. The runner of its handover has checked and protected
- * it while it was read-only, so it counts as protected since then. */
+ * A new source may die before its first check. The runner of its source change has checked and
+ * protected it while it was read-only, so it counts as protected since then. */
 static struct record_fence fence_current(const struct failover *f)
 {
     const struct state *state = failover_state(f);
@@ -123,10 +123,10 @@ static struct record_fence fence_current(const struct failover *f)
     uint32_t source_id = servers_source_id(state);
     uint64_t give_up_s = setting_number(state, SETTING_ID_give_up_after), checked_era = r.era;
     bool is_of_source = state_era(state) && r.era == state_era(state)->id;
-    /* After a handover that was undone, the same source has a later era. */
-    for (size_t i = state->n_handovers; !is_of_source && i--;) {
-        const struct handover *h = &state->handovers[i];
-        if (handover_is_final(h)) {
+    /* After a source change that was undone, the same source has a later era. */
+    for (size_t i = state->n_source_changes; !is_of_source && i--;) {
+        const struct source_change *h = &state->source_changes[i];
+        if (source_change_is_final(h)) {
             if (h->to_id != source_id || checked_era > h->end.era) {
                 break;
             }

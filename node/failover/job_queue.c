@@ -19,7 +19,7 @@ enum {
     LONG_REJOIN_S = 15
 };
 
-/* ---- the runner of a handover ---- */
+/* ---- the runner of a source change ---- */
 
 void failover_runner_lives(struct failover *f)
 {
@@ -64,7 +64,7 @@ static bool source_needs_reopening(const struct failover *f)
 
 static enum failover_job choose_source_job(struct failover *f, const struct source_status *link)
 {
-    bool unfinished = handover_unfinished(failover_state(f));
+    bool unfinished = source_change_unfinished(failover_state(f));
     if (unfinished && !(failover_has_account(f) && failover_runner_is_gone(f))) {
         return JOB_NONE;
     }
@@ -121,14 +121,14 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     const struct state *state = failover_state(f);
     struct lane *lane = &f->lanes[which];
     struct source_status link;
-    uint64_t change = state->n_handovers ? handover_newest(state)->number : 0;
+    uint64_t change = state->n_source_changes ? source_change_newest(state)->number : 0;
     bool roles_are_new = which == LANE_CHECK && change != f->checked_change;
     if (lane->running || !cluster_leading(f->cluster) ||
         (env_now(f->loop) < lane->next_at && !roles_are_new)) {
         return JOB_NONE;
     }
     source_get_status(f->source, &link);
-    bool calm = failover_has_account(f) && link.registered && !handover_unfinished(state) &&
+    bool calm = failover_has_account(f) && link.registered && !source_change_unfinished(state) &&
                 failover_setting_is(f, SETTING_ID_protect, "on");
     if (which == LANE_SOURCE) {
         lane->running = choose_source_job(f, &link);

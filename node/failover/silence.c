@@ -33,13 +33,13 @@ static uint64_t failover_after_ns(const struct failover *f)
     return setting_number(failover_state(f), SETTING_ID_failover_after) * ENV_S;
 }
 
-/* The old source is watched until a handover is decided. If the attempt fails, the next one need
- * not wait for a new silence. */
+/* The old source is watched until a source change is decided. If the attempt fails, the next one
+ * need not wait for a new silence. */
 bool silence_is_watched(const struct failover *f)
 {
     const struct state *state = failover_state(f);
     return failover_setting_is(f, SETTING_ID_failover, "auto") &&
-           (state->source.running || handover_owns_source(state));
+           (state->source.running || source_change_owns_source(state));
 }
 
 /* When did this node last hear from the source, on any connection? */
@@ -67,9 +67,9 @@ static bool silence_is_in_pause(const struct failover *f)
 {
     const struct state *state = failover_state(f);
     uint64_t pause = setting_number(state, SETTING_ID_failover_pause) * 1000000;
-    for (size_t i = state->n_handovers; i--;) {
-        const struct handover *h = &state->handovers[i];
-        if (h->kind == HANDOVER_AUTO && handover_is_final(h)) {
+    for (size_t i = state->n_source_changes; i--;) {
+        const struct source_change *h = &state->source_changes[i];
+        if (h->kind == SOURCE_CHANGE_AUTO && source_change_is_final(h)) {
             return env_wall(f->loop) < h->since + pause;
         }
     }
@@ -157,7 +157,8 @@ bool silence_probe(struct failover *f)
 void silence_settings_changed(struct failover *f)
 {
     const struct state *state = failover_state(f);
-    const struct handover *h = handover_owns_source(state) ? handover_newest(state) : NULL;
+    const struct source_change *h = source_change_owns_source(state) ? source_change_newest(state)
+                                                                     : NULL;
     struct env_addr address = {0};
     if (silence_is_watched(f) && h) {
         snprintf(address.host, sizeof address.host, "%s", h->from_host);

@@ -183,7 +183,7 @@ static void find_waiting_commits(struct problem_list *list, const struct verdict
                                     "commits on %s have been waiting for %" PRIu64
                                     " s, and no semi-sync replica is registered there",
                                     address, facts->report->hanging_s);
-    if (handover_unfinished(facts->state)) {
+    if (source_change_unfinished(facts->state)) {
         problem_advise(
             p,
             "Let them wait: the source is being replaced, so commits that returned there "
@@ -241,7 +241,7 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
     } else if (!state->has_source || !state->source.host[0]) {
         verdict_advise_protect(problem_add(list, PROBLEM_no_source, "cluster", "no source is set"),
                                "Name the server to protect", "HOST");
-    } else if (!state->source.running && handover_owns_source(state)) {
+    } else if (!state->source.running && source_change_owns_source(state)) {
         problem_advise(
             problem_add(list, PROBLEM_source_changing, "cluster", "the source is being changed"),
             "Wait. To see how far the change is", "holdfast source changes");

@@ -27,12 +27,12 @@ static bool policy_is_source(const struct state *state, const char *address)
 
 bool login_policy_knows(const struct state *state, const char *address)
 {
-    const struct handover *h = handover_unfinished(state);
+    const struct source_change *h = source_change_unfinished(state);
     const struct record_server *s;
     char from[MEMBER_ADDRESS_SIZE] = "", to[MEMBER_ADDRESS_SIZE] = "";
     if (h) {
-        handover_address(h->from_host, h->from_port, from);
-        handover_address(h->to_host, h->to_port, to);
+        source_change_address(h->from_host, h->from_port, from);
+        source_change_address(h->to_host, h->to_port, to);
     }
     for (size_t at = 0; (s = servers_next(state, &at));) {
         if (!strcmp(s->address, address)) {

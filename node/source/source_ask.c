@@ -233,8 +233,8 @@ static void take_gtids(struct source *s, struct gtid_set **set)
  * executed yet. */
 static bool may_have_waiting_gtids(const struct source *s)
 {
-    const struct handover *h = handover_newest(cluster_state(s->cluster));
-    return source_is_another(s) && h && h->step >= HANDOVER_UNDOING;
+    const struct source_change *h = source_change_newest(cluster_state(s->cluster));
+    return source_is_another(s) && h && h->step >= SOURCE_CHANGE_UNDOING;
 }
 
 static void take_owned_gtids(struct source *s)
@@ -556,7 +556,7 @@ static bool check_follow_rule(struct source *s)
     }
     const struct state *state = cluster_state(s->cluster);
     if (!source_is_another(s) && state_era(state) &&
-        handover_has_closed(state, state_era(state)->id)) {
+        source_change_has_closed(state, state_era(state)->id)) {
         return source_refused_for_now(s, "it is the old source, whose era is closed");
     }
     return !source_is_another(s) || source_follow_rule(s);

@@ -178,11 +178,11 @@ bool source_follow_rule(struct source *s)
     }
     if (!s->found_file[0]) {
         const struct state *state = cluster_state(s->cluster);
-        /* The new source of a handover needs no search of its older files (PROBE_BEFORE): it is
-         * read-only, and has nothing that we lack. During a handover the search could make clients
-         * wait for seconds. */
-        s->found_is_final = handover_owns_source(state) &&
-                            handover_newest(state)->step == HANDOVER_FOLLOWING &&
+        /* The new source of a source change needs no search of its older files (PROBE_BEFORE): it
+         * is read-only, and has nothing that we lack. During a source change the search could make
+         * clients wait for seconds. */
+        s->found_is_final = source_change_owns_source(state) &&
+                            source_change_newest(state)->step == SOURCE_CHANGE_FOLLOWING &&
                             !s->peer.writable && gtid_set_subset(s->peer.has, state->executed);
         source_set_probe(s, PROBE_FIND);
         env_log(

@@ -3,9 +3,9 @@
 
 #include <string.h>
 
-const char *const HANDOVER_KIND_NAMES[HANDOVER_KINDS] = {"switch", "promote", "auto"};
+const char *const SOURCE_CHANGE_KIND_NAMES[SOURCE_CHANGE_KINDS] = {"switch", "promote", "auto"};
 
-const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS] = {
+const char *const SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_STEPS] = {
     "begun", "closed", "following", "final", "writable", "done", "undoing", "undone"};
 
 const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES] = {[SOURCE_OFF] = "off",

@@ -8,24 +8,26 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* A handover is a source change: raft/state/handover.h describes its record. */
-enum handover_kind {
-    HANDOVER_SWITCH,  /* a switchover: planned, while the old source is running */
-    HANDOVER_PROMOTE, /* a failover: the source was lost, and an operator promotes another server */
-    HANDOVER_AUTO,    /* a failover that the cluster makes by itself */
-    HANDOVER_KINDS
+/* raft/state/source_change.h describes the record of a source change. */
+enum source_change_kind {
+    SOURCE_CHANGE_SWITCH,  /* a switchover: planned, while the old source is running */
+    SOURCE_CHANGE_PROMOTE, /* a failover: the source was lost, and an operator promotes another
+                              server */
+    SOURCE_CHANGE_AUTO,    /* a failover that the cluster makes by itself */
+    SOURCE_CHANGE_KINDS
 };
 
-enum handover_step {
-    HANDOVER_BEGUN,
-    HANDOVER_CLOSED,    /* the end of the old source's era is fixed; no source is followed */
-    HANDOVER_FOLLOWING, /* the cluster follows the new source, which is still read-only */
-    HANDOVER_FINAL,     /* no way back: the new source may become writable at any moment */
-    HANDOVER_WRITABLE,  /* clients can write on the new source */
-    HANDOVER_DONE,
-    HANDOVER_UNDOING, /* the cluster follows the old source again, which may still be read-only */
-    HANDOVER_UNDONE,
-    HANDOVER_STEPS
+enum source_change_step {
+    SOURCE_CHANGE_BEGUN,
+    SOURCE_CHANGE_CLOSED,    /* the end of the old source's era is fixed; no source is followed */
+    SOURCE_CHANGE_FOLLOWING, /* the cluster follows the new source, which is still read-only */
+    SOURCE_CHANGE_FINAL,     /* no way back: the new source may become writable at any moment */
+    SOURCE_CHANGE_WRITABLE,  /* clients can write on the new source */
+    SOURCE_CHANGE_DONE,
+    SOURCE_CHANGE_UNDOING, /* the cluster follows the old source again, which may still be read-only
+                            */
+    SOURCE_CHANGE_UNDONE,
+    SOURCE_CHANGE_STEPS
 };
 
 /* The state of the link to the source: Holdfast_source_phase. */
@@ -154,8 +156,8 @@ enum drain_state {
 };
 
 extern const char *const DRAIN_STATE_NAMES[DRAIN_STATES];
-extern const char *const HANDOVER_KIND_NAMES[HANDOVER_KINDS];
-extern const char *const HANDOVER_STEP_NAMES[HANDOVER_STEPS];
+extern const char *const SOURCE_CHANGE_KIND_NAMES[SOURCE_CHANGE_KINDS];
+extern const char *const SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_STEPS];
 extern const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES];
 extern const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES];
 extern const char *const DRILL_STATE_NAMES[DRILL_STATES];

@@ -29,17 +29,17 @@ enum {
 enum entry_kind {
     /* each leader's first entry; cuts an unfinished transaction from the end of the newest file */
     ENTRY_NOOP = 1,
-    ENTRY_FILE,     /* a new binlog file begins */
-    ENTRY_EVENTS,   /* bytes for the newest file */
-    ENTRY_SOURCE,   /* all settings of the source to follow */
-    ENTRY_USER,     /* accounts, each with all its fields, or their removal */
-    ENTRY_SETTING,  /* sets a cluster setting: its name and value */
-    ENTRY_ALARM,    /* an alarm begins, ends, or is acknowledged by an operator */
-    ENTRY_PURGE,    /* all files before a certain one are removed */
-    ENTRY_MEMBER,   /* a plan for a member begins or ends, or the feature level rises */
-    ENTRY_RESET,    /* all files are moved away, and their GTIDs forgotten */
-    ENTRY_HANDOVER, /* a step of a source change: see handover.h */
-    ENTRY_RECORD,   /* a fact that the cluster stores for itself: see records.h */
+    ENTRY_FILE,          /* a new binlog file begins */
+    ENTRY_EVENTS,        /* bytes for the newest file */
+    ENTRY_SOURCE,        /* all settings of the source to follow */
+    ENTRY_USER,          /* accounts, each with all its fields, or their removal */
+    ENTRY_SETTING,       /* sets a cluster setting: its name and value */
+    ENTRY_ALARM,         /* an alarm begins, ends, or is acknowledged by an operator */
+    ENTRY_PURGE,         /* all files before a certain one are removed */
+    ENTRY_MEMBER,        /* a plan for a member begins or ends, or the feature level rises */
+    ENTRY_RESET,         /* all files are moved away, and their GTIDs forgotten */
+    ENTRY_SOURCE_CHANGE, /* a step of a source change: see source_change.h */
+    ENTRY_RECORD,        /* a fact that the cluster stores for itself: see records.h */
     ENTRY_IMPORTED, /* GTIDs that a MySQL source has executed, but that are in none of its files */
 };
 

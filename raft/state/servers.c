@@ -60,18 +60,18 @@ const struct record_server *servers_next(const struct state *s, size_t *at)
 
 uint32_t servers_source_id(const struct state *s)
 {
-    const struct era_end *earlier = handover_earlier_end(s);
-    if (handover_owns_source(s)) {
-        return handover_newest(s)->from_id;
+    const struct era_end *earlier = source_change_earlier_end(s);
+    if (source_change_owns_source(s)) {
+        return source_change_newest(s)->from_id;
     }
     return earlier ? earlier->server_id : state_era(s) ? state_era(s)->origin.server_id : 0;
 }
 
 enum server_role servers_role(const struct state *s, uint32_t server_id)
 {
-    const struct handover *h = handover_newest(s);
+    const struct source_change *h = source_change_newest(s);
     bool is_source = server_id == servers_source_id(s);
-    if (handover_owns_source(s) && (is_source || server_id == h->to_id)) {
+    if (source_change_owns_source(s) && (is_source || server_id == h->to_id)) {
         return SERVER_CHANGING;
     }
     if (!is_source && servers_get(s, server_id).replaced_by) {

@@ -22,7 +22,7 @@ const struct record_server *servers_next(const struct state *s, size_t *at);
 uint32_t servers_source_id(const struct state *s);
 enum server_role servers_role(const struct state *s, uint32_t server_id);
 
-/* Can `cut` (see struct handover) be the unacknowledged tail of this replaced server? */
+/* Can `cut` (see struct source_change) be the unacknowledged tail of this replaced server? */
 bool servers_cut_is_plausible(const struct state *s, uint32_t server_id, const char *cut);
 
 /* The account for failovers. NULL: the cluster has none. */

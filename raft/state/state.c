@@ -46,7 +46,7 @@ void state_free(struct state *s)
     mem_free(s->settings);
     records_free(&s->records);
     mem_free(s->alarms);
-    mem_free(s->handovers);
+    mem_free(s->source_changes);
     state_members_free(&s->members);
     mem_free(s);
 }
@@ -205,7 +205,7 @@ static bool state_file_continues(const struct state *s, const struct entry_file 
 {
     const struct state_era *era = state_era(s);
     if (f->era <= s->era_floor || (era && f->era < era->id) || !store_name_ok(f->name) ||
-        handover_has_closed(s, f->era)) {
+        source_change_has_closed(s, f->era)) {
         return false;
     }
     if (!era) {
@@ -320,7 +320,8 @@ static int state_apply_imported(struct state *s, struct cur *body, struct state_
     if (rv) {
         return rv;
     }
-    if (era != (state_file(s) ? s->file.era : state_next_era(s)) || handover_has_closed(s, era)) {
+    if (era != (state_file(s) ? s->file.era : state_next_era(s)) ||
+        source_change_has_closed(s, era)) {
         effect->status = E_CONTRADICTION;
     } else if (!state_file(s)) {
         gtid_set_free(s->imported);
@@ -548,7 +549,7 @@ static int state_apply_events(struct state *s, struct cur *body, struct state_ef
         return rv;
     }
     struct state_file *file = state_file(s) ? &s->file : NULL;
-    if (rv || !file || file->era != e.era || handover_has_closed(s, e.era) ||
+    if (rv || !file || file->era != e.era || source_change_has_closed(s, e.era) ||
         strcmp(file->name, e.name) != 0 || file->size != e.offset || e.boundary > e.offset + e.n ||
         (e.boundary != s->boundary && (e.boundary < s->boundary || e.boundary < e.offset))) {
         entry_events_free(&e);
@@ -613,7 +614,7 @@ static int state_apply_source(struct state *s, struct cur *body, struct state_ef
 {
     struct source_settings source = {0};
     int rv = entry_read_source(body, &source);
-    if (!rv && handover_owns_source(s)) {
+    if (!rv && source_change_owns_source(s)) {
         effect->status = E_CONTRADICTION;
     } else if (!rv) {
         s->source = source;
@@ -622,20 +623,20 @@ static int state_apply_source(struct state *s, struct cur *body, struct state_ef
     return rv;
 }
 
-static int state_apply_handover(struct state *s, struct cur *body, struct state_effect *effect)
+static int state_apply_source_change(struct state *s, struct cur *body, struct state_effect *effect)
 {
-    struct entry_handover e;
-    int rv = entry_read_handover(body, &e);
-    if (rv || handover_obstacle(s, &e)) {
+    struct entry_source_change e;
+    int rv = entry_read_source_change(body, &e);
+    if (rv || source_change_obstacle(s, &e)) {
         effect->status = E_CONTRADICTION;
         return rv;
     }
-    handover_apply(s, &e);
-    const struct handover *h = handover_newest(s);
-    effect->stepped = e.verb == HANDOVER_BEGIN || e.verb == HANDOVER_STEP;
+    source_change_apply(s, &e);
+    const struct source_change *h = source_change_newest(s);
+    effect->stepped = e.verb == SOURCE_CHANGE_BEGIN || e.verb == SOURCE_CHANGE_STEP;
     effect->redirected = effect->stepped && h->end.era &&
-                         (h->step < HANDOVER_FINAL || h->step == HANDOVER_UNDOING);
-    if (effect->stepped && h->step == HANDOVER_CLOSED) {
+                         (h->step < SOURCE_CHANGE_FINAL || h->step == SOURCE_CHANGE_UNDOING);
+    if (effect->stepped && h->step == SOURCE_CHANGE_CLOSED) {
         state_cut_tail(s, effect);
     }
     return 0;
@@ -808,7 +809,7 @@ static int state_apply_reset(struct state *s, struct cur *body, struct state_eff
     if (rv) {
         return rv;
     }
-    if (!state_file(s) || s->source.running || handover_owns_source(s) ||
+    if (!state_file(s) || s->source.running || source_change_owns_source(s) ||
         !store_keep_ok(effect->reset_to.keep)) {
         effect->status = E_CONTRADICTION;
         return 0;
@@ -897,7 +898,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     s->index = index;
     enum entry_kind kind = effect->head.kind;
     effect->configures = kind == ENTRY_SOURCE || kind == ENTRY_USER || kind == ENTRY_SETTING ||
-                         kind == ENTRY_HANDOVER;
+                         kind == ENTRY_SOURCE_CHANGE;
     switch (kind) {
     case ENTRY_NOOP:
         effect->quiet = cur_left(&body) && cur_u8(&body);
@@ -915,7 +916,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     case ENTRY_ALARM: return state_apply_alarm(s, &body, effect);
     case ENTRY_PURGE: return state_apply_purge(s, &body, effect);
     case ENTRY_RESET: return state_apply_reset(s, &body, effect);
-    case ENTRY_HANDOVER: return state_apply_handover(s, &body, effect);
+    case ENTRY_SOURCE_CHANGE: return state_apply_source_change(s, &body, effect);
     case ENTRY_MEMBER: return state_members_apply(&s->members, &body, &effect->status);
     }
     return E_VERSION;
@@ -974,7 +975,7 @@ void state_encode(const struct state *s, struct buf *b)
         entry_alarm_put(b, &s->alarms[i]);
     }
     records_encode(&s->records, b);
-    handovers_encode(s, b);
+    source_changes_encode(s, b);
     state_members_encode(&s->members, b);
 }
 
@@ -1044,7 +1045,7 @@ static int state_decode_rest(struct cur *c, struct state *s)
     }
     state_decode_alarms(c, s);
     records_decode(c, &s->records);
-    handovers_decode(c, s);
+    source_changes_decode(c, s);
     state_members_decode(c, &s->members);
     return cur_done(c) ? 0 : E_MALFORMED;
 }

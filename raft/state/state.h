@@ -8,7 +8,7 @@
 #define HOLDFAST_RAFT_STATE_H
 
 #include "raft/state/entry.h"
-#include "raft/state/handover.h"
+#include "raft/state/source_change.h"
 #include "raft/state/records.h"
 #include "raft/state/state_members.h"
 #include "storage/filelist.h"
@@ -92,8 +92,8 @@ struct state {
     /* number of alarms that were dropped to make room while still open or unacknowledged */
     uint64_t dropped_alarms;
     struct state_members members;
-    struct handover *handovers; /* source changes, oldest first */
-    size_t n_handovers;
+    struct source_change *source_changes; /* source changes, oldest first */
+    size_t n_source_changes;
 };
 
 /* The work that an entry causes for storage. Pointers lead into the entry or into the state. */
@@ -114,8 +114,9 @@ struct state_effect {
     struct entry_reset reset_to;
     bool configures; /* the entry is about an account, a setting, the source, its first file or a
                         known server */
-    bool stepped;    /* the newest handover has begun, or has reached its next step */
-    /* that step of the handover has stopped following the source, or has chosen another source */
+    bool stepped;    /* the newest source change has begun, or has reached its next step */
+    /* that step of the source change has stopped following the source, or has chosen another source
+     */
     bool redirected;
     /* The bytes to write, if events.n > 0. The caller must free events.unpacked. */
     struct entry_events events;

@@ -4,8 +4,8 @@
  *     cluster [--seed] N [--count K] [--nodes 3|5] [--flavour mysql|mariadb]
  *             [--transactions T] [--calm] [--fate F] [--memory] [--archive] [-v]
  *     cluster ... --loss               sources die for good, see cluster_loss.c
- *     cluster ... --handover           the same, but eras are closed, and old sources may live on
- *     cluster ... --sick               slow disks and distance; commits go on in time, see
+ *     cluster ... --source-change           the same, but eras are closed, and old sources may live
+ * on cluster ... --sick               slow disks and distance; commits go on in time, see
  *                                      cluster_sick.c
  *     cluster ... --damage             disks lose synced data, see cluster_damage.c
  *     cluster ... --members [--old]    members come and go, see cluster_members.c; the old
@@ -319,7 +319,7 @@ static void cluster_print_usage(FILE *to)
 {
     fprintf(
         to,
-        "usage: cluster [--seed] N [--count K] [--nodes 3|5] [--flavour mysql|mariadb] [--transactions T] [--calm] [--loss] [--handover]\n"
+        "usage: cluster [--seed] N [--count K] [--nodes 3|5] [--flavour mysql|mariadb] [--transactions T] [--calm] [--loss] [--source-change]\n"
         "               [--sick] [--damage] [--members] [--old] [--memory] [--archive] [-v]\n"
         "Runs the simulated cluster of seed N (1), or of K seeds from N on. Exit 1: a property does not hold.\n");
 }
@@ -396,7 +396,7 @@ static struct plan cluster_read_options(int argc, char **argv)
                                           {"old", no_argument, NULL, 'e'},
                                           {"fate", required_argument, NULL, 'k'},
                                           {"loss", no_argument, NULL, 'o'},
-                                          {"handover", no_argument, NULL, 'a'},
+                                          {"source-change", no_argument, NULL, 'a'},
                                           {"mutate", required_argument, NULL, 'm'},
                                           {"mutations", no_argument, NULL, 'l'},
                                           {"help", no_argument, NULL, 'h'},
@@ -422,7 +422,7 @@ static struct plan cluster_read_options(int argc, char **argv)
         case 'v': p.world.verbose = true; break;
         case 'k': p.world.fate = (unsigned)cluster_parse_number(optarg) + 1; break;
         case 'o': p.loss = true; break;
-        case 'a': p.loss = p.world.handover = true; break;
+        case 'a': p.loss = p.world.source_change = true; break;
         case 'm': cluster_add_mutation(optarg); break;
         case 'l': cluster_list_mutations(); exit(0);
         case 'h': cluster_print_usage(stdout); exit(0);

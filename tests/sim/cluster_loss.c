@@ -13,9 +13,10 @@
  *   it has transactions that nobody else has. MySQL is served, as the new source would serve it.
  * - Perhaps the next source dies in the same way.
  *
- * With --handover the operator takes the steps of raft/state/handover.h, with faults between them.
- * The old source need not be dead: it may be cut off and come back, restart by itself, or go on
- * writing although it should be read-only. Nothing after the end of its era may be acknowledged.
+ * With --source-change the operator takes the steps of raft/state/source_change.h, with faults
+ * between them. The old source need not be dead: it may be cut off and come back, restart by
+ * itself, or go on writing although it should be read-only. Nothing after the end of its era may be
+ * acknowledged.
  *
  * These things must always hold:
  * - Committed entries are on a majority of the disks, as in cluster_check.c.
@@ -79,8 +80,8 @@ struct loss {
     unsigned own; /* transactions that promoted servers have logged for themselves */
     /* how many transactions of the dead source the cluster holds, while the next one is promoted */
     size_t held;
-    bool by_handover;
-    unsigned handovers; /* how many were begun */
+    bool by_source_change;
+    unsigned source_changes; /* how many were begun */
 };
 
 /* ---- what must hold after each event ---- */
@@ -137,8 +138,8 @@ static void loss_check_leader(struct loss *l, struct world_node *node)
 static void loss_check_era_end(struct loss *l, struct world_node *node)
 {
     const struct state *s = cluster_state(node->cluster);
-    const struct handover *h = handover_newest(s);
-    if (h && h->step <= HANDOVER_DONE && h->end.era == s->file.era &&
+    const struct source_change *h = source_change_newest(s);
+    if (h && h->step <= SOURCE_CHANGE_DONE && h->end.era == s->file.era &&
         (s->file.size != h->end.offset || strcmp(s->file.name, h->end.file) != 0)) {
         sim_fail(l->w.sim, "%s has more of an era than its end", sim_host_name(node->host));
     }
@@ -272,7 +273,7 @@ static void loss_follow_host(struct loss *l, const char *host)
 
 static void loss_take_step(struct loss *l, const char *words)
 {
-    snprintf(l->change, sizeof l->change, "ALTER SOURCE CHANGE %u RUNNER 1 %s", l->handovers,
+    snprintf(l->change, sizeof l->change, "ALTER SOURCE CHANGE %u RUNNER 1 %s", l->source_changes,
              words);
     l->statements[0] = l->change;
     l->statements[1] = NULL;
@@ -323,7 +324,7 @@ static void loss_make_world(struct loss *l, uint64_t seed, const struct world_op
     l->early_host = sim_host_new(w->sim, "early1");
     l->early = loss_replica_new(l, l->early_host, 801, &l->expect, false);
     l->tool = sim_host_new(w->sim, "tool3");
-    l->by_handover = options->handover;
+    l->by_source_change = options->source_change;
     l->admin = admin_sim_new(l->tool, "/run/holdfast.sock", l->statements);
     admin_sim_roam(l->admin, w->node_hosts, w->n_nodes);
 }
@@ -456,7 +457,7 @@ static void loss_promote_next(struct loss *l, size_t part)
     l->hosts[next] = sim_host_new(w->sim, name);
     l->sources[next] = source_sim_new(l->hosts[next], &o);
     loss_replicate(l, source_sim_history(l->sources[next]), old, 0, part);
-    if (old->flavour == FLAVOUR_MYSQL && part == l->held && !l->by_handover && o.clients % 2) {
+    if (old->flavour == FLAVOUR_MYSQL && part == l->held && !l->by_source_change && o.clients % 2) {
         loss_commit_before_rotation(source_sim_history(l->sources[next]));
     }
     source_sim_start(l->sources[next]);
@@ -580,7 +581,7 @@ static void loss_close_era(struct loss *l, struct sim_host *host)
         sim_crash(host, cluster_any_crash(&l->w));
     }
     do {
-        l->handovers++;
+        l->source_changes++;
         loss_take_step(l, begin);
         source_sim_load(loss_source(l), source_sim_history(loss_source(l))->n_txns + 200);
         loss_take_step(l, "STEP closed");
@@ -594,7 +595,7 @@ static void loss_close_era(struct loss *l, struct sim_host *host)
     }
 }
 
-static void loss_finish_handover(struct loss *l, struct sim_host *old)
+static void loss_finish_source_change(struct loss *l, struct sim_host *old)
 {
     loss_take_step(l, "STEP final");
     loss_take_step(l, "STEP writable");
@@ -618,7 +619,7 @@ static void loss_fail_over(struct loss *l)
     }
     loss_commit_until_death(l);
     struct sim_host *host = l->now ? l->hosts[l->now] : w->db;
-    if (l->by_handover) {
+    if (l->by_source_change) {
         loss_close_era(l, host);
     } else {
         sim_crash(host, SIM_POWER);
@@ -639,7 +640,7 @@ static void loss_fail_over(struct loss *l)
     l->held = held;
     loss_promote_next(l, part);
     snprintf(name, sizeof name, "db%zu", l->now + 2);
-    if (l->by_handover) {
+    if (l->by_source_change) {
         loss_take_step(l, "STEP following");
     } else {
         loss_follow_host(l, name);
@@ -650,8 +651,8 @@ static void loss_fail_over(struct loss *l)
         loss_compensate(l, part, held);
         part = held;
     }
-    if (l->by_handover) {
-        loss_finish_handover(l, host);
+    if (l->by_source_change) {
+        loss_finish_source_change(l, host);
     }
     l->tails += old->n_txns > part;
     loss_note_acks(l);

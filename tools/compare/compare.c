@@ -32,7 +32,8 @@ enum { CATCH_UP_S = 3600 };
 
 enum compare_scope compare_scope_after(const struct change *replaced)
 {
-    return replaced && replaced->kind != HANDOVER_SWITCH ? COMPARE_OLD_SOURCE : COMPARE_AFTER_CRASH;
+    return replaced && replaced->kind != SOURCE_CHANGE_SWITCH ? COMPARE_OLD_SOURCE
+                                                              : COMPARE_AFTER_CRASH;
 }
 
 bool compare_has_unsafe_tables(struct run *r, struct server *s)

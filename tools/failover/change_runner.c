@@ -40,7 +40,7 @@ enum {
     REPLICATES_S = 5 /* switchover: seconds for the old source to connect to a node */
 };
 
-static bool change_is_at(const struct change_runner *c, enum handover_step step)
+static bool change_is_at(const struct change_runner *c, enum source_change_step step)
 {
     return c->r->change.has_step && c->r->change.step == step;
 }
@@ -101,7 +101,7 @@ static void change_close_era(struct change_runner *c)
         change_await_xa(r, &c->old);
         semi_sync_await_cluster(r, &c->old);
     }
-    run_record(r, HANDOVER_CLOSED);
+    run_record(r, SOURCE_CHANGE_CLOSED);
 }
 
 static void change_complete_new(struct change_runner *c)
@@ -124,7 +124,7 @@ static void change_complete_new(struct change_runner *c)
      */
     server_change(r, &c->new, "FLUSH LOCAL BINARY LOGS");
     semi_sync_switch_on(r, &c->new, false);
-    run_record(r, HANDOVER_FOLLOWING);
+    run_record(r, SOURCE_CHANGE_FOLLOWING);
 }
 
 static void change_decide(struct change_runner *c)
@@ -142,7 +142,7 @@ static void change_decide(struct change_runner *c)
         run_fail(r, "source release has just run without a majority, so %s may go on committing",
                  c->from);
     }
-    run_record(r, HANDOVER_FINAL);
+    run_record(r, SOURCE_CHANGE_FINAL);
 }
 
 /* MariaDB: unless the server's binlog has reached this sequence number in the domain, logs a
@@ -268,7 +268,7 @@ static void change_tidy_up(struct change_runner *c)
         change_demote_old(c);
         c->demoted = !run_recover(r, attempt, "the old source is not a replica");
     }
-    run_record(r, HANDOVER_DONE);
+    run_record(r, SOURCE_CHANGE_DONE);
 }
 
 static void change_say_result(struct change_runner *c)
@@ -362,7 +362,7 @@ void change_runner_undo(struct change_runner *c)
     struct run *r = c->r;
     struct attempt attempt = run_attempt(r);
     run_say(r, "Undo the change:");
-    run_record(r, HANDOVER_UNDOING);
+    run_record(r, SOURCE_CHANGE_UNDOING);
     run_read_cluster(r);
     /* Open new connections, because the existing ones may be broken. Restore the old source first,
      * because clients are waiting for it. */
@@ -370,7 +370,7 @@ void change_runner_undo(struct change_runner *c)
     if (change_record(r)->stops_old && change_reach(c, &c->old)) {
         change_restore_old(c);
     }
-    if (!change_is_at(c, HANDOVER_UNDOING)) {
+    if (!change_is_at(c, SOURCE_CHANGE_UNDOING)) {
         return;
     }
     c->taken_back = true;
@@ -383,7 +383,7 @@ void change_runner_undo(struct change_runner *c)
     if (!writable) {
         run_fail(r, "if %s is lost: holdfast source promote %s", c->from, c->to);
     }
-    run_record(r, HANDOVER_UNDONE);
+    run_record(r, SOURCE_CHANGE_UNDONE);
 }
 
 void change_runner_abandon(struct run *r)
@@ -404,36 +404,36 @@ void change_runner_drive(struct change_runner *c)
     struct run *r = c->r;
     r->change.is_switchover = c->planned;
     struct attempt attempt = run_attempt(r);
-    if (!change_reach(c, &c->new) && change_is_at(c, HANDOVER_WRITABLE)) {
+    if (!change_reach(c, &c->new) && change_is_at(c, SOURCE_CHANGE_WRITABLE)) {
         run_recover(r, attempt, "the new source does not answer");
     }
-    if (change_is_at(c, HANDOVER_BEGUN) && run_ok(r)) {
+    if (change_is_at(c, SOURCE_CHANGE_BEGUN) && run_ok(r)) {
         change_close_era(c);
     }
-    if (change_is_at(c, HANDOVER_CLOSED) && run_ok(r)) {
+    if (change_is_at(c, SOURCE_CHANGE_CLOSED) && run_ok(r)) {
         change_complete_new(c);
     }
-    if (change_is_at(c, HANDOVER_FOLLOWING) && run_ok(r)) {
+    if (change_is_at(c, SOURCE_CHANGE_FOLLOWING) && run_ok(r)) {
         change_decide(c);
     }
     r->must_finish = true;
-    if (change_is_at(c, HANDOVER_FINAL) && run_ok(r)) {
+    if (change_is_at(c, SOURCE_CHANGE_FINAL) && run_ok(r)) {
         run_say(r, "Let the clients in; from here on there is no way back:");
         change_open_replica(r, &c->new);
-        run_record(r, HANDOVER_WRITABLE);
+        run_record(r, SOURCE_CHANGE_WRITABLE);
         c->pause = clock_seconds() - c->stopped_at;
     }
-    if (change_is_at(c, HANDOVER_WRITABLE)) {
+    if (change_is_at(c, SOURCE_CHANGE_WRITABLE)) {
         change_tidy_up(c);
     }
-    if (change_is_at(c, HANDOVER_DONE)) {
+    if (change_is_at(c, SOURCE_CHANGE_DONE)) {
         r->change.has_step = false; /* it has ended, so the cluster expects no sign of life */
         change_say_result(c);
     }
     if (run_ok(r) || r->options.dry_run) {
         return;
     }
-    if (change_is_at(c, HANDOVER_FINAL) || change_is_at(c, HANDOVER_WRITABLE)) {
+    if (change_is_at(c, SOURCE_CHANGE_FINAL) || change_is_at(c, SOURCE_CHANGE_WRITABLE)) {
         run_explain(
             r,
             "The change is not finished, and cannot be undone. To finish it: holdfast source resume. If %s is lost: holdfast source promote HOST",
@@ -469,7 +469,7 @@ static void change_choose_runner(struct run *r)
     }
 }
 
-void change_runner_run(struct change_runner *c, enum handover_kind kind, bool force)
+void change_runner_run(struct change_runner *c, enum source_change_kind kind, bool force)
 {
     struct run *r = c->r;
     LOCAL_BUF(address, RUN_TEXT_MAX);
@@ -479,8 +479,8 @@ void change_runner_run(struct change_runner *c, enum handover_kind kind, bool fo
     run_hold_signals();
     if (!r->options.dry_run) {
         run_sql(r, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " BEGIN %s %s %" PRIu32 "%s",
-                r->change.number, r->change.runner, HANDOVER_KIND_NAMES[kind], buf_cstr(&address),
-                c->new.server_id, force ? " FORCE" : "");
+                r->change.number, r->change.runner, SOURCE_CHANGE_KIND_NAMES[kind],
+                buf_cstr(&address), c->new.server_id, force ? " FORCE" : "");
     }
     if (!run_ok(r)) {
         run_explain(r, c->planned ? "No server was changed." : "The source was not changed.");
@@ -488,7 +488,7 @@ void change_runner_run(struct change_runner *c, enum handover_kind kind, bool fo
     }
     run_say(r, "%s %" PRIu64 ": from %s to %s.",
             r->options.dry_run ? "Dry run of change" : "Change", r->change.number, c->from, c->to);
-    run_record(r, HANDOVER_BEGUN);
+    run_record(r, SOURCE_CHANGE_BEGUN);
     run_read_changes(r);
     /* See release_with_majority in release.c. */
     if (!c->planned && !c->accepts_loss && run_read_settings(r) &&
@@ -520,7 +520,7 @@ bool change_runner_take(struct change_runner *c)
     r->change.step = record->step;
     snprintf(c->from, sizeof c->from, "%s", record->from);
     snprintf(c->to, sizeof c->to, "%s", record->to);
-    c->planned = record->kind == HANDOVER_SWITCH;
+    c->planned = record->kind == SOURCE_CHANGE_SWITCH;
     return run_ok(r);
 }
 
@@ -534,7 +534,8 @@ void change_runner_put_json(struct change_runner *c)
     json_u64(&r->json, "number", r->change.number);
     json_str(&r->json, "old", c->from);
     json_str(&r->json, "new", c->to);
-    json_str(&r->json, "step", r->options.dry_run ? NULL : HANDOVER_STEP_NAMES[r->change.step]);
+    json_str(&r->json, "step",
+             r->options.dry_run ? NULL : SOURCE_CHANGE_STEP_NAMES[r->change.step]);
     json_bool(&r->json, "old_is_replica", c->demoted && !r->options.dry_run);
     if (c->stopped_at > 0 && !r->options.dry_run) {
         json_u64(&r->json, "pause_ms", (uint64_t)(c->pause * 1000));

@@ -27,7 +27,7 @@ void change_runner_free(struct change_runner *c);
 void change_runner_choose_number(struct run *r);
 /* Begins the change from c->from to the open server c->new, and runs it to its end. If the run has
  * failed already, only says that no server was changed. force: the old source may still answer. */
-void change_runner_run(struct change_runner *c, enum handover_kind kind, bool force);
+void change_runner_run(struct change_runner *c, enum source_change_kind kind, bool force);
 
 /* Takes the unfinished change from a runner that is gone, and fills in `c` from its record. */
 bool change_runner_take(struct change_runner *c);

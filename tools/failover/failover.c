@@ -182,7 +182,7 @@ static bool promote_attempt(struct promotion *p)
     snprintf(c.from, sizeof c.from, "%s", p->from);
     struct attempt attempt = run_attempt(r);
     promote_await_candidate(p, &c.new);
-    change_runner_run(&c, r->options.unattended ? HANDOVER_AUTO : HANDOVER_PROMOTE,
+    change_runner_run(&c, r->options.unattended ? SOURCE_CHANGE_AUTO : SOURCE_CHANGE_PROMOTE,
                       p->options->force);
     if (run_ok(r) || !c.taken_back || !p->candidates.n) {
         return false;

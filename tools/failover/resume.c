@@ -13,13 +13,13 @@ static void resume_unfinished(struct run *r)
     if (!change_runner_take(&c)) {
         return;
     }
-    enum handover_step step = r->change.step;
-    bool final = step == HANDOVER_FINAL || step == HANDOVER_WRITABLE;
-    bool undoing = step == HANDOVER_UNDOING;
+    enum source_change_step step = r->change.step;
+    bool final = step == SOURCE_CHANGE_FINAL || step == SOURCE_CHANGE_WRITABLE;
+    bool undoing = step == SOURCE_CHANGE_UNDOING;
     run_say(r, "Change %" PRIu64 " from %s to %s was left at the step \"%s\".", r->change.number,
-            c.from, c.to, HANDOVER_STEP_NAMES[step]);
+            c.from, c.to, SOURCE_CHANGE_STEP_NAMES[step]);
     if ((final || undoing) && strcmp(run_status(r, STATUS_source), final ? c.to : c.from) != 0) {
-        run_record(r, final ? HANDOVER_DONE : HANDOVER_UNDONE);
+        run_record(r, final ? SOURCE_CHANGE_DONE : SOURCE_CHANGE_UNDONE);
         run_done(r, "Somebody has set another source since then, so no server was changed.");
     } else if (undoing || (c.planned && !final)) {
         r->must_finish = true;

@@ -175,5 +175,5 @@ void switch_source(struct run *r, const struct candidate_options *options)
     switch_fill_harmless(r, &c);
     events_remember(r, &c.old);
     switch_await_caught_up(r, &c.new);
-    change_runner_run(&c, HANDOVER_SWITCH, false);
+    change_runner_run(&c, SOURCE_CHANGE_SWITCH, false);
 }

@@ -64,7 +64,7 @@ static void ask_rejoined(struct question *q)
     const struct change *replaced = changes_that_replaced(&q->r->changes, q->s->server_id);
     if (q->known.unfinished & UNFINISHED_BUILD) {
         found(q, "it is not built yet (holdfast replica add %s)", q->s->name);
-    } else if (q->known.replaced_by && !(replaced && replaced->kind == HANDOVER_SWITCH)) {
+    } else if (q->known.replaced_by && !(replaced && replaced->kind == SOURCE_CHANGE_SWITCH)) {
         found(
             q,
             "it was replaced as the source, and is not known to equal the source (holdfast source rejoin %s)",

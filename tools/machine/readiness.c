@@ -76,8 +76,8 @@ static uint64_t newest_applied(const struct result *members)
 static bool source_is_changing(const struct result *status)
 {
     const char *step = status_value(status, STATUS_change_step);
-    return !step || (step[0] && strcmp(step, HANDOVER_STEP_NAMES[HANDOVER_DONE]) != 0 &&
-                     strcmp(step, HANDOVER_STEP_NAMES[HANDOVER_UNDONE]) != 0);
+    return !step || (step[0] && strcmp(step, SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_DONE]) != 0 &&
+                     strcmp(step, SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_UNDONE]) != 0);
 }
 
 static void readiness_judge(struct readiness *r, const struct tally *t, bool changing)

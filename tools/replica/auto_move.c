@@ -46,8 +46,8 @@ enum move_task {
 static bool move_source_is_calm(struct run *r)
 {
     const char *step = run_status(r, STATUS_change_step);
-    return (!step[0] || !strcmp(step, HANDOVER_STEP_NAMES[HANDOVER_DONE]) ||
-            !strcmp(step, HANDOVER_STEP_NAMES[HANDOVER_UNDONE])) &&
+    return (!step[0] || !strcmp(step, SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_DONE]) ||
+            !strcmp(step, SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_UNDONE])) &&
            run_status_state(r, STATUS_failover, FAILOVER_STATE_NAMES, FAILOVER_STATES) !=
                FAILOVER_PROMOTING;
 }

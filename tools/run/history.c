@@ -14,8 +14,10 @@ int changes_parse(struct changes *c, struct errmsg *em)
     for (; in.row < c->rows.nrows; in.row++) {
         c->list[c->n++] = (struct change){
             .number = row_number(&in, "Number"),
-            .kind = (enum handover_kind)row_state(&in, "Kind", HANDOVER_KIND_NAMES, HANDOVER_KINDS),
-            .step = (enum handover_step)row_state(&in, "Step", HANDOVER_STEP_NAMES, HANDOVER_STEPS),
+            .kind = (enum source_change_kind)row_state(&in, "Kind", SOURCE_CHANGE_KIND_NAMES,
+                                                       SOURCE_CHANGE_KINDS),
+            .step = (enum source_change_step)row_state(&in, "Step", SOURCE_CHANGE_STEP_NAMES,
+                                                       SOURCE_CHANGE_STEPS),
             .from = row_text(&in, "Old"),
             .to = row_text(&in, "New"),
             .server_id = (uint32_t)row_number(&in, "Server_id"),
@@ -51,16 +53,17 @@ const struct change *changes_newest(const struct changes *c)
 const struct change *changes_unfinished(const struct changes *c)
 {
     const struct change *newest = changes_newest(c);
-    return newest && newest->step != HANDOVER_DONE && newest->step != HANDOVER_UNDONE ? newest
-                                                                                      : NULL;
+    return newest && newest->step != SOURCE_CHANGE_DONE && newest->step != SOURCE_CHANGE_UNDONE
+               ? newest
+               : NULL;
 }
 
 const struct change *changes_that_replaced(const struct changes *c, uint32_t server_id)
 {
     for (size_t i = 0; i < c->n; i++) {
         const struct change *change = &c->list[i];
-        if (change->server_id == server_id && change->step >= HANDOVER_FINAL &&
-            change->step <= HANDOVER_DONE) {
+        if (change->server_id == server_id && change->step >= SOURCE_CHANGE_FINAL &&
+            change->step <= SOURCE_CHANGE_DONE) {
             return change;
         }
     }

@@ -1,5 +1,5 @@
 /* history.h: the cluster's record of source changes, as SHOW SOURCE CHANGES gives it.
- * raft/state/handover.h describes the cluster's side. */
+ * raft/state/source_change.h describes the cluster's side. */
 #ifndef HOLDFAST_TOOLS_RUN_HISTORY_H
 #define HOLDFAST_TOOLS_RUN_HISTORY_H
 
@@ -9,8 +9,8 @@
 
 struct change {
     uint64_t number;
-    enum handover_kind kind;
-    enum handover_step step;
+    enum source_change_kind kind;
+    enum source_change_step step;
     const char *from, *to;   /* addresses of the old and the new source */
     uint32_t from_id, to_id; /* their server_ids */
     uint32_t server_id;      /* of the old source, once its era is closed */

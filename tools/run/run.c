@@ -271,24 +271,24 @@ bool run_set(struct run *r, const char *setting, const char *value)
 
 /* ---- the steps of a source change ---- */
 
-static bool run_send_step(struct run *r, enum handover_step step)
+static bool run_send_step(struct run *r, enum source_change_step step)
 {
     LOCAL_RESULT(answer); /* r->rows may be in use for a server's unfinished answer */
     char sql[128];
     snprintf(sql, sizeof sql, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " STEP %s",
-             r->change.number, r->change.runner, HANDOVER_STEP_NAMES[step]);
+             r->change.number, r->change.runner, SOURCE_CHANGE_STEP_NAMES[step]);
     r->change.recorded_at = clock_seconds();
     return r->options.dry_run ? run_ok(r) : run_query(r, sql, &answer);
 }
 
-bool run_record(struct run *r, enum handover_step step)
+bool run_record(struct run *r, enum source_change_step step)
 {
     /* For tests: stop after this step, so that they can kill something at exactly that moment. */
     const char *pause = getenv("HOLDFAST_PAUSE_AFTER");
     if (run_check_interrupt(r) && run_send_step(r, step)) {
         r->change.has_step = true;
         r->change.step = step;
-        if (pause && !strcmp(pause, HANDOVER_STEP_NAMES[step])) {
+        if (pause && !strcmp(pause, SOURCE_CHANGE_STEP_NAMES[step])) {
             raise(SIGSTOP);
         }
     }

@@ -91,8 +91,8 @@ struct run {
         uint64_t runner; /* a random id, by which the cluster tells this process from others */
         bool has_step;
         bool is_switchover;
-        enum handover_step step; /* the last one that was recorded */
-        double recorded_at;      /* when the cluster last heard from this process (clock_seconds) */
+        enum source_change_step step; /* the last one that was recorded */
+        double recorded_at; /* when the cluster last heard from this process (clock_seconds) */
     } change;
     bool must_finish; /* signals are ignored: something is being finished or undone */
 };
@@ -181,7 +181,7 @@ bool run_change(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 bool run_change_secret(struct run *r, const char *sql, const char *shown);
 bool run_set(struct run *r, const char *setting, const char *value); /* with run_change */
 /* Records a step of r->change in the cluster. */
-bool run_record(struct run *r, enum handover_step step);
+bool run_record(struct run *r, enum source_change_step step);
 
 /* ---- what the cluster knows ---- */
 

@@ -257,7 +257,7 @@ static void source_answered(void *arg, const struct monitor_answer *answer)
     }
     const struct state *state = cluster_state(c->control->cluster);
     LOCAL_BUF(cuts, ENTRY_MAX);
-    handovers_put_cuts(state, &cuts);
+    source_changes_put_cuts(state, &cuts);
     const struct judge_facts facts = {
         .has = has,
         .applied = answer->applied,
@@ -572,7 +572,7 @@ static void ask_about_suspect(struct errant *e, struct suspect *s)
 static bool has_cut_gtids(const struct errant *e, const struct suspect *s)
 {
     LOCAL_BUF(cuts, ENTRY_MAX);
-    handovers_put_cuts(cluster_state(e->control->cluster), &cuts);
+    source_changes_put_cuts(cluster_state(e->control->cluster), &cuts);
     LOCAL_GTIDS(cut) = gtid_find_cut(buf_cstr(&cuts), s->ahead);
     return cut != NULL;
 }

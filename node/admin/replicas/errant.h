@@ -49,7 +49,7 @@ struct judge_facts {
     const struct gtid_set *has, *applied; /* of the source; see monitor.h */
     const struct gtid_set *held;          /* by the cluster */
     const char *source_uuid;              /* "" for MariaDB */
-    const char *cuts;                     /* see handovers_put_cuts */
+    const char *cuts;                     /* see source_changes_put_cuts */
 };
 
 /* Returns the errant transactions of what->set. Neither the source nor the cluster has them, and

@@ -19,7 +19,7 @@
 #include "node/admin/retention/holds.h"
 #include "node/serve/session.h"
 #include "node/source/source.h"
-#include "raft/state/handover.h"
+#include "raft/state/source_change.h"
 #include "raft/state/settings.h"
 #include "storage/filelist.h"
 
@@ -548,7 +548,7 @@ static void check_disks(struct env_timer *timer)
     /* During a switchover or a failover the source is read even if the disks are nearly full.
      * Otherwise the change could not finish. Clients write little meanwhile. */
     source_wait_for_room(r->control->source,
-                         need.is_out_of_room && !handover_unfinished(state_of(r)));
+                         need.is_out_of_room && !source_change_unfinished(state_of(r)));
     if (need.keep && !r->is_hurried && !r->busy) {
         env_timer_start(&r->timer, 0);
     }

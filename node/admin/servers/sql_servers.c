@@ -203,7 +203,7 @@ struct server_change {
     bool new_data; /* a start: no gate of this server has seen its data directory before */
     bool by_admin;
     struct record_condition condition;
-    struct entry_handover cut;
+    struct entry_source_change cut;
 };
 
 /* A start voids the last check of a server. */
@@ -269,15 +269,15 @@ static bool admit_start(struct control *control, const struct server_change *cha
 static bool build_cut(const struct state *state, const struct server_change *change,
                       struct reply *reply, struct buf *entry)
 {
-    struct entry_handover e = change->cut;
-    for (size_t i = 0; i < state->n_handovers; i++) {
-        const struct handover *h = &state->handovers[i];
-        if (handover_is_final(h) && h->from_id == change->with.server_id) {
+    struct entry_source_change e = change->cut;
+    for (size_t i = 0; i < state->n_source_changes; i++) {
+        const struct source_change *h = &state->source_changes[i];
+        if (source_change_is_final(h) && h->from_id == change->with.server_id) {
             e.with.number = h->number;
         }
     }
     if (!e.with.number || change->with.server_id == servers_source_id(state) ||
-        handover_obstacle(state, &e)) {
+        source_change_obstacle(state, &e)) {
         return reply_fail_as(reply, ADMIN_STEP_REFUSED,
                              "no other server has become the source in place of this one");
     }
@@ -286,7 +286,7 @@ static bool build_cut(const struct state *state, const struct server_change *cha
             reply, ADMIN_STEP_REFUSED,
             "a gate may cut only its own server's unacknowledged transactions; run holdfast source rewind as an administrator");
     }
-    entry_put_handover(entry, &e);
+    entry_put_source_change(entry, &e);
     return true;
 }
 
@@ -371,8 +371,9 @@ static bool build_server(struct control *control, const void *what, struct reply
         s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
         break;
     case VERB_CLEAR_CUTS:
-        entry_put_handover(entry, &(struct entry_handover){.verb = HANDOVER_CLEAR_CUTS,
-                                                           .with.from_id = s->server_id});
+        entry_put_source_change(entry,
+                                &(struct entry_source_change){.verb = SOURCE_CHANGE_CLEAR_CUTS,
+                                                              .with.from_id = s->server_id});
         return true;
     case VERB_CONDITION:
         record = (struct record){.kind = RECORD_CONDITION, .condition = change->condition};
@@ -435,7 +436,7 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         snprintf(with->refusal, sizeof with->refusal, "%s", why ? why : "");
     } else if (sql_take_word(call, "CUT")) {
         change->verb = VERB_CUT;
-        change->cut.verb = HANDOVER_CUT;
+        change->cut.verb = SOURCE_CHANGE_CUT;
         sql_read_text(call, "CUT", change->cut.with.cut, sizeof change->cut.with.cut);
         sql_need_word(call, "TABLES");
         sql_read_text(call, "TABLES", change->cut.with.tables, sizeof change->cut.with.tables);
@@ -513,7 +514,7 @@ void sql_show_source_events(struct sql_call *call)
 static bool build_events(struct control *control, const void *what, struct reply *reply,
                          struct buf *entry)
 {
-    if (handover_unfinished(cluster_state(control->cluster))) {
+    if (source_change_unfinished(cluster_state(control->cluster))) {
         return reply_fail_as(reply, ADMIN_STEP_REFUSED, "a source change is not finished");
     }
     entry_put_record(entry, what);

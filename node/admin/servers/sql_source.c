@@ -48,7 +48,7 @@ enum {
     GIVEN_PLACE = GIVEN_HOST | GIVEN_PORT | GIVEN_START
 };
 
-struct source_change {
+struct source_request {
     unsigned given;
     struct source_settings settings;
 };
@@ -87,7 +87,7 @@ static bool read_number_option(struct sql_call *call, const char *option, unsign
     return true;
 }
 
-static bool option_host(struct sql_call *call, const char *option, struct source_change *change)
+static bool option_host(struct sql_call *call, const char *option, struct source_request *change)
 {
     return sql_read_text(call, option, change->settings.host, sizeof change->settings.host) &&
            (change->settings.host[0] ||
@@ -95,7 +95,7 @@ static bool option_host(struct sql_call *call, const char *option, struct source
                       "%s must not be empty; to forget the source: RESET REPLICA ALL", option));
 }
 
-static bool option_port(struct sql_call *call, const char *option, struct source_change *change)
+static bool option_port(struct sql_call *call, const char *option, struct source_request *change)
 {
     unsigned long port = 0;
     bool read = read_number_option(call, option, UINT16_MAX, &port);
@@ -103,14 +103,14 @@ static bool option_port(struct sql_call *call, const char *option, struct source
     return read && (port || sql_error(call, 1231, "42000", "%s must not be 0", option));
 }
 
-static void set_tls_mode(struct source_change *change, unsigned given, enum tls_mode mode)
+static void set_tls_mode(struct source_request *change, unsigned given, enum tls_mode mode)
 {
     change->given |= given;
     snprintf(change->settings.ssl_mode, sizeof change->settings.ssl_mode, "%s",
              tls_mode_name(mode));
 }
 
-static bool option_ssl(struct sql_call *call, const char *option, struct source_change *change)
+static bool option_ssl(struct sql_call *call, const char *option, struct source_request *change)
 {
     unsigned long on = 0;
     bool read = read_number_option(call, option, 1, &on);
@@ -122,7 +122,8 @@ static bool option_ssl(struct sql_call *call, const char *option, struct source_
     return read;
 }
 
-static bool option_ssl_mode(struct sql_call *call, const char *option, struct source_change *change)
+static bool option_ssl_mode(struct sql_call *call, const char *option,
+                            struct source_request *change)
 {
     char text[64];
     enum tls_mode mode;
@@ -140,7 +141,7 @@ static bool option_ssl_mode(struct sql_call *call, const char *option, struct so
 }
 
 static bool option_ssl_verify(struct sql_call *call, const char *option,
-                              struct source_change *change)
+                              struct source_request *change)
 {
     unsigned long on = 0;
     bool read = read_number_option(call, option, 1, &on);
@@ -151,7 +152,7 @@ static bool option_ssl_verify(struct sql_call *call, const char *option,
 }
 
 static bool option_public_key(struct sql_call *call, const char *option,
-                              struct source_change *change)
+                              struct source_request *change)
 {
     unsigned long on = 0;
     bool read = read_number_option(call, option, 1, &on);
@@ -162,7 +163,7 @@ static bool option_public_key(struct sql_call *call, const char *option,
 /* Also accepts MySQL's list of algorithms. Only the first one is used. If the source does not offer
  * it, the connection is not compressed. */
 static bool option_compression(struct sql_call *call, const char *option,
-                               struct source_change *change)
+                               struct source_request *change)
 {
     char text[64];
     struct compress_choice choice;
@@ -188,7 +189,7 @@ static bool option_compression(struct sql_call *call, const char *option,
     return true;
 }
 
-static bool option_start(struct sql_call *call, const char *option, struct source_change *change)
+static bool option_start(struct sql_call *call, const char *option, struct source_request *change)
 {
     char *start = change->settings.start;
     if (!sql_read_text(call, option, start, sizeof change->settings.start)) {
@@ -207,7 +208,7 @@ static bool option_start(struct sql_call *call, const char *option, struct sourc
 
 /* Accepts MASTER_AUTO_POSITION and the like without effect: the link always continues where our
  * files end. */
-static bool option_ignored(struct sql_call *call, const char *option, struct source_change *change)
+static bool option_ignored(struct sql_call *call, const char *option, struct source_request *change)
 {
     (void)option;
     (void)change;
@@ -222,7 +223,7 @@ static bool option_ignored(struct sql_call *call, const char *option, struct sou
 struct source_option {
     const char *name; /* MASTER_ is accepted in place of SOURCE_ */
     /* NULL: the value is a text that is stored as it is */
-    bool (*read)(struct sql_call *call, const char *option, struct source_change *change);
+    bool (*read)(struct sql_call *call, const char *option, struct source_request *change);
     unsigned bit;    /* GIVEN_...; 0: the option has no field of its own */
     size_t at, size; /* the field in struct source_settings */
     /* The text is the path of a file on the nodes. Every node needs this file, because every node
@@ -254,7 +255,7 @@ static const struct source_option options[] = {
 };
 
 static bool read_option_value(struct sql_call *call, const char *name,
-                              const struct source_option *option, struct source_change *change)
+                              const struct source_option *option, struct source_request *change)
 {
     char *to = (char *)&change->settings + option->at;
     change->given |= option->bit;
@@ -268,7 +269,7 @@ static bool read_option_value(struct sql_call *call, const char *name,
                       name));
 }
 
-static bool read_source_option(struct sql_call *call, struct source_change *change)
+static bool read_source_option(struct sql_call *call, struct source_request *change)
 {
     const struct sql_token *token = sql_peek(call);
     if (token->kind != TOKEN_WORD) {
@@ -319,7 +320,7 @@ static const struct source_settings *current_settings(const struct control *cont
 
 /* If a CA is given without a TLS mode, the source's certificate must be signed by this CA. MySQL
  * does the same. */
-static void verify_by_ca(const struct source_change *change, struct source_settings *s)
+static void verify_by_ca(const struct source_request *change, struct source_settings *s)
 {
     enum tls_mode mode;
     if (change->given & GIVEN_SSL_CA && !(change->given & GIVEN_EXACT_MODE) && s->ssl_ca[0] &&
@@ -329,7 +330,7 @@ static void verify_by_ca(const struct source_change *change, struct source_setti
 }
 
 /* Fills in the new settings. False: the change is refused, and the reply says why. */
-static bool apply_source_change(struct control *control, const struct source_change *change,
+static bool apply_source_change(struct control *control, const struct source_request *change,
                                 struct reply *reply, struct source_settings *s)
 {
     const struct source_settings *old = current_settings(control);
@@ -375,7 +376,7 @@ static bool build_change(struct control *control, const void *what, struct reply
 static bool may_change_source(struct sql_call *call)
 {
     return sql_expect_end(call) &&
-           (!handover_owns_source(cluster_state(call->control->cluster)) ||
+           (!source_change_owns_source(cluster_state(call->control->cluster)) ||
             sql_fail(
                 call,
                 "the source is being changed. If the command for that has died, run: holdfast source resume"));
@@ -393,7 +394,7 @@ static void read_channel(struct sql_call *call)
 
 void sql_change_source(struct sql_call *call)
 {
-    struct source_change change = {0};
+    struct source_request change = {0};
     while (read_source_option(call, &change) && sql_take_mark(call, ",")) {
     }
     read_channel(call);

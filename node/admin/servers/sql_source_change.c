@@ -1,5 +1,5 @@
 /* sql_source_change.c: the statements with which `holdfast source switch`, `promote` and `resume`
- * read and write the record of a source change (raft/state/handover.h).
+ * read and write the record of a source change (raft/state/source_change.h).
  *
  * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded
  * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
@@ -35,7 +35,7 @@ static const char *doubt_about_end(const struct cluster *cluster, const struct e
     return end->doubt;
 }
 
-void sql_show_handovers(struct sql_call *call)
+void sql_show_source_changes(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
     if (!sql_majority_confirms(call)) {
@@ -44,35 +44,35 @@ void sql_show_handovers(struct sql_call *call)
     struct table *table = table_of(
         "#Number Kind Step Since Old New File #Position Cut #Era "
         "#Server_id #Checksum Doubt #Fenced_until Stops_old Tables #Old_id #New_id");
-    for (size_t i = state->n_handovers; i--;) {
-        const struct handover *h = &state->handovers[i];
+    for (size_t i = state->n_source_changes; i--;) {
+        const struct source_change *h = &state->source_changes[i];
         char since[SQL_TIME_SIZE], from[MEMBER_ADDRESS_SIZE], to[MEMBER_ADDRESS_SIZE];
         sql_time_text(h->since, since);
-        handover_address(h->from_host, h->from_port, from);
-        handover_address(h->to_host, h->to_port, to);
-        TABLE_ROW(table, h->number, HANDOVER_KIND_NAMES[h->kind], HANDOVER_STEP_NAMES[h->step],
-                  since, from, to, h->end.file, h->end.offset, h->cut, h->end.era, h->end.server_id,
-                  h->end.crc);
+        source_change_address(h->from_host, h->from_port, from);
+        source_change_address(h->to_host, h->to_port, to);
+        TABLE_ROW(table, h->number, SOURCE_CHANGE_KIND_NAMES[h->kind],
+                  SOURCE_CHANGE_STEP_NAMES[h->step], since, from, to, h->end.file, h->end.offset,
+                  h->cut, h->end.era, h->end.server_id, h->end.crc);
         TABLE_6(table, doubt_about_end(call->control->cluster, &h->end), h->end.fenced_until,
                 h->stops_old ? "yes" : "no", h->tables, h->from_id, h->to_id);
     }
     reply_rows(call->reply, table);
 }
 
-/* SHOW SOURCE: the address at which clients should write. There is no row during a handover, from
- * the end of the old source's era until the new source is writable. */
+/* SHOW SOURCE: the address at which clients should write. There is no row during a source change,
+ * from the end of the old source's era until the new source is writable. */
 void sql_show_source(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
-    const struct handover *h = handover_unfinished(state);
+    const struct source_change *h = source_change_unfinished(state);
     char address[MEMBER_ADDRESS_SIZE];
     if (!sql_majority_confirms(call)) {
         return;
     }
     struct table *table = table_of("Address Host #Port");
     if (state->source.host[0] && !strchr(state->source.host, ',') &&
-        !(h && h->step > HANDOVER_BEGUN && h->step < HANDOVER_WRITABLE)) {
-        handover_address(state->source.host, state->source.port, address);
+        !(h && h->step > SOURCE_CHANGE_BEGUN && h->step < SOURCE_CHANGE_WRITABLE)) {
+        source_change_address(state->source.host, state->source.port, address);
         TABLE_ROW(table, address, state->source.host, state->source.port);
     }
     reply_rows(call->reply, table);
@@ -80,33 +80,34 @@ void sql_show_source(struct sql_call *call)
 
 /* ---- ALTER SOURCE CHANGE ---- */
 
-static bool build_handover(struct control *control, const void *what, struct reply *reply,
-                           struct buf *entry)
+static bool build_source_change(struct control *control, const void *what, struct reply *reply,
+                                struct buf *entry)
 {
     const struct state *state = cluster_state(control->cluster);
-    struct entry_handover e = *(const struct entry_handover *)what;
-    const struct handover *h = handover_find(state, e.with.number);
-    const char *obstacle = handover_obstacle(state, &e);
+    struct entry_source_change e = *(const struct entry_source_change *)what;
+    const struct source_change *h = source_change_find(state, e.with.number);
+    const char *obstacle = source_change_obstacle(state, &e);
     if (!cluster_leading(control->cluster)) {
         return reply_fail_as(reply, ADMIN_NO_LEADER,
                              "this node is not the leader any more; try again");
     }
-    if (h && h->runner == e.with.runner && (e.verb != HANDOVER_STEP || h->step == e.with.step)) {
+    if (h && h->runner == e.with.runner &&
+        (e.verb != SOURCE_CHANGE_STEP || h->step == e.with.step)) {
         failover_runner_lives(control->failover);
         reply_ok(reply);
         return false;
     }
-    if (!obstacle && e.with.kind == HANDOVER_AUTO && !failover_is_due(control->failover)) {
+    if (!obstacle && e.with.kind == SOURCE_CHANGE_AUTO && !failover_is_due(control->failover)) {
         obstacle = "a failover is not due any more";
     }
-    if (!obstacle && e.verb == HANDOVER_BEGIN && e.with.to_id == servers_source_id(state)) {
+    if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.to_id == servers_source_id(state)) {
         obstacle = "that server is the source already";
     }
     if (obstacle) {
         return reply_fail_as(reply, ADMIN_STEP_REFUSED, "%s", obstacle);
     }
-    bool takes = e.verb == HANDOVER_TAKE ||
-                 (e.verb == HANDOVER_BEGIN && handover_unfinished(state));
+    bool takes = e.verb == SOURCE_CHANGE_TAKE ||
+                 (e.verb == SOURCE_CHANGE_BEGIN && source_change_unfinished(state));
     if (takes && !failover_runner_is_gone(control->failover)) {
         return reply_fail_as(reply, ADMIN_BUSY,
                              "another program is still working on a source change");
@@ -114,7 +115,7 @@ static bool build_handover(struct control *control, const void *what, struct rep
     e.with.since = env_wall(control->loop);
     failover_judge_end(control->failover, &e.with.end);
     failover_runner_lives(control->failover);
-    entry_put_handover(entry, &e);
+    entry_put_source_change(entry, &e);
     return true;
 }
 
@@ -145,47 +146,49 @@ static void refuse_if_source_lives(struct sql_call *call)
     }
 }
 
-static void read_begin(struct sql_call *call, struct handover *with)
+static void read_begin(struct sql_call *call, struct source_change *with)
 {
     struct env_addr to;
     uint64_t to_id = 0;
-    with->kind = (enum handover_kind)read_one_of(call, HANDOVER_KIND_NAMES, HANDOVER_KINDS);
+    with->kind = (enum source_change_kind)read_one_of(call, SOURCE_CHANGE_KIND_NAMES,
+                                                      SOURCE_CHANGE_KINDS);
     sql_read_server_address(call, &to);
     sql_read_number(call, &to_id);
     memcpy(with->to_host, to.host, sizeof with->to_host);
     with->to_port = to.port;
     with->to_id = (uint32_t)to_id;
-    if (!sql_take_word(call, "FORCE") && with->kind == HANDOVER_PROMOTE) {
+    if (!sql_take_word(call, "FORCE") && with->kind == SOURCE_CHANGE_PROMOTE) {
         refuse_if_source_lives(call);
     }
 }
 
 /* The runner gives up. Another one need not wait for its silence then. */
-static void abandon_handover(struct sql_call *call, const struct handover *with)
+static void abandon_source_change(struct sql_call *call, const struct source_change *with)
 {
-    const struct handover *h = handover_unfinished(cluster_state(call->control->cluster));
+    const struct source_change *h = source_change_unfinished(cluster_state(call->control->cluster));
     if (h && h->number == with->number && h->runner == with->runner) {
         failover_runner_gives_up(call->control->failover);
     }
     reply_ok(call->reply);
 }
 
-void sql_alter_handover(struct sql_call *call)
+void sql_alter_source_change(struct sql_call *call)
 {
-    struct entry_handover e = {0};
-    struct handover *with = &e.with;
+    struct entry_source_change e = {0};
+    struct source_change *with = &e.with;
     sql_read_number(call, &with->number);
     if (!sql_need_word(call, "RUNNER") || !sql_read_number(call, &with->runner)) {
         return;
     }
     if (sql_take_word(call, "BEGIN")) {
-        e.verb = HANDOVER_BEGIN;
+        e.verb = SOURCE_CHANGE_BEGIN;
         read_begin(call, with);
     } else if (sql_take_word(call, "STEP")) {
-        e.verb = HANDOVER_STEP;
-        with->step = (enum handover_step)read_one_of(call, HANDOVER_STEP_NAMES, HANDOVER_STEPS);
+        e.verb = SOURCE_CHANGE_STEP;
+        with->step = (enum source_change_step)read_one_of(call, SOURCE_CHANGE_STEP_NAMES,
+                                                          SOURCE_CHANGE_STEPS);
     } else if (sql_take_word(call, "TAKE")) {
-        e.verb = HANDOVER_TAKE;
+        e.verb = SOURCE_CHANGE_TAKE;
     } else {
         sql_need_word(call, "ABANDON");
     }
@@ -193,9 +196,9 @@ void sql_alter_handover(struct sql_call *call)
         return;
     }
     if (e.verb) {
-        sql_propose(call, build_handover, &e, sizeof e);
+        sql_propose(call, build_source_change, &e, sizeof e);
     } else {
-        abandon_handover(call, with);
+        abandon_source_change(call, with);
     }
 }
 

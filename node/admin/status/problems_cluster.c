@@ -293,7 +293,7 @@ static void find_failover_problems(const struct control *control, struct problem
                 FAILOVER_JOB_ACTION;
         }
     }
-    if (r.state == FAILOVER_OFF || handover_unfinished(cluster_state(control->cluster))) {
+    if (r.state == FAILOVER_OFF || source_change_unfinished(cluster_state(control->cluster))) {
         return;
     }
     if (r.state == FAILOVER_NOT_POSSIBLE) {
@@ -344,10 +344,11 @@ static void find_server_problems(const struct state *state, struct problem_list 
 static void find_change_problems(const struct control *control, struct problem_list *list)
 {
     const struct state *state = cluster_state(control->cluster);
-    const struct handover *untold = handover_untold(state);
-    if (handover_unfinished(state) &&
+    const struct source_change *untold = source_change_untold(state);
+    if (source_change_unfinished(state) &&
         (failover_runner_is_gone(control->failover) ||
-         env_wall(control->loop) > handover_newest(state)->since + CHANGE_S * UINT64_C(1000000))) {
+         env_wall(control->loop) >
+             source_change_newest(state)->since + CHANGE_S * UINT64_C(1000000))) {
         problem_advise(
             problem_add(list, PROBLEM_change_unfinished, "cluster",
                         "a source change is not finished, so clients may not be able to write"),

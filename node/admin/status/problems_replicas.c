@@ -80,7 +80,7 @@ void problems_find_of_replicas(const struct control *control, struct problem_lis
 {
     const struct table *connections = control->roster.connections;
     /* A source change stops and starts replication by itself. */
-    if (!handover_unfinished(cluster_state(control->cluster))) {
+    if (!source_change_unfinished(cluster_state(control->cluster))) {
         find_stopped_replicas(control, list);
     }
     for (size_t row = 0; row < roster_connections(control); row++) {

@@ -197,17 +197,17 @@ static void put_source(const struct status_facts *f, struct table *t)
 
 /* ---- source changes ---- */
 
-static void put_newest_handover(const struct status_facts *f, struct table *t)
+static void put_newest_source_change(const struct status_facts *f, struct table *t)
 {
-    const struct handover *h = handover_newest(f->state);
+    const struct source_change *h = source_change_newest(f->state);
     char from[MEMBER_ADDRESS_SIZE] = "", to[MEMBER_ADDRESS_SIZE] = "";
     if (h) {
-        handover_address(h->from_host, h->from_port, from);
-        handover_address(h->to_host, h->to_port, to);
+        source_change_address(h->from_host, h->from_port, from);
+        source_change_address(h->to_host, h->to_port, to);
     }
     put_number_if(t, NAME(change_number), h, h ? h->number : 0);
-    TABLE_ROW(t, NAME(change_kind), h ? HANDOVER_KIND_NAMES[h->kind] : "");
-    TABLE_ROW(t, NAME(change_step), h ? HANDOVER_STEP_NAMES[h->step] : "");
+    TABLE_ROW(t, NAME(change_kind), h ? SOURCE_CHANGE_KIND_NAMES[h->kind] : "");
+    TABLE_ROW(t, NAME(change_step), h ? SOURCE_CHANGE_STEP_NAMES[h->step] : "");
     TABLE_ROW(t, NAME(change_from), from);
     TABLE_ROW(t, NAME(change_to), to);
     put_time(t, NAME(change_since), h ? h->since : 0);
@@ -231,7 +231,7 @@ static void put_gates(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(gate), text);
 }
 
-static void put_handovers(const struct status_facts *f, struct table *t)
+static void put_source_changes(const struct status_facts *f, struct table *t)
 {
     const struct control *control = f->control;
     const struct state_era *era = state_era(f->state);
@@ -249,7 +249,7 @@ static void put_handovers(const struct status_facts *f, struct table *t)
     const char *risk = failover_rewind_risk(control->failover);
     TABLE_ROW(t, NAME(source_rewindable), risk[0] ? "no" : "yes");
     TABLE_ROW(t, NAME(source_rewindable_reason), risk);
-    put_newest_handover(f, t);
+    put_newest_source_change(f, t);
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
     TABLE_ROW(t, NAME(failover_reason), failover.reason);
     put_gates(f, t);
@@ -390,7 +390,7 @@ struct table *sql_status_table(struct sql_call *call)
         put_cluster(&f, table);
         put_limits(control, table);
         put_source(&f, table);
-        put_handovers(&f, table);
+        put_source_changes(&f, table);
         put_alarms(&f, table);
         put_progress(&f, table);
         put_archive(&f, table);

@@ -187,10 +187,11 @@ static void only_passing_errors_are_worth_a_retry(void)
 
 static void an_unknown_state_is_not_found(void)
 {
-    UNIT_INT(state_name_find(HANDOVER_STEP_NAMES, HANDOVER_STEPS, "undone"), HANDOVER_UNDONE);
-    UNIT_INT(state_name_find(HANDOVER_STEP_NAMES, HANDOVER_STEPS, "don"), -1);
-    UNIT_INT(state_name_find(HANDOVER_STEP_NAMES, HANDOVER_STEPS, ""), -1);
-    UNIT_INT(state_name_find(HANDOVER_STEP_NAMES, HANDOVER_STEPS, NULL), -1);
+    UNIT_INT(state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, "undone"),
+             SOURCE_CHANGE_UNDONE);
+    UNIT_INT(state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, "don"), -1);
+    UNIT_INT(state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, ""), -1);
+    UNIT_INT(state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, NULL), -1);
     UNIT_TRUE(replica_status_is_connected(REPLICA_STATUS_NAMES[REPLICA_IS_AHEAD]));
     UNIT_TRUE(replica_status_is_connected("unheard of") && !replica_status_is_connected("gone"));
 }

@@ -1,7 +1,7 @@
 /* test_failover: changes of the master, without real servers.
  *
  * - When do three simulated nodes decide that the master is gone, and when do they not?
- * - Which steps of a handover does the cluster refuse?
+ * - Which steps of a source change does the cluster refuse?
  * - Does the leader stop before it acknowledges what a failover would lose?
  * - Which ends of a binlog may be cut? */
 #include "tests/unit/unit.h"
@@ -303,7 +303,7 @@ static void a_source_that_dies_during_a_switchover_is_replaced(void)
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP undoing", "OK");
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP undone", "OK");
     ask("ALTER SOURCE CHANGE 3 RUNNER 2 BEGIN auto 'db3' 3", "OK"); /* the next one, at once */
-    UNIT_UINT(handover_newest(leaders_state())->from_id, master->server_id);
+    UNIT_UINT(source_change_newest(leaders_state())->from_id, master->server_id);
     world_free(&w);
 }
 
@@ -331,7 +331,7 @@ static void only_one_runner_takes_the_steps_in_their_order(void)
     world_run(&w, 6 * ENV_S);
     ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' 3", "the source db1:3306 answers");
     ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' 3 FORCE", "OK");
-    UNIT_TRUE(handover_newest(cluster_state(world_leader(&w)->cluster))->stops_old);
+    UNIT_TRUE(source_change_newest(cluster_state(world_leader(&w)->cluster))->stops_old);
     world_free(&w);
 }
 
