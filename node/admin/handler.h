@@ -189,7 +189,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(show_problems) X(show_alarms) X(acknowledge_alarm) X(report_loss) X(transfer_leader) X(flush_status) \
     X(show_tokens) X(create_token) X(use_token) X(drop_token) X(expect_member) \
     X(change_member) X(show_source_changes) X(show_source) X(alter_source_change) X(check_login) X(start_drill) \
-    X(show_servers) X(show_conditions) X(alter_server) X(show_source_events) X(alter_source_events) \
+    X(show_servers) X(show_checks) X(alter_server) X(show_source_events) X(alter_source_events) \
     X(alter_failover_account) X(drop_failover_account) X(check_failover_account) X(check_server) \
     X(show_login_policy) X(report_login) X(trust_server) X(check_filtered) X(show_certificates) X(show_restore) \
     X(show_archive) X(show_archive_files) X(show_archive_members) X(report_archive) X(report_trial) \

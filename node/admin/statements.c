@@ -301,7 +301,7 @@ static const struct sql_row rows[] = {
     {"ALTER NODE SOURCE RELEASED", "", SQL_ADMIN, ON_LOOP, sql_note_release,
      "remember that the source is released without a majority; only for holdfast source release",
      "ALTER NODE SOURCE RELEASED"},
-    {"SHOW SERVER CONDITIONS", "", SQL_MONITOR, ON_LOOP, sql_show_conditions,
+    {"SHOW SERVER CONDITIONS", "", SQL_MONITOR, ON_LOOP, sql_show_checks,
      "list the conditions that database servers did not meet when they were last checked",
      "SHOW SERVER CONDITIONS"},
     {"CHECK FILTERED SERVER", "server_id", SQL_ADMIN, ON_LEADER, sql_check_filtered,

@@ -82,14 +82,14 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
 /* Why would this candidate not take over at once, by the last check? NULL: it would. */
 static const char *failover_objection(const struct state *state, const struct record_server *s)
 {
-    struct unmet_condition unmet;
+    struct failed_check failed;
     if (s->replaced_by) {
         return "it has not rejoined yet";
     }
-    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
-        if (unmet.server.server_id == s->server_id &&
-            condition_has(unmet.row, DANGER_FAILOVER, CONDITION_DELAYS)) {
-            return unmet.text;
+    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
+        if (failed.server.server_id == s->server_id &&
+            check_has(failed.row, DANGER_FAILOVER, CHECK_DELAYS)) {
+            return failed.text;
         }
     }
     return NULL;

@@ -31,19 +31,19 @@ static void fence_note(char *reason, size_t size, bool applies, const struct che
 }
 
 /* False: a check that matters has no result. */
-static bool fence_from_checks(const struct checks *checks, struct record_fence *r)
+static bool fence_from_checks(const struct setting_checks *checks, struct record_fence *r)
 {
     const unsigned failover = DANGER_TWO_SOURCES | DANGER_FAILOVER;
-    bool known = checks_timeout(checks, &r->timeout);
+    bool known = setting_checks_timeout(checks, &r->timeout);
     for (size_t i = 0; i < checks->n; i++) {
         const struct check_result *c = &checks->results[i];
-        const struct condition *row = &CONDITION_ROWS[c->id];
+        const struct check_row *row = &CHECK_ROWS[c->id];
         known = known && !check_is_missing(c, failover | DANGER_REWIND);
-        if (c->state > CHECK_OK) {
+        if (c->state > GRADE_OK) {
             fence_note(r->no_failover, sizeof r->no_failover,
-                       condition_has(row, failover, CONDITION_BLOCKS), c);
+                       check_has(row, failover, CHECK_BLOCKS), c);
             fence_note(r->no_rewind, sizeof r->no_rewind,
-                       condition_has(row, DANGER_REWIND, CONDITION_BLOCKS), c);
+                       check_has(row, DANGER_REWIND, CHECK_BLOCKS), c);
             fence_note(r->rewind_risk, sizeof r->rewind_risk, row->dangers & DANGER_REWIND, c);
         }
     }
@@ -177,7 +177,7 @@ const char *failover_fence_fault(struct failover *f)
 {
     const struct state *state = failover_state(f);
     struct record_fence fence = fence_judge(f);
-    struct unmet_condition unmet;
+    struct failed_check failed;
     if (fence.no_failover[0]) {
         snprintf(f->obstacle, sizeof f->obstacle, "the source was not protected when last seen: %s",
                  fence.no_failover);
@@ -191,11 +191,12 @@ const char *failover_fence_fault(struct failover *f)
     }
     /* It does not matter yet whether a replica would be a safe source. Only what it can do as a
      * replica does. */
-    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
-        if (condition_has(unmet.row, DANGER_TWO_SOURCES, CONDITION_BLOCKS) &&
-            (unmet.server.server_id == servers_source_id(state) || unmet.row->servers & OF_OTHER)) {
+    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
+        if (check_has(failed.row, DANGER_TWO_SOURCES, CHECK_BLOCKS) &&
+            (failed.server.server_id == servers_source_id(state) ||
+             failed.row->servers & OF_OTHER)) {
             snprintf(f->obstacle, sizeof f->obstacle, "two sources could commit, because of %s: %s",
-                     unmet.server.address, unmet.text);
+                     failed.server.address, failed.text);
             return f->obstacle;
         }
     }

@@ -19,15 +19,15 @@ enum { RELEASED_FILE_MAX = 64 }; /* bytes */
 static struct record released_record(uint32_t server_id)
 {
     return (struct record){
-        .kind = RECORD_CONDITION,
-        .condition = {.server_id = server_id, .name = "released", .text = RELEASED_FINDING}};
+        .kind = RECORD_CHECK,
+        .check = {.server_id = server_id, .name = "released", .text = RELEASED_FINDING}};
 }
 
 static bool released_is_stored(const struct failover *f, uint32_t server_id)
 {
     struct record wanted = released_record(server_id);
     const struct record *stored = records_find(&failover_state(f)->records, &wanted);
-    return stored && stored->condition.text[0];
+    return stored && stored->check.text[0];
 }
 
 /* ---- the node that was told ---- */
@@ -98,16 +98,16 @@ static uint32_t released_find_reported(const struct failover *f)
 void released_store(struct failover *f)
 {
     struct record record = released_record(released_find_reported(f));
-    if (record.condition.server_id && !f->proposing) {
+    if (record.check.server_id && !f->proposing) {
         fence_propose(f, &record);
     }
 }
 
 bool released_is_known(const struct failover *f)
 {
-    struct unmet_condition unmet;
-    for (size_t at = 0; servers_next_unmet(failover_state(f), &at, &unmet);) {
-        if (unmet.row == &CONDITION_ROWS[CONDITION_released] && !unmet.server.replaced_by) {
+    struct failed_check failed;
+    for (size_t at = 0; servers_next_failed(failover_state(f), &at, &failed);) {
+        if (failed.row == &CHECK_ROWS[CHECK_released] && !failed.server.replaced_by) {
             return true;
         }
     }

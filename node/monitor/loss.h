@@ -12,7 +12,7 @@
 #ifndef HOLDFAST_NODE_MONITOR_LOSS_H
 #define HOLDFAST_NODE_MONITOR_LOSS_H
 
-#include "protocol/admin/checks.h"
+#include "protocol/policy/setting_checks.h"
 #include "protocol/binlog/gtid.h"
 #include "raft/state/records.h"
 

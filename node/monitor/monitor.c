@@ -138,7 +138,7 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
     monitor_drop_client(m);
     /* Only this statement of the check counts as unanswered. Continue with the next one. */
     if (answering) {
-        checks_answer(&m->running, E_TIMEOUT, NULL);
+        setting_checks_answer(&m->running, E_TIMEOUT, NULL);
         monitor_next_step(m);
         return;
     }
@@ -341,7 +341,7 @@ static void monitor_begin_anew(struct monitor *m)
 {
     monitor_drop_client(m);
     m->checking = false;
-    m->last = m->running = (struct checks){0};
+    m->last = m->running = (struct setting_checks){0};
     m->checked_wall = m->check_at = m->retry_at = m->link_since = 0;
     m->redo_since = m->redo_wait_s = 0;
     m->error[0] = 0;

@@ -10,7 +10,7 @@
 #ifndef HOLDFAST_NODE_MONITOR_MONITOR_H
 #define HOLDFAST_NODE_MONITOR_MONITOR_H
 
-#include "protocol/admin/checks.h"
+#include "protocol/policy/setting_checks.h"
 #include "node/source/source.h"
 
 struct monitor;
@@ -18,7 +18,7 @@ struct problem_list;
 
 struct monitor_report {
     /* results of the last check of this source; checks->n is 0 before the first one */
-    const struct checks *checks;
+    const struct setting_checks *checks;
     uint64_t checked_wall;           /* when the last check ended, microseconds since 1970 */
     struct source_counters counters; /* `known` is false while there are no recent counters */
     uint64_t unseen_s;               /* seconds since the source last answered the monitor */
@@ -73,7 +73,7 @@ struct monitor_answer {
     /* Why there is no answer. NULL: the answer is in `checks` (MONITOR_CHECK) or in `has` and
      * `applied` (MONITOR_GTIDS). */
     const char *error;
-    const struct checks *checks;
+    const struct setting_checks *checks;
     const struct gtid_set *has;
     const struct gtid_set *applied; /* MariaDB: gtid_slave_pos, else NULL */
 };

@@ -15,7 +15,7 @@ static void note_check_changes(struct monitor *m)
 {
     for (size_t i = 0; i < m->running.n; i++) {
         const struct check_result *now = &m->running.results[i];
-        enum check_state before = CHECK_OK;
+        enum check_grade before = GRADE_OK;
         for (size_t k = 0; k < m->last.n; k++) {
             if (!strcmp(m->last.results[k].name, now->name)) {
                 before = m->last.results[k].state;
@@ -25,9 +25,9 @@ static void note_check_changes(struct monitor *m)
             /* The setting may have its old value again at the next sample, which would then see no
              * change. So that sample has to start another check. */
             m->variables_crc = 0;
-            env_log(m->loop, now->state <= CHECK_OK ? ENV_INFO : ENV_WARN,
+            env_log(m->loop, now->state <= GRADE_OK ? ENV_INFO : ENV_WARN,
                     "source: check=%s state=%s value=%s%s%s", now->name,
-                    check_state_text(now->state), now->value, now->statement[0] ? " fix=" : "",
+                    check_grade_text(now->state), now->value, now->statement[0] ? " fix=" : "",
                     now->statement);
         }
     }
@@ -35,7 +35,7 @@ static void note_check_changes(struct monitor *m)
 
 static void finish_check(struct monitor *m)
 {
-    checks_keep(&m->running, &m->last);
+    setting_checks_keep(&m->running, &m->last);
     note_check_changes(m);
     m->last = m->running;
     m->checking = false;
@@ -54,13 +54,13 @@ static void check_answered(void *owner, int status, const struct result *r)
     struct monitor *m = owner;
     m->answering = false;
     m->answered_at = env_now(m->loop);
-    checks_answer(&m->running, status, r);
+    setting_checks_answer(&m->running, status, r);
     monitor_send_next_check(m);
 }
 
 void monitor_send_next_check(struct monitor *m)
 {
-    const char *sql = checks_query(&m->running);
+    const char *sql = setting_checks_query(&m->running);
     if (sql) {
         m->answering = true;
         monitor_query(m, sql, check_answered);
@@ -88,9 +88,9 @@ void monitor_begin_check(struct monitor *m)
     const struct state *state = cluster_state(m->cluster);
     struct source_status link = monitor_link(m);
     uint64_t give_up_ms = setting_number(state, SETTING_ID_give_up_after) * 1000;
-    checks_begin(&m->running, server->is_mariadb, server->version,
-                 link.phase == SOURCE_STREAMING && !link.catching_up ? 1 + m->old_dumps : 0,
-                 source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT));
+    setting_checks_begin(&m->running, server->is_mariadb, server->version,
+                         link.phase == SOURCE_STREAMING && !link.catching_up ? 1 + m->old_dumps : 0,
+                         source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT));
     m->running.has_gate = servers_get(state, servers_source_id(state)).gate;
     /* the operator has chosen a shorter timeout */
     if (give_up_ms && give_up_ms < m->running.least_ms) {

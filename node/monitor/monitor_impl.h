@@ -27,7 +27,7 @@ struct monitor {
     uint16_t error_code;
 
     /* the check that is under way, and the last complete one */
-    struct checks running, last;
+    struct setting_checks running, last;
     bool checking;     /* a check is under way: `running` */
     bool answering;    /* the check waits for the answer to a statement */
     uint64_t check_at; /* when the next check is due, ns */

@@ -73,7 +73,7 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
 static void find_unsafe_settings(struct problem_list *list, const struct source_status *link,
                                  const struct monitor_report *report)
 {
-    const struct checks *checks = report->checks;
+    const struct setting_checks *checks = report->checks;
     bool reported = !checks->n ||
                     report->unseen_s >= UNSEEN_S; /* settings_unchecked is added only once */
     if (reported) {
@@ -97,18 +97,18 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
                                        c->value),
                            "If this lasts, run the checks now", "holdfast source check");
         }
-        if (c->state != CHECK_CRITICAL) {
+        if (c->state != GRADE_CRITICAL) {
             continue;
         }
         snprintf(subject, sizeof subject, "%s %s", link->address, c->name);
         struct problem *p =
-            c->id == CONDITION_other_clients
+            c->id == CHECK_other_clients
                 ? problem_add(
                       list, PROBLEM_unsafe_setting, subject,
                       "another semi-sync replica is connected to the source; its ACK could replace the cluster's")
                 : problem_add(list, PROBLEM_unsafe_setting, subject,
                               "the source's %s is %s, not %s", c->name, c->value, c->wanted);
-        if (c->id == CONDITION_other_clients) {
+        if (c->id == CHECK_other_clients) {
             problem_advise(p, "Move the source's replicas below the nodes",
                            "holdfast replica move HOST --target-user USER");
         } else {

@@ -30,8 +30,8 @@ static const struct field record_server_fields[] = {
     F(flag, must_end), F(flag, interrupted), F(flag, not_started), F(text, refusal), F(u32, unfinished),
     F(text, compared)};
 #undef F
-#define F(type, name) FIELD(type, struct record_condition, name)
-static const struct field record_condition_fields[] = {F(u32, server_id), F(text, name), F(text, text)};
+#define F(type, name) FIELD(type, struct record_check, name)
+static const struct field record_check_fields[] = {F(u32, server_id), F(text, name), F(text, text)};
 #undef F
 #define F(type, name) FIELD(type, struct record_events, name)
 static const struct field record_events_fields[] = {F(flag, scheduler), F(text, list)};

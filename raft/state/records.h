@@ -86,8 +86,8 @@ struct record_server {
     uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */
 };
 
-/* A condition (protocol/admin/conditions.h) that a server did not meet when it was last asked. */
-struct record_condition {
+/* A condition (protocol/policy/checks.h) that a server did not meet when it was last asked. */
+struct record_check {
     uint32_t server_id;
     char name[48];
     char text[400]; /* what was found; "": the condition is met again */
@@ -217,7 +217,7 @@ struct record_pin {
     X(FENCE, fence, record_fence, 0) \
     X(COUNTERS, counters, record_counters, 0) \
     X(SERVER, server, record_server, 1) \
-    X(CONDITION, condition, record_condition, 2) \
+    X(CHECK, check, record_check, 2) \
     X(EVENTS, events, record_events, 0) \
     X(VARIABLE, variable, record_variable, 1) \
     X(NODE, node, record_node, 1) \

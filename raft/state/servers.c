@@ -83,16 +83,17 @@ enum server_role servers_role(const struct state *s, uint32_t server_id)
     return is_source ? SERVER_SOURCE : SERVER_REPLICA;
 }
 
-bool servers_next_unmet(const struct state *s, size_t *at, struct unmet_condition *unmet)
+bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed)
 {
-    for (const struct record *r; (r = servers_next_record(s, RECORD_CONDITION, at));) {
-        unmet->server = servers_get(s, r->condition.server_id);
-        unmet->row = condition_find(r->condition.name);
-        unmet->text = r->condition.text;
-        unsigned is = unmet->server.server_id == servers_source_id(s) ? OF_SOURCE
-                      : unmet->server.candidate                       ? OF_CANDIDATE
-                                                                      : OF_OTHER;
-        if (unmet->text[0] && unmet->server.address[0] && unmet->row && unmet->row->servers & is) {
+    for (const struct record *r; (r = servers_next_record(s, RECORD_CHECK, at));) {
+        failed->server = servers_get(s, r->check.server_id);
+        failed->row = check_find(r->check.name);
+        failed->text = r->check.text;
+        unsigned is = failed->server.server_id == servers_source_id(s) ? OF_SOURCE
+                      : failed->server.candidate                       ? OF_CANDIDATE
+                                                                       : OF_OTHER;
+        if (failed->text[0] && failed->server.address[0] && failed->row &&
+            failed->row->servers & is) {
             return true;
         }
     }

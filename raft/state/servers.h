@@ -1,7 +1,7 @@
 /* servers.h: the database servers that the cluster knows, and the role of each.
  *
  * A server becomes known when it is protected or prepared, when it takes part in a source change,
- * or when its gate asks. It has a struct record_server, and a struct record_condition for each
+ * or when its gate asks. It has a struct record_server, and a struct record_check for each
  * condition that it has failed. Its role is not stored: it follows from the source changes.
  *
  * The records are part of the replicated state (state.h). The functions do no I/O. Pointers are
@@ -9,7 +9,7 @@
 #ifndef HOLDFAST_RAFT_STATE_SERVERS_H
 #define HOLDFAST_RAFT_STATE_SERVERS_H
 
-#include "protocol/admin/conditions.h"
+#include "protocol/policy/checks.h"
 #include "raft/state/state.h"
 
 /* Returns a copy of a server's record. If there is none, only its server_id is set. */
@@ -36,14 +36,14 @@ struct source_settings servers_login(const struct state *s,
     "the password of %s was encrypted with another [raft] secret_file; run holdfast source account --renew"
 
 /* A condition that a server did not meet when it was last asked. */
-struct unmet_condition {
+struct failed_check {
     struct record_server server;
-    const struct condition *row;
+    const struct check_row *row;
     const char *text;
 };
 
 /* Gives one after the other. Begin with *at = 0. Leaves out servers that were removed, and
  * conditions that do not apply to a server's present role. */
-bool servers_next_unmet(const struct state *s, size_t *at, struct unmet_condition *unmet);
+bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed);
 
 #endif

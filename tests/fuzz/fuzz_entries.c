@@ -267,7 +267,7 @@ static void put_record_entry(struct cur *in, struct buf *b)
         r.server.server_id = cur_u8(in);
         fuzz_text(in, r.server.address, sizeof r.server.address);
         break;
-    case RECORD_CONDITION:
+    case RECORD_CHECK:
         r.condition.server_id = cur_u8(in);
         fuzz_text(in, r.condition.name, sizeof r.condition.name);
         fuzz_text(in, r.condition.text, sizeof r.condition.text);

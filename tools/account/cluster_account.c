@@ -5,7 +5,7 @@
  * cluster. So accounts are created only while semi-sync is off, or when it works. */
 #include "tools/account/cluster_account.h"
 
-#include "protocol/admin/checks.h"
+#include "protocol/policy/setting_checks.h"
 #include "protocol/base/mem.h"
 #include "tools/db/semi_sync.h"
 #include "tools/run/revert.h"
@@ -332,7 +332,7 @@ static void account_find_expiring(struct run *r, struct server *s, struct accoun
     for (size_t i = 0; i < all.n; i++) {
         LOCAL_SECRET(options, RUN_TEXT_MAX);
         account_put_options(r, s, OWN_USER, all.patterns[i], &options);
-        if (checks_password_days(buf_cstr(&options), lifetime)) {
+        if (setting_checks_password_days(buf_cstr(&options), lifetime)) {
             memcpy(expiring->patterns[expiring->n++], all.patterns[i], ACCOUNT_HOST_SIZE);
         }
     }

@@ -8,7 +8,7 @@
  * refuse a change, for example while the source is being followed; its message is printed. */
 #include "tools/cli/cli.h"
 
-#include "protocol/admin/checks.h"
+#include "protocol/policy/setting_checks.h"
 #include "protocol/wire/compress.h"
 
 #include <string.h>
@@ -226,10 +226,10 @@ static void source_print_advice(struct buf *b, const struct result *r)
     for (size_t i = 0; i < r->nrows; i++) {
         const char *name = rows_cell(r, i, "Name"), *state = rows_cell(r, i, "State");
         const char *sql = rows_cell(r, i, "Statement"), *run = rows_cell(r, i, "Run");
-        if (strcmp(state, check_state_text(CHECK_OK)) == 0) {
+        if (strcmp(state, check_grade_text(GRADE_OK)) == 0) {
             continue;
         }
-        bool is_advice = strcmp(state, check_state_text(CHECK_ADVICE)) == 0;
+        bool is_advice = strcmp(state, check_grade_text(GRADE_ADVICE)) == 0;
         wrong += !is_advice;
         advised += is_advice;
         out_text(b, "\n", name, "");
@@ -240,7 +240,7 @@ static void source_print_advice(struct buf *b, const struct result *r)
         }
         if (sql[0]) {
             global = global || (source_statement_ends_at_restart(sql) &&
-                                strcmp(name, CONDITION_ROWS[CONDITION_semi_sync].name) != 0);
+                                strcmp(name, CHECK_ROWS[CHECK_semi_sync].name) != 0);
             out_text(b, "  ", sql, ";\n");
         }
     }

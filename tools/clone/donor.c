@@ -22,9 +22,9 @@ enum {
 #define MEMORY_TABLES \
     "FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA
 
-static const enum condition_id DONOR_CONDITIONS[] = {
-    CONDITION_rejoined,   CONDITION_replication, CONDITION_skips,  CONDITION_filtered,
-    CONDITION_replicates, CONDITION_errant,      CONDITION_restart};
+static const enum check_id DONOR_CONDITIONS[] = {CHECK_rejoined, CHECK_replication, CHECK_skips,
+                                                 CHECK_filtered, CHECK_replicates,  CHECK_errant,
+                                                 CHECK_restart};
 
 /* When a MEMORY table is first opened after a start, the server logs that it is empty now. So the
  * dump would make an errant transaction. MariaDB can open the table without that; MySQL cannot. */

@@ -27,8 +27,8 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     (void)gtid_set_subtract(received, own);
     c->has_errant = in->allow_errant && !gtid_set_is_empty(own);
     c->extra = gtid_lacking_count(received, r->held);
-    c->delayed = inspect_objects(in, DANGER_FAILOVER, CONDITION_DELAYS, &delays);
-    c->newer = in->found[CONDITION_version][0];
+    c->delayed = inspect_objects(in, DANGER_FAILOVER, CHECK_DELAYS, &delays);
+    c->newer = in->found[CHECK_version][0];
     c->priority = known_server_find(r, s->server_id).priority;
     c->lacks = d.n_lacking;
 }
@@ -63,15 +63,14 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     }
     /* The candidate shows that the source was released without a majority. Store that in the
      * cluster at once: it forbids an automatic failover, and a rewind of the old source. */
-    if (in.found[CONDITION_released][0]) {
+    if (in.found[CHECK_released][0]) {
         known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
     }
     if (!planned && !options->best) {
-        candidate_take_doubt(in.found[CONDITION_restart], &doubts);
-        candidate_take_doubt(in.found[CONDITION_gtid_order], &doubts);
+        candidate_take_doubt(in.found[CHECK_restart], &doubts);
+        candidate_take_doubt(in.found[CHECK_gtid_order], &doubts);
     }
-    if (inspect_objects(&in, DANGER_FAILOVER, planned ? CONDITION_DELAYS : CONDITION_BLOCKS,
-                        &against)) {
+    if (inspect_objects(&in, DANGER_FAILOVER, planned ? CHECK_DELAYS : CHECK_BLOCKS, &against)) {
         return run_fail(r, "%s cannot become the source: %s", s->name, buf_cstr(&against));
     }
     if (doubts.len && !consent_loss(r, "%s: %s", s->name, buf_cstr(&doubts))) {

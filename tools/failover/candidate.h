@@ -11,7 +11,7 @@ struct candidate {
     /* The facts that decide its rank, the most important first. */
     bool has_errant; /* it has transactions of its own, which the operator has accepted */
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
-    bool delayed;    /* a condition with CONDITION_DELAYS is not met */
+    bool delayed;    /* a condition with CHECK_DELAYS is not met */
     bool newer;      /* its version is newer than that of another server */
     uint32_t priority;
     uint64_t lacks; /* transactions */

@@ -62,11 +62,10 @@ static void switch_check_old(struct run *r, struct server *s)
     LOCAL_BUF(against, RUN_TEXT_MAX);
     struct inspection in = {.as = OF_SOURCE, .planned = true};
     inspect_server(r, s, &in);
-    inspect_objects(&in, DANGER_FAILOVER, CONDITION_DELAYS, &against);
+    inspect_objects(&in, DANGER_FAILOVER, CHECK_DELAYS, &against);
     /* The old source stays within the clients' reach. What it would do after a restart or a
      * partition does not matter here: a switchover may be the way to get rid of it. */
-    static const enum condition_id leaks[] = {CONDITION_administrators, CONDITION_definers,
-                                              CONDITION_prepared_xa};
+    static const enum check_id leaks[] = {CHECK_administrators, CHECK_definers, CHECK_prepared_xa};
     for (size_t i = 0; i < sizeof leaks / sizeof *leaks; i++) {
         if (in.found[leaks[i]][0]) {
             switch_object(&against, in.found[leaks[i]]);

@@ -12,7 +12,7 @@
  * middle, the server can start from each state, and the program can be run again. */
 #include "tools/gate/rewind.h"
 
-#include "protocol/admin/conditions.h"
+#include "protocol/policy/checks.h"
 #include "protocol/admin/errors.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"

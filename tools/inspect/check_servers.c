@@ -25,12 +25,12 @@ static void check_note_unreachable(struct run *r, struct attempt attempt, uint32
     snprintf(why, sizeof why, "%.*s", FINDING_SIZE - 1, r->failure.text);
     run_recover(r, attempt, NULL);
     inspect_load(r, server_id, in);
-    for (size_t id = 0; id < CONDITION_COUNT; id++) {
-        if (!condition_has(&CONDITION_ROWS[id], DANGER_TWO_SOURCES, CONDITION_BLOCKS)) {
+    for (size_t id = 0; id < CHECK_COUNT; id++) {
+        if (!check_has(&CHECK_ROWS[id], DANGER_TWO_SOURCES, CHECK_BLOCKS)) {
             in->found[id][0] = 0;
         }
     }
-    memcpy(in->found[CONDITION_reachable], why, sizeof why);
+    memcpy(in->found[CHECK_reachable], why, sizeof why);
 }
 
 /* The roles that the check went by must still be true. */
@@ -62,7 +62,7 @@ static void check_settle_harmless(struct run *r, struct server *s, struct inspec
         errant_fill(r, &source, own);
     }
     if (!run_recover(r, attempt, "cannot settle the harmless transactions")) {
-        in->found[CONDITION_harmless_errant][0] = 0;
+        in->found[CHECK_harmless_errant][0] = 0;
     }
 }
 
@@ -85,13 +85,13 @@ static void check_remember(struct run *r, struct server *s, struct inspection *i
     if (restarted && k.checked_start && k.starts_read_only && !s->read_only) {
         known_server_alter(r, s->server_id, "SET starts_read_only = 0");
     }
-    if (in->as == OF_CANDIDATE && !k.replaced_by && !in->found[CONDITION_rejoined][0] &&
-        !in->found[CONDITION_restart][0]) {
+    if (in->as == OF_CANDIDATE && !k.replaced_by && !in->found[CHECK_rejoined][0] &&
+        !in->found[CHECK_restart][0]) {
         known_server_checked(r, s);
     } else if (in->as == OF_OTHER) {
         inspect_note_start(r, s);
     }
-    if (in->found[CONDITION_harmless_errant][0]) {
+    if (in->found[CHECK_harmless_errant][0]) {
         check_settle_harmless(r, s, in);
     }
 }
@@ -107,8 +107,8 @@ static unsigned check_say(struct run *r, const struct known_server *k, const str
     json_u64(&r->json, "server_id", k->server_id);
     json_open(&r->json, "conditions", '[');
     run_say(r, "%s (%s):", k->address, role);
-    for (size_t id = 0; id < CONDITION_COUNT; id++) {
-        const struct condition *row = &CONDITION_ROWS[id];
+    for (size_t id = 0; id < CHECK_COUNT; id++) {
+        const struct check_row *row = &CHECK_ROWS[id];
         const char *remedy = row->remedy[0]
                                  ? row->remedy
                                  : "Correct that setting there, also in its configuration";
@@ -116,13 +116,13 @@ static unsigned check_say(struct run *r, const struct known_server *k, const str
             continue;
         }
         n++;
-        blocking += row->effect == CONDITION_BLOCKS;
-        run_say(r, "  %s (%s): %s", row->name, CONDITION_EFFECT_NAMES[row->effect], in->found[id]);
+        blocking += row->effect == CHECK_BLOCKS;
+        run_say(r, "  %s (%s): %s", row->name, CHECK_EFFECT_NAMES[row->effect], in->found[id]);
         run_say(r, "    Why it matters: %s.", row->why);
         run_say(r, "    %s.", remedy);
         json_open(&r->json, NULL, '{');
         json_str(&r->json, "name", row->name);
-        json_str(&r->json, "effect", CONDITION_EFFECT_NAMES[row->effect]);
+        json_str(&r->json, "effect", CHECK_EFFECT_NAMES[row->effect]);
         json_str(&r->json, "text", in->found[id]);
         json_str(&r->json, "remedy", remedy);
         json_close(&r->json, '}');

@@ -1,12 +1,13 @@
 /* inspect.c: see inspect.h. There is a function ask_NAME for each condition that needs an
- * administrator's account. The settings are checked by protocol/admin/checks.c, as on the source.
+ * administrator's account. The settings are checked by protocol/policy/setting_checks.c, as on the
+ * source.
  *
  * Failure mode: a question is refused or not answered. The whole inspection fails then, because an
  * unknown answer must not count as a good one. Only a condition that blocks nothing may stay
  * unknown. */
 #include "tools/inspect/inspect.h"
 
-#include "protocol/admin/checks.h"
+#include "protocol/policy/setting_checks.h"
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
 #include "tools/db/channel_repair.h"
@@ -121,8 +122,7 @@ static void ask_replication(struct question *q)
 static void ask_skips(struct question *q)
 {
     LOCAL_BUF(settings, RUN_TEXT_MAX);
-    if (!q->in->found[CONDITION_replication][0] &&
-        server_put_skipping(q->r, q->s, false, &settings)) {
+    if (!q->in->found[CHECK_replication][0] && server_put_skipping(q->r, q->s, false, &settings)) {
         found(q, "it may skip or alter changes without an error: %s", buf_cstr(&settings));
     }
 }
@@ -219,7 +219,7 @@ static bool finding_is_stored(struct question *q, const char *text)
 {
     struct inspection stored = {.as = q->in->as};
     return inspect_load(q->r, q->s->server_id, &stored) &&
-           !strcmp(stored.found[CONDITION_errant], text);
+           !strcmp(stored.found[CHECK_errant], text);
 }
 
 static void ask_errant(struct question *q)
@@ -255,7 +255,7 @@ static void ask_errant(struct question *q)
                                 ? ERRANT_CHANGES_DATA
                                 : errant_classify(r, s, own, accepted, &why);
     if (kind == ERRANT_HARMLESS) {
-        snprintf(q->in->found[CONDITION_harmless_errant], FINDING_SIZE,
+        snprintf(q->in->found[CHECK_harmless_errant], FINDING_SIZE,
                  "it has transactions of its own that change no data (%s)", buf_cstr(&named));
     } else {
         found(q, "%s%s%s", changes_data,
@@ -683,7 +683,7 @@ static void ask_second_source(struct question *q)
 
 static void ask_writable(struct question *q)
 {
-    if (!q->s->read_only && !q->in->found[CONDITION_second_source][0]) {
+    if (!q->s->read_only && !q->in->found[CHECK_second_source][0]) {
         found(q, "it is writable beside the source");
     }
 }
@@ -742,11 +742,11 @@ static void ask_events(struct question *q)
 
 /* ---- all conditions ---- */
 
-static void (*const ASK[CONDITION_COUNT])(struct question *q) = {
+static void (*const ASK[CHECK_COUNT])(struct question *q) = {
 #define ASK_SETTING(name)
-#define ASK_ADMIN(name) [CONDITION_##name] = ask_##name,
+#define ASK_ADMIN(name) [CHECK_##name] = ask_##name,
 #define ASK_ROW(name, asked, ...) ASK_##asked(name)
-    CONDITIONS(ASK_ROW)
+    CHECKS(ASK_ROW)
 #undef ASK_ROW
 };
 
@@ -754,25 +754,25 @@ static void (*const ASK[CONDITION_COUNT])(struct question *q) = {
 static void inspect_settings(struct question *q)
 {
     struct run *r = q->r;
-    struct checks checks;
+    struct setting_checks checks;
     char version[32];
     snprintf(version, sizeof version, "%u.%u.%u", q->s->version / 10000, q->s->version / 100 % 100,
              q->s->version % 100);
-    checks_begin(&checks, q->s->flavour == FLAVOUR_MARIADB, version, false, false);
+    setting_checks_begin(&checks, q->s->flavour == FLAVOUR_MARIADB, version, false, false);
     checks.has_gate = q->known.gate;
     checks.only = OF_CANDIDATE;
-    for (const char *sql; run_ok(r) && (sql = checks_query(&checks));) {
+    for (const char *sql; run_ok(r) && (sql = setting_checks_query(&checks));) {
         struct attempt attempt = run_attempt(r);
         bool refused = !server_ask(r, q->s, "%s", sql) && q->s->conn && r->failure.number;
         if (refused) {
             run_recover(r, attempt, NULL);
         }
-        checks_answer(&checks, run_ok(r) && !refused ? 0 : E_PEER, &r->rows);
+        setting_checks_answer(&checks, run_ok(r) && !refused ? 0 : E_PEER, &r->rows);
     }
     for (size_t i = 0; i < checks.n; i++) {
         const struct check_result *c = &checks.results[i];
         q->finding = q->in->found[c->id];
-        if (c->state > CHECK_OK) {
+        if (c->state > GRADE_OK) {
             found(q, "its %s is %s, not %s", c->name, c->value, c->wanted);
         } else if (check_is_missing(c, ~0u)) {
             found(q, "its %s is unknown: %s", c->name, c->value);
@@ -788,17 +788,17 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
     run_read_status_and_gtids(r);
     /* Also for a replica that is no candidate: it may become one when the cause is gone. */
     q.missed = in->as == OF_SOURCE ? MISSING_ROWS_NOTHING : missing_rows_check(r, s);
-    for (size_t id = 0; id < CONDITION_COUNT && run_ok(r); id++) {
-        const struct condition *row = &CONDITION_ROWS[id];
+    for (size_t id = 0; id < CHECK_COUNT && run_ok(r); id++) {
+        const struct check_row *row = &CHECK_ROWS[id];
         /* Nothing else matters for an old source until it has rejoined, unless it is a danger. */
-        bool pointless = in->found[CONDITION_rejoined][0] && !(row->servers & OF_OTHER);
+        bool pointless = in->found[CHECK_rejoined][0] && !(row->servers & OF_OTHER);
         if (!ASK[id] || !(row->servers & in->as) || pointless) {
             continue;
         }
         q.finding = in->found[id];
         struct attempt attempt = run_attempt(r);
         ASK[id](&q);
-        if (!run_ok(r) && r->failure.number && s->conn && row->effect != CONDITION_BLOCKS) {
+        if (!run_ok(r) && r->failure.number && s->conn && row->effect != CHECK_BLOCKS) {
             run_recover(r, attempt, NULL);
         }
     }
@@ -808,12 +808,12 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
     return run_ok(r);
 }
 
-bool inspect_objects(const struct inspection *in, unsigned dangers, enum condition_effect least,
+bool inspect_objects(const struct inspection *in, unsigned dangers, enum check_effect least,
                      struct buf *against)
 {
     size_t before = against->len;
-    for (size_t id = 0; id < CONDITION_COUNT; id++) {
-        if (in->found[id][0] && condition_has(&CONDITION_ROWS[id], dangers, least)) {
+    for (size_t id = 0; id < CHECK_COUNT; id++) {
+        if (in->found[id][0] && check_has(&CHECK_ROWS[id], dangers, least)) {
             buf_printf(against, "%s%s", against->len ? "; " : "", in->found[id]);
         }
     }
@@ -822,9 +822,9 @@ bool inspect_objects(const struct inspection *in, unsigned dangers, enum conditi
 
 void inspect_warn(const struct server *s, const struct inspection *in)
 {
-    for (size_t id = 0; id < CONDITION_COUNT; id++) {
+    for (size_t id = 0; id < CHECK_COUNT; id++) {
         if (in->found[id][0]) {
-            report_warn("%s: %s (%s)", s->name, in->found[id], CONDITION_ROWS[id].why);
+            report_warn("%s: %s (%s)", s->name, in->found[id], CHECK_ROWS[id].why);
         }
     }
 }
@@ -837,10 +837,9 @@ bool inspect_load(struct run *r, uint32_t server_id, struct inspection *in)
     run_sql(r, "SHOW SERVER CONDITIONS");
     for (struct row_reader row = {.rows = &r->rows}; run_ok(r) && row.row < r->rows.nrows;
          row.row++) {
-        const struct condition *condition = condition_find(row_text(&row, "Name"));
+        const struct check_row *condition = check_find(row_text(&row, "Name"));
         if (row_number(&row, "Server_id") == server_id && condition) {
-            snprintf(in->found[condition - CONDITION_ROWS], FINDING_SIZE, "%s",
-                     row_text(&row, "Text"));
+            snprintf(in->found[condition - CHECK_ROWS], FINDING_SIZE, "%s", row_text(&row, "Text"));
         }
         if (row.bad) {
             run_fail_version(r, row.bad);
@@ -853,15 +852,15 @@ bool inspect_store(struct run *r, uint32_t server_id, const struct inspection *i
 {
     struct inspection stored = {.as = in->as};
     inspect_load(r, server_id, &stored);
-    for (size_t id = 0; id < CONDITION_COUNT && run_ok(r); id++) {
+    for (size_t id = 0; id < CHECK_COUNT && run_ok(r); id++) {
         /* The leader has newer answers about the settings of the source. */
-        bool monitored = in->as == OF_SOURCE && CONDITION_ROWS[id].asked == ASKED_SETTING;
+        bool monitored = in->as == OF_SOURCE && CHECK_ROWS[id].asked == ASKED_SETTING;
         const char *text = monitored ? "" : in->found[id];
         /* An unreachable server cannot show whether it was released. So keep the stored condition
          * `released`, which the leader may have set meanwhile. */
-        bool unknown = id == CONDITION_released && in->found[CONDITION_reachable][0];
+        bool unknown = id == CHECK_released && in->found[CHECK_reachable][0];
         if (!unknown && strcmp(text, stored.found[id]) != 0) {
-            LOCAL_STR(words) = mem_printf("CONDITION '%s'", CONDITION_ROWS[id].name);
+            LOCAL_STR(words) = mem_printf("CONDITION '%s'", CHECK_ROWS[id].name);
             known_server_alter_text(r, server_id, words, text);
         }
     }

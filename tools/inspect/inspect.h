@@ -1,10 +1,10 @@
-/* inspect.h: checks the conditions of protocol/admin/conditions.h on one server, with an
+/* inspect.h: checks the conditions of protocol/policy/checks.h on one server, with an
  * administrator's account. Nothing here changes a database server. All functions need
  * run_read_cluster. */
 #ifndef HOLDFAST_TOOLS_INSPECT_INSPECT_H
 #define HOLDFAST_TOOLS_INSPECT_INSPECT_H
 
-#include "protocol/admin/conditions.h"
+#include "protocol/policy/checks.h"
 #include "tools/run/known_servers.h"
 
 enum { FINDING_SIZE = 400 };
@@ -19,14 +19,14 @@ struct inspection {
     bool will_start_read_only; /* the caller is about to arrange that */
 
     /* The finding, as a clause about the server. "": the condition is met, or does not apply. */
-    char found[CONDITION_COUNT][FINDING_SIZE];
+    char found[CHECK_COUNT][FINDING_SIZE];
 };
 
 /* The server must be open (server_open). Fails only if it cannot be asked. */
 bool inspect_server(struct run *r, struct server *s, struct inspection *in);
 /* Appends what was found about the conditions that endanger one of `dangers`, with this effect or a
  * stronger one. False: there is nothing. */
-bool inspect_objects(const struct inspection *in, unsigned dangers, enum condition_effect least,
+bool inspect_objects(const struct inspection *in, unsigned dangers, enum check_effect least,
                      struct buf *against);
 /* Prints a warning for each condition that is not met. */
 void inspect_warn(const struct server *s, const struct inspection *in);

@@ -127,8 +127,7 @@ void release_mark_remove(struct run *r, struct server *source)
     bool marked = release_mark_is_on(r, source);
     for (size_t i = 0; i < r->n_servers; i++) {
         struct inspection stored = {.as = OF_CANDIDATE};
-        if (inspect_load(r, r->servers[i].server_id, &stored) &&
-            stored.found[CONDITION_released][0]) {
+        if (inspect_load(r, r->servers[i].server_id, &stored) && stored.found[CHECK_released][0]) {
             marked = true;
             /* The check would not clear it for a server that is down. */
             known_server_alter(r, r->servers[i].server_id, "CONDITION 'released' ''");

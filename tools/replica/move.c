@@ -20,7 +20,7 @@
  * - One replica is refused. The others are moved all the same. */
 #include "tools/replica/procedures.h"
 
-#include "protocol/admin/conditions.h"
+#include "protocol/policy/checks.h"
 #include "protocol/base/mem.h"
 #include "tools/run/consent.h"
 #include "tools/inspect/inspect.h"

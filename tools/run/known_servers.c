@@ -4,7 +4,7 @@
  * an error, because an empty value would mean "not replaced" or "has not crashed". */
 #include "tools/run/known_servers.h"
 
-#include "protocol/admin/conditions.h"
+#include "protocol/policy/checks.h"
 #include "protocol/base/mem.h"
 
 #include <inttypes.h>
@@ -108,7 +108,7 @@ bool known_server_check_uuid(struct run *r, const struct server *s)
     const struct known_server *twin = known_server_with_same_uuid(r, s);
     if (twin) {
         run_fail(r, "%s has the same server_uuid as %s.\n%s", s->name, twin->address,
-                 CONDITION_ROWS[CONDITION_server_uuid].remedy);
+                 CHECK_ROWS[CHECK_server_uuid].remedy);
     }
     return run_ok(r);
 }

@@ -59,12 +59,12 @@ static void prepare_inspect(struct run *r, struct preparation *p, struct prepare
         run_fail(r, "%s has the same server_id as the source", s->name);
     }
     inspect_server(r, s, in);
-    in->found[CONDITION_plugin][0] = 0;           /* it is about to be installed */
-    in->found[CONDITION_failover_account][0] = 0; /* and a faulty account to be replaced */
-    inspect_objects(in, DANGER_FAILOVER | (p->automatic ? DANGER_TWO_SOURCES : 0), CONDITION_BLOCKS,
+    in->found[CHECK_plugin][0] = 0;           /* it is about to be installed */
+    in->found[CHECK_failover_account][0] = 0; /* and a faulty account to be replaced */
+    inspect_objects(in, DANGER_FAILOVER | (p->automatic ? DANGER_TWO_SOURCES : 0), CHECK_BLOCKS,
                     &against);
-    if (in->found[CONDITION_replicates][0]) {
-        buf_printf(&against, "%s%s", against.len ? "; " : "", in->found[CONDITION_replicates]);
+    if (in->found[CHECK_replicates][0]) {
+        buf_printf(&against, "%s%s", against.len ? "; " : "", in->found[CHECK_replicates]);
     }
     if (against.len) {
         run_fail(r, "%s %s: %s", s->name,

@@ -11,13 +11,13 @@
 #include <stdio.h>
 #include <string.h>
 
-static struct table *checks_table(const struct checks *checks)
+static struct table *checks_table(const struct setting_checks *checks)
 {
     struct table *table = table_of("Name State Value Wanted Statement Run Why");
     for (size_t i = 0; i < checks->n; i++) {
         const struct check_result *c = &checks->results[i];
-        TABLE_ROW(table, c->name, check_state_text(c->state), c->value, c->wanted, c->statement,
-                  c->where, CONDITION_ROWS[c->id].why);
+        TABLE_ROW(table, c->name, check_grade_text(c->state), c->value, c->wanted, c->statement,
+                  c->where, CHECK_ROWS[c->id].why);
     }
     return table;
 }

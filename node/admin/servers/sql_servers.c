@@ -107,7 +107,7 @@ void sql_show_servers(struct sql_call *call)
 }
 
 /* Lists all stored conditions, also those of a server's earlier role: a check has to clear them. */
-void sql_show_conditions(struct sql_call *call)
+void sql_show_checks(struct sql_call *call)
 {
     const struct records *records = &cluster_state(call->control->cluster)->records;
     if (!sql_majority_confirms(call)) {
@@ -115,8 +115,8 @@ void sql_show_conditions(struct sql_call *call)
     }
     struct table *table = table_of("#Server_id Name Text");
     for (size_t i = 0; i < records->n; i++) {
-        const struct record_condition *c = &records->all[i].condition;
-        if (records->all[i].kind == RECORD_CONDITION && c->text[0]) {
+        const struct record_check *c = &records->all[i].check;
+        if (records->all[i].kind == RECORD_CHECK && c->text[0]) {
             TABLE_ROW(table, c->server_id, c->name, c->text);
         }
     }
@@ -184,7 +184,7 @@ enum server_verb {
     VERB_REJOINED,
     VERB_CLEAR_MARKS,
     VERB_CLEAR_CUTS,
-    VERB_CONDITION
+    VERB_CHECK
 };
 
 static const struct field settable[] = {
@@ -202,7 +202,7 @@ struct server_change {
     unsigned set;              /* VERB_SET: a bit for each row of `settable` */
     bool new_data; /* a start: no gate of this server has seen its data directory before */
     bool by_admin;
-    struct record_condition condition;
+    struct record_check check;
     struct entry_source_change cut;
 };
 
@@ -231,10 +231,9 @@ static void note_start(const struct state *state, const struct server_change *ch
 /* Has a check found a restart that no gate has told of, and that may have cost rows? */
 static bool restart_is_in_doubt(const struct state *state, uint32_t server_id)
 {
-    struct unmet_condition unmet;
-    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
-        if (unmet.server.server_id == server_id &&
-            unmet.row == &CONDITION_ROWS[CONDITION_restart]) {
+    struct failed_check failed;
+    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
+        if (failed.server.server_id == server_id && failed.row == &CHECK_ROWS[CHECK_restart]) {
             return true;
         }
     }
@@ -375,9 +374,7 @@ static bool build_server(struct control *control, const void *what, struct reply
                                 &(struct entry_source_change){.verb = SOURCE_CHANGE_CLEAR_CUTS,
                                                               .with.from_id = s->server_id});
         return true;
-    case VERB_CONDITION:
-        record = (struct record){.kind = RECORD_CONDITION, .condition = change->condition};
-        break;
+    case VERB_CHECK: record = (struct record){.kind = RECORD_CHECK, .check = change->check}; break;
     }
     entry_put_record(entry, &record);
     return true;
@@ -405,12 +402,12 @@ static void read_assignment(struct sql_call *call, struct server_change *change)
     }
 }
 
-static void read_condition(struct sql_call *call, struct server_change *change)
+static void read_check(struct sql_call *call, struct server_change *change)
 {
-    struct record_condition *c = &change->condition;
+    struct record_check *c = &change->check;
     c->server_id = change->with.server_id;
     if (sql_read_text(call, "CONDITION", c->name, sizeof c->name) &&
-        sql_read_text(call, "CONDITION", c->text, sizeof c->text) && !condition_find(c->name)) {
+        sql_read_text(call, "CONDITION", c->text, sizeof c->text) && !check_find(c->name)) {
         sql_fail(call, "unknown condition '%s'", c->name);
     }
 }
@@ -460,8 +457,8 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
     } else if (sql_take_word(call, "REJOINED")) {
         change->verb = VERB_REJOINED;
     } else if (sql_need_word(call, "CONDITION")) {
-        change->verb = VERB_CONDITION;
-        read_condition(call, change);
+        change->verb = VERB_CHECK;
+        read_check(call, change);
     }
 }
 

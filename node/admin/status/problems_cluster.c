@@ -260,7 +260,7 @@ static void find_risky_settings(const struct control *control, const char *addre
     for (size_t i = 0; i < report.checks->n; i++) {
         const struct check_result *c = &report.checks->results[i];
         char subject[SOURCE_ADDRESS_SIZE + 64];
-        if (c->state == CHECK_WARN) {
+        if (c->state == GRADE_WARN) {
             snprintf(subject, sizeof subject, "%s %s", address, c->name);
             problem_advise(
                 problem_add(list, PROBLEM_risky_setting, subject,
@@ -268,7 +268,7 @@ static void find_risky_settings(const struct control *control, const char *addre
                 "See why it matters, and the statement that corrects it", "holdfast source check");
         }
     }
-    if (checks_timeout(report.checks, &timeout) && timeout < SHORT_TIMEOUT_S) {
+    if (setting_checks_timeout(report.checks, &timeout) && timeout < SHORT_TIMEOUT_S) {
         problem_advise(
             problem_add(list, PROBLEM_short_timeout, address,
                         "commits go on without protection when no ACK arrives for %" PRIu64 " s",
@@ -308,7 +308,7 @@ static void find_failover_problems(const struct control *control, struct problem
 
 static void find_server_problems(const struct state *state, struct problem_list *list)
 {
-    struct unmet_condition unmet;
+    struct failed_check failed;
     const struct record_server *s;
     for (size_t at = 0; (s = servers_next(state, &at));) {
         if (s->refusal[0] && s->address[0]) {
@@ -322,19 +322,19 @@ static void find_server_problems(const struct state *state, struct problem_list 
                 "holdfast replica add %s --replace --target-user USER", s->address);
         }
     }
-    for (size_t at = 0; servers_next_unmet(state, &at, &unmet);) {
+    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
         char subject[MEMBER_ADDRESS_SIZE + 64];
-        if (unmet.row == &CONDITION_ROWS[CONDITION_second_source]) {
+        if (failed.row == &CHECK_ROWS[CHECK_second_source]) {
             problem_advise(
-                problem_add(list, PROBLEM_second_source, unmet.server.address, "%s: %s",
-                            unmet.server.address, unmet.text),
+                problem_add(list, PROBLEM_second_source, failed.server.address, "%s: %s",
+                            failed.server.address, failed.text),
                 "Run SET GLOBAL read_only = ON there at once. Then list what only that server has",
-                "holdfast source check %s --target-user USER", unmet.server.address);
+                "holdfast source check %s --target-user USER", failed.server.address);
             continue;
         }
-        snprintf(subject, sizeof subject, "%s %s", unmet.server.address, unmet.row->name);
+        snprintf(subject, sizeof subject, "%s %s", failed.server.address, failed.row->name);
         problem_advise(problem_add(list, PROBLEM_server_condition, subject, "%s: %s",
-                                   unmet.server.address, unmet.text),
+                                   failed.server.address, failed.text),
                        "See why it matters and what to do, and check the servers again",
                        "holdfast server check --target-user USER");
     }

@@ -144,25 +144,25 @@ static void put_limits(const struct control *control, struct table *t)
 
 /* ---- the source ---- */
 
-static void put_checks(const struct checks *checks, struct table *t)
+static void put_checks(const struct setting_checks *checks, struct table *t)
 {
     static const struct {
         enum status_variable variable;
-        enum check_state state;
-    } counts[] = {{STATUS_source_checks_critical, CHECK_CRITICAL},
-                  {STATUS_source_checks_warn, CHECK_WARN},
-                  {STATUS_source_checks_unknown, CHECK_UNKNOWN},
-                  {STATUS_source_checks_ok, CHECK_OK}};
+        enum check_grade state;
+    } counts[] = {{STATUS_source_checks_critical, GRADE_CRITICAL},
+                  {STATUS_source_checks_warn, GRADE_WARN},
+                  {STATUS_source_checks_unknown, GRADE_UNKNOWN},
+                  {STATUS_source_checks_ok, GRADE_OK}};
     for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
         put_number_if(t, STATUS_NAMES[counts[i].variable], checks->n,
-                      checks_count(checks, counts[i].state));
+                      setting_checks_count(checks, counts[i].state));
     }
 }
 
 static void put_timeout(const struct status_facts *f, struct table *t)
 {
     uint64_t seconds = 0;
-    bool known = checks_timeout(f->report.checks, &seconds);
+    bool known = setting_checks_timeout(f->report.checks, &seconds);
     if (known && seconds >= UINT32_MAX / 1000) {
         TABLE_ROW(t, NAME(source_timeout), STATUS_TIMEOUT_NEVER);
     } else {

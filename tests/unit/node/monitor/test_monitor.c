@@ -3,7 +3,7 @@
  * the client that asks the source, against a server that answers, hangs, or closes the
  * connection. */
 #include "node/admin/replicas/errant.h"
-#include "protocol/admin/checks.h"
+#include "protocol/policy/setting_checks.h"
 #include "node/source/client.h"
 #include "node/monitor/lag.h"
 #include "node/monitor/loss.h"
@@ -102,23 +102,23 @@ static int read_answer(const char *answer, struct result *r)
     return rv < 0 ? rv : 0;
 }
 
-static void ask_all(struct checks *c, const struct canned_source *source)
+static void ask_all(struct setting_checks *c, const struct canned_source *source)
 {
     struct result r;
     const char *sql;
     unsigned asked = 0;
     result_init(&r, 1 << 20);
-    while ((sql = checks_query(c)) && asked++ < 100) {
+    while ((sql = setting_checks_query(c)) && asked++ < 100) {
         int status = read_answer(answer_to(source, sql), &r);
-        checks_answer(c, status, &r);
+        setting_checks_answer(c, status, &r);
     }
     UNIT_TRUE(asked < 100);
     result_free(&r);
 }
 
-static const struct check_result *find_check(const struct checks *c, const char *name)
+static const struct check_result *find_check(const struct setting_checks *c, const char *name)
 {
-    static const struct check_result none = {.name = "", .where = "", .state = CHECK_UNKNOWN};
+    static const struct check_result none = {.name = "", .where = "", .state = GRADE_UNKNOWN};
     for (size_t i = 0; i < c->n; i++) {
         if (!strcmp(c->results[i].name, name)) {
             return &c->results[i];
@@ -127,12 +127,12 @@ static const struct check_result *find_check(const struct checks *c, const char 
     return &none;
 }
 
-static void expect_check(const struct checks *c, const char *name, enum check_state state,
+static void expect_check(const struct setting_checks *c, const char *name, enum check_grade state,
                          const char *statement)
 {
     const struct check_result *r = find_check(c, name);
     UNIT_STR(r->name, name);
-    UNIT_STR(check_state_text(r->state), check_state_text(state));
+    UNIT_STR(check_grade_text(r->state), check_grade_text(state));
     UNIT_STR(r->statement, statement);
 }
 
@@ -167,16 +167,16 @@ static void a_good_mysql_is_ok(void)
         {"SHOW BINARY LOG STATUS", "b.1\t4\t\t"},
     };
     struct canned_source source = CANNED_SOURCE(answers);
-    struct checks c;
-    checks_begin(&c, false, "9.7.4", true, false);
+    struct setting_checks c;
+    setting_checks_begin(&c, false, "9.7.4", true, false);
     ask_all(&c, &source);
     UNIT_UINT(c.n, 14);
-    UNIT_UINT(checks_count(&c, CHECK_OK), 14);
+    UNIT_UINT(setting_checks_count(&c, GRADE_OK), 14);
     /* our link is not connected, so the one semi-sync client is another replica */
-    checks_begin(&c, false, "9.7.4", false, false);
+    setting_checks_begin(&c, false, "9.7.4", false, false);
     ask_all(&c, &source);
     expect_check(
-        &c, "other_clients", CHECK_CRITICAL,
+        &c, "other_clients", GRADE_CRITICAL,
         "STOP REPLICA IO_THREAD; SET PERSIST rpl_semi_sync_replica_enabled = OFF; START REPLICA IO_THREAD");
     UNIT_STR(find_check(&c, "other_clients")->where,
              "on that other replica, and remove that setting from its configuration file");
@@ -202,34 +202,34 @@ static void everything_wrong_is_seen(void)
         {"SHOW BINARY LOG STATUS", "b.1\t4\tx,y\tz"},
     };
     struct canned_source source = CANNED_SOURCE(answers);
-    struct checks c;
-    checks_begin(&c, false, "8.0.26", true, false);
+    struct setting_checks c;
+    setting_checks_begin(&c, false, "8.0.26", true, false);
     ask_all(&c, &source);
-    expect_check(&c, "semi_sync", CHECK_CRITICAL, "SET PERSIST rpl_semi_sync_source_enabled = ON");
-    expect_check(&c, "wait_point", CHECK_CRITICAL,
+    expect_check(&c, "semi_sync", GRADE_CRITICAL, "SET PERSIST rpl_semi_sync_source_enabled = ON");
+    expect_check(&c, "wait_point", GRADE_CRITICAL,
                  "SET PERSIST rpl_semi_sync_source_wait_point = AFTER_SYNC");
-    expect_check(&c, "timeout", CHECK_WARN, "SET PERSIST rpl_semi_sync_source_timeout = 3600000");
-    expect_check(&c, "wait_without_replica", CHECK_CRITICAL,
+    expect_check(&c, "timeout", GRADE_WARN, "SET PERSIST rpl_semi_sync_source_timeout = 3600000");
+    expect_check(&c, "wait_without_replica", GRADE_CRITICAL,
                  "SET PERSIST rpl_semi_sync_source_wait_no_replica = ON");
     /* two other clients could acknowledge a commit without us */
-    UNIT_STR(check_state_text(find_check(&c, "other_clients")->state), "critical");
+    UNIT_STR(check_grade_text(find_check(&c, "other_clients")->state), "critical");
     UNIT_STR(find_check(&c, "other_clients")->value, "2");
-    expect_check(&c, "sync_binlog", CHECK_CRITICAL, "SET PERSIST sync_binlog = 1");
-    expect_check(&c, "innodb_flush_log_at_trx_commit", CHECK_CRITICAL,
+    expect_check(&c, "sync_binlog", GRADE_CRITICAL, "SET PERSIST sync_binlog = 1");
+    expect_check(&c, "innodb_flush_log_at_trx_commit", GRADE_CRITICAL,
                  "SET PERSIST innodb_flush_log_at_trx_commit = 1");
-    expect_check(&c, "binlog_error_action", CHECK_CRITICAL,
+    expect_check(&c, "binlog_error_action", GRADE_CRITICAL,
                  "SET PERSIST binlog_error_action = ABORT_SERVER");
     expect_check(
-        &c, "gtid_mode", CHECK_WARN,
+        &c, "gtid_mode", GRADE_WARN,
         "SET PERSIST enforce_gtid_consistency = ON; SET PERSIST gtid_mode = OFF_PERMISSIVE; "
         "SET PERSIST gtid_mode = ON_PERMISSIVE; SET PERSIST gtid_mode = ON");
-    expect_check(&c, "binlog_format", CHECK_WARN, "SET PERSIST binlog_format = ROW");
-    expect_check(&c, "retention", CHECK_WARN, "SET PERSIST binlog_expire_logs_seconds = 604800");
-    expect_check(&c, "grants", CHECK_WARN,
+    expect_check(&c, "binlog_format", GRADE_WARN, "SET PERSIST binlog_format = ROW");
+    expect_check(&c, "retention", GRADE_WARN, "SET PERSIST binlog_expire_logs_seconds = 604800");
+    expect_check(&c, "grants", GRADE_WARN,
                  "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `a b`@`%`");
-    expect_check(&c, "filters", CHECK_CRITICAL, "");
+    expect_check(&c, "filters", GRADE_CRITICAL, "");
     UNIT_STR(find_check(&c, "filters")->value, "do x,y, ignore z");
-    UNIT_UINT(checks_count(&c, CHECK_UNKNOWN), 0);
+    UNIT_UINT(setting_checks_count(&c, GRADE_UNKNOWN), 0);
 }
 
 /* Two clusters follow one source, which waits for two ACKs. So each commit needs both clusters. */
@@ -241,10 +241,10 @@ static void two_clusters_are_fine_with_two_acks(void)
         {COUNTERS_QUERY, COUNTERS("source", "2")},
     };
     struct canned_source source = CANNED_SOURCE(answers);
-    struct checks c;
-    checks_begin(&c, false, "9.7.4", true, false);
+    struct setting_checks c;
+    setting_checks_begin(&c, false, "9.7.4", true, false);
     ask_all(&c, &source);
-    expect_check(&c, "other_clients", CHECK_OK, "");
+    expect_check(&c, "other_clients", GRADE_OK, "");
 }
 
 /* After a change of leaders the source still counts connections of ours that have ended. Among them
@@ -259,21 +259,21 @@ static void own_connections_are_nobody_else(void)
         {"SELECT @@GLOBAL.rpl_semi_sync_source_enabled", "1"},
         {COUNTERS_QUERY, COUNTERS("source", "1")}};
     struct canned_source crowd = CANNED_SOURCE(many), alone = CANNED_SOURCE(one);
-    struct checks c, before;
-    checks_begin(&before, false, "9.7.4", true, true);
+    struct setting_checks c, before;
+    setting_checks_begin(&before, false, "9.7.4", true, true);
     ask_all(&before, &alone);
-    expect_check(&before, "other_clients", CHECK_OK, ""); /* the only client is ours */
-    checks_begin(&c, false, "9.7.4", true, true);
+    expect_check(&before, "other_clients", GRADE_OK, ""); /* the only client is ours */
+    setting_checks_begin(&c, false, "9.7.4", true, true);
     ask_all(&c, &crowd);
-    expect_check(&c, "other_clients", CHECK_UNKNOWN, "");
-    checks_keep(&c, &before);
-    expect_check(&c, "other_clients", CHECK_OK, "");
-    checks_begin(&c, false, "9.7.4", true, false);
+    expect_check(&c, "other_clients", GRADE_UNKNOWN, "");
+    setting_checks_keep(&c, &before);
+    expect_check(&c, "other_clients", GRADE_OK, "");
+    setting_checks_begin(&c, false, "9.7.4", true, false);
     ask_all(&c, &crowd);
-    UNIT_STR(check_state_text(find_check(&c, "other_clients")->state), "critical");
+    UNIT_STR(check_grade_text(find_check(&c, "other_clients")->state), "critical");
     UNIT_STR(find_check(&c, "other_clients")->value, "11");
-    checks_keep(&c, &before); /* a new result is not replaced by the old one */
-    UNIT_STR(check_state_text(find_check(&c, "other_clients")->state), "critical");
+    setting_checks_keep(&c, &before); /* a new result is not replaced by the old one */
+    UNIT_STR(check_grade_text(find_check(&c, "other_clients")->state), "critical");
 }
 
 static void an_old_plugin_has_other_names(void)
@@ -285,17 +285,17 @@ static void an_old_plugin_has_other_names(void)
         {"SHOW MASTER STATUS", "b.1\t4\t\t"},
     };
     struct canned_source source = CANNED_SOURCE(answers);
-    struct checks c;
-    checks_begin(&c, false, "5.7.44", true, false);
+    struct setting_checks c;
+    setting_checks_begin(&c, false, "5.7.44", true, false);
     ask_all(&c, &source);
-    expect_check(&c, "semi_sync", CHECK_OK, "");
-    expect_check(&c, "wait_without_replica", CHECK_CRITICAL,
+    expect_check(&c, "semi_sync", GRADE_OK, "");
+    expect_check(&c, "wait_without_replica", GRADE_CRITICAL,
                  "SET GLOBAL rpl_semi_sync_master_wait_no_slave = ON");
-    expect_check(&c, "retention", CHECK_WARN, "SET GLOBAL expire_logs_days = 7");
-    expect_check(&c, "filters", CHECK_OK, "");
-    checks_begin(&c, false, "8.0.35", true, false); /* a newer server with the old plugin */
+    expect_check(&c, "retention", GRADE_WARN, "SET GLOBAL expire_logs_days = 7");
+    expect_check(&c, "filters", GRADE_OK, "");
+    setting_checks_begin(&c, false, "8.0.35", true, false); /* a newer server with the old plugin */
     ask_all(&c, &source);
-    expect_check(&c, "wait_without_replica", CHECK_CRITICAL,
+    expect_check(&c, "wait_without_replica", GRADE_CRITICAL,
                  "SET PERSIST rpl_semi_sync_master_wait_no_slave = ON");
 }
 
@@ -303,16 +303,16 @@ static void no_plugin_has_to_be_installed(void)
 {
     static const struct canned_answer answers[] = {{"SELECT @@GLOBAL.sync_binlog", "1"}};
     struct canned_source source = CANNED_SOURCE(answers);
-    struct checks c;
-    checks_begin(&c, false, "9.7.4", false, false);
+    struct setting_checks c;
+    setting_checks_begin(&c, false, "9.7.4", false, false);
     ask_all(&c, &source);
-    expect_check(&c, "semi_sync", CHECK_CRITICAL,
+    expect_check(&c, "semi_sync", GRADE_CRITICAL,
                  "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'");
     UNIT_STR(find_check(&c, "wait_point")->name, "");
-    expect_check(&c, "sync_binlog", CHECK_OK, "");
-    checks_begin(&c, false, "5.7.44", false, false);
+    expect_check(&c, "sync_binlog", GRADE_OK, "");
+    setting_checks_begin(&c, false, "5.7.44", false, false);
     ask_all(&c, &source);
-    expect_check(&c, "semi_sync", CHECK_CRITICAL,
+    expect_check(&c, "semi_sync", GRADE_CRITICAL,
                  "INSTALL PLUGIN rpl_semi_sync_master SONAME 'semisync_master.so'");
 }
 
@@ -328,26 +328,26 @@ static void mariadb_is_asked_in_its_own_words(void)
         {"SHOW MASTER STATUS", "b.1\t4\t\tjunk"},
     };
     struct canned_source source = CANNED_SOURCE(answers);
-    struct checks c, before;
-    checks_begin(&c, true, "10.11.19-MariaDB", true, false);
+    struct setting_checks c, before;
+    setting_checks_begin(&c, true, "10.11.19-MariaDB", true, false);
     ask_all(&c, &source);
-    expect_check(&c, "wait_point", CHECK_CRITICAL,
+    expect_check(&c, "wait_point", GRADE_CRITICAL,
                  "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC");
     expect_check(
-        &c, "other_clients", CHECK_CRITICAL,
+        &c, "other_clients", GRADE_CRITICAL,
         "STOP SLAVE IO_THREAD; SET GLOBAL rpl_semi_sync_slave_enabled = OFF; START SLAVE IO_THREAD");
-    expect_check(&c, "retention", CHECK_OK, "");
-    expect_check(&c, "grants", CHECK_OK, "");
+    expect_check(&c, "retention", GRADE_OK, "");
+    expect_check(&c, "grants", GRADE_OK, "");
     UNIT_STR(find_check(&c, "filters")->value, "ignore junk");
     UNIT_STR(find_check(&c, "gtid_mode")->name, "");
     UNIT_STR(find_check(&c, "binlog_error_action")->name, "");
     before = c;
-    checks_begin(&c, true, "10.11.19-MariaDB", true, false);
-    while (checks_query(&c)) {
-        checks_answer(&c, E_TIMEOUT, NULL);
+    setting_checks_begin(&c, true, "10.11.19-MariaDB", true, false);
+    while (setting_checks_query(&c)) {
+        setting_checks_answer(&c, E_TIMEOUT, NULL);
     }
-    UNIT_UINT(checks_count(&c, CHECK_UNKNOWN), c.n);
-    checks_keep(&c, &before); /* checks without an answer keep their last result */
+    UNIT_UINT(setting_checks_count(&c, GRADE_UNKNOWN), c.n);
+    setting_checks_keep(&c, &before); /* checks without an answer keep their last result */
     UNIT_STR(find_check(&c, "filters")->value, "ignore junk");
     UNIT_STR(find_check(&c, "wait_point")->value, "AFTER_COMMIT");
 }
@@ -559,11 +559,11 @@ static void the_verdict_says_why(void)
     struct state *state = state_new();
     struct source_status link = {
         .phase = SOURCE_STREAMING, .semi_sync = true, .address = "db1:3306"};
-    struct checks checks = {.n = 1,
-                            .results = {{.id = CONDITION_wait_point,
-                                         .name = "wait_point",
-                                         .state = CHECK_OK,
-                                         .wanted = "AFTER_SYNC"}}};
+    struct setting_checks checks = {.n = 1,
+                                    .results = {{.id = CHECK_wait_point,
+                                                 .name = "wait_point",
+                                                 .state = GRADE_OK,
+                                                 .wanted = "AFTER_SYNC"}}};
     struct monitor_report report = {.checks = &checks, .counters = {.known = true, .on = true}};
     struct verdict_facts facts = {
         .voters = 3, .self = 1, .leader = 1, .state = state, .source = &link, .report = &report};
@@ -576,16 +576,16 @@ static void the_verdict_says_why(void)
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(reason, "the source db1:3306 commits without waiting (its semi-sync status is OFF)");
     report.counters.on = true;
-    checks.results[0].state = CHECK_WARN;
+    checks.results[0].state = GRADE_WARN;
     UNIT_TRUE(verdict(&facts, reason, sizeof reason));
     report.unseen_s = 10;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(reason, "the source's settings cannot be checked any more");
     report.unseen_s = 0;
-    checks.results[0].state = CHECK_UNKNOWN;
+    checks.results[0].state = GRADE_UNKNOWN;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(advice_for(&facts, PROBLEM_settings_unchecked), "holdfast source check");
-    checks.results[0].state = CHECK_CRITICAL;
+    checks.results[0].state = GRADE_CRITICAL;
     snprintf(checks.results[0].value, sizeof checks.results[0].value, "AFTER_COMMIT");
     facts.voters = 1;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
@@ -596,7 +596,7 @@ static void the_verdict_says_why(void)
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(reason, "the source's settings were not checked yet");
     checks.n = 1;
-    checks.results[0].state = CHECK_OK;
+    checks.results[0].state = GRADE_OK;
     link.semi_sync = false;
     link.catching_up = true;
     link.behind = 123;

@@ -1,31 +1,31 @@
-/* checks.h: checks the conditions (conditions.h) that are settings of a server. For each it tells
- * the value, the value that is wanted, and the statement that corrects it.
+/* setting_checks.h: checks the conditions (conditions.h) that are settings of a server. For each it
+ * tells the value, the value that is wanted, and the statement that corrects it.
  *
- * Pure: it makes statements and takes answers. Call checks_begin. Then, as long as checks_query
- * returns a statement, send it and give its answer to checks_answer.
+ * Pure: it makes statements and takes answers. Call setting_checks_begin. Then, as long as
+ * setting_checks_query returns a statement, send it and give its answer to setting_checks_answer.
  *
  * The monitor checks the source with it, and tools/inspect/inspect.c the candidates. Nothing has to
  * be freed. */
-#ifndef HOLDFAST_PROTOCOL_ADMIN_CHECKS_H
-#define HOLDFAST_PROTOCOL_ADMIN_CHECKS_H
+#ifndef HOLDFAST_PROTOCOL_POLICY_SETTING_CHECKS_H
+#define HOLDFAST_PROTOCOL_POLICY_SETTING_CHECKS_H
 
-#include "protocol/admin/conditions.h"
+#include "protocol/policy/checks.h"
 #include "protocol/wire/result.h"
 
-enum check_state {
-    CHECK_UNKNOWN,
-    CHECK_ADVICE, /* nothing is wrong, but another value would help */
-    CHECK_OK,
-    CHECK_WARN,
-    CHECK_CRITICAL /* commits are not protected: one that has returned may be lost */
+enum check_grade {
+    GRADE_UNKNOWN,
+    GRADE_ADVICE, /* nothing is wrong, but another value would help */
+    GRADE_OK,
+    GRADE_WARN,
+    GRADE_CRITICAL /* commits are not protected: one that has returned may be lost */
 };
 
-const char *check_state_text(enum check_state state);
+const char *check_grade_text(enum check_grade state);
 
 struct check_result {
-    enum condition_id id;
+    enum check_id id;
     const char *name;
-    enum check_state state;
+    enum check_grade state;
     char value[160];
     const char *wanted;
     /* SQL that corrects the value; "": none is needed, or none can correct it */
@@ -50,9 +50,9 @@ struct source_counters {
     uint64_t redo_synced;            /* changes whenever more of it is on disk */
 };
 
-enum { CHECKS_MAX = 28 };
+enum { SETTING_CHECKS_MAX = 28 };
 
-struct checks {
+struct setting_checks {
     enum check_dialect dialect;
     bool persists; /* the server knows SET PERSIST */
     /* MariaDB: the server knows the privilege REPLICATION MASTER ADMIN, and the account should have
@@ -68,13 +68,13 @@ struct checks {
     unsigned only; /* check the conditions of these servers: OF_SOURCE unless the caller sets it */
     bool has_gate; /* the server starts through the gate */
 
-    struct check_result results[CHECKS_MAX];
+    struct check_result results[SETTING_CHECKS_MAX];
     size_t n;
     bool read_only;                  /* the server was read-only when the check began */
     struct source_counters counters; /* as they were during the check */
 
-    /* the rest is for checks.c only */
-    size_t at; /* the next row of the table in checks.c */
+    /* the rest is for setting_checks.c only */
+    size_t at; /* the next row of the table in setting_checks.c */
     /* tried_both: both of MySQL's names for the semi-sync variables were tried. no_plugin: the
      * server has no semi-sync. skipped: the previous row was optional, and the server lacks its
      * variable. */
@@ -84,22 +84,22 @@ struct checks {
     char query[256];
 };
 
-void checks_begin(struct checks *c, bool mariadb, const char *version, uint64_t ours,
-                  bool settling);
-const char *checks_query(struct checks *c); /* NULL: all checks are done */
+void setting_checks_begin(struct setting_checks *c, bool mariadb, const char *version,
+                          uint64_t ours, bool settling);
+const char *setting_checks_query(struct setting_checks *c); /* NULL: all checks are done */
 /* `status` is 0, or E_PEER or E_DENIED: the result has the server's error. Any other code: there
  * was no answer, and `result` is NULL. */
-void checks_answer(struct checks *c, int status, const struct result *result);
+void setting_checks_answer(struct setting_checks *c, int status, const struct result *result);
 
 /* Replaces each result that is unknown this time by that of the previous check, `before`. */
-void checks_keep(struct checks *c, const struct checks *before);
+void setting_checks_keep(struct setting_checks *c, const struct setting_checks *before);
 /* Is the result unknown, although a wrong value would block one of `dangers`? */
 bool check_is_missing(const struct check_result *result, unsigned dangers);
-size_t checks_count(const struct checks *c, enum check_state state);
+size_t setting_checks_count(const struct setting_checks *c, enum check_grade state);
 /* The source's semi-sync timeout. False: it is unknown. */
-bool checks_timeout(const struct checks *c, uint64_t *seconds);
+bool setting_checks_timeout(const struct setting_checks *c, uint64_t *seconds);
 /* The lifetime of a password in days, from the text of SHOW CREATE USER. 0: it never expires. */
-unsigned long checks_password_days(const char *create_user, unsigned long by_default);
+unsigned long setting_checks_password_days(const char *create_user, unsigned long by_default);
 
 #define COUNTERS_QUERY \
     "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'Rpl_semi_sync%' OR Variable_name LIKE 'Innodb%lsn%' OR Variable_name LIKE 'Innodb_os_log%fsyncs'"

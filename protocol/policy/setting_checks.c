@@ -1,10 +1,10 @@
-/* checks.c: see checks.h. For each condition that is a setting, a row has the query, the value that
- * is wanted, and how to correct it.
+/* setting_checks.c: see setting_checks.h. For each condition that is a setting, a row has the
+ * query, the value that is wanted, and how to correct it.
  *
  * Failure modes: the server may not know a variable (error 1193). If the row is `optional`, it has
  * no result then; maybe the next row asks for the same thing by another name. If a query is not
  * allowed or not answered, its result is "unknown". */
-#include "protocol/admin/checks.h"
+#include "protocol/policy/setting_checks.h"
 
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
@@ -19,8 +19,8 @@
 
 enum { UNKNOWN_VARIABLE = 1193, PARSE_ERROR = 1064, HOUR_MS = 3600000, DAY_S = 86400 };
 
-struct check_row {
-    enum condition_id id;
+struct setting_row {
+    enum check_id id;
     const char *variable[DIALECTS]; /* queried with SELECT @@GLOBAL; NULL: this dialect has none */
     const char *query[DIALECTS];    /* a statement instead of a variable */
     const char *wanted;
@@ -28,7 +28,7 @@ struct check_row {
     const char *set;                  /* the value for the SET statement; NULL: `wanted` */
     /* Instead of `right` and `set`: judges the answer and completes the result. out->value already
      * has the first value of the answer. */
-    void (*judge)(struct checks *c, const struct check_row *row, const struct result *r,
+    void (*judge)(struct setting_checks *c, const struct setting_row *row, const struct result *r,
                   struct check_result *out);
     bool optional;  /* the row is left out if the server does not know the variable (error 1193) */
     bool instead;   /* a fallback: used only if the optional row before it was left out */
@@ -61,62 +61,61 @@ static bool is_a_day_in_days(const char *v)
     return days == 0.0 || days >= 1.0;
 }
 
-static const char *set_verb(const struct checks *c)
+static const char *set_verb(const struct setting_checks *c)
 {
     return c->persists ? "PERSIST" : "GLOBAL";
 }
 
 /* ---- judges ---- */
 
-static enum check_state state_if_wrong(const struct check_row *row)
+static enum check_grade state_if_wrong(const struct setting_row *row)
 {
-    if (CONDITION_ROWS[row->id].effect == CONDITION_ADVISES) {
-        return CHECK_ADVICE;
+    if (CHECK_ROWS[row->id].effect == CHECK_ADVISES) {
+        return GRADE_ADVICE;
     }
-    return condition_has(&CONDITION_ROWS[row->id], DANGER_COMMITS, CONDITION_BLOCKS)
-               ? CHECK_CRITICAL
-               : CHECK_WARN;
+    return check_has(&CHECK_ROWS[row->id], DANGER_COMMITS, CHECK_BLOCKS) ? GRADE_CRITICAL
+                                                                         : GRADE_WARN;
 }
 
-static void judge_read_only(struct checks *c, const struct check_row *row, const struct result *r,
-                            struct check_result *out)
+static void judge_read_only(struct setting_checks *c, const struct setting_row *row,
+                            const struct result *r, struct check_result *out)
 {
     (void)row, (void)r;
     c->read_only = strcmp(out->value, "0") != 0 && strcasecmp(out->value, "OFF") != 0;
-    out->state = CHECK_OK;
+    out->state = GRADE_OK;
 }
 
-static void judge_persisted(struct checks *c, const struct check_row *row, const struct result *r,
-                            struct check_result *out)
+static void judge_persisted(struct setting_checks *c, const struct setting_row *row,
+                            const struct result *r, struct check_result *out)
 {
     (void)r;
-    out->state = is_on(out->value) || c->has_gate ? CHECK_OK : state_if_wrong(row);
-    if (out->state != CHECK_OK) {
+    out->state = is_on(out->value) || c->has_gate ? GRADE_OK : state_if_wrong(row);
+    if (out->state != GRADE_OK) {
         out->where =
             "install the gate (holdfast server install), or remove persisted_globals_load from the server's configuration and restart it";
     }
 }
 
-static void judge_value(struct checks *c, const struct check_row *row, bool right, const char *set,
-                        struct check_result *out)
+static void judge_value(struct setting_checks *c, const struct setting_row *row, bool right,
+                        const char *set, struct check_result *out)
 {
-    out->state = right ? CHECK_OK : state_if_wrong(row);
+    out->state = right ? GRADE_OK : state_if_wrong(row);
     if (!right) {
         snprintf(out->statement, sizeof out->statement, "SET %s %s = %s", set_verb(c),
                  row->variable[c->dialect], set);
     }
 }
 
-static void judge_variable(struct checks *c, const struct check_row *row, const struct result *r,
-                           struct check_result *out)
+static void judge_variable(struct setting_checks *c, const struct setting_row *row,
+                           const struct result *r, struct check_result *out)
 {
     (void)r;
     bool right = row->right ? row->right(out->value) : !strcasecmp(out->value, row->wanted);
     judge_value(c, row, right, row->set ? row->set : row->wanted, out);
 }
 
-static void judge_timeout(struct checks *c, const struct check_row *row, const struct result *r,
-                          struct check_result *out)
+static void judge_timeout(struct setting_checks *c, const struct setting_row *row,
+                          const struct result *r, struct check_result *out)
 {
     char least[24];
     (void)r;
@@ -124,22 +123,22 @@ static void judge_timeout(struct checks *c, const struct check_row *row, const s
     judge_value(c, row, strtoull(out->value, NULL, 10) >= c->least_ms, least, out);
 }
 
-static void judge_count(struct checks *c, const struct check_row *row, const struct result *r,
-                        struct check_result *out)
+static void judge_count(struct setting_checks *c, const struct setting_row *row,
+                        const struct result *r, struct check_result *out)
 {
     const char *v = result_value(r, 0, 0, NULL);
     (void)row;
     c->acks_wanted = v ? strtoull(v, NULL, 10) : 1;
-    out->state = CHECK_OK; /* the check "other_clients" judges this count */
+    out->state = GRADE_OK; /* the check "other_clients" judges this count */
 }
 
 /* Commits hang if they wait for more ACKs than the cluster and the other replicas send. */
-static void judge_missing_acks(struct checks *c, uint64_t senders)
+static void judge_missing_acks(struct setting_checks *c, uint64_t senders)
 {
     for (size_t i = 0; i < c->n && c->acks_wanted > senders; i++) {
         struct check_result *count = &c->results[i];
-        if (count->id == CONDITION_acks_wanted) {
-            count->state = CHECK_WARN;
+        if (count->id == CHECK_acks_wanted) {
+            count->state = GRADE_WARN;
             snprintf(count->statement, sizeof count->statement,
                      "SET %s rpl_semi_sync_%s_count = %" PRIu64, set_verb(c),
                      c->dialect == DIALECT_SOURCE ? "source_wait_for_replica"
@@ -149,14 +148,14 @@ static void judge_missing_acks(struct checks *c, uint64_t senders)
     }
 }
 
-static void judge_clients(struct checks *c, const struct check_row *row, const struct result *r,
-                          struct check_result *out)
+static void judge_clients(struct setting_checks *c, const struct setting_row *row,
+                          const struct result *r, struct check_result *out)
 {
     counters_read(&c->counters, r);
     uint64_t others = c->counters.clients > c->ours ? c->counters.clients - c->ours : 0;
     judge_missing_acks(c, others + 1);
     bool bad = others && c->acks_wanted <= others;
-    out->state = !bad ? CHECK_OK : c->settling ? CHECK_UNKNOWN : state_if_wrong(row);
+    out->state = !bad ? GRADE_OK : c->settling ? GRADE_UNKNOWN : state_if_wrong(row);
     if (bad && c->settling) {
         snprintf(out->value, sizeof out->value,
                  "unknown yet: the cluster's own closed connections may still be counted");
@@ -174,8 +173,8 @@ static void judge_clients(struct checks *c, const struct check_row *row, const s
              set_verb(c), source ? "replica" : "slave", role);
 }
 
-static void judge_gtid_mode(struct checks *c, const struct check_row *row, const struct result *r,
-                            struct check_result *out)
+static void judge_gtid_mode(struct setting_checks *c, const struct setting_row *row,
+                            const struct result *r, struct check_result *out)
 {
     static const char *const steps[] = {"OFF", "OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"};
     size_t at = 0, len;
@@ -183,8 +182,8 @@ static void judge_gtid_mode(struct checks *c, const struct check_row *row, const
     while (at < 3 && strcmp(steps[at], out->value) != 0) {
         at++;
     }
-    out->state = at == 3 ? CHECK_OK : state_if_wrong(row);
-    if (out->state == CHECK_OK) {
+    out->state = at == 3 ? GRADE_OK : state_if_wrong(row);
+    if (out->state == GRADE_OK) {
         return;
     }
     snprintf(out->statement, sizeof out->statement, "SET %s enforce_gtid_consistency = ON",
@@ -197,18 +196,18 @@ static void judge_gtid_mode(struct checks *c, const struct check_row *row, const
 }
 
 /* Judges the answer of SHOW BINARY LOG STATUS or SHOW MASTER STATUS. */
-static void judge_filters(struct checks *c, const struct check_row *row, const struct result *r,
-                          struct check_result *out)
+static void judge_filters(struct setting_checks *c, const struct setting_row *row,
+                          const struct result *r, struct check_result *out)
 {
     const char *only = result_get(r, 0, "Binlog_Do_DB"),
                *never = result_get(r, 0, "Binlog_Ignore_DB");
     (void)c;
     only = only ? only : "";
     never = never ? never : "";
-    out->state = *only || *never ? state_if_wrong(row) : CHECK_OK;
+    out->state = *only || *never ? state_if_wrong(row) : GRADE_OK;
     snprintf(out->value, sizeof out->value, "%s%s%s%s%s", *only ? "do " : "", only,
              *only && *never ? ", " : "", *never ? "ignore " : "", never);
-    if (out->state != CHECK_OK) {
+    if (out->state != GRADE_OK) {
         out->where =
             "remove binlog-do-db and binlog-ignore-db from the source's configuration, and restart it";
     } else {
@@ -231,8 +230,8 @@ static void account_after(const char *statement, const char *before, char *accou
     snprintf(account, size, "%.*s", (int)n, to);
 }
 
-static void judge_grants(struct checks *c, const struct check_row *row, const struct result *r,
-                         struct check_result *out)
+static void judge_grants(struct setting_checks *c, const struct setting_row *row,
+                         const struct result *r, struct check_result *out)
 {
     bool slave = false, client = false, admin = c->dialect != DIALECT_MARIADB || !c->has_admin;
     char account[256] = "";
@@ -255,13 +254,13 @@ static void judge_grants(struct checks *c, const struct check_row *row, const st
                  strstr(what, "BINLOG MONITOR");
         admin = admin || all || strstr(what, "REPLICATION MASTER ADMIN") || strstr(what, "SUPER");
     }
-    out->state = slave && client && admin ? CHECK_OK : state_if_wrong(row);
+    out->state = slave && client && admin ? GRADE_OK : state_if_wrong(row);
     snprintf(out->value, sizeof out->value, "%s%s%s", slave ? "REPLICATION SLAVE" : "",
              slave && client ? ", " : "",
              client  ? "REPLICATION CLIENT"
              : slave ? ""
                      : "none");
-    if (out->state != CHECK_OK) {
+    if (out->state != GRADE_OK) {
         const char *comma = "";
         size_t n = (size_t)snprintf(out->statement, sizeof out->statement, "GRANT ");
         const char *lacking[] = {slave ? NULL : "REPLICATION SLAVE",
@@ -278,7 +277,7 @@ static void judge_grants(struct checks *c, const struct check_row *row, const st
     }
 }
 
-unsigned long checks_password_days(const char *create_user, unsigned long by_default)
+unsigned long setting_checks_password_days(const char *create_user, unsigned long by_default)
 {
     static const char interval[] = " PASSWORD EXPIRE INTERVAL ";
     const char *own = strstr(create_user, interval);
@@ -287,10 +286,10 @@ unsigned long checks_password_days(const char *create_user, unsigned long by_def
                                                            : by_default;
 }
 
-static void judge_password_days(struct checks *c, const struct check_row *row, unsigned long days,
-                                struct check_result *out)
+static void judge_password_days(struct setting_checks *c, const struct setting_row *row,
+                                unsigned long days, struct check_result *out)
 {
-    out->state = days ? state_if_wrong(row) : CHECK_OK;
+    out->state = days ? state_if_wrong(row) : GRADE_OK;
     if (!days) {
         snprintf(out->value, sizeof out->value, "never");
         return;
@@ -302,11 +301,11 @@ static void judge_password_days(struct checks *c, const struct check_row *row, u
 
 /* Checks whether the password of the cluster's account expires, by the result of SHOW CREATE USER.
  * If that names no lifetime, this check is skipped, and default_password_lifetime decides. */
-static void judge_own_lifetime(struct checks *c, const struct check_row *row,
+static void judge_own_lifetime(struct setting_checks *c, const struct setting_row *row,
                                const struct result *r, struct check_result *out)
 {
     const char *text = result_value(r, 0, 0, NULL);
-    unsigned long days = checks_password_days(text ? text : "", ULONG_MAX);
+    unsigned long days = setting_checks_password_days(text ? text : "", ULONG_MAX);
     account_after(text ? text : "", "CREATE USER ", c->account, sizeof c->account);
     if (days == ULONG_MAX) {
         *out = (struct check_result){.where = ""};
@@ -317,7 +316,7 @@ static void judge_own_lifetime(struct checks *c, const struct check_row *row,
     }
 }
 
-static void judge_default_lifetime(struct checks *c, const struct check_row *row,
+static void judge_default_lifetime(struct setting_checks *c, const struct setting_row *row,
                                    const struct result *r, struct check_result *out)
 {
     (void)r;
@@ -336,138 +335,139 @@ static void judge_default_lifetime(struct checks *c, const struct check_row *row
             "rpl_semi_sync_master_" master \
     }
 
-static const struct check_row check_rows[] = {
+static const struct setting_row setting_rows[] = {
     /* The first row. A procedure switches semi-sync on before it switches read_only off. So in this
      * order a check never sees a writable source without semi-sync that did not exist. */
-    {.id = CONDITION_read_only,
+    {.id = CHECK_read_only,
      .variable = ALL_DIALECTS("read_only"),
      .judge = judge_read_only,
      .wanted = "any",
      .optional = true},
-    {.id = CONDITION_semi_sync,
+    {.id = CHECK_semi_sync,
      .variable = SEMI_SYNC("enabled", "enabled"),
      .right = is_on,
      .wanted = "ON"},
-    {.id = CONDITION_wait_point,
+    {.id = CHECK_wait_point,
      .variable = SEMI_SYNC("wait_point", "wait_point"),
      .wanted = "AFTER_SYNC",
      .semi_sync = true},
-    {.id = CONDITION_timeout,
+    {.id = CHECK_timeout,
      .variable = SEMI_SYNC("timeout", "timeout"),
      .judge = judge_timeout,
      .wanted = "an hour or more (3600000)",
      .semi_sync = true},
-    {.id = CONDITION_wait_without_replica,
+    {.id = CHECK_wait_without_replica,
      .variable = SEMI_SYNC("wait_no_replica", "wait_no_slave"),
      .right = is_on,
      .wanted = "ON",
      .semi_sync = true},
-    {.id = CONDITION_acks_wanted,
+    {.id = CHECK_acks_wanted,
      .variable = {"rpl_semi_sync_source_wait_for_replica_count",
                   "rpl_semi_sync_master_wait_for_slave_count", NULL},
      .judge = judge_count,
      .wanted = "1; with other semi-sync replicas, one more than their number",
      .optional = true,
      .semi_sync = true},
-    {.id = CONDITION_other_clients,
+    {.id = CHECK_other_clients,
      .query = ALL_DIALECTS(COUNTERS_QUERY),
      .judge = judge_clients,
      .wanted = "0, or acks_wanted is higher",
      .semi_sync = true},
-    {.id = CONDITION_sync_binlog, .variable = ALL_DIALECTS("sync_binlog"), .wanted = "1"},
-    {.id = CONDITION_innodb_flush_log_at_trx_commit,
+    {.id = CHECK_sync_binlog, .variable = ALL_DIALECTS("sync_binlog"), .wanted = "1"},
+    {.id = CHECK_innodb_flush_log_at_trx_commit,
      .variable = ALL_DIALECTS("innodb_flush_log_at_trx_commit"),
      .wanted = "1"},
-    {.id = CONDITION_binlog_error_action,
+    {.id = CHECK_binlog_error_action,
      .variable = {"binlog_error_action", "binlog_error_action", NULL},
      .wanted = "ABORT_SERVER",
      .optional = true},
-    {.id = CONDITION_gtid_mode,
+    {.id = CHECK_gtid_mode,
      .variable = {"gtid_mode", "gtid_mode", NULL},
      .judge = judge_gtid_mode,
      .wanted = "ON",
      .optional = true},
-    {.id = CONDITION_binlog_format,
+    {.id = CHECK_binlog_format,
      .variable = ALL_DIALECTS("binlog_format"),
      .wanted = "ROW",
      .optional = true},
-    {.id = CONDITION_binlog_row_image,
+    {.id = CHECK_binlog_row_image,
      .variable = ALL_DIALECTS("binlog_row_image"),
      .wanted = "FULL",
      .optional = true},
-    {.id = CONDITION_binlog_row_value_options,
+    {.id = CHECK_binlog_row_value_options,
      .variable = {"binlog_row_value_options", "binlog_row_value_options", NULL},
      .right = is_empty,
      .wanted = "empty",
      .set = "''",
      .optional = true},
-    {.id = CONDITION_binlog_row_metadata,
+    {.id = CHECK_binlog_row_metadata,
      .variable = ALL_DIALECTS("binlog_row_metadata"),
      .wanted = "FULL",
      .optional = true},
-    {.id = CONDITION_statements_logged,
+    {.id = CHECK_statements_logged,
      .variable = {"binlog_rows_query_log_events", "binlog_rows_query_log_events",
                   "binlog_annotate_row_events"},
      .right = is_on,
      .wanted = "ON",
      .optional = true},
-    {.id = CONDITION_persisted_globals_load,
+    {.id = CHECK_persisted_globals_load,
      .variable = {"persisted_globals_load", "persisted_globals_load", NULL},
      .judge = judge_persisted,
      .wanted = "ON",
      .optional = true},
-    {.id = CONDITION_retention,
+    {.id = CHECK_retention,
      .variable = ALL_DIALECTS("binlog_expire_logs_seconds"),
      .right = is_a_day_in_seconds,
      .wanted = "a day or more (86400), or 0 (never)",
      .set = "604800",
      .optional = true},
-    {.id = CONDITION_retention,
+    {.id = CHECK_retention,
      .variable = ALL_DIALECTS("expire_logs_days"),
      .right = is_a_day_in_days,
      .wanted = "a day or more, or 0 (never)",
      .set = "7",
      .optional = true,
      .instead = true},
-    {.id = CONDITION_grants,
+    {.id = CHECK_grants,
      .query = ALL_DIALECTS("SHOW GRANTS FOR CURRENT_USER"),
      .judge = judge_grants,
      .wanted = "REPLICATION SLAVE, REPLICATION CLIENT; MariaDB: REPLICATION MASTER ADMIN"},
-    {.id = CONDITION_password_expiry,
+    {.id = CHECK_password_expiry,
      .query = ALL_DIALECTS("SHOW CREATE USER CURRENT_USER"),
      .judge = judge_own_lifetime,
      .wanted = "never",
      .optional = true},
-    {.id = CONDITION_password_expiry,
+    {.id = CHECK_password_expiry,
      .variable = ALL_DIALECTS("default_password_lifetime"),
      .judge = judge_default_lifetime,
      .wanted = "never",
      .optional = true,
      .instead = true},
-    {.id = CONDITION_filters,
+    {.id = CHECK_filters,
      .query = {"SHOW BINARY LOG STATUS", NULL, NULL},
      .judge = judge_filters,
      .wanted = "none",
      .optional = true},
     /* The last row, because MariaDB answers it only when no commit waits for an ACK. */
-    {.id = CONDITION_filters,
+    {.id = CHECK_filters,
      .query = ALL_DIALECTS("SHOW MASTER STATUS"),
      .judge = judge_filters,
      .wanted = "none",
      .instead = true},
 };
 
-enum { N_CHECKS = sizeof check_rows / sizeof *check_rows };
+enum { N_CHECKS = sizeof setting_rows / sizeof *setting_rows };
 
-_Static_assert((int)N_CHECKS <= (int)CHECKS_MAX, "each row has room for its result");
+_Static_assert((int)N_CHECKS <= (int)SETTING_CHECKS_MAX, "each row has room for its result");
 
-const char *check_state_text(enum check_state state)
+const char *check_grade_text(enum check_grade state)
 {
     static const char *const texts[] = {"unknown", "advice", "ok", "warn", "critical"};
     return texts[state];
 }
 
-void checks_begin(struct checks *c, bool mariadb, const char *version, uint64_t ours, bool settling)
+void setting_checks_begin(struct setting_checks *c, bool mariadb, const char *version,
+                          uint64_t ours, bool settling)
 {
     char *end;
     unsigned long major = strtoul(version, &end, 10),
@@ -475,28 +475,28 @@ void checks_begin(struct checks *c, bool mariadb, const char *version, uint64_t 
     unsigned long patch = *end == '.' ? strtoul(end + 1, &end, 10) : 0;
     bool has_admin = mariadb && (major > 10 || (major == 10 && minor >= 5));
     bool newer = major > 8 || (major == 8 && (minor > 0 || patch >= 26));
-    *c = (struct checks){.dialect = mariadb ? DIALECT_MARIADB
-                                    : newer ? DIALECT_SOURCE
-                                            : DIALECT_MASTER,
-                         .persists = !mariadb && major >= 8,
-                         .only = OF_SOURCE,
-                         .acks_wanted = 1,
-                         .least_ms = HOUR_MS,
-                         .has_admin = has_admin,
-                         .ours = ours,
-                         .settling = settling};
+    *c = (struct setting_checks){.dialect = mariadb ? DIALECT_MARIADB
+                                            : newer ? DIALECT_SOURCE
+                                                    : DIALECT_MASTER,
+                                 .persists = !mariadb && major >= 8,
+                                 .only = OF_SOURCE,
+                                 .acks_wanted = 1,
+                                 .least_ms = HOUR_MS,
+                                 .has_admin = has_admin,
+                                 .ours = ours,
+                                 .settling = settling};
 }
 
-static const char *check_query_text(const struct checks *c, const struct check_row *row)
+static const char *check_query_text(const struct setting_checks *c, const struct setting_row *row)
 {
     return row->query[c->dialect] ? row->query[c->dialect] : row->variable[c->dialect];
 }
 
-const char *checks_query(struct checks *c)
+const char *setting_checks_query(struct setting_checks *c)
 {
     for (; c->at < N_CHECKS; c->at++) {
-        const struct check_row *row = &check_rows[c->at];
-        if (!check_query_text(c, row) || !(CONDITION_ROWS[row->id].servers & c->only)) {
+        const struct setting_row *row = &setting_rows[c->at];
+        if (!check_query_text(c, row) || !(CHECK_ROWS[row->id].servers & c->only)) {
             c->skipped = true;
         } else if (!(row->instead && !c->skipped) && !(row->semi_sync && c->no_plugin)) {
             break;
@@ -507,14 +507,15 @@ const char *checks_query(struct checks *c)
     if (c->at == N_CHECKS) {
         return NULL;
     }
-    const char *text = check_query_text(c, &check_rows[c->at]);
-    bool variable = !check_rows[c->at].query[c->dialect];
+    const char *text = check_query_text(c, &setting_rows[c->at]);
+    bool variable = !setting_rows[c->at].query[c->dialect];
     snprintf(c->query, sizeof c->query, "%s%s", variable ? "SELECT @@GLOBAL." : "", text);
     return c->query;
 }
 
 /* The server has no semi-sync plugin: says what must be installed first. */
-static void judge_no_plugin(struct checks *c, const struct check_row *row, struct check_result *out)
+static void judge_no_plugin(struct setting_checks *c, const struct setting_row *row,
+                            struct check_result *out)
 {
     c->no_plugin = true;
     out->state = state_if_wrong(row);
@@ -530,9 +531,9 @@ static void judge_no_plugin(struct checks *c, const struct check_row *row, struc
 
 /* Switches between the two MySQL dialects if the server does not know the semi-sync variable. True:
  * send the query again. */
-static bool try_other_dialect(struct checks *c)
+static bool try_other_dialect(struct setting_checks *c)
 {
-    if (check_rows[c->at].id != CONDITION_semi_sync || c->dialect == DIALECT_MARIADB ||
+    if (setting_rows[c->at].id != CHECK_semi_sync || c->dialect == DIALECT_MARIADB ||
         c->tried_both) {
         return false;
     }
@@ -541,16 +542,16 @@ static bool try_other_dialect(struct checks *c)
     return true;
 }
 
-void checks_answer(struct checks *c, int status, const struct result *r)
+void setting_checks_answer(struct setting_checks *c, int status, const struct result *r)
 {
     CHECK(c->at < N_CHECKS);
-    const struct check_row *row = &check_rows[c->at];
+    const struct setting_row *row = &setting_rows[c->at];
     struct check_result *out = &c->results[c->n];
     bool missing = status && r &&
                    (r->code == UNKNOWN_VARIABLE ||
                     (row->query[c->dialect] && r->code == PARSE_ERROR));
     *out = (struct check_result){
-        .id = row->id, .name = CONDITION_ROWS[row->id].name, .wanted = row->wanted, .where = ""};
+        .id = row->id, .name = CHECK_ROWS[row->id].name, .wanted = row->wanted, .where = ""};
     if (missing && try_other_dialect(c)) {
         return;
     }
@@ -560,7 +561,7 @@ void checks_answer(struct checks *c, int status, const struct result *r)
         return;
     }
     c->n++;
-    if (missing && row->id == CONDITION_semi_sync) {
+    if (missing && row->id == CHECK_semi_sync) {
         if (c->tried_both) {
             /* go back to the dialect that fits the server's version */
             c->dialect = c->dialect == DIALECT_SOURCE ? DIALECT_MASTER : DIALECT_SOURCE;
@@ -581,10 +582,10 @@ void checks_answer(struct checks *c, int status, const struct result *r)
     }
 }
 
-void checks_keep(struct checks *c, const struct checks *before)
+void setting_checks_keep(struct setting_checks *c, const struct setting_checks *before)
 {
     for (size_t i = 0; i < c->n; i++) {
-        for (size_t k = 0; c->results[i].state == CHECK_UNKNOWN && k < before->n; k++) {
+        for (size_t k = 0; c->results[i].state == GRADE_UNKNOWN && k < before->n; k++) {
             if (c->results[i].id == before->results[k].id) {
                 c->results[i] = before->results[k];
             }
@@ -592,10 +593,10 @@ void checks_keep(struct checks *c, const struct checks *before)
     }
 }
 
-bool checks_timeout(const struct checks *c, uint64_t *seconds)
+bool setting_checks_timeout(const struct setting_checks *c, uint64_t *seconds)
 {
     for (size_t i = 0; i < c->n; i++) {
-        if (c->results[i].id == CONDITION_timeout && c->results[i].state != CHECK_UNKNOWN) {
+        if (c->results[i].id == CHECK_timeout && c->results[i].state != GRADE_UNKNOWN) {
             *seconds = strtoull(c->results[i].value, NULL, 10) / 1000;
             return true;
         }
@@ -605,11 +606,10 @@ bool checks_timeout(const struct checks *c, uint64_t *seconds)
 
 bool check_is_missing(const struct check_result *r, unsigned dangers)
 {
-    return r->state == CHECK_UNKNOWN &&
-           condition_has(&CONDITION_ROWS[r->id], dangers, CONDITION_BLOCKS);
+    return r->state == GRADE_UNKNOWN && check_has(&CHECK_ROWS[r->id], dangers, CHECK_BLOCKS);
 }
 
-size_t checks_count(const struct checks *c, enum check_state state)
+size_t setting_checks_count(const struct setting_checks *c, enum check_grade state)
 {
     size_t n = 0;
     for (size_t i = 0; i < c->n; i++) {

@@ -1,15 +1,15 @@
-/* conditions.h: the conditions that a database server has to meet, as one table. The verdict, the
+/* checks.h: the conditions that a database server has to meet, as one table. The verdict, the
  * automatic failover and all procedures decide by it, so they cannot disagree.
  *
  * The column `asked` says how a condition is checked:
- * - SETTING: with the statement in protocol/admin/checks.c. That needs only the cluster's own
- *   account, so the leader checks the source all the time.
+ * - SETTING: with the statement in protocol/policy/setting_checks.c. That needs only the cluster's
+ * own account, so the leader checks the source all the time.
  * - ADMIN: by the function ask_NAME in tools/inspect/inspect.c, with an administrator's account.
  * The cluster stores what was found (raft/state/servers.h), so it is known when the server is dead.
  *
  * CONTRIBUTING.md says how to add a condition. */
-#ifndef HOLDFAST_PROTOCOL_ADMIN_CONDITIONS_H
-#define HOLDFAST_PROTOCOL_ADMIN_CONDITIONS_H
+#ifndef HOLDFAST_PROTOCOL_POLICY_CHECKS_H
+#define HOLDFAST_PROTOCOL_POLICY_CHECKS_H
 
 #include <stdbool.h>
 
@@ -22,15 +22,15 @@ enum danger {
     DANGER_UNDO = 16        /* a wrong statement may be hard to find, or impossible to take back */
 };
 
-enum condition_effect {
-    CONDITION_ADVISES, /* only `source check` tells of it; it is no problem */
-    CONDITION_WARNS,
+enum check_effect {
+    CHECK_ADVISES, /* only `source check` tells of it; it is no problem */
+    CHECK_WARNS,
     /* A failover is still tried, but with such a candidate last, and status does not say "ready".
      * A switchover is refused. */
-    CONDITION_DELAYS,
+    CHECK_DELAYS,
     /* Commits: the verdict is "protected: no". Two sources: no automatic failover. Failover: the
      * server is not a candidate. Rewind: it is refused. */
-    CONDITION_BLOCKS
+    CHECK_BLOCKS
 };
 
 /* The servers that have to meet a condition. */
@@ -48,7 +48,7 @@ enum {
 
 /* C(name, asked, servers, dangers, effect, why it matters, remedy). The remedy of a SETTING is a
  * statement, which checks.c makes in the server's dialect. */
-#define CONDITIONS(C) \
+#define CHECKS(C) \
     C(read_only, SETTING, OF_SOURCE, 0, WARNS, "a read-only source commits nothing, so its semi-sync may be off", "") \
     C(semi_sync, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "without it commits do not wait for an ACK", "") \
     C(wait_point, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise other clients see a transaction before it is safe", "") \
@@ -116,27 +116,27 @@ enum {
 /* The finding of the condition `released`. Both a node and a procedure store it. */
 #define RELEASED_FINDING "holdfast source release has run without a majority"
 
-enum condition_id {
-#define CONDITION_ENUM(name, ...) CONDITION_##name,
-    CONDITIONS(CONDITION_ENUM)
-#undef CONDITION_ENUM
-        CONDITION_COUNT
+enum check_id {
+#define CHECK_ENUM(name, ...) CHECK_##name,
+    CHECKS(CHECK_ENUM)
+#undef CHECK_ENUM
+        CHECK_COUNT
 };
 
-struct condition {
+struct check_row {
     const char *name;
     enum { ASKED_SETTING, ASKED_ADMIN } asked;
     unsigned servers; /* OF_SOURCE, ... */
     unsigned dangers; /* enum danger */
-    enum condition_effect effect;
+    enum check_effect effect;
     const char *why, *remedy;
 };
 
-extern const struct condition CONDITION_ROWS[CONDITION_COUNT];
-extern const char *const CONDITION_EFFECT_NAMES[CONDITION_BLOCKS + 1];
+extern const struct check_row CHECK_ROWS[CHECK_COUNT];
+extern const char *const CHECK_EFFECT_NAMES[CHECK_BLOCKS + 1];
 
-const struct condition *condition_find(const char *name); /* NULL: the name is unknown */
+const struct check_row *check_find(const char *name); /* NULL: the name is unknown */
 /* Does the condition endanger one of `dangers`, with this effect or a stronger one? */
-bool condition_has(const struct condition *c, unsigned dangers, enum condition_effect least);
+bool check_has(const struct check_row *c, unsigned dangers, enum check_effect least);
 
 #endif

@@ -1,0 +1,28 @@
+/* checks.c: the rows of checks.h. */
+#include "protocol/policy/checks.h"
+
+#include <string.h>
+
+const struct check_row CHECK_ROWS[CHECK_COUNT] = {
+#define CHECK_ROW(name, asked, servers, dangers, effect, why, remedy) \
+    {#name, ASKED_##asked, servers, dangers, CHECK_##effect, why, remedy},
+    CHECKS(CHECK_ROW)
+#undef CHECK_ROW
+};
+
+const char *const CHECK_EFFECT_NAMES[CHECK_BLOCKS + 1] = {"advises", "warns", "delays", "blocks"};
+
+const struct check_row *check_find(const char *name)
+{
+    for (size_t i = 0; i < CHECK_COUNT; i++) {
+        if (!strcmp(CHECK_ROWS[i].name, name)) {
+            return &CHECK_ROWS[i];
+        }
+    }
+    return NULL;
+}
+
+bool check_has(const struct check_row *c, unsigned dangers, enum check_effect least)
+{
+    return c->dangers & dangers && c->effect >= least;
+}
