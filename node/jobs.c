@@ -1,7 +1,7 @@
 /* jobs.c: starts the programs with which the leader checks and changes the database servers.
  *
  * Happy path: node/failover/job_queue.c names a job. The node runs `holdfast ...` for it, with the
- * account for failovers, just as a person would. When a new source takes writes, the node runs the
+ * failover account, just as a person would. When a new source takes writes, the node runs the
  * operator's hook ([failover] command), and records in the cluster that it has succeeded. The
  * output of both programs goes to the node's log.
  *
@@ -57,13 +57,13 @@ static bool add_login(struct command_line *line, const struct source_settings *l
     if (source_password(login, cluster_seal_key(daemon_cluster(jobs.daemon)), password, NULL)) {
         return false;
     }
-    buf_printf(variable, "HOLDFAST_TARGET_PASSWORD=%s", password);
+    buf_printf(variable, "HOLDFAST_DB_PASSWORD=%s", password);
     explicit_bzero(password, sizeof password);
-    command_line_add(line, "--target-user", login->user);
-    command_line_add(line, "--target-ssl-mode", login->ssl_mode);
-    command_line_add(line, "--target-ssl-ca", login->ssl_ca);
-    command_line_add(line, "--target-ssl-cert", login->ssl_cert);
-    command_line_add(line, "--target-ssl-key", login->ssl_key);
+    command_line_add(line, "--db-user", login->user);
+    command_line_add(line, "--db-ssl-mode", login->ssl_mode);
+    command_line_add(line, "--db-ssl-ca", login->ssl_ca);
+    command_line_add(line, "--db-ssl-cert", login->ssl_cert);
+    command_line_add(line, "--db-ssl-key", login->ssl_key);
     if (login->public_key) {
         line->words[line->n++] = "--get-server-public-key";
     }
@@ -72,13 +72,13 @@ static bool add_login(struct command_line *line, const struct source_settings *l
 
 static bool start_runner(struct child *runner, enum failover_job job, const char *address)
 {
-    const char *const words[][4] = {[JOB_PROMOTE] = {"source", "promote", "--best"},
+    const char *const words[][4] = {[JOB_PROMOTE] = {"failover"},
                                     [JOB_RESUME] = {"source", "resume"},
                                     [JOB_REOPEN] = {"source", "reopen"},
-                                    [JOB_SWITCH] = {"source", "switch", "--best"},
-                                    [JOB_DRY_SWITCH] = {"source", "switch", "--best", "--dry-run"},
+                                    [JOB_SWITCH] = {"switchover"},
+                                    [JOB_DRY_SWITCH] = {"switchover", "--dry-run"},
                                     [JOB_CHECK] = {"server", "check"},
-                                    [JOB_REJOIN] = {"source", "rejoin", address},
+                                    [JOB_REJOIN] = {"replica", "rejoin", address},
                                     [JOB_WATCH_REPLICAS] = {"replica", "watch"}};
     const struct state *state = cluster_state(daemon_cluster(jobs.daemon));
     const struct record_failover_account *account = servers_account(state);

@@ -47,7 +47,7 @@ static bool build_setting(struct control *control, const void *what, struct repl
             0) {
         return reply_fail(
             reply,
-            "failover=auto needs servers that start read-only, or an old source could take writes again. Run: holdfast source prepare --auto HOST...");
+            "failover=auto needs servers that start read-only, or an old source could take writes again. Run: holdfast source manage HOST...");
     }
     entry_put_setting(entry, s->name, s->value);
     return true;

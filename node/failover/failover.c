@@ -51,32 +51,32 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
     const struct state *state = failover_state(f);
     if (!failover_has_account(f) || !failover_has_candidates(f) ||
         !failover_setting_is(f, SETTING_ID_start_read_only, "on")) {
-        return (struct failover_obstacle){
-            "the servers are not prepared", "Name the replicas that may take over",
-            "holdfast source prepare --auto HOST... --target-user USER"};
+        return (struct failover_obstacle){"the servers are not prepared",
+                                          "Name the replicas that may take over",
+                                          "holdfast source manage HOST... --db-user USER"};
     }
     /* A source change that is decided cannot end while its source is dead. A failover replaces it.
      */
     if (source_change_owns_source(state) ||
         (source_change_unfinished(state) && !failover_is_silent(f))) {
         return (struct failover_obstacle){"a source change is in progress",
-                                          "Wait. To see how far it is", "holdfast source changes"};
+                                          "Wait. To see how far it is", "holdfast history"};
     }
     if (!state->source.running) {
         return (struct failover_obstacle){"the cluster does not follow a source",
                                           "Protect the source",
-                                          "holdfast source protect HOST --target-user USER"};
+                                          "holdfast source protect HOST --db-user USER"};
     }
     if (strchr(state->source.host, ',')) {
         return (struct failover_obstacle){"the cluster does not follow exactly one address",
                                           "Protect the source under one address",
-                                          "holdfast source protect HOST --target-user USER"};
+                                          "holdfast source protect HOST --db-user USER"};
     }
     return (struct failover_obstacle){
         failover_fence_fault(f),
         "If the source is alive, see what has to be corrected. If it is gone, only a person can "
         "promote a replica",
-        "holdfast server check --target-user USER"};
+        "holdfast check --db-user USER"};
 }
 
 /* Why would this candidate not take over at once, by the last check? NULL: it would. */
@@ -118,7 +118,7 @@ struct failover_obstacle failover_unready(struct failover *f)
         }
     }
     return (struct failover_obstacle){f->obstacle, "See what speaks against each candidate",
-                                      "holdfast server check --target-user USER"};
+                                      "holdfast check --db-user USER"};
 }
 
 /* ---- the decision ---- */
@@ -197,7 +197,7 @@ void failover_get_report(struct failover *f, struct failover_report *report)
         report->state = FAILOVER_NOT_POSSIBLE;
         reason = f->refusal;
         report->action = "The source is gone. Correct the candidate, or promote another replica";
-        report->command = "holdfast source promote HOST --target-user USER";
+        report->command = "holdfast failover HOST --db-user USER";
     } else {
         report->state = FAILOVER_PROMOTING;
         reason = "the source does not answer a majority";

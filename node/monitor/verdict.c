@@ -19,7 +19,7 @@ enum {
 
 void verdict_advise_protect(struct problem *p, const char *action, const char *address)
 {
-    problem_advise(p, action, "holdfast source protect %s --target-user USER", address);
+    problem_advise(p, action, "holdfast source protect %s --db-user USER", address);
 }
 
 static void advise_password(struct problem *p)
@@ -54,7 +54,7 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
                         "the source %s commits without waiting (its semi-sync status is OFF)",
                         link->address),
             "After a timeout it waits again by itself. See whether semi-sync was switched off, and whether its timeout is too short",
-            "holdfast source check");
+            "holdfast check");
     } else if (link->semi_sync || link->catching_up) {
         return;
     } else if (!counters_on) {
@@ -84,7 +84,7 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
         if (report->error[0] && report->error_code == ER_ACCESS_DENIED) {
             advise_password(p);
         } else {
-            problem_advise(p, "If this lasts, run the checks now", "holdfast source check");
+            problem_advise(p, "If this lasts, run the checks now", "holdfast check");
         }
     }
     for (size_t i = 0; i < checks->n; i++) {
@@ -95,7 +95,7 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
             problem_advise(problem_add(list, PROBLEM_settings_unchecked, link->address,
                                        "the source's %s could not be checked: %s", c->name,
                                        c->value),
-                           "If this lasts, run the checks now", "holdfast source check");
+                           "If this lasts, run the checks now", "holdfast check");
         }
         if (c->state != GRADE_CRITICAL) {
             continue;
@@ -110,9 +110,9 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
                               "the source's %s is %s, not %s", c->name, c->value, c->wanted);
         if (c->id == CHECK_other_clients) {
             problem_advise(p, "Move the source's replicas below the nodes",
-                           "holdfast replica move HOST --target-user USER");
+                           "holdfast replica move HOST --db-user USER");
         } else {
-            problem_advise(p, "Get the statement that corrects it", "holdfast source check");
+            problem_advise(p, "Get the statement that corrects it", "holdfast check");
         }
     }
 }
@@ -141,7 +141,7 @@ static void find_broken_link(struct problem_list *list, const struct source_stat
         problem_advise(p,
                        "Start the source again if its data is intact. If it is lost for good, "
                        "promote a replica",
-                       "holdfast source promote HOST --target-user USER");
+                       "holdfast failover HOST --db-user USER");
     } else if (is_password_expired(code)) {
         verdict_advise_protect(
             p,
@@ -188,12 +188,12 @@ static void find_waiting_commits(struct problem_list *list, const struct verdict
             p,
             "Let them wait: the source is being replaced, so commits that returned there "
             "now would be lost. To see how far the change is",
-            "holdfast source changes");
+            "holdfast history");
     } else {
         /* Not the plain SET GLOBAL: somebody may run it later, when a failover has begun. The
          * command asks the cluster first. */
         problem_advise(p, "Only if they cannot wait, let them continue without protection",
-                       "holdfast source release --target-user USER");
+                       "holdfast source release --db-user USER");
     }
 }
 
@@ -217,7 +217,7 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
             p,
             "Start the nodes that are down, or ask one that this node does not reach. Only if "
             "commits hang and cannot wait, let them continue without protection",
-            "holdfast source release --target-user USER");
+            "holdfast source release --db-user USER");
     } else {
         p = problem_add(list, PROBLEM_no_leader, "cluster", "%s", why);
         p->action = facts->formed ? "Start the nodes that are down"
@@ -244,7 +244,7 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
     } else if (!state->source.running && source_change_owns_source(state)) {
         problem_advise(
             problem_add(list, PROBLEM_source_changing, "cluster", "the source is being changed"),
-            "Wait. To see how far the change is", "holdfast source changes");
+            "Wait. To see how far the change is", "holdfast history");
     } else if (!state->source.running) {
         verdict_advise_protect(
             problem_add(list, PROBLEM_source_stopped, address, "following %s is stopped", address),

@@ -172,14 +172,14 @@ void dump_fail_errant(struct dump *d, const struct gtid_set *gtids)
         }
         fail_with_text(
             d, PLACE_NONE,
-            "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. No other server has it: the slave has diverged due to executing extra erroneous transactions. To see what they contain, run on a node: holdfast source check HOST",
+            "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. No other server has it: the slave has diverged due to executing extra erroneous transactions. To see what they contain, run on a node: holdfast check HOST",
             name);
         return;
     }
     gtid_lacking_print(gtids, d->have, SHOWN, &set);
     fail_with_text(
         d, PLACE_NONE,
-        "%s. They are %s. No other server has them, so this replica would differ from the others for good. To see what they contain, run on a node: holdfast source check HOST.",
+        "%s. They are %s. No other server has them, so this replica would differ from the others for good. To see what they contain, run on a node: holdfast check HOST.",
         source_is_mysql_5(d)
             ? "Slave has more GTIDs than the master has, using the master's SERVER_UUID"
             : "Replica has more GTIDs than the source has, using the source's SERVER_UUID",

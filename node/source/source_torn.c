@@ -22,7 +22,7 @@
 #include <string.h>
 
 #define ADVICE \
-    "The source may have transactions that cannot be replicated. Stop that server, keep its data for comparison, and run: holdfast source promote HOST --force"
+    "The source may have transactions that cannot be replicated. Stop that server, keep its data for comparison, and run: holdfast failover HOST --force"
 
 void source_set_fence(struct source *s, bool (*holds_all_commits)(const void *arg), const void *arg)
 {

@@ -74,7 +74,7 @@
     V(failover, "", true, "state of the automatic failover: off, ready, not possible, waiting or promoting; unknown on a node that does not lead") \
     V(failover_reason, "", true, "why a failover is not possible, or what it waits for") \
     V(gate, "", true, "how many of the known database servers have the gate, and what is weaker without it") \
-    V(failover_user, "", false, "the name of the account for failovers on the database servers") \
+    V(failover_user, "", false, "the name of the failover account on the database servers") \
     V(failover_account, "", false, "does the cluster have an account with which it can change the source?") \
     V(drill, "", false, "the last drill that this node ran: none, running, passed or failed") \
     V(drill_result, "", false, "the last message of that drill") \

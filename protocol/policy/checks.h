@@ -23,7 +23,7 @@ enum danger {
 };
 
 enum check_effect {
-    CHECK_ADVISES, /* only `source check` tells of it; it is no problem */
+    CHECK_ADVISES, /* only `check` tells of it; it is no problem */
     CHECK_WARNS,
     /* A failover is still tried, but with such a candidate last, and status does not say "ready".
      * A switchover is refused. */
@@ -70,19 +70,19 @@ enum {
     C(grants, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the cluster's account needs them to read the binlog, to check the source, and to switch semi-sync on after a restart of MariaDB", "") \
     C(password_expiry, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "once the password of the cluster's account has expired, the next leader cannot log in, and commits hang", "") \
     C(filters, SETTING, OF_BOTH, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "filtered changes are not in the binlog, and so not in the cluster", "") \
-    C(reachable, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the server must answer at its address, and let the account in", "Start the server, or correct the account. If it is gone for good, remove it with holdfast source prepare --remove HOST") \
-    C(rejoined, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "an old source may differ from the new one", "Run holdfast source rejoin HOST; a server with the gate needs no person for that") \
+    C(reachable, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the server must answer at its address, and let the account in", "Start the server, or correct the account. If it is gone for good, remove it with holdfast replica remove HOST") \
+    C(rejoined, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "an old source may differ from the new one", "Run holdfast replica rejoin HOST; a server with the gate needs no person for that") \
     C(server_uuid, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "two servers would give the same GTID to different transactions, and replicas would skip one of them", "Stop the server, delete auto.cnf in its data directory, and start it") \
-    C(waiting_commits, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "their clients would hear OK for transactions that no other server has", "End the server with SIGKILL, and run holdfast source rewind on its machine") \
-    C(replication, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "a candidate must apply everything, at once, over one channel", "Correct its replication; after a filter, also compare it with holdfast source rejoin HOST. Or remove it with holdfast source prepare --remove HOST") \
-    C(skips, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "it may skip or alter a change without an error, and still has its GTID", "Remove that setting, also from its configuration. It may differ already, so compare it with holdfast source rejoin HOST") \
-    C(filtered, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "it has every GTID, but may lack rows, also after the cause is gone", "Remove its own filters and settings that skip changes. Then compare it with holdfast source rejoin HOST, or rebuild it with holdfast replica add --replace HOST") \
-    C(replicates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Start its replication, or run holdfast source rejoin HOST") \
+    C(waiting_commits, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "their clients would hear OK for transactions that no other server has", "End the server with SIGKILL, and run holdfast gate rewind on its machine") \
+    C(replication, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "a candidate must apply everything, at once, over one channel", "Correct its replication; after a filter, also compare it with holdfast replica rejoin HOST. Or remove it with holdfast replica remove HOST") \
+    C(skips, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "it may skip or alter a change without an error, and still has its GTID", "Remove that setting, also from its configuration. It may differ already, so compare it with holdfast replica rejoin HOST") \
+    C(filtered, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "it has every GTID, but may lack rows, also after the cause is gone", "Remove its own filters and settings that skip changes. Then compare it with holdfast replica rejoin HOST, or rebuild it with holdfast replica add --replace HOST") \
+    C(replicates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Start its replication, or run holdfast replica rejoin HOST") \
     C(lag, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "See in SHOW PROCESSLIST there what holds up its replication") \
-    C(errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its tables may differ from the source's", "List the transactions with holdfast source check HOST") \
-    C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, nobody can tell that they change no data", "Run holdfast source fill HOST; with failover=auto the cluster does that") \
+    C(errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its tables may differ from the source's", "List the transactions with holdfast check HOST") \
+    C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, nobody can tell that they change no data", "Run holdfast replica fill HOST; with failover=auto the cluster does that") \
     C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash a MySQL replica may lack rows although its GTIDs are complete", "Set innodb_flush_log_at_trx_commit = 1 there, also in its configuration") \
-    C(restart, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast source rejoin HOST") \
+    C(restart, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast replica rejoin HOST") \
     C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it must be able to serve what it has replicated", "Move its own replicas away, if it has any. Then put log_bin and log_slave_updates into its configuration, and restart it") \
     C(gtid_domain, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "MariaDB's parallel replicas keep no order between domains, so the old source's commits could overwrite the new one's", "Give it the source's gtid_domain_id, also in its configuration (open connections keep the old value)") \
     C(gtid_order, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a replica that lags may seem to have every transaction", "Commit any transaction on the source, so that its GTIDs are higher again. For a deleted domain, first set gtid_domain_id and a higher gtid_seq_no in that session") \
@@ -92,11 +92,11 @@ enum {
     C(semi_sync_clients, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "they would send ACKs in place of the cluster", "Switch semi-sync off on its replicas, or move them below a node with holdfast replica move") \
     C(semi_sync_replica, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, BLOCKS, "it could acknowledge the commits of a source that was replaced", "Move it below a node: holdfast replica move HOST") \
     C(released, ADMIN, OF_BOTH, DANGER_TWO_SOURCES | DANGER_REWIND, BLOCKS, "the source may have commits that the cluster lacks, and may go on committing", "Protect the source again with holdfast source protect HOST") \
-    C(starts_read_only, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "as an old source it would take writes after a restart", "Install the gate with holdfast server install, or run holdfast source prepare --start-read-only HOST") \
+    C(starts_read_only, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "as an old source it would take writes after a restart", "Install the gate with holdfast gate install, or run holdfast source manage --manual HOST") \
     C(administrators, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "read_only does not stop them, so they can write on an old source", "Revoke READ_ONLY ADMIN (older servers: SUPER) from applications. List all people's accounts, also those that are listed already, with holdfast setting set administrators=NAME,...") \
     C(definers, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, BLOCKS, "any client that may call them can write on an old source", "Give them a DEFINER without READ_ONLY ADMIN (older servers: SUPER), or SQL SECURITY INVOKER if their callers have the privileges") \
-    C(second_source, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "whatever clients commit there is missing on the source", "Run SET GLOBAL read_only = ON there at once. Then list its own transactions with holdfast source check HOST") \
-    C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Keep clients away from it, and see holdfast source check HOST") \
+    C(second_source, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "whatever clients commit there is missing on the source", "Run SET GLOBAL read_only = ON there at once. Then list its own transactions with holdfast check HOST") \
+    C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Keep clients away from it, and see holdfast check HOST") \
     C(privileges, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "a statement that is denied during a source change could leave clients without a source", "Grant what is missing") \
     C(failover_account, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "a node may be unable to log in there, to change the source, or to compare a server", "Run holdfast source account; if you have made the account yourself, grant what is missing") \
     C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Let it replicate the cluster's account, or create that account there") \
@@ -105,9 +105,9 @@ enum {
     C(backup_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its replication cannot be stopped meanwhile", "Wait until the backup has ended") \
     C(read_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "as the source it could not commit meanwhile", "Wait until the backup has ended") \
     C(prepared_xa, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, DELAYS, "XA COMMIT succeeds on an old source although it is read-only", "Let the transaction manager commit them or roll them back; XA RECOVER lists them") \
-    C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover takes it last", "Upgrade the other servers, or remove it with holdfast source prepare --remove HOST") \
+    C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover takes it last", "Upgrade the other servers, or remove it with holdfast replica remove HOST") \
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \
-    C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "after a restart it takes no writes until a person allows them", "Run SET PERSIST super_read_only = OFF, read_only = OFF there. Or let the cluster open it after each start: holdfast source prepare --start-read-only") \
+    C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "after a restart it takes no writes until a person allows them", "Run SET PERSIST super_read_only = OFF, read_only = OFF there. Or let the cluster open it after each start: holdfast source manage --manual") \
     C(missing_events, ADMIN, OF_REPLICAS, DANGER_FAILOVER, WARNS, "as the source it would not run them, and as a replica it stops when a new source enables them", "Unless it only lags, run DROP EVENT IF EXISTS and CREATE EVENT for each on the source; all replicas then get them") \
     C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, and nobody has decided that", "Run ALTER EVENT ... ENABLE or DISABLE on the source")
 

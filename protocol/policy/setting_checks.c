@@ -92,7 +92,7 @@ static void judge_persisted(struct setting_checks *c, const struct setting_row *
     out->state = is_on(out->value) || c->has_gate ? GRADE_OK : state_if_wrong(row);
     if (out->state != GRADE_OK) {
         out->where =
-            "install the gate (holdfast server install), or remove persisted_globals_load from the server's configuration and restart it";
+            "install the gate (holdfast gate install), or remove persisted_globals_load from the server's configuration and restart it";
     }
 }
 

@@ -25,7 +25,7 @@ enum server_role servers_role(const struct state *s, uint32_t server_id);
 /* Can `cut` (see struct source_change) be the unacknowledged tail of this replaced server? */
 bool servers_cut_is_plausible(const struct state *s, uint32_t server_id, const char *cut);
 
-/* The account for failovers. NULL: the cluster has none. */
+/* The failover account. NULL: the cluster has none. */
 const struct record_failover_account *servers_account(const struct state *s);
 /* The source's settings with the login of that account. source_password reads its password. */
 struct source_settings servers_login(const struct state *s,

@@ -67,7 +67,7 @@ enum setting_kind {
     X(administrators, SETTING_TEXT, 0, 0, "USER,...", "", \
       "accounts of people on the database servers; only these may have the right to ignore read_only") \
     X(failover, SETTING_CHOICE, 0, 0, "off|auto", "off", \
-      "auto: the cluster promotes the best candidate when the source is gone; begin with holdfast source prepare --auto") \
+      "auto: the cluster promotes the best candidate when the source is gone; begin with holdfast source manage") \
     X(failover_after, SETTING_SECONDS, 3, 86400, NULL, "5", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \

@@ -182,7 +182,7 @@ static const char *source_change_begin_obstacle(const struct state *s,
      * at UNDOING without its old source. So a failover may replace such a source change. */
     if (source_change_owns_source(s) ||
         (source_change_unfinished(s) && with->kind == SOURCE_CHANGE_SWITCH)) {
-        return "another source change is not finished; see holdfast source changes";
+        return "another source change is not finished; see holdfast history";
     }
     return NULL;
 }
@@ -197,16 +197,16 @@ const char *source_change_obstacle(const struct state *s, const struct entry_sou
         return NULL;
     }
     if (!h) {
-        return "unknown change; holdfast source changes lists them";
+        return "unknown change; holdfast history lists them";
     }
     if (e->verb == SOURCE_CHANGE_TOLD || e->verb == SOURCE_CHANGE_CUT) {
         return source_change_is_final(h) ? NULL : "no other server has become the source";
     }
     if (e->verb == SOURCE_CHANGE_STEP && e->with.runner != h->runner) {
-        return "another program has taken this change over; see holdfast source changes";
+        return "another program has taken this change over; see holdfast history";
     }
     if (h != source_change_unfinished(s)) {
-        return "this change has ended; see holdfast source changes";
+        return "this change has ended; see holdfast history";
     }
     if (e->verb == SOURCE_CHANGE_TAKE) {
         return NULL;

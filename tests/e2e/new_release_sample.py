@@ -27,7 +27,7 @@ def test_make_a_sample(world):
     topology.source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); FLUSH BINARY LOGS")
     topology.source.sql("INSERT INTO shop.orders VALUES (1), (2)")
     topology.source.sql("FLUSH BINARY LOGS")
-    topology.ops("switch", topology.heir)
+    topology.ops("switchover", topology.heir)
     topology.update_roles()
     topology.source.sql("INSERT INTO shop.orders VALUES (3), (4), (5)")
     uploads.wait_caught_up()

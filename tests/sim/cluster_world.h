@@ -26,7 +26,7 @@ struct world_options {
     /* what the nodes know about each other's logs survives a restart of all nodes
      * (raft/core/known_logs.h) */
     bool memory;
-    bool source_change; /* cluster_loss.c: the sources change as with holdfast source promote */
+    bool source_change; /* cluster_loss.c: the sources change as with holdfast failover */
     bool sick;          /* cluster_sick.c: slow disks and distance, and limits for the pauses */
     bool archive;       /* cluster_archive.c: purged files are read from an archive */
     bool damage;        /* cluster_damage.c: disks lose data that they had synced */

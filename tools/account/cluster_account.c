@@ -134,7 +134,7 @@ bool cluster_account_check_commits_return(struct run *r, struct server *s)
     if (is_protected) {
         run_explain(
             r,
-            "holdfast status says why. To let the commits go on without protection: holdfast source release --target-user USER");
+            "holdfast status says why. To let the commits go on without protection: holdfast source release --db-user USER");
     } else {
         run_explain(r, "First run there: SET GLOBAL %s_enabled = OFF", s->plugin);
     }

@@ -26,7 +26,7 @@ bool cluster_account_admit_denied(struct run *r, struct server *s, const struct 
 bool cluster_account_complete_grants(struct run *r, struct server *s,
                                      const struct cluster_account *a);
 
-/* ---- also for the account for failovers ---- */
+/* ---- also for the failover account ---- */
 
 enum {
     ACCOUNT_HOSTS_MAX = 16, /* create an account for at most this many hosts */

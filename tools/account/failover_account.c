@@ -238,7 +238,7 @@ static void account_grant(struct run *r, struct server *s, const char *name,
     }
 }
 
-/* Returns the options for CREATE USER. The new account for failovers requires TLS if the previous
+/* Returns the options for CREATE USER. The new failover account requires TLS if the previous
  * one did, or if the account with which the cluster reads the binlog does. */
 static char *account_options(struct run *r, struct server *s, const char *old)
 {
@@ -331,7 +331,7 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
     if (old[0] && all->unreachable.len) {
         run_fail(
             r,
-            "%s\nEvery candidate has to get the new account for failovers, or the cluster could not log in there any more. If one is gone for good: holdfast source prepare --remove HOST",
+            "%s\nEvery candidate has to get the new failover account, or the cluster could not log in there any more. If one is gone for good: holdfast replica remove HOST",
             buf_cstr(&all->unreachable));
     }
     account_find_hosts(r, source, &hosts);
@@ -342,7 +342,7 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
         run_fail(r, "cannot make a password: no random numbers are available");
     }
     run_hold_signals();
-    run_say(r, "Create an account for failovers:");
+    run_say(r, "Create a failover account:");
     for (size_t i = 0; i < hosts.n; i++) {
         LOCAL_STR(name) = account_name(user, hosts.patterns[i]);
         cluster_account_create_user(r, source, "CREATE USER", name, password, options);
@@ -391,7 +391,7 @@ bool failover_account_provide(struct run *r, struct server_list named, bool rene
     } else if (run_ok(r) && !run_try(r, "CHECK FAILOVER ACCOUNT")) {
         run_fail(
             r,
-            "the leader cannot log in to the source with its account for failovers: %s\nCorrect the account %s, or replace it: holdfast source account --renew",
+            "the leader cannot log in to the source with its failover account: %s\nCorrect the account %s, or replace it: holdfast source account --renew",
             r->node->error, old);
     }
     return run_ok(r);
@@ -444,7 +444,7 @@ static void account_remove(struct run *r)
                  "on the source, unless somebody else uses it.",
                  old);
     } else if (!old[0]) {
-        run_done(r, "The cluster has no account for failovers.");
+        run_done(r, "The cluster has no failover account.");
     }
 }
 

@@ -18,8 +18,8 @@ bool failover_account_put_faults(struct run *r, struct server *s, struct buf *fa
 void failover_account_say_left(struct run *r);
 
 struct account_options {
-    bool renew;    /* replace the account for failovers, even if it works */
-    bool existing; /* store the account of --target-user */
+    bool renew;    /* replace the failover account, even if it works */
+    bool existing; /* store the account of --db-user */
     bool remove;
 };
 

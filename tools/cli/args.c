@@ -2,13 +2,14 @@
  *
  * Options may be anywhere, also after the command; "--" ends them. Every argument is copied first.
  * Then the parts that may hold a secret (-pPASSWORD, password=…, a token, the text of `sql`) are
- * overwritten in argv, because `ps` shows it. After `server gate`, "--" begins the database
+ * overwritten in argv, because `ps` shows it. After `gate run`, "--" begins the database
  * server's command, which is left as it is.
  *
  * Failure mode: the command line is wrong: OUTCOME_USAGE, and a message that says what is wrong and
  * what would be right. */
 #include "tools/cli/commands.h"
 #include "node/os/owner.h"
+#include "tools/cli/aliases.h"
 #include "tools/cli/options.h"
 
 #include "build.h"
@@ -145,8 +146,7 @@ static int args_copy(struct cli *cli, int argc, char **argv)
         if (i > CLI_WORDS_MAX * 2) {
             return report_usage("too many arguments");
         }
-        in_gate = in_gate ||
-                  (!in_sql && !strcmp(argv[i], "gate") && !strcmp(argv[i - 1], "server"));
+        in_gate = in_gate || (!in_sql && !strcmp(argv[i], "gate"));
         cli->args[cli->nargs++] = mem_str(argv[i]);
         bool is_sql = strcmp(argv[i], "sql") == 0;
         in_options = in_options && strcmp(argv[i], "--") != 0;
@@ -480,6 +480,7 @@ int args_parse(struct cli *cli, int argc, char **argv)
     cli->port = PORT_CLIENTS;
     cli->node.timeout = TIMEOUT_DEFAULT;
     int rv = args_copy(cli, argc, argv);
+    aliases_apply(cli);
     size_t nargs = cli->nargs;
     const char *format = args_peek(cli, nargs, "--format");
     /* These two decide how an error in any other option is reported. */

@@ -207,13 +207,13 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
 /* clang-format off */
 #define CLI_COMMANDS(X) \
     X(status) X(source_show) X(source_set) X(source_check) X(source_start) X(source_reset) \
-    X(source_changes) X(source_stop) X(source_protect) X(source_release) X(source_examine) \
+    X(history) X(source_stop) X(source_protect) X(source_release) X(source_examine) \
     X(source_account) \
-    X(source_switch) X(source_promote) X(source_resume) X(source_prepare) X(source_drill) \
+    X(switchover) X(failover) X(source_resume) X(source_manage) X(source_unmanage) X(replica_set) X(replica_remove) X(source_drill) \
     X(source_reopen) X(server_list) X(server_trust) X(server_clear) X(server_check) \
-    X(source_rewind) X(source_rejoin) X(source_fill) X(compensate) \
-    X(server_install) X(server_uninstall) X(server_open) X(server_gate) X(server_guard) \
-    X(server_leave) \
+    X(gate_rewind) X(replica_rejoin) X(replica_fill) X(compensate) \
+    X(gate_install) X(gate_uninstall) X(gate_override) X(gate_run) X(gate_guard) \
+    X(gate_leave) \
     X(init) X(join) X(token_create) X(token_list) X(token_revoke) \
     X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
     X(member_demote) X(member_accept_loss) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \

@@ -103,7 +103,7 @@ void cli_check_new_voter(struct cli *cli, const char *id)
     for (double begin = clock_seconds(); clock_seconds() - begin < LOGIN_S; clock_nap()) {
         if (member_cannot_reach_source(cli, id)) {
             report_warn(
-                "node %s cannot log in to the source. If it becomes the leader, commits stop.\nAllow its address on the source now: holdfast source protect HOST --target-user USER",
+                "node %s cannot log in to the source. If it becomes the leader, commits stop.\nAllow its address on the source now: holdfast source protect HOST --db-user USER",
                 id);
             return;
         }

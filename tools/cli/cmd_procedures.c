@@ -31,14 +31,10 @@ static struct server_list procedure_servers(const struct cli *cli)
     return (struct server_list){cli->words, cli->nwords};
 }
 
-static bool procedure_take_candidates(const struct cli *cli, struct run *r,
-                                      struct candidate_options *options)
+static void procedure_take_candidates(const struct cli *cli, struct candidate_options *options)
 {
     options->named = procedure_servers(cli);
-    if (!options->best && cli->nwords != 1) {
-        run_fail_usage(r, "%s: name one server, or give --best", cli->command->name);
-    }
-    return run_ok(r);
+    options->best = cli->nwords != 1;
 }
 
 int cmd_source_protect(struct cli *cli)
@@ -76,21 +72,19 @@ int cmd_server_clear(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_switch(struct cli *cli)
+int cmd_switchover(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    if (procedure_take_candidates(cli, r, &cli->options.switchover)) {
-        switch_source(r, &cli->options.switchover);
-    }
+    procedure_take_candidates(cli, &cli->options.switchover);
+    switch_source(r, &cli->options.switchover);
     return procedure_end(cli, r);
 }
 
-int cmd_source_promote(struct cli *cli)
+int cmd_failover(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    if (procedure_take_candidates(cli, r, &cli->options.promote.candidate)) {
-        promote_replica(r, &cli->options.promote);
-    }
+    procedure_take_candidates(cli, &cli->options.promote.candidate);
+    promote_replica(r, &cli->options.promote);
     return procedure_end(cli, r);
 }
 
@@ -101,24 +95,40 @@ int cmd_source_resume(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_prepare(struct cli *cli)
+int cmd_source_manage(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
+    cli->options.prepare.named = procedure_servers(cli);
+    manage_source(r, &cli->options.prepare);
+    return procedure_end(cli, r);
+}
+
+int cmd_source_unmanage(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    unmanage_source(r);
+    return procedure_end(cli, r);
+}
+
+int cmd_replica_set(struct cli *cli)
+{
     struct prepare_options *options = &cli->options.prepare;
-    options->named = procedure_servers(cli);
-    if (!cli->nwords && (options->remove || !(options->automatic || options->start_read_only))) {
-        run_fail_usage(
-            r,
-            "source prepare: name the servers. To check the present ones: holdfast server check");
-    } else if (options->remove && (options->automatic || options->start_read_only ||
-                                   options->has_priority || options->allow_errant)) {
-        run_fail_usage(
-            r, "source prepare --remove: no other option of this command can be given with it");
-    } else if (options->remove) {
-        remove_candidates(r, options->named);
-    } else {
-        prepare_candidates(r, options);
+    if (options->candidate && options->no_candidate) {
+        return report_usage("replica set: --candidate and --no-candidate exclude each other");
     }
+    if (!options->candidate && !options->no_candidate && !options->has_priority) {
+        return report_usage("replica set: give --candidate, --no-candidate or --priority");
+    }
+    struct run *r = procedure_begin(cli);
+    options->named = procedure_servers(cli);
+    set_candidates(r, options);
+    return procedure_end(cli, r);
+}
+
+int cmd_replica_remove(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    remove_candidates(r, procedure_servers(cli));
     return procedure_end(cli, r);
 }
 
@@ -181,19 +191,19 @@ int cmd_source_drill(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_rewind(struct cli *cli)
+int cmd_gate_rewind(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     if (cli->options.rewind.data_dir) {
         rewind_server(r, &cli->options.rewind);
     } else {
         run_fail_usage(
-            r, "source rewind: name the database server's data directory with --data-dir DIR");
+            r, "gate rewind: name the database server's data directory with --data-dir DIR");
     }
     return procedure_end(cli, r);
 }
 
-int cmd_source_rejoin(struct cli *cli)
+int cmd_replica_rejoin(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.rejoin.named = procedure_servers(cli);
@@ -201,14 +211,14 @@ int cmd_source_rejoin(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_fill(struct cli *cli)
+int cmd_replica_fill(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     fill_source(r, procedure_servers(cli));
     return procedure_end(cli, r);
 }
 
-/* `source check` with a HOST */
+/* `check` with a HOST */
 int cmd_source_examine(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
@@ -250,7 +260,7 @@ static struct local_server *procedure_enter_server(struct cli *cli, struct run *
     return s && local_server_enter(r, s, true) ? s : NULL;
 }
 
-int cmd_server_gate(struct cli *cli)
+int cmd_gate_run(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     struct local_server *s = procedure_find_server(cli, r);
@@ -262,7 +272,7 @@ int cmd_server_gate(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_server_guard(struct cli *cli)
+int cmd_gate_guard(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     struct local_server *s = procedure_enter_server(cli, r);
@@ -272,7 +282,7 @@ int cmd_server_guard(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_server_leave(struct cli *cli)
+int cmd_gate_leave(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     struct local_server *s = procedure_enter_server(cli, r);
@@ -282,7 +292,7 @@ int cmd_server_leave(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_server_open(struct cli *cli)
+int cmd_gate_override(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     struct local_server *s = procedure_enter_server(cli, r);
@@ -295,12 +305,12 @@ int cmd_server_open(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_server_install(struct cli *cli)
+int cmd_gate_install(struct cli *cli)
 {
     struct token token;
     if (cli->dir && cli->options.gate.unit) {
         return report_usage(
-            "server install: --dir is for a machine without systemd, so it excludes --unit");
+            "gate install: --dir is for a machine without systemd, so it excludes --unit");
     }
     int rv = token_read(cli->nwords ? cli->words[0] : NULL, &token);
     if (rv) {
@@ -321,11 +331,11 @@ static void procedure_use_credentials(void *cli, const char *path)
     args_use_file(cli, path);
 }
 
-int cmd_server_uninstall(struct cli *cli)
+int cmd_gate_uninstall(struct cli *cli)
 {
     if (cli->dir) {
         return report_usage(
-            "server uninstall: without systemd, take holdfast server gate out of the command that starts the server, and restart it while the nodes run");
+            "gate uninstall: without systemd, take holdfast gate run out of the command that starts the server, and restart it while the nodes run");
     }
     struct run *r = procedure_begin(cli);
     gate_uninstall(r, &cli->options.gate.server, cli->options.gate.unit, procedure_use_credentials,

@@ -198,7 +198,7 @@ int cmd_source_show(struct cli *cli)
             &cli->out,
             cli->json
                 ? "null\n"
-                : "No source is set. To protect one: holdfast source protect HOST --target-user USER\n");
+                : "No source is set. To protect one: holdfast source protect HOST --db-user USER\n");
     } else if (!rv && cli->json) {
         struct json j = json_begin(&cli->out, '{');
         status_source_json(&j, &status, &replica);
@@ -280,7 +280,7 @@ int cmd_source_check(struct cli *cli)
 
 /* ---- changes ---- */
 
-int cmd_source_changes(struct cli *cli)
+int cmd_history(struct cli *cli)
 {
     enum { FOR_PEOPLE = 9 }; /* columns in the table for people; the later ones are for programs */
     LOCAL_RESULT(r);

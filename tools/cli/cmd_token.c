@@ -48,7 +48,7 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
         buf_printf(&cli->out, "On the other machines run: holdfast join %s %s\n", made->member,
                    made->text);
     } else {
-        buf_printf(&cli->out, "On each database machine run: holdfast server install %s\n",
+        buf_printf(&cli->out, "On each database machine run: holdfast gate install %s\n",
                    made->text);
     }
     buf_printf(&cli->out,

@@ -218,7 +218,7 @@ int cmd_topology(struct cli *cli)
     }
     if (has_unknown) {
         buf_str(&cli->out, "\nA replica's lag is known if holdfast server list has the server, and "
-                           "the cluster has an account for failovers.\n");
+                           "the cluster has a failover account.\n");
     }
     return rv;
 }

@@ -24,25 +24,25 @@ const struct command COMMANDS_TABLE[] = {
      "--all --check", 0, 0, cmd_status, 0},
     {"topology", TASK_WATCH, "the tree of source, nodes and replicas", "[--dsn-table DB.TABLE | --replica-hosts]",
      "draw the source, the nodes and the replicas as a tree",
-     "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the cluster has an account for failovers.\n"
+     "The lag is that of what a replica has applied. It is known for the servers in holdfast server list, if the cluster has a failover account.\n"
      "--dsn-table and --replica-hosts are for tools that wait for replicas. They list only those servers, and none that is delayed on purpose.\n",
      "holdfast topology\nholdfast topology --dsn-table percona.dsns | mysql -h db1\nholdfast -h node1 -u monitor -p --format json topology\n", "", 0, 0,
      cmd_topology, 0},
     {"source show", TASK_WATCH, "show the source; check its settings", "",
      "show the source, and how far the cluster has followed it", "", "holdfast source show\n", "",
      0, 0, cmd_source_show, 0},
-    {"source check", TASK_WATCH, NULL, "[HOST[:PORT] [--target-user USER]]",
+    {"source check", TASK_WATCH, NULL, "[HOST[:PORT] [--db-user USER]]",
      "check the settings of the source, or whether HOST can rejoin as a replica",
      "Asks the source now, even if it is not followed yet. "
      "Each setting is ok, advice (it only limits finding and undoing a mistake), warn, critical (commits are not protected) or unknown. "
      "Below the table are the statements that correct them.\n"
      "\n"
-     "With HOST, for an old source that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), and whether holdfast source rejoin can make it a replica. "
+     "With HOST, for an old source that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), and whether holdfast replica rejoin can make it a replica. "
      "Nothing is changed.\n",
-     "holdfast source check\nholdfast --format json source check\nholdfast source check db1 --target-user ops\n",
+     "holdfast check\nholdfast --format json source check\nholdfast check db1 --db-user ops\n",
      "", 0, 1, cmd_source_check, 0},
     {"source protect", TASK_PROTECT, "switch the protection on or off",
-     "HOST[:PORT] [--give-up-after DURATION] [--target-user USER] [--dry-run] [--yes]",
+     "HOST[:PORT] [--semi-sync-timeout DURATION] [--db-user USER] [--dry-run] [--yes]",
      "protect a source that is in use, without stopping it",
      "Creates an account for the cluster on the source, follows the source, and waits until the cluster has caught up. "
      "Then it switches semi-sync on with a timeout of one second, and checks that commits are acknowledged. "
@@ -52,23 +52,23 @@ const struct command COMMANDS_TABLE[] = {
      "Works with MySQL 5.7 and later and with MariaDB, while clients are writing. "
      "Each statement is printed. After a failure or Ctrl-C the changes are undone.\n"
      "\n"
-     "The account of --target-user must be allowed to create users and to set global variables; on MySQL also to install a plugin.\n"
+     "The account of --db-user must be allowed to create users and to set global variables; on MySQL also to install a plugin.\n"
      "\n"
      "HOST is the source as the nodes reach it. "
      "The cluster's account can be used from the networks of the nodes, or from the host given with --via.\n",
-     "holdfast source protect db1 --target-user root\n"
-     "holdfast source protect db1:3306 --target-user root --dry-run\n"
-     "holdfast source protect db1 --target-user root --give-up-after 60s\n",
+     "holdfast source protect db1 --db-user root\n"
+     "holdfast source protect db1:3306 --db-user root --dry-run\n"
+     "holdfast source protect db1 --db-user root --semi-sync-timeout 60s\n",
      "", 1, 1, cmd_source_protect, 0},
-    {"source release", TASK_PROTECT, NULL, "[HOST[:PORT]] [--target-user USER]",
+    {"source release", TASK_PROTECT, NULL, "[HOST[:PORT]] [--db-user USER]",
      "end the protection: commits no longer wait, and the cluster stops following",
      "Switches semi-sync off on the source, and then stops following it.\n"
      "\n"
-     "Without HOST and --target-user, the cluster's own account switches semi-sync off. "
+     "Without HOST and --db-user, the cluster's own account switches semi-sync off. "
      "On MariaDB it has the privilege; on MySQL only if you granted it SYSTEM_VARIABLES_ADMIN. "
-     "With HOST or --target-user, this command logs in to the source itself, with the account of --target-user. "
+     "With HOST or --db-user, this command logs in to the source itself, with the account of --db-user. "
      "HOST is the source as this machine reaches it; the default is the address that the cluster uses.\n",
-     "holdfast source release\nholdfast source release --target-user root\nholdfast source release db1 --target-user root\n",
+     "holdfast source release\nholdfast source release --db-user root\nholdfast source release db1 --db-user root\n",
      "", 0, 1, cmd_source_release, 0},
     {"source set", TASK_PROTECT, "copy its binlog without protecting it", "KEY=VALUE...",
      "set which source to follow, and how",
@@ -119,79 +119,91 @@ const struct command COMMANDS_TABLE[] = {
      "While a replica still needs a file, the command is refused; --force overrides that. On a terminal the command asks first.\n",
      "holdfast source stop\nholdfast source reset --keep-old 2026-11-before-reset\nholdfast source start\n",
      "", 0, 0, cmd_source_reset, 0},
-    {"source switch", TASK_CHANGE, "switchover: a replica and the source swap",
-     "HOST[:PORT] | --best [HOST[:PORT]...] [--target-user USER] [--dry-run]",
+    {"switchover", TASK_CHANGE, "switchover: a replica and the source swap",
+     "[HOST[:PORT]...] [--db-user USER] [--dry-run]",
      "switchover: make a replica the source, and the source a replica",
      "For a planned change. The command first checks both servers, and changes nothing if something is in the way. "
      "Then it makes the source read-only, waits until HOST has everything, protects HOST and makes it writable. "
      "Clients cannot write for a fraction of a second. Replicas below the nodes go on by themselves.\n"
      "\n"
      "Until HOST is about to take writes, a failure or Ctrl-C undoes the change.\n",
-     "holdfast source switch db2 --target-user ops --dry-run\nholdfast source switch db2 --target-user ops\n",
-     "", 0, 16, cmd_source_switch, 0},
-    {"source promote", TASK_CHANGE, "failover: a replica replaces a lost source",
-     "HOST[:PORT] | --best [HOST[:PORT]...] [--target-user USER] [--dry-run]",
+     "holdfast switchover db2 --db-user ops --dry-run\nholdfast switchover db2 --db-user ops\n",
+     "", 0, 16, cmd_switchover, 0},
+    {"failover", TASK_CHANGE, "failover: a replica replaces a lost source",
+     "[HOST[:PORT]...] [--db-user USER] [--dry-run]",
      "failover: make a replica the source, after the source was lost",
      "HOST first gets what it lacks from a node. Then a majority of the nodes agrees where the old source's binlog ends. From then on no node acknowledges it. "
      "HOST is protected, and becomes writable.\n"
      "\n"
      "--best compares the servers that are named, or else those of holdfast source prepare. If one fails, the next is taken.\n"
      "\n"
-     "Unless the old source has the gate, do not start it before holdfast source rewind.\n",
-     "holdfast source promote db2 --target-user ops\nholdfast source promote --best db2 db3 --target-user ops\n",
-     "", 0, 16, cmd_source_promote, 0},
-    {"source prepare", TASK_CHANGE, "set up automatic failover, and rehearse it",
-     "[HOST[:PORT]...] [--auto] [--priority N] [--remove] [--target-user USER] [--dry-run]",
-     "check replicas that may become the source, and add them to the candidates",
-     "Creates the account for failovers (holdfast source account), and installs the semi-sync plugin where it is missing. The servers and the present source are added to the candidates, from which --best and the automatic failover choose. "
-     "Of equally fit candidates, the one with the highest priority is taken, and then the one with the least lag. --remove makes the cluster forget servers.\n"
+     "Unless the old source has the gate, do not start it before holdfast gate rewind.\n",
+     "holdfast failover db2 --db-user ops\nholdfast failover db2 db3 --db-user ops\n",
+     "", 0, 16, cmd_failover, 0},
+    {"source manage", TASK_PROTECT, "enter or leave managed mode, with automatic failover",
+     "[HOST[:PORT]...] [--manual] [--waive CHECK,...] [--db-user USER] [--dry-run]",
+     "enter managed mode: switchover, automatic failover, rewind and rejoin",
+     "Name the source and the replicas that may replace it. The source may be omitted if the cluster already follows it. "
+     "The command first lists everything that is in the way, with the fix, and changes nothing until that list is empty.\n"
      "\n"
-     "With --start-read-only all candidates start read-only from then on, and the leader makes the source writable after a restart.\n"
+     "It then protects the source, moves the replicas to the nodes, makes them candidates, and creates the failover account. "
+     "Finally it prints the command that installs the gate on each database host. No server is restarted, and the command can be repeated.\n",
+     "holdfast source manage db1 db2 --db-user ops --dry-run\nholdfast source manage db1 db2 --db-user ops\n",
+     "", 0, 15, cmd_source_manage, 0},
+    {"source unmanage", TASK_PROTECT, NULL, "[--dry-run]", "return from managed mode to protected mode",
+     "Commits stay protected. Automatic failover ends, and the server profile no longer applies. No database server is changed.\n",
+     "holdfast source unmanage\n", "", 0, 0, cmd_source_unmanage, 0},
+    {"replica set", TASK_PROTECT, "choose the candidates; forget a replica",
+     "HOST[:PORT]... [--candidate | --no-candidate] [--priority N] [--db-user USER] [--dry-run]",
+     "allow or forbid the promotion of replicas, or set their priority",
+     "A switchover or failover without a host chooses among the candidates. Of equally fit candidates, it takes the one with the highest priority, and then the one with the least lag.\n"
      "\n"
-     "--auto does that too, and sets failover=auto: the cluster promotes the best candidate when the source is gone.\n",
-     "holdfast source prepare db2 db3 --target-user ops\nholdfast source prepare --auto db2 db3 --target-user ops\n"
-     "holdfast source prepare db2 --priority 10 --target-user ops\nholdfast source prepare --remove db3\n",
-     "", 0, 15, cmd_source_prepare, 0},
+     "--candidate checks the replica first, installs its semi-sync plugin, and creates the failover account if there is none. In managed mode the replica must meet the server profile.\n",
+     "holdfast replica set db3 --candidate --db-user ops\nholdfast replica set db2 --priority 10\n",
+     "", 1, 15, cmd_replica_set, 0},
+    {"replica remove", TASK_PROTECT, NULL, "HOST[:PORT]... [--dry-run]", "make the cluster forget replicas",
+     "The replica itself is not changed, and does not have to be running.\n",
+     "holdfast replica remove db3\n", "", 1, 15, cmd_replica_remove, 0},
     {"source drill", TASK_CHANGE, NULL, "[--dry-run] [--yes]",
      "rehearse an automatic failover",
      "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the source, and runs the hook of [failover]. "
-     "The old source is not killed: it hands over as in holdfast source switch.\n",
-     "holdfast source drill --dry-run\nholdfast source drill\n", "", 0, 0, cmd_source_drill, 0},
-    {"source account", TASK_CHANGE, NULL, "[--renew | --existing | --remove] [--target-user USER] [--dry-run]",
+     "The old source is not killed: it hands over as in holdfast switchover.\n",
+     "holdfast switchover --drill --dry-run\nholdfast switchover --drill\n", "", 0, 0, cmd_source_drill, 0},
+    {"source account", TASK_CHANGE, NULL, "[--renew | --existing | --remove] [--db-user USER] [--dry-run]",
      "create or replace the account with which the nodes change the servers",
      "holdfast source prepare does this too. The account is created on the source, with a random password, and replicated from there. "
      "The cluster stores the password encrypted, and no node has to be restarted.\n"
      "\n"
      "A working account is kept. One that lacks a privilege, or the network of a new node, is replaced by one with another name. "
      "--renew does that to change the password. The old account works until every candidate has the new one.\n",
-     "holdfast source account --renew --target-user ops\nholdfast source account --existing --target-user failover\n",
+     "holdfast source account --renew --db-user ops\nholdfast source account --existing --db-user failover\n",
      "", 0, 0, cmd_source_account, 0},
-    {"source changes", TASK_CHANGE, "list source changes; finish an interrupted one", "",
+    {"history", TASK_CHANGE, "list source changes; finish an interrupted one", "",
      "list the switchovers and failovers",
      "For each change: how far it came, where the old source's binlog ends, and which transactions a rewind has cut.\n",
-     "holdfast source changes\n", "", 0, 0, cmd_source_changes, 0},
-    {"source resume", TASK_CHANGE, NULL, "[--target-user USER]",
+     "holdfast history\n", "", 0, 0, cmd_history, 0},
+    {"source resume", TASK_CHANGE, NULL, "[--db-user USER]",
      "finish or undo a source change whose command has died",
      "A switchover is undone if the new source cannot have taken writes yet. Every other change is finished. "
-     "With an account for failovers, the leader does this by itself after five seconds.\n",
-     "holdfast source resume --target-user ops\n", "", 0, 0, cmd_source_resume, 0},
-    {"source reopen", TASK_CHANGE, NULL, "[--target-user USER]",
+     "With a failover account, the leader does this by itself after five seconds.\n",
+     "holdfast source resume --db-user ops\n", "", 0, 0, cmd_source_resume, 0},
+    {"source reopen", TASK_CHANGE, NULL, "[--db-user USER]",
      "protect a restarted source again, and let clients write there",
      "For a source that has started read-only, or without semi-sync. The command acts once for each start of the server, and only if a majority says that it is still the source. "
-     "With an account for failovers, the leader does this by itself.\n",
-     "holdfast source reopen --target-user ops\n", "", 0, 0, cmd_source_reopen, 0},
-    {"source rewind", TASK_BRING_BACK, "cut a crashed source's unacknowledged tail",
+     "With a failover account, the leader does this by itself.\n",
+     "holdfast source reopen --db-user ops\n", "", 0, 0, cmd_source_reopen, 0},
+    {"gate rewind", TASK_BRING_BACK, "cut a crashed source's unacknowledged tail",
      "--data-dir DIR [--server-config FILE] [--dry-run]",
      "cut what was never acknowledged from the binlog of a crashed source",
-     "Run it on the machine of the old source, as root or as the server's user, after holdfast source promote and before the server is started again. "
+     "Run it on the machine of the old source, as root or as the server's user, after holdfast failover and before the server is started again. "
      "At its next start the server rolls the cut transactions back, so it does not have to be rebuilt. "
      "They are listed, and saved beside the binlog.\n"
      "\n"
      "The command refuses if one of them may have been committed, or would not be rolled back.\n",
-     "holdfast -h node1,node2 -u admin -p source rewind --data-dir /var/lib/mysql\n", "", 0, 0,
-     cmd_source_rewind, 0},
-    {"source rejoin", TASK_BRING_BACK, "bring an old source back; end errant GTIDs",
-     "HOST[:PORT] [REPLICA[:PORT]...] [--target-user USER] [--dry-run]",
+     "holdfast -h node1,node2 -u admin -p gate rewind --data-dir /var/lib/mysql\n", "", 0, 0,
+     cmd_gate_rewind, 0},
+    {"replica rejoin", TASK_BRING_BACK, "bring an old source back; end errant GTIDs",
+     "HOST[:PORT] [REPLICA[:PORT]...] [--db-user USER] [--dry-run]",
      "make an old source, or one of its replicas, a replica of a node",
      "HOST is refused if it has transactions that the cluster lacks and that change data. Otherwise it becomes read-only, gets an account on the nodes, and catches up.\n"
      "\n"
@@ -201,24 +213,24 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Each REPLICA was connected to HOST directly; the default is the servers of holdfast source prepare. "
      "If one of them has read a transaction that was cut, its replication is stopped.\n",
-     "holdfast source rejoin db1 --target-user ops\n", "", 1, 16, cmd_source_rejoin, 0},
-    {"source fill", TASK_BRING_BACK, NULL,
-     "HOST[:PORT]... [--target-user USER] [--dry-run]", "commit empty transactions on the source for a replica's harmless errant GTIDs",
+     "holdfast replica rejoin db1 --db-user ops\n", "", 1, 16, cmd_replica_rejoin, 0},
+    {"replica fill", TASK_BRING_BACK, NULL,
+     "HOST[:PORT]... [--db-user USER] [--dry-run]", "commit empty transactions on the source for a replica's harmless errant GTIDs",
      "Reads the transactions that each HOST has and the source lacks. "
      "If all are FLUSH, ANALYZE TABLE or empty, it commits an empty transaction with each of their GTIDs on the source. "
      "If one changes data, or its binlog is purged, nothing is changed.\n"
      "\n"
      "Only MySQL needs this.\n",
-     "holdfast source fill db2 db3 --target-user ops\n", "", 1, 16, cmd_source_fill, 0},
+     "holdfast replica fill db2 db3 --db-user ops\n", "", 1, 16, cmd_replica_fill, 0},
     {"server list", TASK_CHANGE, "list the servers; check them for a failover", "",
      "list the database servers that the cluster knows",
      "A server is known by its server_id, since it was protected or prepared, or since its gate has asked.\n",
      "holdfast server list\n", "", 0, 0, cmd_server_list, 0},
-    {"server check", TASK_CHANGE, NULL, "[--target-user USER]",
+    {"server check", TASK_CHANGE, NULL, "[--db-user USER]",
      "check all known servers for what would endanger a failover",
      "For each condition that a server does not meet, the command says why it matters and what to do. "
-     "The cluster stores the result, and status shows it. With an account for failovers, the leader does this every five seconds.\n",
-     "holdfast server check --target-user ops\n", "", 0, 0, cmd_server_check, 0},
+     "The cluster stores the result, and status shows it. With a failover account, the leader does this every five seconds.\n",
+     "holdfast check --db-user ops\n", "", 0, 0, cmd_server_check, 0},
     {"server trust", TASK_CHANGE, NULL, "HOST[:PORT] [FINGERPRINT]",
      "accept the new key of a database server",
      "The cluster pins the key of a MySQL server at the first login, and sends no password to any other key. "
@@ -232,9 +244,9 @@ const struct command COMMANDS_TABLE[] = {
     {"server clear", TASK_CHANGE, NULL, "SERVER_ID [--dry-run] [--accept-data-loss REASON]",
      "remove the marks that the cluster has stored for a server",
      "Marks keep a server from being promoted: it was filtered, refused or has crashed, it failed a check, or a rewind has cut its transactions. "
-     "Use this command only if a mark is wrong. holdfast source rejoin is the safe way, because it compares the data first.\n",
+     "Use this command only if a mark is wrong. holdfast replica rejoin is the safe way, because it compares the data first.\n",
      "holdfast server clear 7 --dry-run\n", "", 1, 1, cmd_server_clear, 0},
-    {"server install", TASK_BRING_BACK, "the gate: rewind and rejoin without a person",
+    {"gate install", TASK_BRING_BACK, "the gate: rewind and rejoin without a person",
      "[TOKEN] [--server-config FILE] [--unit NAME | --dir DIR] [--dry-run]",
      "put the gate into the systemd unit of the database server on this machine",
      "From then on the server asks the cluster before each start, and tells it before each stop. "
@@ -245,15 +257,15 @@ const struct command COMMANDS_TABLE[] = {
      "TOKEN comes from holdfast source prepare, or from holdfast token create --for gate; without it, the command reads one from standard input. "
      "Running it again costs no further use of the token.\n"
      "\n"
-     "Without systemd, --dir DIR only writes the files for holdfast server gate below DIR.\n",
-     "holdfast server install TOKEN --dry-run\nholdfast server install TOKEN\n",
-     "", 0, 1, cmd_server_install, COMMAND_NO_NODE},
-    {"server uninstall", TASK_BRING_BACK, NULL, "[--server-config FILE] [--unit NAME] [--dry-run]",
+     "Without systemd, --dir DIR only writes the files for holdfast gate run below DIR.\n",
+     "holdfast gate install TOKEN --dry-run\nholdfast gate install TOKEN\n",
+     "", 0, 1, cmd_gate_install, COMMAND_NO_NODE},
+    {"gate uninstall", TASK_BRING_BACK, NULL, "[--server-config FILE] [--unit NAME] [--dry-run]",
      "remove the gate from a systemd unit",
      "Without options it removes every gate of this machine. No node has to answer. "
      "A running server stays as it is.\n",
-     "holdfast server uninstall\n", "", 0, 0, cmd_server_uninstall, COMMAND_NODE_OPTIONAL},
-    {"server open", TASK_BRING_BACK, NULL, "[--server-config FILE] [--writable --accept-data-loss REASON]",
+     "holdfast gate uninstall\n", "", 0, 0, cmd_gate_uninstall, COMMAND_NODE_OPTIONAL},
+    {"gate override", TASK_BRING_BACK, NULL, "[--server-config FILE] [--writable --accept-data-loss REASON]",
      "open the database server on this machine without any node",
      "For the case that no majority of the nodes answers. "
      "A running server is opened for reading. A waiting gate starts the server, and so do later ones, until a majority answers again.\n"
@@ -262,8 +274,8 @@ const struct command COMMANDS_TABLE[] = {
      "Use it on one server only. It is refused if a majority says that this server is not the source.\n"
      "\n"
      "After a refused rewind, the command lets the server start once without a rewind, closed to ordinary accounts.\n",
-     "holdfast server open\nholdfast server open --writable --accept-data-loss 'all nodes are lost'\n", "", 0, 0, cmd_server_open, COMMAND_NODE_OPTIONAL},
-    {"server gate", TASK_BRING_BACK, "run a server behind the gate, without systemd",
+     "holdfast gate override\nholdfast gate override --writable --accept-data-loss 'all nodes are lost'\n", "", 0, 0, cmd_gate_override, COMMAND_NODE_OPTIONAL},
+    {"gate run", TASK_BRING_BACK, "run a server behind the gate, without systemd",
      "[--server-config FILE] [-- COMMAND...]",
      "ask the cluster how the database server on this machine may start",
      "Rewinds the server if it was replaced as the source, and writes its init file. "
@@ -271,18 +283,18 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Without a majority, only a crashed server whose binlog ends with its own transactions waits. Any other starts read-only after 3 seconds, or after 20 if its binlog ends with its own transactions.\n"
      "\n"
-     "With COMMAND, the gate also runs the server and the guard, does holdfast server leave at SIGTERM, and ends as the server ends. "
-     "That is for containers; under systemd use holdfast server install. "
+     "With COMMAND, the gate also runs the server and the guard, does holdfast gate leave at SIGTERM, and ends as the server ends. "
+     "That is for containers; under systemd use holdfast gate install. "
      "The account on the nodes is gate_N with the role gate, where N is the server_id.\n",
-     "holdfast --defaults-file /etc/holdfast/gate.cnf server gate -- mysqld --user=mysql\n", "", 0,
-     0, cmd_server_gate, COMMAND_NODE_OPTIONAL},
+     "holdfast --defaults-file /etc/holdfast/gate.cnf gate run -- mysqld --user=mysql\n", "", 0,
+     0, cmd_gate_run, COMMAND_NODE_OPTIONAL},
     {"compensate", TASK_BRING_BACK, "only let a replica catch up from a node",
-     "HOST[:PORT]... [--target-user USER] [--dry-run] [--wait DURATION] [--yes]",
+     "HOST[:PORT]... [--db-user USER] [--dry-run] [--wait DURATION] [--yes]",
      "bring a server the transactions that it lacks and the cluster has",
      "Shows which transactions the server lacks, and which ones the cluster does not hold. "
      "Then the server replicates from a member of the cluster, with the replication account that it already uses: host and port change, and it replicates by GTID from then on. "
      "When the server lacks nothing, its replication is stopped, and both sides are compared again. "
-     "The server does not become the source; the commands for that are printed. holdfast source promote does all of this in one step.\n"
+     "The server does not become the source; the commands for that are printed. holdfast failover does all of this in one step.\n"
      "\n"
      "If the server has transactions of its own, every replica runs them once it is the source. "
      "The command warns of them, and asks before it continues.\n"
@@ -290,13 +302,13 @@ const struct command COMMANDS_TABLE[] = {
      "With several servers, the command only ranks them by what they lack, those with transactions of their own last. "
      "Nothing is changed.\n"
      "\n"
-     "The account of --target-user needs SUPER; or REPLICATION_SLAVE_ADMIN and REPLICATION CLIENT (MySQL), REPLICATION SLAVE ADMIN and REPLICA MONITOR (MariaDB).\n"
+     "The account of --db-user needs SUPER; or REPLICATION_SLAVE_ADMIN and REPLICATION CLIENT (MySQL), REPLICATION SLAVE ADMIN and REPLICA MONITOR (MariaDB).\n"
      "\n"
      "The server reaches the member at the address given with --via, or else with -h. "
      "Exit status 0: the server lacks nothing (with --dry-run: the statements are printed).\n",
-     "holdfast -h node1 -u admin -p compensate db2 db3 --target-user ops\n"
-     "holdfast -h node1 -u admin -p compensate db2 --target-user ops --dry-run\n"
-     "holdfast compensate db2:3306 --via node1:3307 --target-user ops --target-password-file /root/ops-password\n",
+     "holdfast -h node1 -u admin -p compensate db2 db3 --db-user ops\n"
+     "holdfast -h node1 -u admin -p compensate db2 --db-user ops --dry-run\n"
+     "holdfast compensate db2:3306 --via node1:3307 --db-user ops --db-password-file /root/ops-password\n",
      "", 1, 16, cmd_compensate, 0},
     {"init", TASK_MACHINE, "make a new cluster, with a first node here", "--name NAME --address HOST[:PORT] [--site SITE] [--dry-run]",
      "make a new cluster, with its first node on this machine",
@@ -428,23 +440,23 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast replica list\nholdfast -h node1 -u monitor -p replica list --format json\n", "", 0,
      0, cmd_replica_list, 0},
     {"replica move", TASK_PROTECT, "put replicas below the nodes; build one",
-     "HOST[:PORT]... [--to-source] [--target-user USER] [--dry-run]", "put existing replicas below the nodes, or back below the source",
+     "HOST[:PORT]... [--to-source] [--db-user USER] [--dry-run]", "put existing replicas below the nodes, or back below the source",
      "Each HOST gets a node, and an account of its own on the nodes. Its side of semi-sync is switched off, and it reads by GTID from then on. "
      "Its delay, its filters and the settings of its applier stay; so does an applier that is stopped. The command waits until HOST replicates.\n"
      "\n"
      "HOST is refused if the nodes cannot give it every transaction that it needs. If it cannot reach its node, it goes back to where it was. "
      "An interrupted command can be repeated.\n",
-     "holdfast replica move db2 db3 db4 --target-user ops\nholdfast replica move db2 --to-source --target-user ops\n",
+     "holdfast replica move db2 db3 db4 --db-user ops\nholdfast replica move db2 --to-source --db-user ops\n",
      "", 1, 16, cmd_replica_move, 0},
-    {"replica add", TASK_PROTECT, NULL, "HOST[:PORT] [--from DONOR[:PORT]] [--replace] [--target-user USER] [--dry-run]",
+    {"replica add", TASK_PROTECT, NULL, "HOST[:PORT] [--from DONOR[:PORT]] [--replace] [--db-user USER] [--dry-run]",
      "make an empty server a replica, or rebuild one that has diverged",
      "Copies DONOR to HOST, puts HOST below a node, and compares all its tables with the source's. "
      "MySQL 8.0.17 and later use CLONE, which restarts HOST. Other servers are copied as SQL statements, through this machine.\n"
      "\n"
-     "The account of --target-user must exist on HOST too, with the same password and all privileges. HOST gets the accounts of DONOR in place of its own.\n"
+     "The account of --db-user must exist on HOST too, with the same password and all privileges. HOST gets the accounts of DONOR in place of its own.\n"
      "\n"
      "--replace names the data on HOST, and asks before it is destroyed. The source is never replaced. An interrupted command can be repeated.\n",
-     "holdfast replica add db5 --target-user ops\nholdfast replica add db1 --replace --from db3 --target-user ops\n",
+     "holdfast replica add db5 --db-user ops\nholdfast replica add db1 --replace --from db3 --db-user ops\n",
      "", 1, 1, cmd_replica_add, 0},
     {"log find", TASK_BINLOG, "find transactions, and print their rows",
      "[--since TIME] [--until TIME] [--table TABLES] [--kind KINDS] [--min-rows N] [--text TEXT] [--key COLUMN=VALUE]",
@@ -466,7 +478,7 @@ const struct command COMMANDS_TABLE[] = {
      "--key alone searches the whole binlog. "
      "--follow goes on as commits come: from now, from TIME, or from the first of GTIDS.\n"
      "\n"
-     "Unless the source has binlog_row_metadata=FULL, it is asked for the names: through the node, or with --target-user directly. "
+     "Unless the source has binlog_row_metadata=FULL, it is asked for the names: through the node, or with --db-user directly. "
      "If DDL has changed the table since, the columns are numbered instead: @1, @2. "
      "The account on the node needs the role replica or admin.\n",
      "holdfast log show 0-1-9041\nholdfast log show --table shop.orders --key id=42 --since 7d\nholdfast log show --table 'shop.*' --follow --format json\n",
@@ -513,7 +525,7 @@ const struct command COMMANDS_TABLE[] = {
      "holdfast log verify\nholdfast --timeout 600 log verify --rate 50 --rebuild\n", "", 0, 0,
      cmd_log_verify, 0},
     {"undo", TASK_BINLOG, "take a wrong transaction back",
-     "GTIDS... [--table TABLES] [--skip-conflicts] [--apply | --sql] [--target-user USER]",
+     "GTIDS... [--table TABLES] [--skip-conflicts] [--apply | --sql] [--db-user USER]",
      "take committed transactions back on the source",
      "Says which rows it would restore, and what stands in the way. "
      "With --apply it asks, locks the rows on the source, compares them again, and restores them in one transaction, which can be undone too.\n"
@@ -525,10 +537,10 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "GTIDS are GTIDs, a MySQL set (uuid:5-9), a MariaDB range (0-1-5..9), or - for the output of holdfast log find. "
      "The command can be repeated: rows that have their old values are done.\n",
-     "holdfast undo 0-1-9041 --target-user ops\nholdfast undo 0-1-9041 --target-user ops --apply\nholdfast undo 0-1-9041 --table shop.orders --sql >undo.sql\n",
+     "holdfast undo 0-1-9041 --db-user ops\nholdfast undo 0-1-9041 --db-user ops --apply\nholdfast undo 0-1-9041 --table shop.orders --sql >undo.sql\n",
      "", 1, CLI_WORDS_MAX, cmd_undo, COMMAND_READS_GTIDS},
     {"restore", TASK_BINLOG, "bring a backup forward to any second",
-     "HOST[:PORT] --until TIME | --until-gtid GTID | --before-gtid GTID [--from URL] [--target-user USER] [--dry-run]",
+     "HOST[:PORT] --until TIME | --until-gtid GTID | --before-gtid GTID [--from URL] [--db-user USER] [--dry-run]",
      "bring a spare server from a backup to a point in time",
      "HOST is a spare server with a base backup of any kind. "
      "The command reads the binlog from that backup up to the point, and shows the transactions around it. "
@@ -541,10 +553,10 @@ const struct command COMMANDS_TABLE[] = {
      "With --from no node is needed: the binlog comes from that archive, through a temporary holdfastd on this machine. "
      "Without a point, all that the archive has is restored.\n"
      "\n"
-     "The account of --target-user must be allowed to control replication, to set global variables, and to flush logs (RELOAD).\n",
-     "holdfast restore db4 --until 14:03:10 --target-user ops --dry-run\n"
-     "holdfast restore db4 --before-gtid 0-1-9041 --target-user ops\n"
-     "holdfast restore db4 --from s3://backups/shop --target-user ops\n",
+     "The account of --db-user must be allowed to control replication, to set global variables, and to flush logs (RELOAD).\n",
+     "holdfast restore db4 --until 14:03:10 --db-user ops --dry-run\n"
+     "holdfast restore db4 --before-gtid 0-1-9041 --db-user ops\n"
+     "holdfast restore db4 --from s3://backups/shop --db-user ops\n",
      "", 1, 1, cmd_restore, 0},
     {"gtid show", TASK_BINLOG, "the GTIDs that the cluster holds", "",
      "show the GTIDs that the cluster holds", "", "holdfast gtid show\n", "", 0, 0, cmd_gtid_show, 0},
@@ -553,7 +565,7 @@ const struct command COMMANDS_TABLE[] = {
      "SET is @@gtid_executed of a MySQL server, or @@gtid_binlog_state of a MariaDB server.\n"
      "\n"
      "A server that lacks transactions can get them from a node (holdfast compensate). "
-     "A server that has transactions which the cluster lacks can still become the source, but the nodes may refuse it as a replica; holdfast source check HOST says whether they do.\n",
+     "A server that has transactions which the cluster lacks can still become the source, but the nodes may refuse it as a replica; holdfast check HOST says whether they do.\n",
      "holdfast gtid missing 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120\nholdfast gtid missing 0-1-4711\n",
      "", 1, 1, cmd_gtid_missing, 0},
     {"gtid wait", TASK_BINLOG, NULL, "SET [--timeout DURATION]",
@@ -683,23 +695,23 @@ const struct command COMMANDS_TABLE[] = {
      "bash zsh", 1, 1, cmd_completion, COMMAND_NO_NODE},
 
     /* ---- internal commands ---- */
-    {"server guard", TASK_OTHER, NULL, "[--server-config FILE]",
+    {"gate guard", TASK_OTHER, NULL, "[--server-config FILE]",
      "kill the database server on this machine if it was replaced as the source",
      "Asks the cluster twice a second, until it is stopped. "
      "A source that was replaced while it was cut off gets SIGKILL, so that the gate can rewind it.\n",
-     "holdfast --defaults-file /etc/holdfast/gate.cnf server guard\n", "", 0, 0, cmd_server_guard, COMMAND_NODE_OPTIONAL | COMMAND_INTERNAL},
-    {"server leave", TASK_OTHER, NULL, "[--server-config FILE]",
+     "holdfast --defaults-file /etc/holdfast/gate.cnf gate guard\n", "", 0, 0, cmd_gate_guard, COMMAND_NODE_OPTIONAL | COMMAND_INTERNAL},
+    {"gate leave", TASK_OTHER, NULL, "[--server-config FILE]",
      "prepare an orderly stop of the database server on this machine",
      "If the server is the source and failover is auto, the cluster makes a switchover first. "
      "A server that stays the source is made read-only. "
      "If that fails, it gets SIGKILL, because SIGTERM would answer its waiting commits with OK. "
      "The command takes at most about twelve seconds.\n",
-     "holdfast --defaults-file /etc/holdfast/gate.cnf server leave\n", "", 0, 0, cmd_server_leave, COMMAND_NODE_OPTIONAL | COMMAND_INTERNAL},
+     "holdfast --defaults-file /etc/holdfast/gate.cnf gate leave\n", "", 0, 0, cmd_gate_leave, COMMAND_NODE_OPTIONAL | COMMAND_INTERNAL},
     {"replica watch", TASK_OTHER, NULL, "",
      "measure the lag of the known replicas, and move those of a dead node",
-     "With an account for failovers, every node runs this command by itself. It tells its node every second what each replica has applied. "
+     "With a failover account, every node runs this command by itself. It tells its node every second what each replica has applied. "
      "On the leader it also moves replicas whose node is gone, repairs replication after a power cut, and keeps MySQL's list of the nodes current. It runs until it gets a signal.\n",
-     "holdfast replica watch --target-user ops\n", "", 0, 0, cmd_replica_watch, COMMAND_INTERNAL},
+     "holdfast replica watch --db-user ops\n", "", 0, 0, cmd_replica_watch, COMMAND_INTERNAL},
     {"archive push", TASK_OTHER, NULL, "--data-dir DIR",
      "upload for one member; each node runs this by itself", "",
      "holdfast archive push --data-dir /var/lib/holdfast\n", "", 0, 0, cmd_archive_push, COMMAND_INTERNAL},

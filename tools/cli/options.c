@@ -222,31 +222,32 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define TLS_MODE(member) option_set_tls_mode, offsetof(struct cli, member)
 
 #define USER_ADD_SET "user add, user set"
-#define SWITCH "source switch"
-#define PROMOTE "source promote"
-#define PREPARE "source prepare"
+#define SWITCH "switchover"
+#define PROMOTE "failover"
+#define PREPARE "source manage, replica set"
 #define ACCOUNT "source account"
-#define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", source rejoin, replica move, replica add"
+#define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", replica rejoin, replica move, replica add"
 #define LOGS_IN_TO_SERVER \
-    "log find, log show, undo, restore, compensate, source check, source fill, source protect, source release, source resume, source reopen, server check, replica watch, " ACCOUNT \
+    "log find, log show, undo, restore, compensate, source check, replica fill, source protect, source release, source resume, source reopen, server check, replica watch, " ACCOUNT \
     ", " CHANGES_ROLES
 #define RUN_BY_NODES \
-    "source resume, source reopen, source rejoin, server check, replica watch, " SWITCH ", " PROMOTE
-#define INSTALLS "server install, server uninstall"
-#define ON_SERVER_MACHINE INSTALLS ", server open, server gate, server guard, server leave"
+    "source resume, source reopen, replica rejoin, server check, replica watch, " SWITCH \
+    ", " PROMOTE
+#define INSTALLS "gate install, gate uninstall"
+#define ON_SERVER_MACHINE INSTALLS ", gate override, gate run, gate guard, gate leave"
 #define READS_ARCHIVE "archive list, archive verify, archive fetch, restore"
 #define ARCHIVE_ACCESS "archive set, archive pull, " READS_ARCHIVE
 #define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
 #define HAS_DRY_RUN \
-    "compensate, source fill, source protect, source release, source rewind, source drill, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, member accept-loss, server clear, " CHANGES_ROLES \
+    "compensate, replica fill, source protect, source release, gate rewind, source drill, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, member accept-loss, source unmanage, replica remove, server clear, " CHANGES_ROLES \
     ", " ACCOUNT ", " MEMBER_CHANGES ", " INSTALLS
 #define ASKS_FOR_FACTS \
-    "compensate, source check, source fill, source protect, source release, restore, " CHANGES_ROLES
+    "compensate, source check, replica fill, source protect, source release, restore, " CHANGES_ROLES
 #define MAY_LOSE_DATA \
-    "compensate, source protect, source release, server open, server clear, source rejoin, replica move, replica add, " SWITCH \
+    "compensate, source protect, source release, gate override, server clear, replica rejoin, replica move, replica add, " SWITCH \
     ", " PROMOTE
 #define ASKS \
-    "compensate, source check, source fill, source protect, source release, source stop, source reset, source drill, server open, log purge, undo, restore, archive off, archive forget, recover, member accept-loss, " CHANGES_ROLES
+    "compensate, source check, replica fill, source protect, source release, source stop, source reset, source drill, gate override, log purge, undo, restore, archive off, archive forget, recover, member accept-loss, " CHANGES_ROLES
 
 const struct option_row OPTIONS[] = {
     {'h', "host", "HOST[:PORT],...", "nodes to try in this order; the first that answers is used",
@@ -348,13 +349,13 @@ const struct option_row OPTIONS[] = {
      SECONDS(options.run.wait)},
     {0, "wait", "DURATION", "timeout for each candidate to get a new account (1m)",
      PREPARE ", " ACCOUNT, "", SECONDS(options.run.wait)},
-    {0, "wait", "DURATION", "timeout for catching up (1h)", "source rejoin", "",
+    {0, "wait", "DURATION", "timeout for catching up (1h)", "replica rejoin", "",
      SECONDS(options.run.wait)},
     {0, "wait", "DURATION", "timeout for each replica to connect (15s)", "replica move", "",
      SECONDS(options.run.wait)},
     {0, "wait", "DURATION", "timeout for the restart after CLONE, and for catching up (1h)",
      "replica add", "", SECONDS(options.run.wait)},
-    {0, "wait", "DURATION", "timeout for reading the binlog of each HOST (10m)", "source fill", "",
+    {0, "wait", "DURATION", "timeout for reading the binlog of each HOST (10m)", "replica fill", "",
      SECONDS(options.run.wait)},
     {0, "wait", "DURATION", "timeout of the change (none; a minute for a node that does not join)",
      MEMBER_CHANGES, "", SECONDS(options.member.wait)},
@@ -362,57 +363,55 @@ const struct option_row OPTIONS[] = {
      FLAG(options.member.no_wait)},
     {0, "standby", NULL, "keep it a standby: it has all data, and does not count for the majority",
      "member add", "", FLAG(options.member.standby)},
-    {0, "give-up-after", "DURATION",
+    {0, "semi-sync-timeout", "DURATION",
      "semi-sync timeout: let commits return without an ACK after that time, or never (default: the time that was given last, or never)",
      "source protect", "never", option_set_give_up_after, 0},
     {0, "data-dir", "DIR", "data directory of the remaining node", "recover", "",
      TEXT(options.recover.data_dir)},
-    {0, "data-dir", "DIR", "data directory of the database server", "source rewind", "",
+    {0, "data-dir", "DIR", "data directory of the database server", "gate rewind", "",
      TEXT(options.rewind.data_dir)},
     {0, "server-config", "FILE", "its configuration file (/etc/my.cnf, /etc/mysql/my.cnf)",
-     "source rewind", "", TEXT(options.rewind.server_config)},
+     "gate rewind", "", TEXT(options.rewind.server_config)},
     {0, "server-config", "FILE",
      "configuration file of the database server (/etc/my.cnf, /etc/mysql/my.cnf)",
      ON_SERVER_MACHINE, "", TEXT(options.gate.server.server_config)},
     {0, "data-dir", "DIR", "its data directory (the one of that file)", ON_SERVER_MACHINE, "",
      TEXT(options.gate.server.data_dir)},
     {0, "unit", "NAME", "its systemd unit", INSTALLS, "", TEXT(options.gate.unit)},
-    {0, "target-user", "USER", "account on the database server (root)", "server install", "",
+    {0, "db-user", "USER", "account on the database server (root)", "gate install", "",
      TEXT(options.run.user)},
-    {0, "target-password-file", "FILE",
-     "its password is the first line of FILE; otherwise HOLDFAST_TARGET_PASSWORD, or it is asked for",
-     "server install", "", TEXT(options.run.password_file)},
-    {0, "writable", NULL, "also allow writes, which then have no protection", "server open", "",
+    {0, "db-password-file", "FILE",
+     "its password is the first line of FILE; otherwise HOLDFAST_DB_PASSWORD, or it is asked for",
+     "gate install", "", TEXT(options.run.password_file)},
+    {0, "writable", NULL, "also allow writes, which then have no protection", "gate override", "",
      FLAG(options.gate.writable)},
-    {0, "best", NULL,
-     "of equally fit servers, take the one with the highest priority, then the least lag", SWITCH,
-     "", FLAG(options.switchover.best)},
-    {0, "best", NULL,
-     "of equally fit servers, take the one with the highest priority, then the least lag", PROMOTE,
-     "", FLAG(options.promote.candidate.best)},
-    {0, "accept-own", NULL, "accept transactions that only HOST has", SWITCH, "",
+    {0, "allow-errant", NULL, "accept transactions that only HOST has", SWITCH, "",
      FLAG(options.switchover.allow_errant)},
-    {0, "accept-own", NULL, "accept transactions that only HOST has", PROMOTE, "",
+    {0, "allow-errant", NULL, "accept transactions that only HOST has", PROMOTE, "",
      FLAG(options.promote.candidate.allow_errant)},
-    {0, "accept-own", NULL, "accept transactions that only HOST has", PREPARE, "",
+    {0, "allow-errant", NULL, "accept transactions that only HOST has", PREPARE, "",
      FLAG(options.prepare.allow_errant)},
     {0, "force", NULL, "promote although the source answers", PROMOTE, "",
      FLAG(options.promote.force)},
-    {0, "auto", NULL, "let the cluster fail over to one of them by itself", PREPARE, "",
-     FLAG(options.prepare.automatic)},
-    {0, "start-read-only", NULL, "let all servers start read-only; the leader opens the source",
-     PREPARE, "", FLAG(options.prepare.start_read_only)},
+    {0, "manual", NULL, "leave failovers to an operator", "source manage", "",
+     FLAG(options.prepare.manual)},
+    {0, "waive", "CHECK,...", "ignore these checks from now on; holdfast status shows the waiver",
+     PREPARE, "", TEXT(options.run.waive)},
+    {0, "waive", "CHECK,...", "ignore these checks for this source change", SWITCH ", " PROMOTE, "",
+     TEXT(options.run.waive)},
     {0, "priority", "N", "a failover prefers the candidate with the highest (0)", PREPARE, "",
      option_set_priority, 0},
-    {0, "remove", NULL, "make the cluster forget these servers", PREPARE, "",
-     FLAG(options.prepare.remove)},
+    {0, "candidate", NULL, "the replica may become the source", "replica set", "",
+     FLAG(options.prepare.candidate)},
+    {0, "no-candidate", NULL, "the replica is not chosen as the source", "replica set", "",
+     FLAG(options.prepare.no_candidate)},
     {0, "renew", NULL, "replace the account by one with a new password", ACCOUNT, "",
      FLAG(options.account.renew)},
-    {0, "existing", NULL, "create none: the nodes use the account of --target-user", ACCOUNT, "",
+    {0, "existing", NULL, "create none: the nodes use the account of --db-user", ACCOUNT, "",
      FLAG(options.account.existing)},
     {0, "remove", NULL, "make the cluster forget the account", ACCOUNT, "",
      FLAG(options.account.remove)},
-    {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "source rejoin", "",
+    {0, "no-checksum", NULL, "compare only GTIDs, and read no table", "replica rejoin", "",
      FLAG(options.rejoin.no_checksum)},
     {0, "to-source", NULL, "move them back: they read from the source itself", "replica move", "",
      FLAG(options.move.to_source)},
@@ -468,18 +467,18 @@ const struct option_row OPTIONS[] = {
      "compensate, source check, source protect, source release", "", TEXT(options.run.via)},
     {0, "via", "HOST[:PORT]", "address of a member as the servers reach it (spread over all)",
      "source resume, server check, " CHANGES_ROLES, "", TEXT(options.run.via)},
-    {0, "target-user", "USER", "account on the database server (root)", LOGS_IN_TO_SERVER, "",
+    {0, "db-user", "USER", "account on the database server (root)", LOGS_IN_TO_SERVER, "",
      TEXT(options.run.user)},
-    {0, "target-password-file", "FILE",
-     "its password is the first line of FILE; otherwise HOLDFAST_TARGET_PASSWORD, or it is asked for",
+    {0, "db-password-file", "FILE",
+     "its password is the first line of FILE; otherwise HOLDFAST_DB_PASSWORD, or it is asked for",
      LOGS_IN_TO_SERVER, "", TEXT(options.run.password_file)},
-    {0, "target-ssl-mode", "MODE", "like --ssl-mode, for the server", LOGS_IN_TO_SERVER,
+    {0, "db-ssl-mode", "MODE", "like --ssl-mode, for the server", LOGS_IN_TO_SERVER,
      "disabled preferred required verify_ca verify_identity", TLS_MODE(options.run.tls)},
-    {0, "target-ssl-ca", "FILE", "like --ssl-ca, for the server", LOGS_IN_TO_SERVER, "",
+    {0, "db-ssl-ca", "FILE", "like --ssl-ca, for the server", LOGS_IN_TO_SERVER, "",
      TEXT(options.run.tls.ca)},
-    {0, "target-ssl-cert", "FILE", "client certificate, for a server that requires one",
+    {0, "db-ssl-cert", "FILE", "client certificate, for a server that requires one",
      LOGS_IN_TO_SERVER, "", TEXT(options.run.cert)},
-    {0, "target-ssl-key", "FILE", "its key", LOGS_IN_TO_SERVER, "", TEXT(options.run.key)},
+    {0, "db-ssl-key", "FILE", "its key", LOGS_IN_TO_SERVER, "", TEXT(options.run.key)},
     {0, "unattended", NULL, NULL, RUN_BY_NODES ", archive push, archive pull", "",
      FLAG(options.run.unattended)},
     {0, "result-fd", "N", NULL, RUN_BY_NODES, "", option_set_result_fd, 0},

@@ -5,7 +5,7 @@
  * - Make the recipient quiet: read-only, without replication, scheduled events and semi-sync.
  * - Copy the donor (copy_clone.c, copy_dump.c).
  * - Remove what belongs only to the donor: its replication, its errant GTIDs, its running events.
- * - Go on as `source rejoin` does, and compare all tables with the source's.
+ * - Go on as `replica rejoin` does, and compare all tables with the source's.
  *
  * Failure modes: the cluster stores how far the work has come (enum unfinished_work). A server with
  * such a mark is neither a candidate nor a donor. The next run copies again without --replace, or

@@ -44,7 +44,7 @@ bool compare_await_source(struct comparison *c);
 
 void compare_prepared_xa(struct comparison *c);
 /* `thoroughly`: also what the catalog does not show (column_definitions.h). That needs temporary
- * tables, which the account for failovers may not make. */
+ * tables, which the failover account may not make. */
 void compare_catalog(struct comparison *c, bool thoroughly);
 
 /* ---- compare_rows.c ---- */

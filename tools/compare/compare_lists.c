@@ -319,7 +319,7 @@ void compare_prepared_xa(struct comparison *c)
         if (c->replica->version >= 80030) {
             run_recover(c->r, attempt, NULL);
         }
-        run_explain(c->r, "The account of --target-user needs XA_RECOVER_ADMIN.");
+        run_explain(c->r, "The account of --db-user needs XA_RECOVER_ADMIN.");
     }
 }
 

@@ -189,7 +189,7 @@ static void rows_ask_size(struct comparison *c, struct table_part *part)
     if (run_ok(r) &&
         !consent_continue(
             r,
-            "%s is not InnoDB, so writes to it would wait while the source reads its %llu rows. At a quiet time, run: holdfast source rejoin %s --yes",
+            "%s is not InnoDB, so writes to it would wait while the source reads its %llu rows. At a quiet time, run: holdfast replica rejoin %s --yes",
             part->quoted, rows, c->replica->name)) {
         c->needs_person = true;
     }

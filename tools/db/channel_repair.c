@@ -196,7 +196,7 @@ static bool channel_check_reset(struct run *r, const struct server *s, uint32_t 
     }
     return consent_loss(
         r,
-        "the replication files of %s are damaged, and %s. holdfast source rejoin %s resets them, but its relay log may have transactions that the cluster lacks",
+        "the replication files of %s are damaged, and %s. holdfast replica rejoin %s resets them, but its relay log may have transactions that the cluster lacks",
         s->name,
         s->channels
             ? "it does not read from a node by GTID"
@@ -355,7 +355,7 @@ bool channel_repair(struct run *r, struct server *s)
         if (!is_resumed && channel_must_stay_stopped(r, s, k.unfinished)) {
             return run_fail(
                 r,
-                "the replication files of %s are damaged, but its replication was stopped on purpose. To repair and start it: holdfast source rejoin %s",
+                "the replication files of %s are damaged, but its replication was stopped on purpose. To repair and start it: holdfast replica rejoin %s",
                 s->name, s->name);
         }
         if (s->channels) {

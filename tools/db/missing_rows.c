@@ -93,7 +93,7 @@ bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf
     return true;
 }
 
-/* Does this server leave changes out of its binlog? Its replicas never get those, and on MariaDB
+/* Does this gate leave changes out of its binlog? Its replicas never get those, and on MariaDB
  * the next GTID that they do get hides the gap. */
 static bool missing_rows_binlog_has_gaps(struct run *r, struct server *s)
 {
@@ -174,7 +174,7 @@ static enum missing_rows missing_rows_check_chain(struct run *r, struct server *
     }
     if (missing_rows_own_transactions(r, s)) {
         report_warn("%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
-                    ". It is no candidate until holdfast source rejoin has compared it",
+                    ". It is no candidate until holdfast replica rejoin has compared it",
                     s->name);
         known_server_alter(r, s->server_id, "SET filtered = 1");
         return MISSING_ROWS_MARKED;
@@ -203,7 +203,7 @@ bool missing_rows_check_before_move(struct run *r, struct server *s)
     enum missing_rows missed = missing_rows_check(r, s);
     if (missed == MISSING_ROWS_UNKNOWN) {
         report_warn(
-            "%s replicates through a server that cannot be checked for filters. It is no candidate until holdfast source rejoin has compared it",
+            "%s replicates through a server that cannot be checked for filters. It is no candidate until holdfast replica rejoin has compared it",
             s->name);
         known_server_alter(r, s->server_id, "SET filtered = 1");
     }
@@ -217,7 +217,7 @@ void missing_rows_mark_replicas_of(struct run *r, struct server *old)
         return;
     }
     report_warn(
-        "%s runs with log_slave_updates = OFF, so a replica that reads from it gets nothing more. Run holdfast source rejoin for each such replica before you change that setting",
+        "%s runs with log_slave_updates = OFF, so a replica that reads from it gets nothing more. Run holdfast replica rejoin for each such replica before you change that setting",
         old->name);
     bool was_quick = r->connect_quickly;
     r->connect_quickly = true;

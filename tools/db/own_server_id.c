@@ -85,7 +85,7 @@ bool own_id_check_complete(struct run *r, struct server *s)
     if (own_id_check_may_replicate(r, s) && own_id_find_gap(r, s) != OWN_ID_COMPLETE) {
         run_fail(r,
                  "%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
-                 ".\nCompare it with the source: holdfast source rejoin %s",
+                 ".\nCompare it with the source: holdfast replica rejoin %s",
                  s->name, s->name);
     }
     return run_ok(r);

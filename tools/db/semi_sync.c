@@ -161,7 +161,7 @@ bool semi_sync_check_no_waiting(struct run *r, struct server *s)
             r,
             "commits on %s wait for an ACK that nobody sends.\n"
             "Do not switch semi-sync off there, and do not KILL them: their clients would hear that they succeeded.\n"
-            "End the server with SIGKILL (not SIGTERM), and run holdfast source rewind on its machine.\n"
+            "End the server with SIGKILL (not SIGTERM), and run holdfast gate rewind on its machine.\n"
             "If it was restarted after its time as the source, start it read-only instead, and rebuild it: holdfast replica add HOST --replace",
             s->name);
     }

@@ -11,7 +11,7 @@
  *
  * Failure modes: before "final", an error or a signal undoes the change. After it, the change can
  * only be finished. If this program dies, `source resume` does the one or the other; a leader with
- * an account for failovers runs it by itself. */
+ * a failover account runs it by itself. */
 #include "tools/failover/change_runner.h"
 
 #include "protocol/base/mem.h"
@@ -173,7 +173,7 @@ static void change_log_all_domains(struct run *r, struct server *s)
     }
 }
 
-/* `source rewind` may have cut transactions from this MariaDB server's binlog. Moves the server's
+/* `gate rewind` may have cut transactions from this MariaDB server's binlog. Moves the server's
  * GTID sequence number past them. Otherwise the server would reuse their GTIDs, and a replica that
  * has the cut transactions would look like a correct one. */
 static void change_skip_cut_numbers(struct run *r, struct server *s)
@@ -226,7 +226,7 @@ static void change_demote_old(struct change_runner *c)
     if (!r->options.dry_run && semi_sync_check_no_waiting(r, s) &&
         read_only_stop_all_writes(r, s) && server_look(r, s) && run_read_status_and_gtids(r) &&
         gtid_brings_more(r->held, s->has)) {
-        run_fail(r, "it has transactions of its own: holdfast source check %s", s->name);
+        run_fail(r, "it has transactions of its own: holdfast check %s", s->name);
     }
     /* MariaDB's read_only does not stop administrators. Their writes wait for our lock, and would
      * run as soon as it is released. */
@@ -234,7 +234,7 @@ static void change_demote_old(struct change_runner *c)
         read_only_end_sessions(r, s, 0);
     }
     if (r->options.dry_run) {
-        run_say(r, "  as holdfast source rejoin %s does", s->name);
+        run_say(r, "  as holdfast replica rejoin %s does", s->name);
         return;
     }
     known_servers_read(r); /* the old source is marked as replaced by now */
@@ -306,17 +306,18 @@ static void change_say_result(struct change_runner *c)
     if (c->demoted && c->stopped_at > 0) {
         run_say(r, "Clients could not write for %.0f ms.", c->pause * 1000);
     } else if (!c->demoted && c->planned) {
-        run_say(r, "%s is not a replica yet. To make it one: holdfast source rejoin HOST", c->from);
+        run_say(r, "%s is not a replica yet. To make it one: holdfast replica rejoin HOST",
+                c->from);
     } else if (!c->planned && gate) {
         run_say(r, "%s has the gate, so it rejoins by itself when it starts.", c->from);
     } else if (!c->planned) {
         run_say(r, "Do not start %s yet. If it runs with commits that hang, end it with SIGKILL.",
                 c->from);
-        run_say(r, "Then, on its machine: holdfast source rewind --data-dir DIR");
+        run_say(r, "Then, on its machine: holdfast gate rewind --data-dir DIR");
     }
     if (!c->demoted) {
         run_say(r,
-                "For each replica that was connected to it directly: holdfast source rejoin HOST");
+                "For each replica that was connected to it directly: holdfast replica rejoin HOST");
     }
     /* A node must be free for its next job. Its status shows the verdict. */
     c->judged = !r->options.unattended;
@@ -379,9 +380,9 @@ void change_runner_undo(struct change_runner *c)
         change_restore_new(c);
     }
     run_recover(r, attempt,
-                "the chosen server does not replicate; holdfast source rejoin fixes that");
+                "the chosen server does not replicate; holdfast replica rejoin fixes that");
     if (!writable) {
-        run_fail(r, "if %s is lost: holdfast source promote %s", c->from, c->to);
+        run_fail(r, "if %s is lost: holdfast failover %s", c->from, c->to);
     }
     run_record(r, SOURCE_CHANGE_UNDONE);
 }
@@ -436,7 +437,7 @@ void change_runner_drive(struct change_runner *c)
     if (change_is_at(c, SOURCE_CHANGE_FINAL) || change_is_at(c, SOURCE_CHANGE_WRITABLE)) {
         run_explain(
             r,
-            "The change is not finished, and cannot be undone. To finish it: holdfast source resume. If %s is lost: holdfast source promote HOST",
+            "The change is not finished, and cannot be undone. To finish it: holdfast source resume. If %s is lost: holdfast failover HOST",
             c->to);
         return;
     }
@@ -450,7 +451,7 @@ void change_runner_drive(struct change_runner *c)
     } else {
         run_explain(
             r,
-            "See holdfast source changes. If the change has not ended there, run: holdfast source resume");
+            "See holdfast history. If the change has not ended there, run: holdfast source resume");
     }
 }
 

@@ -1,4 +1,4 @@
-/* drill.c: `holdfast source drill` asks the leader to rehearse a failover, and waits for the
+/* drill.c: `holdfast switchover --drill` asks the leader to rehearse a failover, and waits for the
  * result. The leader runs a switchover to the best candidate with its own account and hook, so the
  * drill shows what a person's account could not. */
 #include "tools/failover/procedures.h"
@@ -37,8 +37,7 @@ void drill_failover(struct run *r)
     }
     if (strcmp(term, run_status(r, STATUS_term)) != 0) {
         run_fail(
-            r,
-            "the leader has changed meanwhile; holdfast source changes shows what became of the drill");
+            r, "the leader has changed meanwhile; holdfast history shows what became of the drill");
     } else if (drill_state(r) != DRILL_PASSED) {
         run_fail(r, "the drill has failed: %s", run_status(r, STATUS_drill_result));
     }

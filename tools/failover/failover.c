@@ -1,4 +1,4 @@
-/* failover.c: `holdfast source promote`, a failover: a replica becomes the source after the source
+/* failover.c: `holdfast failover`, a failover: a replica becomes the source after the source
  * was lost. With failover=auto the leader runs it by itself.
  *
  * Happy path: all candidates catch up at once. The change (change_runner.c) begins only when one of
@@ -67,7 +67,7 @@ static bool promote_check_source_is_gone(struct promotion *p)
     } else if (run_source_phase(r) == SOURCE_STREAMING && !p->options->force) {
         run_fail(
             r,
-            "%s still answers. For a switchover: holdfast source switch. If it hangs, --force promotes all the same",
+            "%s still answers. For a switchover: holdfast switchover. If it hangs, --force promotes all the same",
             p->from);
     }
     return run_ok(r);

@@ -1,4 +1,4 @@
-/* switchover.c: `holdfast source switch`, a switchover: a replica becomes the source while the
+/* switchover.c: `holdfast switchover`, a switchover: a replica becomes the source while the
  * source is alive, and the source becomes a replica.
  *
  * This file has the checks before the change; change_runner.c has the change. Clients cannot write
@@ -36,7 +36,7 @@ static void switch_check_cluster(struct run *r, const char *from)
     if (run_check_no_change(r) && run_source_phase(r) != SOURCE_STREAMING) {
         run_fail(
             r,
-            "the cluster does not get the binlog of %s. If that server is lost: holdfast source promote",
+            "the cluster does not get the binlog of %s. If that server is lost: holdfast failover",
             from);
     } else if (!run_setting_is_on(r, "protect") && !run_status_is_yes(r, STATUS_source_status)) {
         run_fail(r, "%s is not protected. Run first: holdfast source protect %s", from, from);
@@ -48,7 +48,7 @@ static void switch_confirm_no_account(struct run *r)
     if (!r->options.dry_run && !run_status_is_yes(r, STATUS_failover_account)) {
         consent_continue(
             r,
-            "the cluster has no account for failovers (holdfast source prepare creates it).\nIf this command is killed, clients cannot write until an operator runs holdfast source resume");
+            "the cluster has no failover account (holdfast source prepare creates it).\nIf this command is killed, clients cannot write until an operator runs holdfast source resume");
     }
 }
 

@@ -86,7 +86,7 @@ bool enrol_prove(struct run *r, const struct local_server *s, struct server *ses
     if (local_server_take_lock(r, session, request.lock) && !enrol_send(r, e, &request)) {
         run_explain(
             r,
-            "The server on this machine could not be identified as a server of the cluster %s. Is the token from the right cluster? A delayed replica may not have the account for failovers yet.",
+            "The server on this machine could not be identified as a server of the cluster %s. Is the token from the right cluster? A delayed replica may not have the failover account yet.",
             name);
     }
     return run_ok(r);
@@ -98,7 +98,7 @@ static bool enrol_write_credentials(struct run *r, const struct local_server *s,
     LOCAL_STR(path) = mem_printf("%s%s", e->credentials, ending);
     LOCAL_SECRET(text, RUN_TEXT_MAX);
     buf_printf(&text,
-               "# Written by holdfast server install. The gate takes the nodes' present addresses "
+               "# Written by holdfast gate install. The gate takes the nodes' present addresses "
                "from the file of ssl-ca.\n[client]\nhost = %s\nuser = %s\npassword = %s\n"
                "ssl-mode = verify_ca\nssl-ca = %s\n",
                e->cluster.client_address, e->user, r->node->password, e->list);

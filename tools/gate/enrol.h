@@ -1,4 +1,4 @@
-/* enrol.h: gets the gate's account on the nodes with a token, for `holdfast server install`. */
+/* enrol.h: gets the gate's account on the nodes with a token, for `holdfast gate install`. */
 #ifndef HOLDFAST_TOOLS_GATE_ENROL_H
 #define HOLDFAST_TOOLS_GATE_ENROL_H
 

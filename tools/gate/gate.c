@@ -1,4 +1,4 @@
-/* gate.c: `holdfast server gate` decides how the server on this machine starts.
+/* gate.c: `holdfast gate run` decides how the server on this machine starts.
  *
  * Happy path: tell the cluster that the server starts, and ask a majority what it is now.
  *
@@ -91,7 +91,7 @@ static bool gate_try_rewind(struct gate *g)
     if (local_marker_read(g->s) == MARKER_WRITABLE) {
         run_fail(
             g->r,
-            "cannot rewind: the server was opened with holdfast server open --writable, so its commits have returned without an ACK");
+            "cannot rewind: the server was opened with holdfast gate override --writable, so its commits have returned without an ACK");
         return true;
     }
     run_begin(&rewind, g->r->node, &g->r->options);
@@ -123,13 +123,13 @@ static void gate_report_refusal(struct gate *g, struct attempt attempt)
     }
     if (local_marker_read(g->s) != MARKER_NONE) {
         report_warn("%s", reason);
-        run_say(r, "holdfast server open allows this one start without a rewind.");
+        run_say(r, "holdfast gate override allows this one start without a rewind.");
         return;
     }
     r->failure = refusal;
     run_explain(
         r,
-        "The server is not started, because a start would commit these transactions. To start it once all the same, closed to ordinary accounts, run this and start it again:\nholdfast server open --data-dir %s",
+        "The server is not started, because a start would commit these transactions. To start it once all the same, closed to ordinary accounts, run this and start it again:\nholdfast gate override --data-dir %s",
         g->s->dir);
 }
 
@@ -191,7 +191,7 @@ static bool gate_decide_alone(struct gate *g)
             if (g->crashed) {
                 run_say(
                     g->r,
-                    "The server may need a rewind. If the nodes are gone for good: holdfast server open --data-dir %s",
+                    "The server may need a rewind. If the nodes are gone for good: holdfast gate override --data-dir %s",
                     g->s->dir);
             }
         }
@@ -210,7 +210,7 @@ void gate_pass(struct run *r, struct local_server *s)
         [START_CLOSED] = "read-only and closed; the cluster opens it",
         [START_READABLE] = "read-only",
         [START_REPLICA] = "read-only",
-        [START_WRITABLE] = "writable and unprotected, as holdfast server open has asked",
+        [START_WRITABLE] = "writable and unprotected, as holdfast gate override has asked",
         [START_CONFIGURED] = "as its configuration says"};
     LOCAL_ASKER(asker, r, s->server_id);
     struct gate g = {.r = r, .s = s, .asker = &asker};

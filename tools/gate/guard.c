@@ -1,4 +1,4 @@
-/* guard.c: `holdfast server guard` stays beside a running server, and kills it if a majority says
+/* guard.c: `holdfast gate guard` stays beside a running server, and kills it if a majority says
  * that it was replaced as the source.
  *
  * Such a server never reaches the gate by itself. It is writable, its commits wait for an ACK that
@@ -46,7 +46,7 @@ static void guard_obey(struct asker *a, const struct local_server *s, const stru
     }
     if ((state->role == SERVER_SOURCE || state->role == SERVER_REPLICA) &&
         local_marker_read(s) != MARKER_NONE) {
-        run_say(a->r, "A majority answers again, so holdfast server open no longer applies.");
+        run_say(a->r, "A majority answers again, so holdfast gate override no longer applies.");
         local_marker_set(a->r, s, MARKER_NONE);
     }
 }

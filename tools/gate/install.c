@@ -1,5 +1,5 @@
-/* install.c: `holdfast server install` puts the gate into the server's systemd unit, and `holdfast
- * server uninstall` takes it out.
+/* install.c: `holdfast gate install` puts the gate into the server's systemd unit, and `holdfast
+ * gate uninstall` takes it out.
  *
  * Happy path of install: check that the cluster knows this very server, and could open it if it
  * were closed. Create the gate's two accounts: one on the nodes, with a token (enrol.h), and one on
@@ -153,7 +153,7 @@ static void install_finish(struct run *r, const struct local_server *s, const ch
     } else {
         run_done(
             r,
-            "From now on, start the server like this:\nholdfast --defaults-file %s server gate -- mysqld ...",
+            "From now on, start the server like this:\nholdfast --defaults-file %s gate run -- mysqld ...",
             s->credentials);
     }
 }

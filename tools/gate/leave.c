@@ -1,4 +1,4 @@
-/* leave.c: `holdfast server leave` runs before the server gets SIGTERM.
+/* leave.c: `holdfast gate leave` runs before the server gets SIGTERM.
  *
  * Happy path: tell the cluster. If the server is the source and failover is auto, the leader makes
  * a switchover, and the server stops as a replica.
@@ -39,7 +39,7 @@ static bool leave_tell_cluster(struct run *r, const struct local_server *s, stru
     double began = clock_seconds(), heard_at = began;
     bool told = false, known = false;
     if (leave_is_copy(&a, s)) {
-        report_warn("%s. If this machine is a copy, run holdfast server uninstall", a.error);
+        report_warn("%s. If this machine is a copy, run holdfast gate uninstall", a.error);
         return false;
     }
     /* Ask a second node even if the first one has used up the time. */

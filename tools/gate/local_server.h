@@ -5,7 +5,7 @@
  *
  *     holdfast-gate.sql    the init file (start.h)
  *     holdfast-gate.last   what the last gate knew, for the commands that come after it
- *     holdfast-gate.open   the marker of `holdfast server open`
+ *     holdfast-gate.open   the marker of `holdfast gate override`
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
  *
  * Errors are those of the run. The caller owns the struct, which needs no freeing. */

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#define HEADING "# The nodes of the cluster. holdfast server guard keeps this file current."
+#define HEADING "# The nodes of the cluster. holdfast gate guard keeps this file current."
 #define NODE_LINE "\n# node "
 
 /* Returns the length of the text before the next node. */

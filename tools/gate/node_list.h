@@ -1,6 +1,6 @@
 /* node_list.h: the file from which a gate knows the nodes: their addresses and their certificates.
  *
- * The option file of `holdfast server install` names it as ssl-ca. The guard keeps it current, over
+ * The option file of `holdfast gate install` names it as ssl-ca. The guard keeps it current, over
  * a connection that the file itself has verified. So the gate follows the cluster when members are
  * added, replaced or moved.
  *

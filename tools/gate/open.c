@@ -1,4 +1,4 @@
-/* open.c: `holdfast server open` opens the server on this machine without any node.
+/* open.c: `holdfast gate override` opens the server on this machine without any node.
  *
  * Happy path: write the marker, which a waiting gate and later ones obey if no majority answers.
  * If the server runs, open it through the local account.
@@ -25,7 +25,7 @@ static bool open_confirm_writable(struct run *r, const struct local_server *s)
         return run_fail(
             r,
             "a majority of the nodes says that server %" PRIu32
-            " is not the source (role: %s). To make it the source: holdfast source switch, or holdfast source promote",
+            " is not the source (role: %s). To make it the source: holdfast switchover, or holdfast failover",
             s->server_id, SERVER_ROLE_NAMES[state.role]);
     }
     return consent_loss(

@@ -1,4 +1,4 @@
-/* rewind.c: `holdfast source rewind` cuts the transactions that were never acknowledged from the
+/* rewind.c: `holdfast gate rewind` cuts the transactions that were never acknowledged from the
  * binlog of a crashed source. InnoDB rolls them back at the next start.
  *
  * Happy path:
@@ -42,7 +42,7 @@ enum {
 };
 
 #define REBUILD \
-    "\nNothing was changed. Start the server without clients, see what only it has (holdfast source check HOST), and rebuild it: holdfast replica add HOST --replace"
+    "\nNothing was changed. Start the server without clients, see what only it has (holdfast check HOST), and rebuild it: holdfast replica add HOST --replace"
 
 struct binlog_file {
     char *path;
@@ -235,13 +235,13 @@ static bool rewind_find_change(struct rewind *w)
         return run_fail(
             w->r,
             "this cluster has not promoted another server in place of this one (server_id %" PRIu32
-            "). Is it the right cluster? holdfast source changes lists what it knows",
+            "). Is it the right cluster? holdfast history lists what it knows",
             h.server_id);
     }
     if (w->running) {
         return run_fail(
             w->r,
-            "a server is running on %s.\nIf it is an old source whose commits hang, end it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone.\nIf it has been restarted, try: holdfast source rejoin HOST",
+            "a server is running on %s.\nIf it is an old source whose commits hang, end it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone.\nIf it has been restarted, try: holdfast replica rejoin HOST",
             w->dir);
     }
     return !w->change->doubt[0] ||
@@ -409,7 +409,7 @@ static void rewind_save(struct rewind *w, const struct binlog_file *f, const cha
     buf_reset(&content);
     buf_printf(
         &content,
-        "holdfast source rewind has cut %s at position %" PRIu64 ", and saved the rest in %s.\n"
+        "holdfast gate rewind has cut %s at position %" PRIu64 ", and saved the rest in %s.\n"
         "Its transactions were never acknowledged: %s\n"
         "It may contain commits that returned OK, if somebody used KILL or SIGTERM on the server.\n",
         name_of_path(f->path), w->tail.offset, name_of_path(path), gtids);
@@ -515,7 +515,7 @@ static void rewind_finish(struct rewind *w)
     }
     run_done(
         r,
-        "\nStart the server once with these options, which keep clients and replicas out:\n  %s\nThen run: holdfast source rejoin %s --target-user USER\nIf replicas were connected to it directly, add them to that command: they may have read what was cut.",
+        "\nStart the server once with these options, which keep clients and replicas out:\n  %s\nThen run: holdfast replica rejoin %s --db-user USER\nIf replicas were connected to it directly, add them to that command: they may have read what was cut.",
         start_options, w->change->from);
 }
 

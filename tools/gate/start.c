@@ -166,7 +166,7 @@ bool start_write(struct run *r, const struct local_server *s, struct start start
 {
     LOCAL_SECRET(sql, 2 * INIT_FILE_MAX);
     bool mysql = s->kind != LOCAL_MARIADB;
-    buf_printf(&sql, "-- holdfast server gate writes this file before each start. This start: %s\n",
+    buf_printf(&sql, "-- holdfast gate run writes this file before each start. This start: %s\n",
                START_MODE_NAMES[start.mode]);
     start_put_switch(&sql, "event_scheduler", false);
     start_put_access(s, start.mode, &sql);

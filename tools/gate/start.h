@@ -13,7 +13,7 @@ enum start_mode {
     START_CLOSED,     /* read-only, and closed to ordinary accounts */
     START_READABLE,   /* read-only */
     START_REPLICA,    /* read-only; scheduled events as the user has configured them */
-    START_WRITABLE,   /* by `server open --writable`: takes writes, and waits for no ACK */
+    START_WRITABLE,   /* by `gate override --writable`: takes writes, and waits for no ACK */
     START_CONFIGURED, /* all as the user has configured it */
     START_MODES
 };

@@ -21,7 +21,7 @@
 enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
 
 #define SERVICE ".service"
-#define HEADING "# Written by holdfast server install. To remove it: holdfast server uninstall\n"
+#define HEADING "# Written by holdfast gate install. To remove it: holdfast gate uninstall\n"
 
 #define FIELD(key, member) \
     { \
@@ -306,7 +306,7 @@ static void systemd_put_command(struct run *r, const struct installation *in, co
         run_fail(r, "cannot find the path of this program: %s", strerror(errno));
     }
     systemd_check_word(r, program);
-    buf_printf(text, "%s%s server %s --defaults-file %s --data-dir %s%s%s\n", key, program, verb,
+    buf_printf(text, "%s%s gate %s --defaults-file %s --data-dir %s%s%s\n", key, program, verb,
                in->credentials, in->data_dir, in->server_config[0] ? " --server-config " : "",
                in->server_config);
 }
@@ -349,7 +349,7 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
     systemd_put_nodes(&text);
     buf_str(&text, "\n\n[Service]\n# A crashed source waits for a majority of the nodes.\n"
                    "TimeoutStartSec=infinity\n");
-    systemd_put_command(r, in, "ExecStartPre=", "gate", &text);
+    systemd_put_command(r, in, "ExecStartPre=", "run", &text);
     systemd_put_command(r, in, "ExecStop=-", "leave", &text);
     buf_str(&text, "\n[X-Holdfast]\n");
     for (const struct field *f = FIELDS; f < FIELDS + N_FIELDS; f++) {

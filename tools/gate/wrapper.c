@@ -1,4 +1,4 @@
-/* wrapper.c: `holdfast server gate -- mysqld ...` runs the server itself, for containers and other
+/* wrapper.c: `holdfast gate run -- mysqld ...` runs the server itself, for containers and other
  * supervisors than systemd.
  *
  * Happy path: pass the gate. Start the server with the gate's options, and the guard beside it.

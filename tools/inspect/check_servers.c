@@ -1,5 +1,5 @@
-/* check_servers.c: `holdfast server check` checks the conditions of all servers that the cluster
- * knows, and stores what it finds. With an account for failovers, the leader runs it every few
+/* check_servers.c: `holdfast check` checks the conditions of all servers that the cluster
+ * knows, and stores what it finds. With a failover account, the leader runs it every few
  * seconds. Status shows each finding as a problem, and the automatic failover goes by them.
  *
  * It changes no server, with one exception: for failover=auto the leader fills in a candidate's
@@ -39,7 +39,7 @@ static bool check_roles_are_unchanged(struct run *r)
     uint64_t before = r->changes.n ? changes_newest(&r->changes)->number : 0;
     if (run_read_changes(r) && r->changes.n &&
         (changes_unfinished(&r->changes) || changes_newest(&r->changes)->number != before)) {
-        run_fail(r, "the source is being changed; see holdfast source changes");
+        run_fail(r, "the source is being changed; see holdfast history");
     }
     return run_ok(r);
 }
@@ -183,7 +183,7 @@ void check_servers(struct run *r)
             r,
             "the cluster knows no server. Begin with holdfast source protect, and holdfast source prepare");
     }
-    run_done(r, "%s The settings that protect commits on the source: holdfast source check",
+    run_done(r, "%s The settings that protect commits on the source: holdfast check",
              blocking ? "Correct the conditions marked \"blocks\", and check again."
                       : "No condition blocks a failover.");
 }

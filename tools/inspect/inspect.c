@@ -68,12 +68,12 @@ static void ask_rejoined(struct question *q)
     } else if (q->known.replaced_by && !(replaced && replaced->kind == SOURCE_CHANGE_SWITCH)) {
         found(
             q,
-            "it was replaced as the source, and is not known to equal the source (holdfast source rejoin %s)",
+            "it was replaced as the source, and is not known to equal the source (holdfast replica rejoin %s)",
             q->s->name);
     } else if (q->known.refusal[0]) {
         found(q, "it was refused: %s", q->known.refusal);
     } else if (!q->known.replaced_by && read_only_is_closed(q->r, q->s)) {
-        found(q, "it is closed to clients (holdfast source rejoin %s)", q->s->name);
+        found(q, "it is closed to clients (holdfast replica rejoin %s)", q->s->name);
     }
 }
 
@@ -130,11 +130,11 @@ static void ask_skips(struct question *q)
 static void ask_filtered(struct question *q)
 {
     if (q->missed == MISSING_ROWS_MARKED) {
-        found(q, KNOWN_SERVER_FILTERED " (holdfast source rejoin %s compares it)", q->s->name);
+        found(q, KNOWN_SERVER_FILTERED " (holdfast replica rejoin %s compares it)", q->s->name);
     } else if (q->missed == MISSING_ROWS_UNKNOWN) {
         found(
             q,
-            "it replicates from %s, and that server or one above it cannot be checked for filters, because the cluster does not know it (prepare it too, or run holdfast source rejoin %s)",
+            "it replicates from %s, and that server or one above it cannot be checked for filters, because the cluster does not know it (prepare it too, or run holdfast replica rejoin %s)",
             q->s->source, q->s->name);
     }
 }
@@ -246,10 +246,9 @@ static void ask_errant(struct question *q)
         return;
     }
     gtid_lacking_print(own, r->held, NAMED_MAX, &named);
-    LOCAL_STR(changes_data) =
-        mem_printf("it has transactions of its own (%s): holdfast source check %.100s lists them%s",
-                   buf_cstr(&named), s->name,
-                   spreads ? "" : ". Only if they are the load of a dump, give --accept-own");
+    LOCAL_STR(changes_data) = mem_printf(
+        "it has transactions of its own (%s): holdfast check %.100s lists them%s", buf_cstr(&named),
+        s->name, spreads ? "" : ". Only if they are the load of a dump, give --allow-errant");
     struct errmsg why = {""};
     enum errant_kind kind = finding_is_stored(q, changes_data)
                                 ? ERRANT_CHANGES_DATA
@@ -300,18 +299,18 @@ static void ask_restart(struct question *q)
     if (missing_rows_may_lack_rows(q->r, q->s)) {
         found(
             q,
-            "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast source rejoin %s compares it)",
+            "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast replica rejoin %s compares it)",
             q->s->name);
     } else if (q->in->urgent && is_unwatched && q->s->flavour == FLAVOUR_MYSQL &&
                server_is_relaxed(q->r, q->s)) {
         found(
             q,
-            "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may lack rows if it has crashed (holdfast source promote %s asks about that)",
+            "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may lack rows if it has crashed (holdfast failover %s asks about that)",
             q->s->name);
     } else if (missing_rows_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
         found(
             q,
-            "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast source rejoin %s compares them)",
+            "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast replica rejoin %s compares them)",
             q->s->name);
     }
 }
@@ -348,7 +347,7 @@ static void ask_gtid_order(struct question *q)
         found(
             q,
             MISSING_ROWS_GTIDS_WENT_BACK
-            " (the highest was %s). If the source is lost, wait until this server has applied all that it can read; holdfast source promote %s then asks",
+            " (the highest was %s). If the source is lost, wait until this server has applied all that it can read; holdfast failover %s then asks",
             run_status(q->r, STATUS_gtid_peak), q->s->name);
     }
 }
@@ -615,7 +614,7 @@ static void ask_administrators(struct question *q)
                                     rows_either(&r->rows, "Source_User", "Master_User"));
     buf_str(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (");
     put_administrators(q->s, true, &sql);
-    /* While the account for failovers is being replaced, there are two. */
+    /* While the failover account is being replaced, there are two. */
     LOCAL_STR(ours) = failover_account_name(r, 1);
     sql_literal(&sql, ") a WHERE INSTR(User, ", ours);
     sql_literal(

@@ -43,7 +43,7 @@ static void mark_candidate(struct run *r, const char *address)
     }
 }
 
-/* `source promote HOST` also takes a replica that was never prepared. */
+/* `failover HOST` also takes a replica that was never prepared. */
 static bool may_be_promoted(const struct known_server *k, const struct server *source)
 {
     return !k->filtered && k->address[0] && k->server_id != source->server_id;

@@ -11,7 +11,7 @@
  * - on the source: the same account. Its CREATE USER is in the binlog, where rewind.c finds it.
  *
  * Each mark becomes the condition `released`. One is enough: there is no automatic failover,
- * `source promote` asks, and a rewind is refused. `source protect` drops the account on the source.
+ * `failover` asks, and a rewind is refused. `source protect` drops the account on the source.
  * That is replicated, so a candidate loses its mark only when it has all that was committed before.
  *
  * A failover may be running elsewhere at the same time. It looks for the mark once more before its

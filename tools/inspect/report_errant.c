@@ -1,4 +1,4 @@
-/* report_errant.c: `holdfast source check HOST` examines a server, for example an old source that
+/* report_errant.c: `holdfast check HOST` examines a server, for example an old source that
  * came back. It shows which transactions only this server has, and their events. It says whether
  * the server may rejoin, and prints the command for that. Nothing is changed.
  *
@@ -209,7 +209,7 @@ static void examine_say_empty_transactions(struct run *r, const struct differenc
         r,
         "Then run the following on the source. It creates an empty transaction for each of these GTIDs on all servers:");
     advice_say(r, &sql);
-    run_say(r, "Then run holdfast source check again.");
+    run_say(r, "Then run holdfast check again.");
 }
 
 /* May the errant transactions be the tail of an old source? Others are more likely the load of a
@@ -261,7 +261,7 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
             "It can rejoin as a replica, or become the source: it has exactly the transactions of the cluster.");
     }
     if (needs_rejoin) {
-        run_say(r, "To make it a replica: holdfast source rejoin %s --target-user %s%s%s",
+        run_say(r, "To make it a replica: holdfast replica rejoin %s --db-user %s%s%s",
                 d->server->name, user ? user : "root", via ? " --via " : "", via ? via : "");
     }
     if (harmless) {
@@ -297,7 +297,7 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     if (d->n_errant && harmless && s->flavour == FLAVOUR_MYSQL) {
         run_say(
             r,
-            "The errant transactions change no data. This command gives their GTIDs to all servers: holdfast source fill %s",
+            "The errant transactions change no data. This command gives their GTIDs to all servers: holdfast replica fill %s",
             s->name);
     } else if (d->n_errant && harmless) {
         run_say(r, "The errant transactions change no data.");
@@ -330,7 +330,7 @@ static void examine_refuse_waiting(struct run *r, struct server *s)
             " commit%s on %s wait%s for an ACK that nobody sends, and no other server has %s.\n"
             "Do not switch semi-sync off there: the clients would hear that their commits succeeded.\n"
             "Keep clients away from this server, and end it with SIGKILL.\n"
-            "If holdfast source promote has replaced it, run holdfast source rewind on its machine before it starts. Otherwise start it again, and run this command once more",
+            "If holdfast failover has replaced it, run holdfast gate rewind on its machine before it starts. Otherwise start it again, and run this command once more",
             counters.waiting, one ? "" : "s", s->name, one ? "s" : "", one ? "it" : "them");
     }
 }

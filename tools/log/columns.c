@@ -222,7 +222,7 @@ static char *describe_table(struct log_columns *c, struct known_table *t,
     t->is_unanswered = !ask_source(c, t);
     if (t->is_unanswered) {
         return mem_printf("the source cannot tell them%s: %s",
-                          c->r->options.user ? "" : " through the node (try --target-user)",
+                          c->r->options.user ? "" : " through the node (try --db-user)",
                           c->trouble);
     }
     if (!t->schema.n) {

@@ -97,7 +97,7 @@ static void readiness_judge(struct readiness *r, const struct tally *t, bool cha
     } else if (t->votes && !t->has_leader) {
         readiness_set(r, READINESS_WAITS, "has no leader");
     } else if (changing) {
-        readiness_set(r, READINESS_WAITS, "is changing its source; see holdfast source changes");
+        readiness_set(r, READINESS_WAITS, "is changing its source; see holdfast history");
     } else if (t->leads) {
         readiness_set(
             r, READINESS_LEADS,

@@ -88,7 +88,7 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
         if (d[i].diverges) {
             buf_printf(
                 b,
-                "%s has transactions that no other server has. Check them before it follows another server: holdfast source check %s\n",
+                "%s has transactions that no other server has. Check them before it follows another server: holdfast check %s\n",
                 d[i].server->name, d[i].server->name);
         }
     }
@@ -251,7 +251,7 @@ static void compensate_say_next_steps(struct run *r, struct server *s)
     char account[200] = "";
     enum source_phase phase = run_source_phase(r);
     if (r->options.user) {
-        snprintf(account, sizeof account, " --target-user %.150s", r->options.user);
+        snprintf(account, sizeof account, " --db-user %.150s", r->options.user);
     }
     replica_put_detach(s, &sql);
     run_say(r, "%s", "");
@@ -281,7 +281,7 @@ static void compensate_one(struct run *r, struct server *s)
     json_bool(&r->json, "holds_everything", complete);
     if (d.diverges && run_ok(r)) {
         report_warn(
-            "if %s becomes the source, every replica runs the transactions that only it has. Check them first: holdfast source check %s",
+            "if %s becomes the source, every replica runs the transactions that only it has. Check them first: holdfast check %s",
             s->name, s->name);
     }
     if (own_id_find_gap(r, s) == OWN_ID_MAY_HAVE_SKIPPED) {

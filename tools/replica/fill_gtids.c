@@ -1,4 +1,4 @@
-/* fill_gtids.c: `holdfast source fill HOST...` ends errant transactions that change no data, such
+/* fill_gtids.c: `holdfast replica fill HOST...` ends errant transactions that change no data, such
  * as the FLUSH TABLES of a backup. It commits an empty transaction with each of their GTIDs on the
  * source.
  *
@@ -27,7 +27,7 @@ static void fill_judge_server(struct run *r, const char *address, struct server 
     if (errant_classify(r, &s, own, NULL, &why) != ERRANT_HARMLESS) {
         run_fail(
             r,
-            "%s has errant transactions, and %s. Nothing was changed.\nholdfast source check %s lists them",
+            "%s has errant transactions, and %s. Nothing was changed.\nholdfast check %s lists them",
             s.name, why.text, s.name);
     }
     run_say(r, "%s has %" PRIu64 " errant transaction%s%s", s.name, gtid_set_count(own),

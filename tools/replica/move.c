@@ -154,7 +154,7 @@ static void moving_check_server(struct moving *m)
     if (m->known.unfinished & UNFINISHED_BUILD) {
         run_fail(r, "%s is not built yet. Finish that: holdfast replica add %s", s->name, s->name);
     } else if (m->known.replaced_by || m->known.refusal[0]) {
-        run_fail(r, "%s may differ from the source. Check it: holdfast source rejoin %s", s->name,
+        run_fail(r, "%s may differ from the source. Check it: holdfast replica rejoin %s", s->name,
                  s->name);
     } else if (s->channels && known_server_find(r, s->source_id).filtered) {
         run_fail(r, "%s replicates from a server that may lack tables; point it by hand", s->name);
@@ -367,7 +367,7 @@ static void moving_check_not_ahead(struct moving *m)
             gtid_lacking_print(ahead, there, NAMED_MAX, &named);
             run_fail(
                 r,
-                "%s has received transactions that %s lacks (%s).\nIf the cluster is still catching up, try again later. After a failover: holdfast source rejoin %s",
+                "%s has received transactions that %s lacks (%s).\nIf the cluster is still catching up, try again later. After a failover: holdfast replica rejoin %s",
                 s->name, moving_target_name(m), buf_cstr(&named), s->name);
         }
         clock_nap();

@@ -1,5 +1,5 @@
-/* rejoin.c: `holdfast source rejoin HOST` makes an old source, or one of its replicas, a replica of
- * a node, and proves that it equals the source.
+/* rejoin.c: `holdfast replica rejoin HOST` makes an old source, or one of its replicas, a replica
+ * of a node, and proves that it equals the source.
  *
  * Happy path: the server has no transaction that the cluster lacks, or only harmless ones. It
  * replicates until it has caught up. Then its data is compared with the source's (compare.h): after
@@ -76,7 +76,7 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
         gtid_lacking_print(d.n_errant ? d.errant : cut, r->held, NAMED_MAX, &named);
         run_fail(
             r,
-            "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast source check %s lists them. Rebuild it: holdfast replica add %s --replace",
+            "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast check %s lists them. Rebuild it: holdfast replica add %s --replace",
             s->name, cut ? "were cut from the old source" : "the cluster does not hold",
             buf_cstr(&named), s->name, s->name);
     }
@@ -105,7 +105,7 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
         if (rejoin_check_gtids(r, &s, &differs)) {
             run_fail(
                 r,
-                "%s has cut transactions in its relay log. Do not start its replication; holdfast source rejoin %s discards them",
+                "%s has cut transactions in its relay log. Do not start its replication; holdfast replica rejoin %s discards them",
                 s.name, s.name);
         }
         run_recover(r, attempt, "the replication of a server is stopped");
@@ -215,7 +215,7 @@ static void rejoin_replicate(struct rejoining *j)
     rejoin_check_gtids(r, s, &j->differs);
     if (run_ok(r) && !gtid_set_subset(s->has, r->held)) {
         report_warn(
-            "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast source check %s lists them",
+            "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast check %s lists them",
             s->name, s->name);
     }
     /* Mark the server first. The next steps erase the evidence of a restored backup, so if one of

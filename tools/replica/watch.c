@@ -1,5 +1,5 @@
 /* watch.c: `holdfast replica watch` tells its node what each known replica has applied.
- * With an account for failovers, every node runs it. On the leader it also moves replicas
+ * With a failover account, every node runs it. On the leader it also moves replicas
  * (auto_move.h).
  *
  * Happy path: this process keeps one child for each known server but the source, so that a server

@@ -202,7 +202,7 @@ static void walk_to_point(struct walk *w)
 
 /* ---- is that the point? ---- */
 
-/* Are all these transactions empty in the binlog? `source fill` logs an empty one for a replica's
+/* Are all these transactions empty in the binlog? `replica fill` logs an empty one for a replica's
  * own transaction, maybe months later. A backup of that replica has the GTID, and is not newer for
  * that. */
 static bool point_are_all_empty(struct restore *x, const char *gtids)

@@ -34,7 +34,7 @@ bool spare_check_unknown(struct restore *x)
         run_fail(
             r,
             "%s is the cluster's %s %s, or has its identity. A restore needs a spare server.\n" IF_A_COPY
-            ".\nTo make the cluster forget that server: holdfast source prepare --remove %s",
+            ".\nTo make the cluster forget that server: holdfast replica remove %s",
             s->name, same->candidate ? "candidate" : "known server", same->address, same->address);
     } else if (missing_rows_is_marked(r, s)) {
         run_fail(r,

@@ -430,7 +430,7 @@ bool run_read_cluster(struct run *r)
 bool run_check_no_change(struct run *r)
 {
     if (changes_unfinished(&r->changes)) {
-        run_fail(r, "a source change is not finished; see holdfast source changes");
+        run_fail(r, "a source change is not finished; see holdfast history");
     }
     return run_ok(r);
 }

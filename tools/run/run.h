@@ -28,12 +28,13 @@ enum { RUN_TEXT_MAX = 1 << 20 }; /* bytes of a statement or a list */
 
 /* The options that mean the same to every procedure. */
 struct run_options {
-    bool json;       /* print nothing but one JSON document, at the end */
-    bool dry_run;    /* print the statements, and change nothing */
-    bool unattended; /* a node has started this program, not a person */
-    unsigned wait;   /* seconds that replace the timeout of each wait; 0: not given */
-    const char *via; /* the address at which database servers reach a node; NULL: not given */
-    /* see consent.h */
+    bool json;         /* print nothing but one JSON document, at the end */
+    bool dry_run;      /* print the statements, and change nothing */
+    bool unattended;   /* a node has started this program, not a person */
+    unsigned wait;     /* seconds that replace the timeout of each wait; 0: not given */
+    const char *via;   /* the address at which database servers reach a node; NULL: not given */
+    const char *waive; /* names of checks, separated by commas; NULL: not given */
+                       /* see consent.h */
     bool yes;
     char assumed[128];       /* the facts of --assume */
     const char *loss_reason; /* --accept-data-loss; NULL: not given */

@@ -96,7 +96,7 @@ static void login_confirm_unverified(struct run *r, const char *name)
         !login_is_known(r, name)) {
         consent_fact(
             r, FACT_TRUSTED_HOST, "Is it your server, and may it receive the password?",
-            "%s is known only from an alarm, and its certificate is not verified (--target-ssl-ca)",
+            "%s is known only from an alarm, and its certificate is not verified (--db-ssl-ca)",
             name);
     }
 }
@@ -111,7 +111,7 @@ static int login_ask_password(struct run *r, struct server_list named, struct er
         buf_printf(&prompt, "%s%s", i ? ", " : "", named.addresses[i]);
     }
     int rv = password_ask(buf_cstr(&prompt), r->password, &why);
-    return rv ? err_set(em, rv, "%s. Give --target-password-file, or set HOLDFAST_TARGET_PASSWORD",
+    return rv ? err_set(em, rv, "%s. Give --db-password-file, or set HOLDFAST_DB_PASSWORD",
                         why.text)
               : 0;
 }
@@ -119,14 +119,14 @@ static int login_ask_password(struct run *r, struct server_list named, struct er
 /* The password is in the first line of a file, in the environment, or it is asked for. */
 static int login_find_password(struct run *r, struct server_list named, struct errmsg *em)
 {
-    const char *given = getenv("HOLDFAST_TARGET_PASSWORD"), *file = r->options.password_file;
+    const char *given = getenv("HOLDFAST_DB_PASSWORD"), *file = r->options.password_file;
     LOCAL_SECRET(text, PASSWORD_FILE_MAX + READ_AT_ONCE);
     if (!file && !given) {
         return login_ask_password(r, named, em);
     }
     if (!file) {
         buf_str(&text, given);
-    } else if (input_load("target-password-file", file, "", &text, em)) {
+    } else if (input_load("db-password-file", file, "", &text, em)) {
         return E_IO;
     }
     size_t n = strcspn(buf_cstr(&text), "\r\n");
@@ -170,9 +170,9 @@ static bool login_prepare(struct run *r, struct server_list named, bool with_nod
         login_confirm_unverified(r, r->targets[i].address);
     }
     if (run_ok(r) && (login_find_password(r, named, &em) ||
-                      (ca && input_load("target-ssl-ca", ca, "", &r->ca, &em)) ||
-                      (cert && input_load("target-ssl-cert", cert, "", &r->cert, &em)) ||
-                      (key && input_load("target-ssl-key", key, "", &r->key, &em)))) {
+                      (ca && input_load("db-ssl-ca", ca, "", &r->ca, &em)) ||
+                      (cert && input_load("db-ssl-cert", cert, "", &r->cert, &em)) ||
+                      (key && input_load("db-ssl-key", key, "", &r->key, &em)))) {
         run_fail_usage(r, "%s", em.text);
     }
     return run_ok(r);
@@ -264,10 +264,10 @@ static bool login_choose_tls(struct run *r, const struct login_target *t, struct
     if (given->ca) {
         opts->ssl_ca = buf_cstr(&r->ca);
     } else if (opts->tls_mode >= TLS_VERIFY_CA && t->ca[0]) {
-        if (input_load("target-ssl-ca", t->ca, "", ca, &em)) {
+        if (input_load("db-ssl-ca", t->ca, "", ca, &em)) {
             return run_fail(
                 r,
-                "%s. The cluster verifies its servers with that file; name a copy of it with --target-ssl-ca",
+                "%s. The cluster verifies its servers with that file; name a copy of it with --db-ssl-ca",
                 em.text);
         }
         opts->ssl_ca = buf_cstr(ca);

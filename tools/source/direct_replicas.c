@@ -80,7 +80,7 @@ void direct_replicas_put_command(const struct run *r, const struct direct_replic
         buf_printf(command, " %s", list->addresses[i]);
     }
     if (r->options.user) {
-        buf_printf(command, " --target-user %s", r->options.user);
+        buf_printf(command, " --db-user %s", r->options.user);
     }
 }
 

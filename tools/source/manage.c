@@ -1,5 +1,5 @@
 /* manage.c: `holdfast source prepare HOST...` finds out, before it is urgent, whether replicas can
- * become the source. It creates the account for failovers, installs their semi-sync plugin, and
+ * become the source. It creates the failover account, installs their semi-sync plugin, and
  * adds them to the candidates. With
  * --start-read-only all servers start read-only from then on; --auto also sets failover=auto.
  * --remove makes the cluster forget servers.
@@ -117,7 +117,7 @@ static void prepare_confirm_start(struct run *r, struct prepared_server *e)
         (s->flavour == FLAVOUR_MARIADB && s->read_only && server_value(r, s, from_file)[0])) {
         return;
     }
-    /* After server install --dir, the cluster has the gate's account, but has not heard from it. */
+    /* After gate install --dir, the cluster has the gate's account, but has not heard from it. */
     LOCAL_STR(sql) = mem_printf("SHOW GRANTS FOR '" GATE_USER_FORMAT "'", s->server_id);
     LOCAL_STR(question) = mem_printf("Does the configuration file of %s have read_only = ON?",
                                      s->name);
@@ -126,7 +126,7 @@ static void prepare_confirm_start(struct run *r, struct prepared_server *e)
         "%s has to start read-only, %s\nOr put read_only = ON into its configuration file; no restart is needed",
         s->name,
         run_try(r, sql)
-            ? "and has not started through its gate yet.\nRestart it with holdfast server gate, as holdfast server install has printed. Then run this command again."
+            ? "and has not started through its gate yet.\nRestart it with holdfast gate run, as holdfast gate install has printed. Then run this command again."
             : "or it could take writes beside a new source.\nRun source prepare without --auto and --start-read-only, and install the gate as it says.");
 }
 
@@ -187,14 +187,14 @@ static void prepare_offer_gates(struct run *r, const struct preparation *p)
     }
     bool offers = n && run_ok(r) && !r->options.dry_run;
     if (offers && token_try_create(r->node, TOKEN_FOR_GATE, n, LIFETIME_S, &made)) {
-        run_say(r, "There is no token for holdfast server install: %s", r->node->error);
+        run_say(r, "There is no token for holdfast gate install: %s", r->node->error);
         offers = false;
     }
     json_str(&r->json, "gate_token", offers ? made.text : NULL);
     if (offers) {
         run_say(r, "To install the gate, run this within an hour as root on the machine%s of %s:",
                 n == 1 ? "" : "s", buf_cstr(&names));
-        run_say(r, "  holdfast server install %s", made.text);
+        run_say(r, "  holdfast gate install %s", made.text);
     }
 }
 
@@ -212,7 +212,8 @@ static void prepare_say_candidates(struct run *r, bool automatic)
     json_close(&r->json, ']');
     if (!r->options.dry_run) {
         run_done(r, "These servers can be the source: %s.%s", list.len ? buf_cstr(&list) : "none",
-                 automatic ? "\nfailover=auto is on. To rehearse it: holdfast source drill" : "");
+                 automatic ? "\nfailover=auto is on. To rehearse it: holdfast switchover --drill"
+                           : "");
     }
 }
 
@@ -234,7 +235,7 @@ static void prepare_run(struct run *r, struct preparation *p)
     if (p->refusals.len) {
         run_fail(r, "%s", buf_cstr(&p->refusals));
     } else if (p->automatic && p->n < 2) {
-        run_fail_usage(r, "source prepare --auto: name the replicas that may take over");
+        run_fail_usage(r, "source manage: name the replicas that may take over");
     }
     for (size_t i = 0; i < p->n && run_ok(r); i++) {
         inspect_warn(&p->all[i].server, &p->all[i].inspection);
@@ -258,7 +259,7 @@ static void prepare_run(struct run *r, struct preparation *p)
     prepare_say_candidates(r, options->automatic);
 }
 
-void prepare_candidates(struct run *r, const struct prepare_options *options)
+void set_candidates(struct run *r, const struct prepare_options *options)
 {
     if (!server_prepare_login(r, options->named) || !run_read_cluster(r)) {
         return;
@@ -314,4 +315,18 @@ void remove_candidates(struct run *r, struct server_list named)
     }
     json_str(&r->json, "gate_token", NULL);
     prepare_say_candidates(r, false);
+}
+
+void manage_source(struct run *r, const struct prepare_options *options)
+{
+    struct prepare_options all = *options;
+    all.start_read_only = true;
+    all.automatic = !options->manual;
+    set_candidates(r, &all);
+}
+
+void unmanage_source(struct run *r)
+{
+    run_connect(r);
+    run_set(r, "failover", "off");
 }

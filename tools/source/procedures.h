@@ -14,9 +14,9 @@ struct protect_options {
 struct prepare_options {
     struct server_list named;
     bool allow_errant;
-    bool start_read_only; /* let all servers start read-only */
-    bool automatic;       /* that, and set failover=auto */
-    bool remove, has_priority;
+    bool manual; /* source manage: without failover=auto */
+    bool candidate, no_candidate, has_priority;
+    bool start_read_only, automatic;
     unsigned long priority;
 };
 
@@ -24,7 +24,9 @@ void protect_source(struct run *r, const struct protect_options *options);
 /* `address`: the source as this machine reaches it; NULL: not given. */
 void release_source(struct run *r, char *address);
 void stop_following(struct run *r);
-void prepare_candidates(struct run *r, const struct prepare_options *options);
+void manage_source(struct run *r, const struct prepare_options *options);
+void unmanage_source(struct run *r);
+void set_candidates(struct run *r, const struct prepare_options *options);
 void remove_candidates(struct run *r, struct server_list named);
 
 #endif

@@ -509,7 +509,7 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
         run_say(r, "The cluster switches semi-sync on when it follows again.");
         run_say(
             r,
-            "To let no commit through before that: holdfast server install, or holdfast source prepare --start-read-only");
+            "To let no commit through before that: holdfast gate install, or holdfast source manage --manual");
     }
 }
 
@@ -521,7 +521,7 @@ static void protect_say_verdict(struct run *r, const struct direct_replicas *rep
         run_fail(
             r,
             "commits are not protected yet. The set-up stays; commits are protected once the cause is removed.\n"
-            "holdfast source check shows the statements for that");
+            "holdfast check shows the statements for that");
         if (replicas->n) {
             direct_replicas_put_command(r, replicas, &command);
             run_explain(r, "If the reason is a semi-sync replica: %s", buf_cstr(&command));
@@ -529,7 +529,7 @@ static void protect_say_verdict(struct run *r, const struct direct_replicas *rep
     }
     run_done(
         r,
-        "To see the state: holdfast status. To end the protection: holdfast source release --target-user USER");
+        "To see the state: holdfast status. To end the protection: holdfast source release --db-user USER");
 }
 
 /* ---- the procedure ---- */

@@ -1,14 +1,14 @@
 /* release.c: `holdfast source release` ends the protection of the source.
  *
  * Happy path: tell the cluster, so that it no longer fails over. Switch off semi-sync on the
- * source, so that no commit waits there. Then stop following. Without HOST and --target-user the
+ * source, so that no commit waits there. Then stop following. Without HOST and --db-user the
  * cluster switches semi-sync off with its own account, on a connection that is already logged in.
  * On a source whose commits are stuck, a new login might hang.
  *
  * Failure modes:
  * - Semi-sync cannot be switched off. Then the cluster continues to follow, because commits on the
  *   source would wait forever otherwise.
- * - The cluster has no leader. With HOST or --target-user semi-sync is switched off all the same,
+ * - The cluster has no leader. With HOST or --db-user semi-sync is switched off all the same,
  *   so that commits go on. The cluster still follows the source when it has a leader again, and
  *   learns of the release from its marks (release_mark.h). */
 #include "tools/source/procedures.h"
@@ -86,7 +86,7 @@ static void release_name_gates(struct run *r)
     }
     if (run_ok(r) && names.len) {
         report_warn(
-            "these servers still start through the gate: %s. From now on each starts as its own configuration says, so a replica needs read_only there, and the source must not have it.\nWithout the nodes they start read-only, or after a crash not at all.\nBefore you stop the nodes for good, run on each of these machines: holdfast server uninstall\nWithout systemd, take holdfast server gate out of the command that starts the server, and restart it",
+            "these servers still start through the gate: %s. From now on each starts as its own configuration says, so a replica needs read_only there, and the source must not have it.\nWithout the nodes they start read-only, or after a crash not at all.\nBefore you stop the nodes for good, run on each of these machines: holdfast gate uninstall\nWithout systemd, take holdfast gate run out of the command that starts the server, and restart it",
             buf_cstr(&names));
     }
 }
@@ -133,7 +133,7 @@ static void release_check_is_source(struct run *r, struct server *s, bool has_le
         if (run_read_own_status(r) && strcmp(run_status(r, STATUS_source), s->name) != 0) {
             run_fail(
                 r,
-                "nothing was changed: the cluster has no leader, so it cannot tell whether %s is its source.\nIt follows %s: run holdfast source release --target-user USER without a host",
+                "nothing was changed: the cluster has no leader, so it cannot tell whether %s is its source.\nIt follows %s: run holdfast source release --db-user USER without a host",
                 s->name, run_status(r, STATUS_source));
         }
         return;
@@ -186,7 +186,7 @@ static void release_without_majority(struct run *r, struct server *s)
     } else {
         run_done(
             r,
-            "Commits on %s no longer wait, and are not protected.\nThe cluster has no leader. When it has one again and finds a mark, it follows the source, but does not fail over by itself.\nThen protect the source again: holdfast source protect HOST --target-user USER\nOr run this command once more, to make the cluster stop following.",
+            "Commits on %s no longer wait, and are not protected.\nThe cluster has no leader. When it has one again and finds a mark, it follows the source, but does not fail over by itself.\nThen protect the source again: holdfast source protect HOST --db-user USER\nOr run this command once more, to make the cluster stop following.",
             s->name);
     }
 }
@@ -202,8 +202,7 @@ static void release_with_majority(struct run *r, struct server *s)
         return;
     }
     if (run_read_changes(r) && r->changes.n && changes_newest(&r->changes)->number != last_change) {
-        run_fail(r,
-                 "%s is not released: a source change has just begun; see holdfast source changes",
+        run_fail(r, "%s is not released: a source change has just begun; see holdfast history",
                  s->name);
     }
     bool was_sent = run_ok(r);
@@ -250,10 +249,10 @@ static void release_by_cluster(struct run *r)
     }
     run_hold_signals();
     if (run_ok(r) && !run_change(r, "RELEASE REPLICATION SOURCE") && r->failure.number) {
-        run_explain(r, "Use an account that may do it: holdfast source release --target-user USER");
+        run_explain(r, "Use an account that may do it: holdfast source release --db-user USER");
         run_explain(
             r,
-            "If no login works there, first prevent a failover: holdfast setting set protect=off\nThen make sure that holdfast source changes shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
+            "If no login works there, first prevent a failover: holdfast setting set protect=off\nThen make sure that holdfast history shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
     }
     run_set(r, "protect", "off");
     release_open_source(r, NULL);

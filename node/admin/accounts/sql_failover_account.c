@@ -25,7 +25,7 @@ static bool build_account(struct control *control, const void *what, struct repl
     if (drops_needed && servers_get(state, servers_source_id(state)).gate) {
         return reply_fail(
             reply,
-            "the source's gate does not work without this account; first run on the source's machine: holdfast server uninstall");
+            "the source's gate does not work without this account; first run on the source's machine: holdfast gate uninstall");
     }
     passwords_put_failover_account(control, account, entry);
     return true;
@@ -65,7 +65,7 @@ void sql_check_failover_account(struct sql_call *call)
     const struct state *state = cluster_state(call->control->cluster);
     const struct record_failover_account *account = servers_account(state);
     if (!account) {
-        sql_fail(call, "the cluster has no account for failovers");
+        sql_fail(call, "the cluster has no failover account");
         return;
     }
     if (account->seal.key && account->seal.key != cluster_seal_key(call->control->cluster)->id) {

@@ -49,9 +49,8 @@ static void ask_source(struct sql_call *call, enum monitor_question question)
                     (unsigned long long)cluster_id(control->cluster),
                     (unsigned long long)cluster_leader(control->cluster));
     } else if (!state->has_source || !state->source.host[0]) {
-        sql_error(
-            call, 1200, "HY000",
-            "no source is set. To protect one: holdfast source protect HOST --target-user USER");
+        sql_error(call, 1200, "HY000",
+                  "no source is set. To protect one: holdfast source protect HOST --db-user USER");
     } else {
         call->later = true;
         monitor_ask(control->monitor, question, source_answered, call->request);

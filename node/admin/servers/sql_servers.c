@@ -142,7 +142,7 @@ void sql_check_server(struct sql_call *call)
     if (!server_lock_is_valid(lock)) {
         sql_fail(call, "invalid name of a lock; only hexadecimal digits are allowed");
     } else if (!account) {
-        sql_fail(call, "the cluster has no account for failovers");
+        sql_fail(call, "the cluster has no failover account");
     } else if (!is_source &&
                (!server.address[0] || env_addr_parse(server.address, 0, &addr, NULL))) {
         sql_fail(
@@ -283,7 +283,7 @@ static bool build_cut(const struct state *state, const struct server_change *cha
     if (!change->by_admin && !servers_cut_is_plausible(state, change->with.server_id, e.with.cut)) {
         return reply_fail_as(
             reply, ADMIN_STEP_REFUSED,
-            "a gate may cut only its own server's unacknowledged transactions; run holdfast source rewind as an administrator");
+            "a gate may cut only its own server's unacknowledged transactions; run holdfast gate rewind as an administrator");
     }
     entry_put_source_change(entry, &e);
     return true;
@@ -344,7 +344,7 @@ static bool build_server(struct control *control, const void *what, struct reply
         if (s->candidate || s->server_id == servers_source_id(state)) {
             return reply_fail_as(
                 reply, ADMIN_STEP_REFUSED,
-                "the source and the candidates need all tables; see holdfast source prepare --remove");
+                "the source and the candidates need all tables; see holdfast replica remove");
         }
         s->filtered = true;
         break;

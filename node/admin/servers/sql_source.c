@@ -437,7 +437,7 @@ static bool build_running(struct control *control, const void *what, struct repl
     if (!old) {
         return reply_error(
             reply, 1200, "HY000",
-            "The server is not configured as replica: no source is set. To protect one: holdfast source protect HOST --target-user USER");
+            "The server is not configured as replica: no source is set. To protect one: holdfast source protect HOST --db-user USER");
     }
     if (old->running == run) {
         reply_ok(reply);

@@ -1,4 +1,4 @@
-/* sql_source_change.c: the statements with which `holdfast source switch`, `promote` and `resume`
+/* sql_source_change.c: the statements with which `holdfast switchover`, `promote` and `resume`
  * read and write the record of a source change (raft/state/source_change.h).
  *
  * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded

@@ -191,7 +191,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                         "commits cannot be acknowledged: only %zu of %zu voters can write",
                         voters - missing - hung, voters),
             "Repair the disks that hang. Only if commits cannot wait, let them continue without protection",
-            "holdfast source release --target-user USER");
+            "holdfast source release --db-user USER");
     }
     if (quorum_depends_on_leader(infos, n)) {
         problem_add(
@@ -265,7 +265,7 @@ static void find_risky_settings(const struct control *control, const char *addre
             problem_advise(
                 problem_add(list, PROBLEM_risky_setting, subject,
                             "%s of the source: %s (wanted: %s)", c->name, c->value, c->wanted),
-                "See why it matters, and the statement that corrects it", "holdfast source check");
+                "See why it matters, and the statement that corrects it", "holdfast check");
         }
     }
     if (setting_checks_timeout(report.checks, &timeout) && timeout < SHORT_TIMEOUT_S) {
@@ -274,7 +274,7 @@ static void find_risky_settings(const struct control *control, const char *addre
                         "commits go on without protection when no ACK arrives for %" PRIu64 " s",
                         timeout),
             "Let commits wait for the cluster without a timeout",
-            "holdfast source protect %s --target-user USER", address);
+            "holdfast source protect %s --db-user USER", address);
     }
 }
 
@@ -316,10 +316,10 @@ static void find_server_problems(const struct state *state, struct problem_list 
                 problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s",
                             s->address, s->refusal),
                 s->not_started
-                    ? "Remove the cause, and start the server. Or run holdfast server open on its "
+                    ? "Remove the cause, and start the server. Or run holdfast gate override on its "
                       "machine, start it, and rebuild it"
-                    : "Remove the cause, and run holdfast source rejoin. Or rebuild the server",
-                "holdfast replica add %s --replace --target-user USER", s->address);
+                    : "Remove the cause, and run holdfast replica rejoin. Or rebuild the server",
+                "holdfast replica add %s --replace --db-user USER", s->address);
         }
     }
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
@@ -329,14 +329,14 @@ static void find_server_problems(const struct state *state, struct problem_list 
                 problem_add(list, PROBLEM_second_source, failed.server.address, "%s: %s",
                             failed.server.address, failed.text),
                 "Run SET GLOBAL read_only = ON there at once. Then list what only that server has",
-                "holdfast source check %s --target-user USER", failed.server.address);
+                "holdfast check %s --db-user USER", failed.server.address);
             continue;
         }
         snprintf(subject, sizeof subject, "%s %s", failed.server.address, failed.row->name);
         problem_advise(problem_add(list, PROBLEM_server_condition, subject, "%s: %s",
                                    failed.server.address, failed.text),
                        "See why it matters and what to do, and check the servers again",
-                       "holdfast server check --target-user USER");
+                       "holdfast check --db-user USER");
     }
 }
 
@@ -352,7 +352,7 @@ static void find_change_problems(const struct control *control, struct problem_l
         problem_advise(
             problem_add(list, PROBLEM_change_unfinished, "cluster",
                         "a source change is not finished, so clients may not be able to write"),
-            "Finish or undo it", "holdfast source resume --target-user USER");
+            "Finish or undo it", "holdfast source resume --db-user USER");
     } else if (untold && control->config->failover_command[0] &&
                env_wall(control->loop) > untold->since + HOOK_S * UINT64_C(1000000)) {
         problem_add(list, PROBLEM_failover_hook_failed, "cluster",
@@ -373,7 +373,7 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             p,
             "Look at what the transactions contain, and acknowledge the alarm afterwards "
             "(holdfast alarm list). HOST is the replica's address",
-            "holdfast source check HOST --target-user USER");
+            "holdfast check HOST --db-user USER");
     } else if (a->kind == ALARM_ARCHIVE_GAP) {
         problem_advise(p,
                        "Repair the archive, take a new base backup, and then acknowledge the alarm",
@@ -401,8 +401,7 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             p, "Let the replica catch up. Or stop it, purge the files, and rebuild it later",
             "holdfast log purge --to %s --force", a->from);
     } else {
-        problem_advise(p, "Find the setting or the replica that causes it",
-                       "holdfast source check");
+        problem_advise(p, "Find the setting or the replica that causes it", "holdfast check");
     }
 }
 

@@ -59,7 +59,7 @@ static void find_stranded_replicas(const struct control *control, uint64_t node,
                         n == 1 ? "its replica gets" : "its replicas get", buf_cstr(&names)),
             "Start that node, or point each replica at another one. For a database server, this "
             "command does it",
-            "holdfast replica move HOST --target-user USER");
+            "holdfast replica move HOST --db-user USER");
     }
 }
 

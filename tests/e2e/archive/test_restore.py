@@ -34,7 +34,7 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     settings = spare.settings()
 
     # the commands at the top of the page, as they are printed
-    dry_run, real = [line.replace("14:03:10", utc(second)).replace("--target-user ops", "").split()[3:]
+    dry_run, real = [line.replace("14:03:10", utc(second)).replace("--db-user ops", "").split()[3:]
                      for _, line in printed("point-in-time-recovery.md", "holdfast restore db4 --until")]
     shown = spare.restore(*dry_run).out.split("---- the point")
     assert "DROP TABLE" in shown[1] and "DROP TABLE" not in shown[0] and fifth not in shown[1]
@@ -67,15 +67,15 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     point = ["--until-gtid", shop.order()]
 
     def refused(reason, server):
-        cluster.refused(reason, "restore", server.address, *point, "--target-user", "ops", "--yes")
+        cluster.refused(reason, "restore", server.address, *point, "--db-user", "ops", "--yes")
 
     refused("is the source", source)
     refused("replicates from", replica)
     replica.catch_up(source)
-    cluster.holdfast("source", "prepare", replica.address, "--target-user", "ops", "--yes")
+    cluster.holdfast("source", "prepare", replica.address, "--db-user", "ops", "--yes")
     replica.sql("STOP REPLICA")
     refused("candidate", replica)
-    cluster.holdfast("source", "prepare", "--remove", replica.address, "--target-user", "ops")
+    cluster.holdfast("source", "prepare", "--remove", replica.address, "--db-user", "ops")
 
     # the copy of a replica has its channel
     of_replica = shop.spare("of_replica", copy_of=replica, options=["--skip-slave-start" if source.has_old_words else "--skip-replica-start"])
@@ -390,7 +390,7 @@ def test_from_refuses_the_servers_of_the_cluster_too(world, topology):
     uploads = Uploads(world, cluster).set()
     uploads.wait_caught_up()
     topology.heir.sql("STOP REPLICA")
-    words = ["--from", uploads.url, "--target-user", "ops", "--yes"]
+    words = ["--from", uploads.url, "--db-user", "ops", "--yes"]
     cluster.refused("candidate", "restore", topology.heir.address, *words)
     refusal = world.run(BUILD / "holdfast", "restore", topology.source.address, *words, check=False)
     assert refusal.status == 1 and "last source" in refusal.err
@@ -432,7 +432,7 @@ def test_a_replicas_backup_stays_usable_after_its_own_transaction_was_filled_in(
     replica.sql("FLUSH PRIVILEGES")
     spare = shop.spare(copy_of=replica, options=["--skip-replica-start"])
     point, _ = shop.order(2), shop.order()
-    shop.cluster.holdfast("source", "fill", replica.address, "--target-user", "ops", "--assume=trusted-host")
+    shop.cluster.holdfast("replica", "fill", replica.address, "--db-user", "ops", "--assume=trusted-host")
     spare.refused("newer than the point", "--until-gtid", too_early, "--yes")
     spare.restore("--until-gtid", point, "--yes")
     assert orders(spare) == 4

@@ -145,10 +145,10 @@ def test_a_move_says_that_the_hold_stays_behind_and_a_rebuild_keeps_it(world, to
     cluster.holdfast("user", "add", "held", "--hold", "1d", input=PASSWORD)
     replica.replicate_from(cluster.leader(), "held")
     wait_until(replica.replicates)
-    moved = cluster.holdfast("replica", "move", replica.address, "--target-user", "ops")
+    moved = cluster.holdfast("replica", "move", replica.address, "--db-user", "ops")
     advice = re.search(r"holdfast (user set \S+ --hold) TIME", moved.err)[1]
     cluster.holdfast(*advice.split(), "2d")
-    cluster.holdfast("replica", "add", replica.address, "--replace", "--yes", "--target-user", "ops")
+    cluster.holdfast("replica", "add", replica.address, "--replace", "--yes", "--db-user", "ops")
     assert sorted(user["hold_seconds"] for user in cluster.json("user", "list") if user["hold_seconds"]) == [86400, 172800]
 
 

@@ -375,7 +375,7 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world)
     for words in (["prepare", third], ["switch", third], ["rejoin", third, "--no-checksum"]):
         topology.refused("only some tables", *words)
     third.sql("STOP REPLICA")
-    cluster.refused("only some tables", "restore", third.address, "--until", "2030-01-01 00:00:00", "--target-user", "ops")
+    cluster.refused("only some tables", "restore", third.address, "--until", "2030-01-01 00:00:00", "--db-user", "ops")
     topology.refused("hf_load.*commits", "rejoin", third)
 
     third.locally("INSERT INTO hf_load.commits VALUES (1, 1, 'the third server never gets this')")
@@ -396,7 +396,7 @@ def test_a_replica_of_such_a_server_never_becomes_the_source_either(world):
     wait_for(lambda: [server["filtered"] for server in cluster.json("server", "list")].count(True), 2)
     child.replicate_from(cluster[1])
     wait_until(child.replicates)
-    topology.refused("only some tables", "switch", child)
+    topology.refused("only some tables", "switchover", child)
 
 
 @flavours(full=BOTH)

@@ -210,14 +210,14 @@ def test_the_lead_follows_the_source_to_another_site(world):
     source = world.server("source", place=sites[0])
     source.add_admin("ops")
     world.ledger.prepare(source)
-    cluster[1].holdfast("source", "protect", source.address, "--target-user", "ops", "--yes")
+    cluster[1].holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
     cluster.add_user("repl")
     replica = world.replica(cluster[3], place=sites[2], config="read_only = ON")
     replica.catch_up(source)
 
     with world.load(source, replica, clients=1):
         wait_until(lambda: cluster.leader() is cluster[1], limit(20))
-        cluster[1].holdfast("source", "switch", replica.address, "--target-user", "ops", "--yes")
+        cluster[1].holdfast("switchover", replica.address, "--db-user", "ops", "--yes")
         wait_until(lambda: cluster.leader() is cluster[3], limit(20))
         world.ledger.wait_commits()
     world.ledger.check(replica)

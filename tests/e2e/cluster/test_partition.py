@@ -71,7 +71,7 @@ def test_the_dump_of_a_silent_leader_does_not_count_as_another_replica(world):
     cluster = world.cluster(places=[network.place() for _ in range(3)])
     source = world.server("source", place=network.place())
     source.add_admin("ops")
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops", "--yes")
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
     leader, followers = cluster.leader(), cluster.followers()
     leader_alone(network, source, leader, *followers)
     source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (b LONGBLOB); INSERT INTO shop.t VALUES (REPEAT('x', 8000000))")
@@ -127,7 +127,7 @@ def test_nodes_that_cannot_log_in_are_named_and_protect_makes_their_accounts(bus
 
     source.add_admin("ops")
     assert "to nodes at other addresses" in leader.holdfast(
-        "source", "protect", source.address, "--target-user", "ops", "--yes").out
+        "source", "protect", source.address, "--db-user", "ops", "--yes").out
     wait_until(lambda: leader.holdfast("status", "--check", quiet=True), 20)
     busy.check_nothing_lost()
 
@@ -142,5 +142,5 @@ def test_a_node_that_is_cut_off_alone_does_not_release_a_protected_source(world)
     with world.load(source):
         network.cut(lonely, leader, third)
         wait_until(lambda: dict(lonely.sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
-        lonely.refused("are being acknowledged", "source", "release", "--target-user", "ops", "--accept-data-loss=test")
+        lonely.refused("are being acknowledged", "source", "release", "--db-user", "ops", "--accept-data-loss=test")
     assert source.semi_sync()["status"] == "ON"

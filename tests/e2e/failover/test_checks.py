@@ -50,8 +50,8 @@ def test_a_candidate_that_has_lost_rows_in_a_crash_is_repaired_or_left_out(world
 
     if not heir.is_mariadb:  # its GTIDs cannot show the loss
         topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-        topology.refused("may lack rows", "promote", heir)
-    topology.promote(heir if heir.is_mariadb else "--best")
+        topology.refused("may lack rows", "failover", heir)
+    topology.promote(*[heir] if heir.is_mariadb else [])
     assert count(topology.source) == 50
     assert (topology.source is heir) == heir.is_mariadb
 
@@ -97,10 +97,10 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
     settings = [(f"{word}_exec_mode", "IDEMPOTENT"), (f"{word}_type_conversions", "ALL_NON_LOSSY,ALL_LOSSY")]
     for name, value in settings + [("slave_run_triggers_for_rbr", "YES")] * heir.is_mariadb:
         heir.sql(f"SET GLOBAL {name} = '{value}'")
-        topology.refused(f"its {name} is", "switch", heir, "--yes")
+        topology.refused(f"its {name} is", "switchover", heir, "--yes")
         heir.sql(f"SET GLOBAL {name} = DEFAULT")
 
-    topology.refused("may lack changes.*source rejoin", "switch", heir, "--yes")
+    topology.refused("may lack changes.*replica rejoin", "switchover", heir, "--yes")
     topology.ops("rejoin", heir)
 
     topology.third.sql(f"SET GLOBAL {word}_type_conversions = 'ALL_NON_LOSSY'")
@@ -110,7 +110,7 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
     wait_until(lambda: {"filtered", "skips"} <= set(topology.conditions(heir)))
     other = topology.third
     topology.source.kill()
-    topology.promote("--best")
+    topology.promote()
     assert topology.source is other
 
 
@@ -134,7 +134,7 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(topology):
     leaf.catch_up(source)
     wait_until(lambda: "filtered" in topology.conditions(leaf), 30)
     topology.ops("rejoin", middle)  # it is meant to differ, so it is neither compared nor stopped
-    topology.cluster.holdfast("replica", "move", middle.address, "--target-user", "ops")
+    topology.cluster.holdfast("replica", "move", middle.address, "--db-user", "ops")
     middle.catch_up(source)
     set_filter("")
     for server in leaf, middle:
@@ -154,9 +154,9 @@ def test_promote_asks_if_the_old_source_would_start_writable(world):
     topology.wait_rewindable()
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-    topology.refused("takes writes again if it restarts", "promote", "--best")
+    topology.refused("takes writes again if it restarts", "failover")
 
-    topology.promote("--best", "--accept-data-loss=test")
+    topology.promote("--accept-data-loss=test")
     topology.third.start("--read-only=OFF")
     wait_until(lambda: "second_source" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]], 20)
 
@@ -184,7 +184,7 @@ def test_prepare_asks_again_about_a_configuration_that_may_have_changed(topology
     topology.set("failover=off")
     topology.set("start_read_only=off")
     assert "set read_only = OFF in the configuration file" in topology.switch(topology.heir).text
-    topology.refused(f"{topology.source.address} has to start read-only", "prepare", "--auto")
+    topology.refused(f"{topology.source.address} has to start read-only", "manage")
 
 
 @flavours(default=MARIADB, soak=MARIADB_11)
@@ -194,8 +194,8 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     source.add_user("web", "ALL ON *.*")
     source.add_user("shop", "USAGE ON *.*")
     source.sql("GRANT inherits TO shop; CREATE USER locked ACCOUNT LOCK; GRANT ALL ON *.* TO locked")
-    topology.refused(r"accounts: shop@%, web@%\.", "prepare", "--auto", "--assume=read-only-config")
-    topology.refused("web@%", "switch", topology.heir, "--yes")
+    topology.refused(r"accounts: shop@%, web@%\.", "manage", "--assume=read-only-config")
+    topology.refused("web@%", "switchover", topology.heir, "--yes")
 
     source.sql("REVOKE READ_ONLY ADMIN ON *.* FROM web")
     topology.set("administrators=ops,shop")
@@ -211,7 +211,7 @@ def test_a_server_that_ignores_its_persisted_variables_is_refused(topology):
     topology.heir.options.append("--persisted-globals-load=OFF")
     topology.heir.restart()
     wait_until(topology.heir.replicates)
-    topology.refused("persisted_globals_load", "prepare", "--auto", "--assume=read-only-config")
+    topology.refused("persisted_globals_load", "manage", "--assume=read-only-config")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -227,7 +227,7 @@ def test_a_lowered_timeout_is_noticed_within_seconds(topology):
 def test_a_candidate_with_a_semi_sync_replica_is_refused(topology):
     acknowledge_commits_of(topology.third, topology.heir)
     wait_for(lambda: topology.heir.semi_sync()["clients"], 1)
-    topology.refused("it has a semi-sync replica", "switch", topology.heir, "--yes")
+    topology.refused("it has a semi-sync replica", "switchover", topology.heir, "--yes")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -254,7 +254,7 @@ def test_protect_does_not_claim_success_beside_another_semi_sync_replica(world):
     world.ledger.prepare(source)
     source.enable_semi_sync(10000)
     acknowledge_commits_of(world.server("replica"), source)
-    protect = ["source", "protect", source.address, "--target-user", "ops"]
+    protect = ["source", "protect", source.address, "--db-user", "ops"]
 
     assert "1 semi-sync replica" in cluster.holdfast(*protect, "--dry-run").err
     with world.load(source):
@@ -269,11 +269,11 @@ def test_a_routine_that_ignores_read_only_prevents_a_source_change(topology):
             "CREATE USER locked ACCOUNT LOCK; CREATE ROLE strong; GRANT ALL ON *.* TO locked, strong")
     topology.enable_failover()
     old.sql("CREATE SEQUENCE hf_load.ids; CREATE PROCEDURE hf_load.put() SELECT NEXTVAL(hf_load.ids)")
-    topology.refused("definer is an administrator: hf_load.put", "switch", topology.heir, "--yes")
+    topology.refused("definer is an administrator: hf_load.put", "switchover", topology.heir, "--yes")
     for definer in ("locked", "strong", "CURRENT_USER"):
         old.sql(f"CREATE OR REPLACE DEFINER = {definer} PROCEDURE hf_load.put() "
                 "insert into hf_load.commits values (1, 0, '')")
-        topology.refused("definer is an administrator: hf_load.put", "switch", topology.heir, "--yes")
+        topology.refused("definer is an administrator: hf_load.put", "switchover", topology.heir, "--yes")
     wait_until(lambda: "definers" in topology.conditions(old) and topology.cluster.variable("failover") != "ready")
 
     old.sql("ALTER PROCEDURE hf_load.put SQL SECURITY INVOKER; GRANT EXECUTE ON hf_load.* TO app")
@@ -285,7 +285,7 @@ def test_a_routine_that_ignores_read_only_prevents_a_source_change(topology):
 @flavours(full=[MARIADB, MYSQL_8_4])
 def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
     topology.heir.sql("SET GLOBAL TRANSACTION READ ONLY")
-    topology.refused("(tx|transaction)_read_only = ON", "switch", topology.heir, "--yes")
+    topology.refused("(tx|transaction)_read_only = ON", "switchover", topology.heir, "--yes")
     topology.heir.sql("SET GLOBAL TRANSACTION READ WRITE")
     topology.switch(topology.heir)
     insert(topology.source, 1)
@@ -300,7 +300,7 @@ def test_a_prepared_xa_transaction_prevents_a_switchover(world):
     prepare = "XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'"
     with source.connect(user="app", password=PASSWORD) as client:
         client.sql(prepare)
-        topology.refused("prepared XA", "switch", topology.heir, "--yes")
+        topology.refused("prepared XA", "switchover", topology.heir, "--yes")
         client.sql("XA ROLLBACK 'x'")
 
         # This time it is prepared after the checks.
@@ -329,7 +329,7 @@ def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(topology):
     old = topology.source
     with old.connect(user="app", password=PASSWORD) as client:
         client.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, '')")
-        topology.ops("promote", topology.heir, "--force", "--accept-data-loss=test")
+        topology.ops("failover", topology.heir, "--force", "--accept-data-loss=test")
         topology.ops("rejoin", old)
         with pytest.raises(SqlError):
             client.sql("XA END 'x'; XA PREPARE 'x'")
@@ -448,7 +448,7 @@ def test_a_candidate_under_a_global_read_lock_is_promoted_last(world):
     locked.catch_up(source)
     with locked.connect() as dump:
         dump.sql("FLUSH LOCAL TABLES WITH READ LOCK")
-        assert "READ LOCK" in topology.ops("switch", locked, check=False).err
+        assert "READ LOCK" in topology.ops("switchover", locked, check=False).err
         source.kill()
         topology.cluster.wait_variable("source", free.address, 30)
 
@@ -461,7 +461,7 @@ def test_a_restarted_candidate_with_myisam_tables_has_to_be_compared(world):
     topology.heir.catch_up(topology.source)
     topology.heir.restart()
     wait_until(topology.heir.replicates)
-    assert "not InnoDB" in topology.ops("switch", topology.heir, check=False).err
+    assert "not InnoDB" in topology.ops("switchover", topology.heir, check=False).err
     topology.ops("rejoin", topology.heir)
     topology.switch(topology.heir)
 
@@ -485,14 +485,14 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
     old.options.append("--log-slave-updates=0")  # MariaDB's default
     old.restart()
     wait_until(lambda: not old.read_only)
-    topology.ops("switch", new, "--dry-run")
+    topology.ops("switchover", new, "--dry-run")
     direct.lock_failover_account()  # so only the commands look at it
     direct.kill_sessions("USER LIKE 'holdfast_failover%'")
     direct.replicate_from(old, tls=False)
     wait_until(direct.replicates)
     if change == "switchover":
-        topology.refused("would miss all transactions", "switch", new)
-        topology.ops("switch", new, "--yes")
+        topology.refused("would miss all transactions", "switchover", new)
+        topology.ops("switchover", new, "--yes")
     else:
         topology.wait_rewindable()
         old.kill()
@@ -506,14 +506,14 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
     insert(new, 2)
     direct.catch_up(new)
     assert count(direct) == 1
-    topology.refused("may lack changes", "switch", direct)
+    topology.refused("may lack changes", "switchover", direct)
 
 
 @flavours(full=MARIADB)
 def test_the_cluster_knows_the_gtid_domain_as_soon_as_the_source_is_protected(world):
     cluster, source = world.cluster(), world.server("db1", options=["--gtid-domain-id=5", "--read-only"])
     source.add_admin()
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     assert cluster.leader().value("SELECT @@GLOBAL.gtid_domain_id") == 5
 
 
@@ -522,10 +522,10 @@ def test_a_replica_with_another_gtid_domain_does_not_become_the_source(world):
     topology = Topology(world, options=["--gtid-domain-id=5"]).prepare()
     heir = topology.heir
     heir.sql("SET GLOBAL gtid_domain_id = 2")
-    topology.refused("gtid_domain_id = 5", "switch", heir)
+    topology.refused("gtid_domain_id = 5", "switchover", heir)
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-    topology.refused("gtid_domain_id = 5", "promote", heir)
+    topology.refused("gtid_domain_id = 5", "failover", heir)
     heir.sql("SET GLOBAL gtid_domain_id = 5")
     topology.promote(heir)
 
@@ -564,7 +564,7 @@ def test_a_replica_with_filters_needs_only_the_events_of_its_databases(topology)
     source.sql(f"CREATE DATABASE jobs; USE jobs; {create}; USE hf_load; {create}")
     partial.catch_up(source)
     wait_until(lambda: topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"].count("+") == 2)
-    assert "missing_events" not in topology.cluster.holdfast("server", "check", "--target-user", "ops", check=False).out
+    assert "missing_events" not in topology.cluster.holdfast("server", "check", "--db-user", "ops", check=False).out
     partial.locally("DROP EVENT hf_load.daily")
     wait_until(lambda: "missing_events" in topology.conditions(partial))
 
@@ -581,7 +581,7 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
 
     cluster, first, second, third = topology.cluster, *topology.servers
     replay_a_row(first, 1)
-    topology.refused("have gone back", "switch", second, "--yes")
+    topology.refused("have gone back", "switchover", second, "--yes")
     insert(first, 2)  # the remedy
     topology.switch(second)
     topology.check_all_equal()
@@ -591,9 +591,9 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
     wait_until(lambda: "gtid_order" in topology.conditions(third))
     second.kill()
     cluster.wait_variable("source_phase", "wait|connecting|preparing")
-    topology.refused("have gone back", "promote", "--best", "--accept-data-loss=test")
-    topology.refused("have gone back", "promote", third)
-    assert cluster.json("compensate", first.address, third.address, "--target-user", "ops")["servers"][0]["doubt"]
+    topology.refused("have gone back", "failover", "--accept-data-loss=test")
+    topology.refused("have gone back", "failover", third)
+    assert cluster.json("compensate", first.address, third.address, "--db-user", "ops")["servers"][0]["doubt"]
     topology.promote(third, "--accept-data-loss=test", "--wait", 10)
     insert(third, 4)
     wait_for(lambda: [count(first), count(third)], [4, 4], 20)
@@ -635,7 +635,7 @@ def test_status_reports_a_source_change_that_the_leader_cannot_end(world, topolo
 
     source = topology.source
     lock_cluster_account("LOCK")  # so the cluster cannot follow this source again
-    runner = world.start(*topology.cluster[1].command(*topology.ops_words("switch", topology.heir, "--yes")),
+    runner = world.start(*topology.cluster[1].command(*topology.ops_words("switchover", topology.heir, "--yes")),
                          log="switch.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
     wait_until(lambda: runner.paused)
     runner.kill()

@@ -9,12 +9,12 @@ def test_a_possible_loss_needs_its_own_option_and_is_recorded(topology):
     cluster.wait_variable("source_fenced", "^no$")
     topology.source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("--accept-data-loss", "promote", heir, "--yes")
-    topology.refused("missing reason", "promote", heir, "--accept-data-loss", "--dry-run")
-    topology.ops("promote", heir, "--accept-data-loss", "only a rehearsal", "--dry-run")
+    topology.refused("--accept-data-loss", "failover", heir, "--yes")
+    topology.refused("missing reason", "failover", heir, "--accept-data-loss", "--dry-run")
+    topology.ops("failover", heir, "--accept-data-loss", "only a rehearsal", "--dry-run")
     assert heir.read_only
 
-    assert "commits that the cluster lacks" in topology.ops("promote", heir, "--accept-data-loss", "db1 burnt").err
+    assert "commits that the cluster lacks" in topology.ops("failover", heir, "--accept-data-loss", "db1 burnt").err
     [text] = [alarm["text"] for alarm in cluster.json("alarm", "list") if alarm["kind"] == "loss_accepted"]
     assert "db1 burnt" in text and "commits that the cluster lacks" in text and not heir.read_only
 
@@ -22,7 +22,7 @@ def test_a_possible_loss_needs_its_own_option_and_is_recorded(topology):
 @flavours(full=MARIADB)
 def test_yes_confirms_no_fact(world):
     topology = Topology(world)
-    words = "prepare", "--auto", topology.heir
+    words = "manage", topology.heir
     topology.refused("--assume read-only-config", *words, "--yes")
     topology.refused("--assume read-only-config", *words, "--assume=trusted-host", "--assume=takes-writes")
     assert "has to start read-only" in topology.ops(*words, "--assume=read-only-config").err

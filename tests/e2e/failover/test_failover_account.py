@@ -1,4 +1,4 @@
-"""The account for failovers: `source prepare` creates it, and the cluster keeps it.
+"""The failover account: `source prepare` creates it, and the cluster keeps it.
 
 The other tests of failovers and of the gate run with that account, too (harness/topology.py).
 """
@@ -36,7 +36,7 @@ def children(node):
 
 def password_of(node, user):
     def find():
-        return next((re.search("HOLDFAST_TARGET_PASSWORD=([^\0]+)", environment)[1]
+        return next((re.search("HOLDFAST_DB_PASSWORD=([^\0]+)", environment)[1]
                      for words, environment in children(node) if "\0watch" in words and f"\0{user}\0" in words), None)
     return wait_until(find, what=f"{node} watches the replicas as {user}")
 
@@ -59,7 +59,7 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     replica.catch_up(source)
     source.validate_passwords()
     replica.validate_passwords()
-    ops = ["--target-user", "ops"]
+    ops = ["--db-user", "ops"]
     cluster.holdfast("source", "protect", source.address, *ops)
     prepare = ["source", "prepare", replica.address, *ops]
 
@@ -111,8 +111,8 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
     source.add_admin()
     source.sql(f"SET GLOBAL general_log_file = '{logs[0]}', GLOBAL slow_query_log_file = '{logs[1]}'; "
                "SET GLOBAL general_log = ON, GLOBAL slow_query_log = ON, GLOBAL long_query_time = 0")
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
-    user = cluster.json("source", "account", "--target-user", "ops")["account"]
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
+    user = cluster.json("source", "account", "--db-user", "ops")["account"]
     ending = password_of(cluster[1], user)[-4:]  # all passwords that Holdfast makes end alike
     for text in (log.read_text(errors="replace") for log in logs):
         assert f"{ending}'" not in text
@@ -139,7 +139,7 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     renewal = world.background(topology.ops, "account", "--renew", "--timeout", "100")
     wait_until(lambda: held.statement)
     assert password_of(cluster[2], f"{name}_2") != old_password
-    assert not cluster.json("server", "check", "--target-user", "ops")["blocked"]
+    assert not cluster.json("server", "check", "--db-user", "ops")["blocked"]
     topology.wait_failover_ready()
     held.release()
     renewal.result(60)
@@ -153,7 +153,7 @@ def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(wo
     topology.enable_failover()
     heir.locally(f"REVOKE TRIGGER ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account"])
-    assert "lacks TRIGGER" in cluster.holdfast("server", "check", "--target-user", "ops").out
+    assert "lacks TRIGGER" in cluster.holdfast("server", "check", "--db-user", "ops").out
     heir.locally(f"REVOKE RELOAD ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account", "privileges"])
     topology.ops("prepare", heir)
@@ -178,7 +178,7 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
     source.add_user("weak", "SELECT, SUPER, REPLICATION CLIENT ON *.*")
     for replica in (topology.heir, topology.third):
         replica.catch_up(source)
-    cluster.refused("weak lacks RELOAD", "source", "account", "--existing", "--target-user", "weak")
+    cluster.refused("weak lacks RELOAD", "source", "account", "--existing", "--db-user", "weak")
     cluster.refused("refuses the new login", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
     source.lock_failover_account()
     topology.refused("cannot log in to the source", "account")
@@ -194,14 +194,14 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
 def test_the_account_of_a_dba_is_kept_although_its_name_begins_like_ours(world):
     cluster, source = world.cluster(size=1), world.server("db1")
     source.add_admin()
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     names = ["holdfast_failover", "holdfast_failover_dba", first_name(cluster) + "_2b"]
     for name in names:
         source.add_admin(name)
-        cluster.holdfast("source", "account", "--existing", "--target-user", name)
-        cluster.holdfast("source", "prepare", source.address, "--target-user", "ops")
+        cluster.holdfast("source", "account", "--existing", "--db-user", name)
+        cluster.holdfast("source", "prepare", source.address, "--db-user", "ops")
         assert cluster.variable("failover_user") == name
-    cluster.holdfast("source", "account", "--renew", "--target-user", "ops")
+    cluster.holdfast("source", "account", "--renew", "--db-user", "ops")
     assert {account.split("@")[0] for account in accounts(source)} == {*names, first_name(cluster)}
 
 
@@ -217,11 +217,11 @@ def test_a_replica_of_two_protected_sources_keeps_the_accounts_of_both_clusters(
                     f"START REPLICA FOR CHANNEL 'c{n}'")
         host = world.host(n)
         host.init(f"c{n}")
-        host.holdfast("source", "protect", source.address, "--target-user", "ops")
+        host.holdfast("source", "protect", source.address, "--db-user", "ops")
         sites.append(host)
 
     def give_account(host, *words):
-        return host.json("source", "account", *words, "--target-user", "ops")["account"]
+        return host.json("source", "account", *words, "--db-user", "ops")["account"]
 
     def users():
         return {account.split("@")[0] for account in accounts(replica)}
@@ -238,9 +238,9 @@ def test_an_administrator_cannot_switch_off_the_check_of_the_servers_certificate
     cluster = world.cluster(size=1)
     source = world.server("db1", options=[f"--ssl-cert={certificate}", f"--ssl-key={key}"])
     source.add_admin()
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     cluster.holdfast("source", "set", "ssl_mode=verify_ca", f"ssl_ca={certificate}")
-    cluster.holdfast("source", "account", "--target-user", "ops")
+    cluster.holdfast("source", "account", "--db-user", "ops")
 
     stranger = world.server("stranger")
     stranger.add_admin()  # or it would refuse this host before TLS begins
@@ -259,8 +259,8 @@ def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
     secret = node.config["raft"].pop("secret_file")
     cluster.start()
     source.add_admin()
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
-    assert "There is no token" in cluster.holdfast("source", "prepare", source.address, "--target-user", "ops").out
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
+    assert "There is no token" in cluster.holdfast("source", "prepare", source.address, "--db-user", "ops").out
 
     def restart_with(secret_file):
         node.stop()

@@ -54,11 +54,11 @@ class Site:
 
     def compensate(self, *words):
         words = [getattr(word, "address", word) for word in words]
-        return self.cluster[2].holdfast("compensate", *words, "--target-user", "ops",
+        return self.cluster[2].holdfast("compensate", *words, "--db-user", "ops",
                                         "--via", self.cluster[2].address).out
 
     def check_words(self, server, *words):
-        return ["source", "check", server.address, "--target-user", "ops", *words]
+        return ["source", "check", server.address, "--db-user", "ops", *words]
 
     def held(self):
         """The GTIDs that each node holds."""
@@ -280,7 +280,7 @@ def test_a_replica_with_a_transaction_of_its_own_is_named_and_served(world):
 @pytest.mark.parametrize("doubt", ["a removed filter", "a setting", "a refusal"])
 def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(topology, doubt):
     cluster, source, whole, damaged = topology.cluster, *topology.servers
-    ops = ["--target-user", "ops"]
+    ops = ["--db-user", "ops"]
     if doubt == "a removed filter":
         damaged.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = 'hf_load.%'; START REPLICA")
         cluster.holdfast("server", "check", *ops, check=False)
@@ -313,13 +313,13 @@ def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(topolog
     source.kill()
 
     for words in (["compensate"], ["source", "check"]):
-        assert cluster.json(*words, replica.address, "--target-user", "ops")["doubt"]
+        assert cluster.json(*words, replica.address, "--db-user", "ops")["doubt"]
     replica.sql("STOP REPLICA; RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")
     topology.refused("replication_applier_global_filters", "protect", replica, "--yes")
 
     replica.locally("GRANT SELECT ON *.* TO ops")
-    assert not cluster.json("compensate", replica.address, "--target-user", "ops")["doubt"]
+    assert not cluster.json("compensate", replica.address, "--db-user", "ops")["doubt"]
     topology.ops("protect", replica, "--yes")
 
 
@@ -351,5 +351,5 @@ def test_compensate_refuses_a_replica_that_is_ahead_and_logs_no_updates(world):
     world.background(source.sql, "INSERT INTO hf_load.commits VALUES (1, 0, 'no ACK')")
     wait_until(lambda: replica.sql("SELECT * FROM hf_load.commits"))
     source.kill()
-    cluster.refused("is ahead of the cluster", "compensate", replica.address, "--target-user", "ops", "--wait", 5,
+    cluster.refused("is ahead of the cluster", "compensate", replica.address, "--db-user", "ops", "--wait", 5,
                     "--via", cluster[1].address)

@@ -84,7 +84,7 @@ def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
         topology.cables[source].disconnect()
         topology.cables[source].mend()
         topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-        promotion = world.background(topology.ops, "promote", "--best", "--accept-data-loss=test")
+        promotion = world.background(topology.ops, "promote", "--accept-data-loss=test")
         holds_for(lambda: not promotion.done(), 3)
     promotion.result(60)
     assert topology.change()["to"] == direct.address
@@ -229,7 +229,7 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
     cluster, old = world.cluster(), world.server("db1")
     old.add_admin("ops")
     old.add_user("repl")
-    cluster.holdfast("source", "protect", old.address, "--target-user", "ops")
+    cluster.holdfast("source", "protect", old.address, "--db-user", "ops")
     new = world.server("db2", config="read_only = ON\nevent_scheduler = OFF")
     new.replicate_from(old, tls=False)
     old.sql("""SET GLOBAL event_scheduler = ON; CREATE DATABASE shop; USE shop; CREATE TABLE bonus (id SERIAL);
@@ -239,13 +239,13 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
         CREATE EVENT started ON SCHEDULE EVERY 1 SECOND DISABLE DO DO 1""")
     new.catch_up(old)
     new.locally("ALTER EVENT shop.once ENABLE")  # as after the load of a dump
-    cluster.holdfast("server", "check", "--target-user", "ops", check=False)  # without an account, nothing else checks
+    cluster.holdfast("server", "check", "--db-user", "ops", check=False)  # without an account, nothing else checks
     old.sql("ALTER EVENT shop.stopped DISABLE; ALTER EVENT shop.started ENABLE")
     wait_until(lambda: old.sql("SELECT * FROM shop.bonus"))
     new.catch_up(old)
     old.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    said = cluster.holdfast("source", "promote", new.address, "--target-user", "ops", "--accept-data-loss=test").err
+    said = cluster.holdfast("failover", new.address, "--db-user", "ops", "--accept-data-loss=test").err
     assert all(f"`{name}` ENABLE" in said for name in ("once", "stopped", "started"))
     assert new.sql("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'") == [("later",)]
 
@@ -334,16 +334,16 @@ def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(topol
     replica.replicate_from(source, tls=False)
     replica.catch_up(source)
     if relaxed != "and unknown":
-        cluster.holdfast("replica", "move", replica.address, "--target-user", "ops")
+        cluster.holdfast("replica", "move", replica.address, "--db-user", "ops")
     if relaxed == "later":
         replica.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 0")
-        cluster.holdfast("server", "check", "--target-user", "ops", check=False)
+        cluster.holdfast("server", "check", "--db-user", "ops", check=False)
     time.sleep(2)  # a start is known by its second
     replica.kill()
     source.kill()
     replica.start()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("may lack rows", "promote", replica)
+    topology.refused("may lack rows", "failover", replica)
 
 
 @flavours(full=MYSQL_8_4)
@@ -362,7 +362,7 @@ def test_a_direct_replica_with_half_a_transaction_is_promoted(topology):
             pass
     source.kill()
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.ops("promote", heir, timeout=150)
+    topology.ops("failover", heir, timeout=150)
 
 
 @flavours(full=BOTH)
@@ -380,5 +380,5 @@ def test_a_candidate_that_cannot_reach_its_node_catches_up_from_another(world):
     topology.wait_rewindable()
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    other.holdfast(*topology.ops_words("promote", heir, "--wait", "30"))
+    other.holdfast(*topology.ops_words("failover", heir, "--wait", "30"))
     assert heir.sql("SHOW DATABASES LIKE 'last'")

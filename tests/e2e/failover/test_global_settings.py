@@ -17,8 +17,8 @@ def test_a_source_is_protected_and_prepared_whatever_the_global_settings_are(wor
     # Not on the source: the link of the nodes reads a few rows there, and is not a procedure.
     replica.sql("SET GLOBAL max_join_size = 1, GLOBAL sql_select_limit = 1")
 
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
-    prepare = ["source", "prepare", replica.address, "--target-user", "ops", "--wait", "20"]
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
+    prepare = ["source", "prepare", replica.address, "--db-user", "ops", "--wait", "20"]
     assert "CREATE USER" in cluster.holdfast(*prepare).out
     assert "CREATE USER" not in cluster.holdfast(*prepare).out
 

@@ -86,7 +86,7 @@ def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_l
     topology.update_roles()
     new.sql("INSERT INTO bank.accounts VALUES (2, 0)")
     topology.cluster.holdfast("replica", "add", copy.address, "--replace", "--from", new.address, "--yes",
-                              "--target-user", "ops")
+                              "--db-user", "ops")
     topology.check_all_equal()
 
     of_a_dump = new.value("SELECT @@gtid_binlog_pos")
@@ -145,7 +145,7 @@ def test_a_former_source_that_was_restored_beside_its_binlog_skips_no_commit(wor
 @flavours(default=MYSQL, soak=OLDER)
 def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_other(world):
     def ops(*words):
-        cluster.holdfast("source", *words, "--target-user", "ops", "--yes")
+        cluster.holdfast("source", *words, "--db-user", "ops", "--yes")
 
     source, complete, older = (world.server(f"db{n}", wait=False) for n in (1, 2, 3))
     cluster = world.cluster()
@@ -171,7 +171,7 @@ def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_othe
     ops("rejoin", complete.address)
     ops("prepare", complete.address)
     for row, new, old in ((2, complete, source), (3, source, complete)):
-        ops("switch", new.address)
+        ops("switchover", new.address)
         new.sql(f"INSERT INTO bank.accounts VALUES ({row}, 0)")
         wait_for(old.content, new.content())
 
@@ -187,7 +187,7 @@ def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dum
     source.restart()
     wait_until(lambda: not source.read_only, 30)
     wait_until(lambda: "imported" in topology.conditions(heir))
-    topology.refused("in no binlog", "switch", heir, "--yes")
+    topology.refused("in no binlog", "switchover", heir, "--yes")
     topology.refused("in no binlog", "rejoin", heir)
 
     load_dump(heir)

@@ -118,7 +118,7 @@ def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, f
     wait_for(lambda: cluster[1].get(f"/source/{source.address}").status, 503)
     holds_for(lambda: haproxy.up("mysql") == [source.address], 5)
     readers.check()
-    cluster[1].holdfast("source", "release", "--target-user", "ops", "--accept-data-loss=test")
+    cluster[1].holdfast("source", "release", "--db-user", "ops", "--accept-data-loss=test")
     writers.check()
 
     mends.append(fault(cluster[1]))
@@ -159,7 +159,7 @@ def test_new_clients_reach_only_the_source_while_other_servers_still_count_as_up
 @flavours(full=MARIADB)
 def test_between_two_sources_there_is_no_last_source_to_keep(world, topology):
     cluster, haproxy = topology.cluster, Haproxy(world, topology)
-    command = world.start(*cluster[1].command(*topology.ops_words("switch", topology.heir, "--wait", "30")),
+    command = world.start(*cluster[1].command(*topology.ops_words("switchover", topology.heir, "--wait", "30")),
                           env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="switch.log")
     wait_until(lambda: command.paused)
     wait_for(lambda: haproxy.up("mysql"), [])

@@ -176,12 +176,12 @@ class Faults:
         yield lambda: not command.running
 
     def operator_switches(self, dice):
-        command = self.start_command(dice, *self.topology.ops_words("switch", self.replica(dice)))
+        command = self.start_command(dice, *self.topology.ops_words("switchover", self.replica(dice)))
         yield lambda: not command.running
 
     def switchover_is_hit_at_a_step(self, dice):
         old, new = self.source(), self.replica(dice)
-        command = self.start_command(dice, *self.topology.ops_words("switch", new),
+        command = self.start_command(dice, *self.topology.ops_words("switchover", new),
                                      env={"HOLDFAST_PAUSE_AFTER": dice.choice(STEPS)})
         yield lambda: not command.running or command.paused
         victim = dice.choice([old, new, self.leader(), None])

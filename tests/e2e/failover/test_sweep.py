@@ -105,7 +105,7 @@ class Protect(Sweep):
     def after(self):
         self.topology.update_roles()
         wait_until(lambda: self.topology.ops("protect", self.topology.source, "--yes"), limit(30))
-        self.topology.ops("prepare", "--auto", self.topology.heir, self.topology.third, "--yes")
+        self.topology.ops("manage", self.topology.heir, self.topology.third, "--yes")
 
 
 class Release(Protect):

@@ -1,4 +1,4 @@
-"""holdfast source switch: the planned source change, its refusals, and switchovers that are interrupted."""
+"""holdfast switchover: the planned source change, its refusals, and switchovers that are interrupted."""
 import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, Haproxy, SickDisk, Topology,
@@ -37,7 +37,7 @@ def test_a_switchover_stops_clients_for_a_fraction_of_a_second(world):
 def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world):
     topology = Topology(world).prepare()
     topology.cluster.holdfast("source", "stop", "--yes")
-    topology.refused("does not get the binlog", "switch", topology.heir)
+    topology.refused("does not get the binlog", "switchover", topology.heir)
     switchover = world.background(topology.switch, topology.heir)
     holds_for(lambda: not switchover.done(), 0.5)
     topology.cluster.holdfast("source", "start")
@@ -49,28 +49,28 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology = Topology(world)
     source, heir, account = topology.source, topology.heir, "holdfast@'127.0.0.1'"
     if not source.is_mariadb:
-        topology.refused("lacks the semi-sync plugin", "switch", heir)
+        topology.refused("lacks the semi-sync plugin", "switchover", heir)
     topology.prepare()
     before = topology.change()
     topology.load()
 
-    topology.ops("switch", heir, "--dry-run")
-    topology.refused("is the (master|source) already", "switch", source)
+    topology.ops("switchover", heir, "--dry-run")
+    topology.refused("is the (master|source) already", "switchover", source)
     topology.refused("is the (master|source)", "rejoin", source)
-    topology.refused("still answers", "promote", heir)
+    topology.refused("still answers", "failover", heir)
     if not source.is_mariadb:  # prepare() has arranged that there
         topology.cluster.refused("start read-only", "setting", "set", "failover=auto")
 
     heir.sql("STOP REPLICA")
-    topology.refused("does not replicate", "switch", heir)
+    topology.refused("does not replicate", "switchover", heir)
     heir.sql("START REPLICA")
 
     heir.locally(f"ALTER USER {account} ACCOUNT LOCK")
-    topology.refused("the cluster cannot log in there", "switch", heir)
+    topology.refused("the cluster cannot log in there", "switchover", heir)
     heir.locally(f"ALTER USER {account} ACCOUNT UNLOCK")
 
     heir.locally(f"REVOKE REPLICATION SLAVE ON *.* FROM {account}; REVOKE RELOAD ON *.* FROM ops")
-    topology.refused("(?s)lacks (RELOAD|ALL).*lacks REPLICATION SLAVE", "switch", heir)
+    topology.refused("(?s)lacks (RELOAD|ALL).*lacks REPLICATION SLAVE", "switchover", heir)
     heir.locally(f"GRANT REPLICATION SLAVE ON *.* TO {account}; GRANT RELOAD ON *.* TO ops")
 
     with heir.connect() as blocker:
@@ -78,9 +78,9 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
         world.background(source.sql, "DO SLEEP(60)")
         wait_until(lambda: source.sql(
             "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%' AND TIME >= 3"))
-        topology.refused("a statement has been running", "switch", heir)
+        topology.refused("a statement has been running", "switchover", heir)
         source.kill_sessions("INFO LIKE 'DO SLEEP%'")
-        topology.refused(" lags; ", "switch", heir, "--wait", "1", "--yes")
+        topology.refused(" lags; ", "switchover", heir, "--wait", "1", "--yes")
 
     assert topology.change() == before
     topology.check_all_equal()
@@ -94,7 +94,7 @@ def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
     began = now()
     with topology.source.connect() as blocker:
         blocker.sql("LOCK TABLES hf_load.locked WRITE")
-        topology.refused("did not get its lock within 200 ms", "switch", topology.heir, "--yes", "--wait", "30")
+        topology.refused("did not get its lock within 200 ms", "switchover", topology.heir, "--yes", "--wait", "30")
     assert topology.change()["step"] == "undone"
     world.ledger.wait_commits()
     assert world.ledger.longest_pause(began) < limit(0.6)
@@ -134,17 +134,17 @@ def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
     heir = topology.heir
     heir.catch_up(topology.source)
     heir.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (1, 0, 'local')")
-    topology.refused("transactions of its own", "switch", heir, "--accept-own")
+    topology.refused("transactions of its own", "switchover", heir, "--allow-errant")
     topology.refused("that the cluster does not hold", "rejoin", heir)
 
     topology.load(topology.source, clients=1, pause=0.001).stop()
     heir.catch_up(topology.source)
-    topology.refused("it was refused", "promote", heir, "--force", "--dry-run")
+    topology.refused("it was refused", "failover", heir, "--force", "--dry-run")
     if heir.is_mariadb:  # now it looks like the load of a dump
         topology.ops("rejoin", heir)
-        topology.refused("transactions of its own", "promote", heir, "--force", "--dry-run")
-        topology.ops("prepare", heir, topology.third, "--accept-own")
-        topology.ops("switch", heir, "--dry-run")
+        topology.refused("transactions of its own", "failover", heir, "--force", "--dry-run")
+        topology.ops("prepare", heir, topology.third, "--allow-errant")
+        topology.ops("switchover", heir, "--dry-run")
     topology.rebuild(heir, topology.third)
     topology.check_all_equal()
 
@@ -171,7 +171,7 @@ def interrupt_switchover(world, topology, step, victim):
     cluster, old, new = topology.cluster, topology.source, topology.heir
     leader, began = cluster.leader(), now()
     topology.load()
-    command = world.start(*cluster.followers()[0].command(*topology.ops_words("switch", new, "--wait", "30")),
+    command = world.start(*cluster.followers()[0].command(*topology.ops_words("switchover", new, "--wait", "30")),
                           env={"HOLDFAST_PAUSE_AFTER": step}, log="switch.log")
     wait_until(lambda: command.paused, what=f"the switchover reaches the step {step}")
 
@@ -237,7 +237,7 @@ def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, 
     cable = topology.cables[getattr(topology, role)]
     trouble = getattr(cable, fault)(matching=f"(?i)^SET (GLOBAL|PERSIST) .*{statement}", user="ops")
 
-    topology.ops("switch", topology.heir, "--wait", "30", check=False)
+    topology.ops("switchover", topology.heir, "--wait", "30", check=False)
 
     assert trouble.statement
     wait_settled(world, topology)
@@ -254,7 +254,7 @@ def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, top
         blocker.sql("LOCK TABLES hf_load.commits READ")
         source.sql("INSERT INTO hf_load.commits VALUES (7, 0, 'waits on the replica')")
         before = source.gtids()
-        topology.refused(" lags; ", "switch", heir, "--wait", "1", "--yes")
+        topology.refused(" lags; ", "switchover", heir, "--wait", "1", "--yes")
         assert source.gtids() == before
 
 
@@ -274,7 +274,7 @@ def test_a_target_whose_disk_hangs_leaves_the_source_writable(world, when):
         disk.hang()
     else:
         topology.cables[target].hold(matching="STOP ")
-    switch = world.background(topology.cluster.holdfast, *topology.ops_words("switch", target, "--timeout", "3"),
+    switch = world.background(topology.cluster.holdfast, *topology.ops_words("switchover", target, "--timeout", "3"),
                               check=False)
     if when == "during":
         wait_until(lambda: source.read_only)

@@ -1,4 +1,4 @@
-"""The gate around a server's command: how the server starts, the guard, `server leave` and `server open`."""
+"""The gate around a server's command: how the server starts, the guard, `gate leave` and `gate override`."""
 import json
 import re
 import signal
@@ -25,8 +25,8 @@ def lone_source(world, **options):
     source = world.server("db1", gate=cluster, **options)
     world.ledger.prepare(source)
     source.add_admin()
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
-    cluster.holdfast("source", "account", "--target-user", "ops")
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
+    cluster.holdfast("source", "account", "--db-user", "ops")
     if source.flavour == MYSQL_5_7:  # nothing less gets into a closed server there
         source.sql("GRANT SUPER ON *.* TO holdfast@'127.0.0.1'")
     return cluster, source
@@ -86,7 +86,7 @@ def wait_rejoined(topology, server):
 
 
 def keep_cluster_out(server):
-    """The account for failovers cannot log in any more, so the server stays as the gate starts it."""
+    """The failover account cannot log in any more, so the server stays as the gate starts it."""
     server.lock_failover_account()
 
 
@@ -178,7 +178,7 @@ def test_after_a_refused_rewind_the_server_starts_only_on_request(world):
 
     old.start(wait=False)
     assert old.process.wait() == 1
-    assert "holdfast server open" in old.process.output and old.binlogs()[-1].read_bytes() == binlog
+    assert "holdfast gate override" in old.process.output and old.binlogs()[-1].read_bytes() == binlog
     assert "without transactions" in standing(topology.cluster, old)["Refusal"]
     wait_until(lambda: any("without transactions" in problem["text"]
                            for problem in topology.cluster.json("status")["problems"]))
@@ -271,8 +271,8 @@ def test_an_init_file_that_writes_does_not_keep_the_source_from_starting(world):
     wait_until(lambda: not source.read_only)
     assert source.gtids() == gtids
 
-    cluster.holdfast("source", "release", "--target-user", "ops")
-    cluster.refused("SET sql_log_bin = 0", "source", "protect", plain.address, "--target-user", "ops")
+    cluster.holdfast("source", "release", "--db-user", "ops")
+    cluster.refused("SET sql_log_bin = 0", "source", "protect", plain.address, "--db-user", "ops")
 
 
 @flavours(default=MYSQL, full=[MARIADB, MARIADB_11, MYSQL_5_7], soak=ALL)
@@ -332,7 +332,7 @@ def test_a_replica_starts_read_only_with_the_users_settings(world):
 @flavours(full=BOTH, soak=ALL)
 def test_a_released_source_starts_as_its_configuration_says(world):
     cluster, source = lone_source(world, config="max_user_connections = 50\nevent_scheduler = ON")
-    cluster.holdfast("source", "release", "--target-user", "ops")
+    cluster.holdfast("source", "release", "--db-user", "ops")
     source.kill()
     source.start()
     assert writes(source)

@@ -87,7 +87,7 @@ class Site(SqlEndpoint):
 
     def ops(self, *words):
         __tracebackhide__ = True
-        return self.holdfast("source", *words, "--target-user", "ops")
+        return self.holdfast("source", *words, "--db-user", "ops")
 
     def add_user(self, name, grants):
         self.sql(f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'; GRANT {grants} TO {name} WITH GRANT OPTION")
@@ -125,7 +125,7 @@ class Site(SqlEndpoint):
         wait_for(lambda: self.value("SELECT COUNT(*) > 0 FROM hf_load.commits", user="app", password=PASSWORD), 1)
 
     def make_source(self):
-        wait_until(lambda: self.ops("switch", DB1, "--wait", "30"))
+        wait_until(lambda: self.ops("switchover", DB1, "--wait", "30"))
         wait_for(lambda: self.variable("failover"), "ready")
         wait_for(lambda: self.variable("source_rewindable"), "yes")
 
@@ -146,8 +146,8 @@ def site(world):
 
 def install(site):
     machine = site.machine
-    command = ["holdfast", "server", "install", site.gate_token()]
-    assert "no account for failovers" in machine.run(*command, check=False).err
+    command = ["holdfast", "gate", "install", site.gate_token()]
+    assert "no failover account" in machine.run(*command, check=False).err
 
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")
@@ -163,7 +163,7 @@ def install(site):
     pid, gtids = machine.property("mariadb", "MainPID"), site.gtids()
     machine.run(*command)
     document = json.loads(machine.run(*command, "--format", "json").out)  # it can be run again
-    assert not list(differences(document, list(promised("server install"))))
+    assert not list(differences(document, list(promised("gate install"))))
     assert all(machine.path(path).exists() for path in GATE_FILES)
     assert machine.run("stat", "-c", "%U %a", "/etc/holdfast/gate-mariadb.cnf").out == "mysql 400\n"
     assert (machine.property("mariadb", "MainPID"), site.gtids()) == (pid, gtids)
@@ -211,7 +211,7 @@ def lose_the_nodes_for_good(site):
     machine.run("kill", "-9", machine.property("mariadb", "MainPID"))
     wait_for(lambda: machine.property("mariadb", "SubState"), "start-pre")
     holds_for(lambda: machine.property("mariadb", "SubState") == "start-pre", 5)
-    machine.run("holdfast", "server", "open", "--writable", "--accept-data-loss=test")
+    machine.run("holdfast", "gate", "override", "--writable", "--accept-data-loss=test")
     wait_until(site.write)
     machine.run("systemctl", "restart", "mariadb")
     assert site.write()
@@ -220,8 +220,8 @@ def lose_the_nodes_for_good(site):
 
 def uninstall(site):
     machine = site.machine
-    document = json.loads(machine.run("holdfast", "server", "uninstall", "--dry-run", "--format", "json").out)
-    assert not list(differences(document, list(promised("server uninstall"))))
+    document = json.loads(machine.run("holdfast", "gate", "uninstall", "--dry-run", "--format", "json").out)
+    assert not list(differences(document, list(promised("gate uninstall"))))
     machine.run("dpkg", "--remove", "holdfast")
     assert not any(machine.path(path).exists() for path in GATE_FILES)
     machine.run("systemctl", "restart", "mariadb")
@@ -233,7 +233,7 @@ def uninstall(site):
 def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(site):
     install(site)
     replicas = [site.add_replica(name) for name in ("db2", "db3")]
-    site.ops("prepare", "--auto", *(replica.address for replica in replicas), "--assume=read-only-config")
+    site.ops("manage", *(replica.address for replica in replicas), "--assume=read-only-config")
     site.holdfast("setting", "set", "failover_pause=0")
     wait_for(lambda: site.variable("failover"), "ready")
     wait_for(lambda: site.variable("source_rewindable"), "yes")
@@ -256,16 +256,16 @@ def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     site.ops("account")
     right = "SUPER" if site.world.flavour == MYSQL_5_7 else "CONNECTION_ADMIN"
     site.sql(f"GRANT {right} ON *.* TO holdfast@'127.0.0.1'; REVOKE {right} ON *.* FROM holdfast@'127.0.0.1'")
-    site.sql(machine.run("holdfast", "server", "install", token, check=False).err.splitlines()[-1])
+    site.sql(machine.run("holdfast", "gate", "install", token, check=False).err.splitlines()[-1])
 
     site.sql("SET GLOBAL super_read_only = ON")  # as on a replica
-    machine.run("holdfast", "server", "install", token)
+    machine.run("holdfast", "gate", "install", token)
     assert site.value("SELECT @@super_read_only")
     for end in (["kill", "--signal=KILL"], ["restart"]):
         machine.run("systemctl", *end, "mysqld")
         wait_until(site.write)
         assert site.value("SELECT @@init_file") == "/var/lib/db/data/holdfast-gate.sql"
-    machine.run("holdfast", "server", "uninstall", "--unit", "mysqld")
+    machine.run("holdfast", "gate", "uninstall", "--unit", "mysqld")
     assert config.read_text() == before
 
 
@@ -283,11 +283,11 @@ def test_the_gates_options_win_over_a_later_line_of_the_user(site):
     site.ops("protect", DB1)
     site.ops("account")
     for _ in range(2):
-        machine.run("holdfast", "server", "install", token)
+        machine.run("holdfast", "gate", "install", token)
     assert config.read_text().count("holdfast-gate") == 1
 
     machine.run("systemctl", "restart", "mariadb")
     assert site.sql("SELECT @@init_file, @@max_connections") == [("/var/lib/mysql/holdfast-gate.sql", 77)]
-    machine.run("holdfast", "server", "uninstall")
+    machine.run("holdfast", "gate", "uninstall")
     assert config.read_text() == before
     assert site.rows_of_node("SHOW SERVERS 1")[0][5] in ("no", False)

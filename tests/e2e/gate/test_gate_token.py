@@ -1,4 +1,4 @@
-"""`holdfast server install TOKEN`, without systemd. test_gate_systemd.py has the same with it."""
+"""`holdfast gate install TOKEN`, without systemd. test_gate_systemd.py has the same with it."""
 import json
 import re
 
@@ -21,7 +21,7 @@ class Site:
         self.ops("protect", self.source.address)
 
     def ops(self, *words):
-        return self.cluster.holdfast("source", *words, "--target-user", "ops")
+        return self.cluster.holdfast("source", *words, "--db-user", "ops")
 
     def add_replica(self, server_id):
         replica = self.world.server("db2", options=[f"--server-id={server_id}"], config="read_only = ON")
@@ -41,7 +41,7 @@ class Site:
         server = server or self.source
         config = self.world.file("claimed.cnf", server.config.read_text()
                                  + f"socket = {server.socket}\nserver-id = {server_id or server.port}\n")
-        return self.world.run(built("holdfast"), "server", "install", *words, "--server-config", config,
+        return self.world.run(built("holdfast"), "gate", "install", *words, "--server-config", config,
                               "--dir", directory or self.dir, **options)
 
     def refused(self, reason, *words, **options):
@@ -63,14 +63,14 @@ class Site:
 @flavours(full=MARIADB, soak=MYSQL)
 def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
     site = Site(world)
-    site.refused("no account for failovers", site.token("--uses", "1"))
+    site.refused("no failover account", site.token("--uses", "1"))
     site.cluster.holdfast("token", "revoke", site.cluster.any().rows("SHOW TOKENS")[0]["Id"])
-    token = re.search(r"holdfast server install (\S+)", site.ops("prepare", site.source.address).out)[1]
+    token = re.search(r"holdfast gate install (\S+)", site.ops("prepare", site.source.address).out)[1]
 
     site.install(token, "--dry-run")
     assert (site.uses_left(), list(site.dir.iterdir())) == (1, [])
     document = json.loads(site.install("--format", "json", input=token).out)
-    assert not list(differences(document, list(promised("server install"))))
+    assert not list(differences(document, list(promised("gate install"))))
     before = site.credentials().read_text()
     site.install(token)  # although it is used up
     door = world, token.split("@")[1], f"guest-{site.cluster.any().rows('SHOW TOKENS')[0]['Id']}", key_of({"token": token})
@@ -80,7 +80,7 @@ def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
     site.refused("used up", token, "--dry-run", server_id=7)
 
     site.start_through_gate()
-    assert "server install" not in site.ops("prepare", site.source.address).out
+    assert "gate install" not in site.ops("prepare", site.source.address).out
     site.cluster.refused("gate does not work without", "source", "account", "--remove")
     site.cluster[1].kill()  # the token has named only this node
     with world.load(site.source):
@@ -109,7 +109,7 @@ def test_a_replica_may_crash_before_its_first_start_through_the_gate(world):
     last = replica.dir / "data/holdfast-gate.last"
     before = last.read_text()
     site.install(token, server=replica, server_id=7)
-    assert last.read_text() == before  # it has the password that `server leave` needs
+    assert last.read_text() == before  # it has the password that `gate leave` needs
 
 
 @flavours(full=MARIADB)
@@ -244,4 +244,4 @@ def test_install_creates_its_directory_and_prepare_asks_for_the_restart(world):
     site.install(token)
     assert site.credentials().exists()
     site.cluster.refused("has not started through its gate yet", "source", "prepare", replica.address, "--auto",
-                         "--target-user", "ops")
+                         "--db-user", "ops")

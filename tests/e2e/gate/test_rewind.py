@@ -1,4 +1,4 @@
-"""The source dies: holdfast source promote, and the way back for the old source with rewind and rejoin."""
+"""The source dies: holdfast failover, and the way back for the old source with rewind and rejoin."""
 import os
 import random
 import re
@@ -52,7 +52,7 @@ def lose_sources_under_load(world, topology, count):
             time.sleep(random.uniform(0.1, 0.5))
             topology.source.kill()
             began = now()
-            topology.promote(topology.heir if number % 2 else "--best")
+            topology.promote(*[topology.heir] if number % 2 else [])
             world.ledger.wait_commits()
             promotions.append(next(c.ended for c in world.ledger.commits(began) if c.target is topology.source)
                               - began)
@@ -85,7 +85,7 @@ def test_a_source_dies_under_load_and_comes_back_as_a_replica(world, topology):
 @flavours(full=MARIADB, soak=NEWEST)
 def test_promote_rewind_and_rejoin_take_seconds(world, topology):
     promotions, returns = lose_sources_under_load(world, topology, 4)
-    check_times("from source promote to the next commit", promotions, median=3)
+    check_times("from failover to the next commit", promotions, median=3)
     check_times("rewind and rejoin, without the server's start", returns, median=10, worst=10)
 
 
@@ -152,14 +152,14 @@ def test_a_cut_transaction_is_found_wherever_it_survives_and_its_gtid_is_not_use
 
     old.locally(ROW)  # as if the row had survived the cut
     topology.refused("commits. differs", "rejoin", old)
-    topology.refused("is not known to equal the (master|source)", "promote", "--force", old)
+    topology.refused("is not known to equal the (master|source)", "failover", "--force", old)
     old.locally("DELETE FROM hf_load.commits WHERE id = 7")
     assert "were cut" in topology.ops("rejoin", old).text  # about the direct replica
 
     topology.switch(old)
     topology.load(pause=0.001).stop()
     topology.refused("were cut", "rejoin", direct)
-    topology.refused("were cut", "promote", "--force", direct)
+    topology.refused("were cut", "failover", "--force", direct)
     direct.replicate_from(topology.cluster[2], tls=False)
     wait_until(lambda: direct.replica_status()["Last_IO_Errno"] in (1236, 13114))
     cut = changes(topology)[1]["Cut"].split("..")[0]
@@ -195,7 +195,7 @@ def test_a_server_that_would_skip_a_transaction_with_its_own_server_id_is_refuse
 
     topology.refused("its own server_id", "rejoin", third)
     topology.refused("its own server_id", "check", third)
-    topology.cluster.refused("its own server_id", "compensate", third.address, "--target-user", "ops",
+    topology.cluster.refused("its own server_id", "compensate", third.address, "--db-user", "ops",
                              "--via", topology.cluster[1].address)
     topology.ops("check", source)
     topology.rebuild(third, topology.heir)
@@ -323,7 +323,7 @@ def test_leak_that_the_nodes_see(topology):
     hang(topology, ROW)
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
     topology.cluster.wait_variable("source_rewindable_reason", "loss window")
-    topology.refused("Make sure that .* is down", "promote", topology.heir)
+    topology.refused("Make sure that .* is down", "failover", topology.heir)
     check_noticed(topology, "a loss window was open")
 
 

@@ -150,7 +150,7 @@ def test_the_gate_never_cuts_commits_that_returned_without_an_ack(world, how):
         source.sql(f"SET GLOBAL rpl_semi_sync_source_enabled = OFF; {insert(1)}")
         cluster.wait_variable("source_rewindable", "^no$")
     elif how == "released":
-        cluster.holdfast("source", "release", "--target-user", "ops")
+        cluster.holdfast("source", "release", "--db-user", "ops")
     cluster.holdfast("source", "stop", "--yes")
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
     if how == "release_mark":
@@ -170,7 +170,7 @@ def plain_source(world, cluster=None):
     cluster, source = cluster or world.cluster(), world.server("db1")
     world.ledger.prepare(source)
     source.add_admin()
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops")
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     return cluster, source
 
 
@@ -234,7 +234,7 @@ def test_a_damaged_transaction_that_the_server_has_recovered_is_never_skipped(wo
     assert source.read_only
 
     source.stop()  # as status advises
-    topology.ops("promote", topology.heir, "--force")
+    topology.ops("failover", topology.heir, "--force")
     assert ids(topology.heir) == [1] and writes(topology.heir)
 
 
@@ -259,7 +259,7 @@ def test_commits_behind_a_hole_are_never_skipped(world):
     """The recovery stops at the hole, so the next file begins with exactly the GTIDs that the cluster holds."""
     cluster, source = plain_source(world)
     add_table(source)
-    cluster.holdfast("source", "release", "--target-user", "ops")
+    cluster.holdfast("source", "release", "--db-user", "ops")
     cluster.holdfast("source", "stop", "--yes")
     source.sql(f"{insert(1)}; FLUSH LOCAL ENGINE LOGS")
     source.kill()

@@ -31,7 +31,7 @@ class Fleet:
         source.add_admin("ops")
         self.ledgers[name] = Ledger()
         self.ledgers[name].prepare(source)
-        self.holdfast(name, "source", "protect", source.address, "--target-user", "ops", "--yes", quiet=True)
+        self.holdfast(name, "source", "protect", source.address, "--db-user", "ops", "--yes", quiet=True)
         wait_until(lambda: self.status(name)["protected"])
         return source
 

@@ -3,7 +3,7 @@
 servers/server copies its data directory from a template and knows its options. The server's directory holds
 my.cnf, data/, binlog/, relay/, sock and error.log. Its server_id is its port.
 
-After use_gate(), `process` is `holdfast server gate`, which runs the server as its child.
+After use_gate(), `process` is `holdfast gate run`, which runs the server as its child.
 """
 import re
 import shutil
@@ -63,7 +63,7 @@ class Server(SqlEndpoint):
                 (self.dir / name).unlink(missing_ok=True)
             before = self.place.enter
             if self.gate_file:
-                before = [*self.gate_command("gate"), "--", *["setpriv", "--pdeathsig", "KILL"] * self.dies_with_gate]
+                before = [*self.gate_command("run"), "--", *["setpriv", "--pdeathsig", "KILL"] * self.dies_with_gate]
             self.process = self.world.start(*before, *self.wrapper, *self.command, *self.options, *options,
                                             log=self.log)
         if wait:
@@ -111,8 +111,8 @@ class Server(SqlEndpoint):
             f"user = gate_{self.port}\npassword = {PASSWORD}\n"))
 
     def gate_command(self, verb, *words):
-        """The command line of `holdfast server VERB` on this server's machine."""
-        return [*self.place.enter, built("holdfast"), "--defaults-file", self.gate_file, "server", verb,
+        """The command line of `holdfast gate VERB` on this server's machine."""
+        return [*self.place.enter, built("holdfast"), "--defaults-file", self.gate_file, "gate", verb,
                 "--server-config", self.config, *words]
 
     def restart_like_systemd(self, delay=0.1):

@@ -50,7 +50,7 @@ class Spare:
     def command(self, *words):
         """Without a node, the command is given no way to reach one."""
         start = self.node.command() if self.node else [built("holdfast")]
-        return [*start, "restore", self.server.address, "--target-user", self.user, *words]
+        return [*start, "restore", self.server.address, "--db-user", self.user, *words]
 
     def restore(self, *words, **options):
         __tracebackhide__ = True

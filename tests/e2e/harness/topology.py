@@ -64,8 +64,10 @@ class Topology:
     # ---- commands
 
     def ops_words(self, *words):
-        """The words of `holdfast source ...` as the account `ops`. A server stands for its address."""
-        return ["source", *(getattr(word, "address", word) for word in words), "--target-user", "ops"]
+        """The words of a command, by its verb, as the account `ops`. A server stands for its address."""
+        group = [] if words[0] in ("switchover", "failover") else [
+            "replica" if words[0] in ("rejoin", "fill", "set", "remove") else "source"]
+        return [*group, *(getattr(word, "address", word) for word in words), "--db-user", "ops"]
 
     def ops(self, *words, **options):
         __tracebackhide__ = True
@@ -76,7 +78,7 @@ class Topology:
         return self.cluster.refused(reason, *self.ops_words(*words))
 
     def rewind_words(self, server):
-        return ["source", "rewind", "--data-dir", server.dir / "data", "--server-config", server.config]
+        return ["gate", "rewind", "--data-dir", server.dir / "data", "--server-config", server.config]
 
     def rewind(self, server, *words, **options):
         __tracebackhide__ = True
@@ -105,7 +107,7 @@ class Topology:
         return self
 
     def enable_failover(self):
-        self.ops("prepare", "--auto", self.heir, self.third, "--assume=read-only-config")
+        self.ops("manage", self.heir, self.third, "--assume=read-only-config")
         self.wait_failover_ready()
 
     def wait_failover_ready(self):
@@ -132,14 +134,14 @@ class Topology:
             self.source, self.third = self.third, self.source
 
     def switch(self, server):
-        result = self.ops("switch", server, "--wait", "30")
+        result = self.ops("switchover", server, "--wait", "30")
         self.update_roles()
         assert self.source is server
         return result
 
     def promote(self, *words):
         self.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-        self.ops("promote", *words)
+        self.ops("failover", *words)
         self.update_roles()
 
     def wait_failover(self):
@@ -157,7 +159,7 @@ class Topology:
     # ---- servers that come back
 
     def start_closed(self, server, rewound):
-        """Starts a server with the options that `source rewind` has printed."""
+        """Starts a server with the options that `gate rewind` has printed."""
         server.start(*shlex.split(re.search(r".*--event-scheduler.*", rewound.text)[0]))
 
     def bring_back(self, server):

@@ -12,7 +12,7 @@ class Unattended(Topology):
     def __init__(self, world, **options):
         """The options are those of Topology. All of Holdfast's timers keep their defaults."""
         super().__init__(world, gates=True, **options)
-        self.ops("prepare", "--auto", self.heir, self.third, "--yes")
+        self.ops("manage", self.heir, self.third, "--yes")
         for cable in self.cables.values():
             cable.passes_refusals = True  # so that the nodes can tell a dead server from a silent one
         for server in self.servers:

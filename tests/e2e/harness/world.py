@@ -33,7 +33,7 @@ class World:
         self.flavour = flavour
         self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e."))  # short, because it holds Unix sockets
         self.keep = os.environ.get("HOLDFAST_KEEP") == "1"
-        self.env = {**os.environ, "HOLDFAST_TARGET_PASSWORD": PASSWORD}
+        self.env = {**os.environ, "HOLDFAST_DB_PASSWORD": PASSWORD}
         self.ledger = Ledger()
         self.servers, self.nodes, self.processes, self.command_faults = [], [], [], []
         self.hosts = {}

@@ -61,7 +61,7 @@ def protect(world, host, name):
     source = world.server(name)
     source.add_admin("ops")
     world.ledger.prepare(source)
-    host.holdfast("-C", name, "source", "protect", source.address, "--target-user", "ops", "--yes")
+    host.holdfast("-C", name, "source", "protect", source.address, "--db-user", "ops", "--yes")
     return source
 
 
@@ -259,7 +259,7 @@ def test_haproxy_asks_the_machines_about_one_cluster(world):
     haproxy = HaproxyOfMachines(world, topology)
     topology.cluster.followers()[0].kill()
     wait_for(lambda: len(haproxy.up("holdfast")), 2)
-    topology.ops("switch", topology.servers[1])
+    topology.ops("switchover", topology.servers[1])
     wait_for(haproxy.writers.reaches, topology.servers[1].port)
 
 

@@ -197,8 +197,8 @@ def test_a_failover_does_not_wait_for_room(world):
     heir = world.server("db2", config="read_only = ON")
     heir.replicate_from(source, user="ops", tls=False)
     heir.catch_up(source)
-    fleet.holdfast("busy", "source", "rejoin", heir.address, "--target-user", "ops")
-    fleet.holdfast("busy", "source", "prepare", "--auto", heir.address, "--assume=read-only-config", "--target-user", "ops")
+    fleet.holdfast("busy", "replica", "rejoin", heir.address, "--db-user", "ops")
+    fleet.holdfast("busy", "source", "manage", heir.address, "--assume=read-only-config", "--db-user", "ops")
     fleet.holdfast("busy", "setting", "set", "disk_budget=1")
     for host in fleet.hosts:
         leave_free(host, 9)

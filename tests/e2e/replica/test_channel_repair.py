@@ -180,7 +180,7 @@ def test_compensate_and_promote_repair_the_channel(world, damage):
               lambda: commit(topology))
     content = topology.source.content()
     topology.source.kill()
-    topology.cluster.holdfast("compensate", third.address, "--target-user", "ops", "--via", topology.cluster[1].address)
+    topology.cluster.holdfast("compensate", third.address, "--db-user", "ops", "--via", topology.cluster[1].address)
     topology.promote(heir)
     assert heir.content() == third.content() == content
 

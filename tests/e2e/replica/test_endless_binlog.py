@@ -125,7 +125,7 @@ def test_find_and_undo_reach_into_the_archive_and_a_new_member_does_not_copy_it(
     if source.is_mariadb:
         position = f"SELECT BINLOG_GTID_POS('{file}', {found['position']})"
         assert cluster[1].value(position) == source.value(position)
-    cluster[3].holdfast("undo", found["gtid"], "--apply", "--yes", "--target-user", "ops")
+    cluster[3].holdfast("undo", found["gtid"], "--apply", "--yes", "--db-user", "ops")
     assert source.sql("SELECT * FROM shop.hundred") == before
 
 

@@ -23,7 +23,7 @@ def test_only_transactions_that_change_no_data_are_filled_in(topology):
     commit_locally(heir, HARMLESS)
     commit_locally(third, f"SET GTID_NEXT = '{third.value('SELECT @@server_uuid')}:7'; BEGIN; COMMIT")
     topology.load().stop()
-    assert f"holdfast source fill {heir.address}" in topology.ops("check", heir, "--assume=trusted-host").out
+    assert f"holdfast replica fill {heir.address}" in topology.ops("check", heir, "--assume=trusted-host").out
     topology.ops("rejoin", heir)
 
     before = source.gtids()

@@ -46,7 +46,7 @@ def test_the_comparison_sees_differences_that_the_text_of_a_value_hides(world):
                    "UPDATE shop.price SET p = 2")
         changes["price"] = "DELETE HISTORY FROM shop.price"
     replica = site.replica("db2")
-    rejoin = "source", "rejoin", replica.address, "--target-user", "ops"
+    rejoin = "replica", "rejoin", replica.address, "--db-user", "ops"
     compare_all = f"ALTER SERVER {replica.port} SET unfinished = 4"  # as after a copy
     site.cluster.any().sql(compare_all)
     site.cluster.holdfast(*rejoin, quiet=True)
@@ -170,7 +170,7 @@ def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves
     source = site.source
     source.sql("CREATE TABLE shop.cache (id INT) ENGINE=MEMORY; CREATE DATABASE IF NOT EXISTS sys")
     replica = site.replica("db2")
-    rejoin = "source", "rejoin", replica.address, "--target-user", "ops"
+    rejoin = "replica", "rejoin", replica.address, "--db-user", "ops"
     compare_all = f"ALTER SERVER {replica.port} SET unfinished = 4"  # as after a copy
     key = "(c INT, FOREIGN KEY (c) REFERENCES shop.orders (id) ON DELETE {})"
     cases = [("shop.t", "(c ENUM('{}')) CHARSET utf8mb4", "👍", "?", "the members of shop.t.c"),

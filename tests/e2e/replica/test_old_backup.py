@@ -51,8 +51,8 @@ def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the
     wait_until(lambda: any(row["Accepted"] for row in cluster.leader().rows("SHOW SERVERS")))
     restore_snapshot(server)
 
-    cluster.refused("would skip them", "replica", "move", server.address, "--target-user", "ops")
-    topology.refused("would skip them", "switch", server)
+    cluster.refused("would skip them", "replica", "move", server.address, "--db-user", "ops")
+    topology.refused("would skip them", "switchover", server)
 
     replicate_by_hand(topology, server)
     topology.refused("may have skipped", "check", server)
@@ -60,7 +60,7 @@ def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the
     server.sql("FLUSH STATUS")  # now its gtid_binlog_state has no gap
     topology.source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("may have skipped", "promote", server)
+    topology.refused("may have skipped", "failover", server)
 
 
 @flavours(full=MARIADB)
@@ -95,4 +95,4 @@ def test_the_gtids_of_mysql_show_what_it_has_skipped(topology):
     assert topology.cluster.json(*topology.ops_words("check", server))["lacks"] > 0
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("lacks", "promote", server, "--wait", "3")
+    topology.refused("lacks", "failover", server, "--wait", "3")

@@ -42,7 +42,7 @@ class Site:
         world.ledger.prepare(self.source)
         self.source.add_admin()
         make_shop(self.source)
-        self.cluster.holdfast("source", "protect", self.source.address, "--target-user", "ops")
+        self.cluster.holdfast("source", "protect", self.source.address, "--db-user", "ops")
 
     def empty_server(self, name, **options):
         return empty_server(self.world, name, **options)
@@ -53,7 +53,7 @@ class Site:
         self.cluster.add_user()
         replica.replicate_from(self.cluster.any(), tls=False)
         replica.catch_up(self.source)
-        self.cluster.holdfast("source", "rejoin", replica.address, "--target-user", "ops", quiet=True)
+        self.cluster.holdfast("replica", "rejoin", replica.address, "--db-user", "ops", quiet=True)
         return replica
 
     def fill(self):
@@ -70,7 +70,7 @@ def empty_server(world, name, **options):
 
 
 def words(server, *more):
-    return ["replica", "add", *(getattr(word, "address", word) for word in (server, *more)), "--target-user", "ops"]
+    return ["replica", "add", *(getattr(word, "address", word) for word in (server, *more)), "--db-user", "ops"]
 
 
 def start_add(cluster, server, *more):
@@ -198,7 +198,7 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
     check_no_donor("with filters")
     set_filter(donor, "")
     check_no_donor("may lack changes")
-    cluster.holdfast("source", "rejoin", donor.address, "--target-user", "ops")
+    cluster.holdfast("replica", "rejoin", donor.address, "--db-user", "ops")
     donor.sql("STOP REPLICA")
     check_no_donor("does not replicate")
     donor.sql("CHANGE REPLICATION SOURCE TO SOURCE_DELAY=60; START REPLICA")
@@ -220,7 +220,7 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
 def test_a_server_with_only_some_tables_is_no_donor_and_is_not_moved_but_can_be_rebuilt(world):
     site = Site(world)
     cluster, limited, new = site.cluster, site.replica("db2"), site.empty_server("db3")
-    move = "replica", "move", limited.address, "--target-user", "ops"
+    move = "replica", "move", limited.address, "--db-user", "ops"
     limited.sql("STOP REPLICA")
     cluster.any().sql(f"ALTER USER replica_{limited.port} TABLES 'shop.ticks'")
     cluster.refused("limited to tables", *move)
@@ -244,7 +244,7 @@ def test_the_proof_finds_a_donor_that_differs_silently(world):
     new.locally("SET sql_log_bin = 1; CREATE TABLE shop.mine (id INT)")
     site.cluster.refused("is not empty", *words(new, "--from", site.source))
     for command in ("replica", "move"), ("source", "prepare"):
-        site.cluster.refused("not built yet", *command, new.address, "--target-user", "ops")
+        site.cluster.refused("not built yet", *command, new.address, "--db-user", "ops")
     said = add(site.cluster, new, "--from", site.source, "--replace", "--yes", "--accept-data-loss=test",
                "--format", "json")
     assert not list(differences(json.loads(said[said.index("{"):]), list(promised("replica add"))))
@@ -436,8 +436,8 @@ def test_an_old_source_whose_rewind_was_refused_is_rebuilt_as_the_problem_says(w
     old.start(wait=False)
     assert old.process.wait() == 1
     problem, = [each for each in cluster.json("status")["problems"] if each["kind"] == "server_refused"]
-    assert f"holdfast replica add {old.address} --replace" in str(problem) and "server open" in str(problem)
-    world.run(*old.gate_command("open"))
+    assert f"holdfast replica add {old.address} --replace" in str(problem) and "gate override" in str(problem)
+    world.run(*old.gate_command("override"))
     old.start()
     with topology.load(topology.source):
         add(cluster, old, "--replace", "--yes", "--accept-data-loss=test")
@@ -504,7 +504,7 @@ def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
                + "INSERT INTO hf_load.plain VALUES (REPEAT('x', 1000000));" * 8)
     donor.catch_up(source)
     topology.ops("prepare", "--remove", new)
-    topology.ops("prepare", "--auto", donor, "--assume=read-only-config")
+    topology.ops("manage", donor, "--assume=read-only-config")
     topology.wait_failover_ready()
     is_copying = slow_down_dump(world, new)
     command = start_add(topology.cluster, new, "--from", donor, "--replace", "--yes")

@@ -27,7 +27,7 @@ class Shop:
             replica.catch_up(self.source)
 
     def words(self, *words):
-        return [*(getattr(word, "address", word) for word in words), "--target-user", "ops"]
+        return [*(getattr(word, "address", word) for word in words), "--db-user", "ops"]
 
     def protect(self, **options):
         return self.cluster.holdfast(*self.words("source", "protect", self.source), **options)
@@ -405,10 +405,10 @@ def test_a_replica_by_position_does_not_rejoin_with_a_gap_in_its_gtids(world):
     replica.sql("STOP REPLICA; RESET BINARY LOGS AND GTIDS; START REPLICA")  # as after a dump without GTIDs
     shop.commit()
     wait_until(replica.gtids)
-    shop.cluster.refused("twice", *shop.words("source", "rejoin", replica))
+    shop.cluster.refused("twice", *shop.words("replica", "rejoin", replica))
     shop.cluster.refused("twice", *shop.words("compensate", replica, "--via", shop.cluster[1].address, "--yes"))
     assert replica.replicates() and not shop.is_below_a_node(replica)
 
     replica.sql(f"SET GLOBAL gtid_purged = '+{gtids}'")
-    shop.cluster.holdfast(*shop.words("source", "rejoin", replica))
+    shop.cluster.holdfast(*shop.words("replica", "rejoin", replica))
     shop.check_replicates(replica)

@@ -156,7 +156,7 @@ def test_names_and_values_cannot_control_the_terminal(world):
             f"INSERT INTO `{table}` VALUES (1, 'old\u202e')", f"UPDATE `{table}` SET `{column}` = '{value}'")
         for command in (["undo", gtid, "--sql"], ["log", "find"], ["log", "show", gtid], ["undo", gtid],
                         ["log", "show", gtid, "--format", "json"], ["undo", gtid, "--apply", "--yes"]):
-            result = cluster.holdfast(*command, "--target-user", "ops", check=False, quiet=True)
+            result = cluster.holdfast(*command, "--db-user", "ops", check=False, quiet=True)
             assert not CONTROLS.findall(result.text), command
             assert bool(result.status) == ("--sql" in command and table != "plain"), result.text
         assert source.value(f"SELECT `{column}` FROM d.`{table}`") == "old\u202e"

@@ -335,7 +335,7 @@ def test_the_service_holdfast_watch_reads_no_secret_and_is_no_administrator(worl
     check_page_and_hook(machine, "holdfast-watch")
     source = world.server("db1", place=machine.place)
     source.add_admin()
-    machine.run("holdfast", "source", "protect", source.address, "--target-user", "ops")
+    machine.run("holdfast", "source", "protect", source.address, "--db-user", "ops")
     wait_until(lambda: "holdfast_oldest_file_timestamp_seconds{" in get(machine, "/metrics"))
     for path in ("topology.json", "readyz", "leader", "source"):
         get(machine, f"/cluster/shop/{path}")

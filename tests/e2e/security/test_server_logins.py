@@ -5,7 +5,7 @@ from harness.programs import built
 
 
 def check_servers(topology):
-    return topology.cluster.holdfast("server", "check", "--target-user", "ops", check=False)
+    return topology.cluster.holdfast("server", "check", "--db-user", "ops", check=False)
 
 
 def key_problems(cluster):
@@ -93,8 +93,8 @@ def test_a_server_with_a_changed_key_is_not_promoted_although_it_asks_for_no_pas
     impostor.renew_key()
     impostor.sql("SELECT 1", user="ops", password=PASSWORD)  # from now on challenge-response is enough
     topology.source.kill()
-    topology.refused("has changed", "promote", impostor, "--force")
-    topology.promote("--best")
+    topology.refused("has changed", "failover", impostor, "--force")
+    topology.promote()
     assert topology.source is not impostor
 
 

@@ -259,7 +259,7 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
     copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}'; START REPLICA")
     wait_until(lambda: f"up to {last}, add that GTID" in copy.replica_status()["Last_IO_Error"])
     copy.sql(f"STOP REPLICA; SET GLOBAL gtid_slave_pos = '{position},{last}'; START REPLICA")
-    topology.refused("DELETE_DOMAIN_ID", "switch", topology.heir, "--yes")
+    topology.refused("DELETE_DOMAIN_ID", "switchover", topology.heir, "--yes")
 
     commit("remedy", "SET gtid_domain_id = 7, gtid_seq_no = 2;")
     commit("later")

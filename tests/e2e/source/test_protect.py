@@ -24,7 +24,7 @@ class Site:
         self.node = self.cluster[1]
 
     def protect_words(self, *words):
-        return ["source", "protect", self.source.address, "--target-user", "ops", *words]
+        return ["source", "protect", self.source.address, "--db-user", "ops", *words]
 
     def protect(self, *words):
         return self.node.holdfast(*self.protect_words(*words))
@@ -116,7 +116,7 @@ def test_a_source_under_load_is_protected_without_a_pause(world, slack):
                 break
             # If the clients also pause without us, the machine is busy, and this says nothing.
             assert usual >= 0.3 and not last_try
-            site.release("--target-user", "ops")
+            site.release("--db-user", "ops")
 
         before = source.semi_sync()  # no_tx counts the commits that were running when semi-sync was switched on
         holds_for(lambda: source.semi_sync()["no_tx"] == before["no_tx"], 2)
@@ -174,7 +174,7 @@ def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
     assert [source.semi_sync()[name] for name in ("clients", "status")] == [1, "ON"]
     site.commit()
 
-    site.protect("--give-up-after", "60s")
+    site.protect("--semi-sync-timeout", "60s")
     site.protect()  # as problems advise it; the timeout stays
     site.check_settings()
     assert site.node.status()["source"]["timeout_seconds"] == 60
@@ -191,7 +191,7 @@ def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     replica.catch_up(source)
     before = replica.gtids()
     site.node.refused(f"is a replica of {source.address}",
-                      "source", "protect", replica.address, "--yes", "--target-user", "ops")
+                      "source", "protect", replica.address, "--yes", "--db-user", "ops")
     assert replica.gtids() == before
 
     # So far the source has waited for this replica, which could acknowledge in place of the cluster.
@@ -407,7 +407,7 @@ def test_release_ends_the_protection_for_good(world):
     time.sleep(2)  # the leader notes each second which transactions were protected
 
     before = site.last_gtid_number()
-    site.release("--target-user", "ops")
+    site.release("--db-user", "ops")
     site.check_released()
     last = site.last_gtid_number()
     site.protect()
@@ -424,7 +424,7 @@ def test_release_ends_the_protection_for_good(world):
         site.wait_alarm_names(before, last)
 
         # The cluster's own account may not set variables. The cluster must go on acknowledging.
-        node.refused("--target-user", "source", "release")
+        node.refused("--db-user", "source", "release")
         assert site.cluster.variable("source_phase") == "streaming"
         source.sql("GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO 'holdfast'@'127.0.0.1'")
     site.release()
@@ -446,11 +446,11 @@ def test_release_needs_no_leader(world):
     commit = world.background(site.commit, 120)
     assert "quorum lost" in wait_until(lambda: site.problem("no_leader"), 30)["text"]
 
-    assert "no longer wait" not in site.release("--target-user", "ops", "--dry-run").text
-    site.node.refused("--accept-data-loss", "source", "release", "--target-user", "ops")  # is there another source?
+    assert "no longer wait" not in site.release("--db-user", "ops", "--dry-run").text
+    site.node.refused("--accept-data-loss", "source", "release", "--db-user", "ops")  # is there another source?
     assert site.source.semi_sync()["status"] == "ON" and not commit.done()
 
-    site.release("--target-user", "ops", "--accept-data-loss=test")
+    site.release("--db-user", "ops", "--accept-data-loss=test")
     commit.result(10)
 
 
@@ -466,7 +466,7 @@ def test_status_names_the_way_out_when_commits_hang(world):
 
     wait_until(lambda: site.problem("commits_waiting"), 30)
     site.node.refused("1 commit on .* waits for an .* that nobody sends",
-                      "source", "check", site.source.address, "--target-user", "ops")
+                      "source", "check", site.source.address, "--db-user", "ops")
     site.take_the_way_out(commit)
 
 
@@ -522,19 +522,19 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
     site = Site(world)
     source = site.source
     site.protect()
-    site.node.holdfast("source", "prepare", source.address, "--target-user", "ops")
+    site.node.holdfast("source", "prepare", source.address, "--db-user", "ops")
     source.use_gate(site.cluster)
     source.restart()
     wait_until(lambda: not source.read_only)
 
     def remove_gate():
-        said = world.run(BUILD / "holdfast", "server", "uninstall", "--dir", source.dir, check=False)
+        said = world.run(BUILD / "holdfast", "gate", "uninstall", "--dir", source.dir, check=False)
         assert said.status and "restart it" in said.err
         source.gate_file = None
         assert source.stop() == 0
         source.start()
 
-    assert re.search(rf"(?s)through the gate: {source.address}.*needs read_only.*holdfast server uninstall",
+    assert re.search(rf"(?s)through the gate: {source.address}.*needs read_only.*holdfast gate uninstall",
                      leave(site, remove_gate))
     site.node.stop()
     assert source.stop() == 0

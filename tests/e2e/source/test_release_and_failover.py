@@ -33,10 +33,10 @@ def check_source_stays(topology, locks):
 def test_a_promotion_that_waits_for_its_candidate_notices_a_release(world):
     topology = Topology(world, cables=True).prepare()
     locks = cut_off_while_the_candidates_lag(world, topology)
-    promotion = world.start(*topology.cluster.any().command(*topology.ops_words("promote", topology.heir)),
+    promotion = world.start(*topology.cluster.any().command(*topology.ops_words("failover", topology.heir)),
                             log="promote.log")
     holds_for(lambda: promotion.running, 3)
-    topology.cluster.holdfast("source", "release", f"127.0.0.1:{topology.source.port}", "--target-user", "ops")
+    topology.cluster.holdfast("source", "release", f"127.0.0.1:{topology.source.port}", "--db-user", "ops")
     assert promotion.wait(30) and "so it stays the source" in promotion.output
     check_source_stays(topology, locks)
 
@@ -50,7 +50,7 @@ def test_a_release_whose_answer_is_lost_prevents_the_failover(world):
     own.lose_answer(matching="_enabled = OFF")
     locks = cut_off_while_the_candidates_lag(world, topology)
     wait_until(lambda: topology.cluster.variable("failover") != "ready")
-    topology.cluster.refused("no longer fails over", "source", "release", own.address, "--target-user", "ops")
+    topology.cluster.refused("no longer fails over", "source", "release", own.address, "--db-user", "ops")
     check_source_stays(topology, locks)
 
 
@@ -75,9 +75,9 @@ def test_a_new_protection_does_not_rely_on_what_the_release_says_to_remove(world
 def test_no_command_advises_to_switch_semi_sync_off_behind_the_clusters_back(world):
     cluster, source = world.cluster(), world.server("source")
     source.add_admin("ops")
-    cluster.holdfast("source", "protect", source.address, "--target-user", "ops", "--yes")
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
     cluster.holdfast("source", "stop", "--yes")
     source.kill_sessions("COMMAND = 'Binlog Dump'")
     wait_until(lambda: not source.semi_sync()["clients"])
-    said = cluster.holdfast("source", "account", "--target-user", "ops", check=False)
+    said = cluster.holdfast("source", "account", "--db-user", "ops", check=False)
     assert "holdfast source release" in said.err and "SET GLOBAL" not in said.err

@@ -32,7 +32,7 @@ def release_and_crash(world, down=()):
 def check_no_failover(topology):
     topology.cluster.wait_variable("failover_reason", RELEASED)
     holds_for(lambda: topology.cluster.variable("source") == topology.source.address, 8)
-    topology.refused(RELEASED, "promote", topology.heir)
+    topology.refused(RELEASED, "failover", topology.heir)
 
 
 @flavours(full=BOTH)
@@ -64,7 +64,7 @@ def test_a_replica_that_was_never_prepared_is_marked_too(topology):
     cluster[2].start()
     cluster[3].start()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused(RELEASED, "promote", topology.heir)
+    topology.refused(RELEASED, "failover", topology.heir)
 
 
 @flavours(full=MARIADB)
@@ -92,7 +92,7 @@ def test_a_node_does_not_start_with_an_unreadable_mark(world):
 def test_a_node_that_starts_alone_knows_the_present_source_and_accounts(world):
     topology = Topology(world).prepare()
     cluster, source = topology.cluster, topology.heir
-    topology.ops("switch", source)
+    topology.ops("switchover", source)
     cluster.add_user("late")
     time.sleep(SNAPSHOT_S)
     for node in cluster:
@@ -112,7 +112,7 @@ def test_a_node_that_has_missed_a_failover_does_not_release_the_old_source(world
     time.sleep(SNAPSHOT_S)
     lone.stop()
     old.pause()
-    topology.ops("promote", topology.heir, "--force")
+    topology.ops("failover", topology.heir, "--force")
     for node in cluster:
         if node is not lone:
             node.kill()
@@ -130,7 +130,7 @@ def test_a_failover_notices_a_mark_that_comes_while_it_runs(world):
     cluster.wait_variable("source_fenced", "yes")
     topology.source.kill()
     cluster.wait_variable("source_phase", "wait|connecting")
-    promote = world.start(*cluster.any().command(*topology.ops_words("promote", topology.heir)), log="promote.log",
+    promote = world.start(*cluster.any().command(*topology.ops_words("failover", topology.heir)), log="promote.log",
                           env={"HOLDFAST_PAUSE_AFTER": "closed"})
     wait_until(lambda: promote.paused)
     topology.heir.locally("CREATE USER holdfast_released@localhost")

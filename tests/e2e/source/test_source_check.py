@@ -1,4 +1,4 @@
-"""holdfast source check: the settings that the promise depends on. And the alarms about commits without an ACK."""
+"""holdfast check: the settings that the promise depends on. And the alarms about commits without an ACK."""
 import re
 
 import pytest

@@ -205,7 +205,7 @@ def test_a_stopped_replica_is_brought_what_it_lacks_unless_it_has_two_channels(w
     node.wait_files_equal(source)
     source.kill()
 
-    compensate = ["compensate", replica.address, "--target-user", "ops", "--via", node.address]
+    compensate = ["compensate", replica.address, "--db-user", "ops", "--via", node.address]
     if not replica.has_old_words:
         replica.sql("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = 'x', "
                     "SOURCE_AUTO_POSITION = 1 FOR CHANNEL 'other'")

@@ -11,9 +11,9 @@ from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
 ONLY_TEXT = {"help", "completion", "recover"}
-INTERNAL = {"server leave", "balance"}  # --help does not list them
+INTERNAL = {"gate leave", "balance"}  # --help does not list them
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
-GATE = {"server gate", "server leave", "server open", "server install", "server uninstall"}
+GATE = {"gate run", "gate leave", "gate override", "gate install", "gate uninstall"}
 # test_damage.py, test_replica_add.py, test_setup.py and test_many_clusters.py compare these
 ELSEWHERE = GATE | {"member accept-loss", "replica add", "init", "join", "drain", "undrain", "restart", "balance"}
 
@@ -84,7 +84,7 @@ class Contract:
 
     def ops(self, title, *words):
         __tracebackhide__ = True
-        return self.check(title, *words, "--target-user", "ops")
+        return self.check(title, *words, "--db-user", "ops")
 
 
 def commands(node):
@@ -111,7 +111,7 @@ def test_a_failure_is_an_object(world):
         return failure["error"]["name"], failure["error"]["number"]
 
     assert error("--no-such-option", "status", status=2) == ("usage", None)
-    assert error("source", "switch", status=2) == ("usage", None)
+    assert error("switchover", status=2) == ("usage", None)
     assert error("sql", "NONSENSE", status=1) == ("failed", 1064)
     assert error("source", "protect", f"127.0.0.1:{world.port()}", status=1) == ("failed", None)
     assert error("-S", world.dir / "nobody", "user", "list", status=3) == ("unreachable", None)
@@ -191,7 +191,7 @@ def check_archive(contract, world):
 
 def check_restore(contract, world):
     spare = Spare(world, contract.cluster)
-    words = [spare.server, "--until", "0s", "--target-user", spare.user]
+    words = [spare.server, "--until", "0s", "--db-user", spare.user]
     assert contract.check("restore", *words)["transactions"]
     assert not contract.check("restore", *words, "--dry-run")["transactions"]
     spare.server.kill()
@@ -223,8 +223,8 @@ def check_source_changes(contract, topology):
     assert contract.check("source drill", "--dry-run")["source"] == source.address
     topology.set("failover=off")
     assert contract.ops("source resume")["change"] is None
-    assert contract.ops("source switch", heir, "--dry-run")["change"]["step"] is None
-    switched = contract.ops("source switch", heir, "--wait", "30")
+    assert contract.ops("switchover", heir, "--dry-run")["change"]["step"] is None
+    switched = contract.ops("switchover", heir, "--wait", "30")
     assert switched["change"]["step"] == "done" and switched["change"]["old_is_replica"]
     assert {statement["server"] for statement in switched["statements"]} == {None, source.address, heir.address}
 
@@ -236,14 +236,14 @@ def check_source_changes(contract, topology):
     heir.kill()
     assert len(contract.ops("compensate HOST HOST", source, third)["servers"]) == 2
     assert contract.ops("compensate", third, "--via", topology.cluster[1].address)["holds_everything"]
-    assert contract.ops("source promote", third)["change"]["new"] == third.address
-    rewound = contract.check("source rewind", *topology.rewind_words(heir)[2:])
+    assert contract.ops("failover", third)["change"]["new"] == third.address
+    rewound = contract.check("gate rewind", *topology.rewind_words(heir)[2:])
     assert rewound["transactions"] == 1
     heir.start(*shlex.split(rewound["start_options"]))
     assert contract.ops("source check HOST", heir)["needs_rejoin"]
-    assert contract.ops("source rejoin", heir)["equal_tables"] == [{"database": "hf_load", "table": "commits"}]
+    assert contract.ops("replica rejoin", heir)["equal_tables"] == [{"database": "hf_load", "table": "commits"}]
     assert not contract.ops("source check HOST", heir)["needs_rejoin"]
-    assert len(contract.check("source changes")) == 2
+    assert len(contract.check("history")) == 2
 
     assert contract.ops("replica move", heir, "--dry-run")["moved"]
 
@@ -251,7 +251,7 @@ def check_source_changes(contract, topology):
     source.catch_up(third)
     source.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (8, 0, 'errant')")
     assert contract.ops("source check HOST", source)["events"]
-    assert contract.ops("source fill", third)["filled"] == ""
+    assert contract.ops("replica fill", third)["filled"] == ""
     return third
 
 

@@ -86,7 +86,7 @@ def outputs(world, request):
 
 
 def ops(cluster, *words, **options):
-    return cluster.holdfast("source", *words, "--target-user", "ops", "--yes", **options)
+    return cluster.holdfast("source", *words, "--db-user", "ops", "--yes", **options)
 
 
 def protect(world, cluster, *words):
@@ -281,8 +281,8 @@ def test_a_source_with_wrong_settings(world, outputs):
     source = world.protected_source(cluster)
     source.sql("SET GLOBAL binlog_format = MIXED; SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
     cluster.holdfast("source", "check", check=False)
-    outputs.expect("unsafe_setting", "wait_point", "holdfast source check")
-    outputs.expect("risky_setting", "binlog_format", "holdfast source check")
+    outputs.expect("unsafe_setting", "wait_point", "holdfast check")
+    outputs.expect("risky_setting", "binlog_format", "holdfast check")
 
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE unprotected")
     outputs.expect("semi_sync_off", source.address)
@@ -298,12 +298,12 @@ def test_a_source_with_wrong_settings(world, outputs):
 @raises("short_timeout", "other_client", "unsafe_setting")
 def test_a_protection_that_is_weakened(world, outputs):
     cluster = outputs.new_cluster()
-    source = protect(world, cluster, "--give-up-after", "5s")
+    source = protect(world, cluster, "--semi-sync-timeout", "5s")
     outputs.expect("short_timeout", source.address, f"holdfast source protect {source.address}")
 
     source.add_user("repl")
     world.replica(source, options=["--rpl-semi-sync-slave-enabled"])
-    outputs.expect("other_client", source.address, "holdfast source check")
+    outputs.expect("other_client", source.address, "holdfast check")
     cluster.holdfast("source", "check", check=False)
     outputs.expect("unsafe_setting", "other_clients")
 
@@ -334,7 +334,7 @@ def test_a_source_that_is_not_followed(world, outputs):
     outputs.expect("source_disconnected", source.address)
 
     source.kill()
-    outputs.expect("source_unreachable", source.address, "holdfast source promote")
+    outputs.expect("source_unreachable", source.address, "holdfast failover")
 
 
 @flavours(full=MYSQL)
@@ -386,7 +386,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
     cluster.holdfast("source", "account", "--remove")  # or the leader would end the change by itself
 
     def switch_and_die():
-        runner = world.start(*cluster[1].command("source", "switch", candidate.address, "--target-user", "ops",
+        runner = world.start(*cluster[1].command("switchover", candidate.address, "--db-user", "ops",
                                                  "--yes"), log="switch.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
         wait_until(lambda: runner.paused)
         runner.kill()
@@ -394,7 +394,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
     switch_and_die()
     outputs.expect("change_unfinished", command="holdfast source resume")
     outputs.expect("source_changing")
-    cluster.holdfast("source", "resume", "--target-user", "ops")
+    cluster.holdfast("source", "resume", "--db-user", "ops")
     outputs.expect_end("change_unfinished")
 
     if cluster.variable("source") != candidate.address:
@@ -415,12 +415,12 @@ def test_a_failover_that_would_not_work(world, outputs):
     cluster = outputs.new_cluster()
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
-    ops(cluster, "prepare", "--auto", "--assume=read-only-config", candidate.address)
+    ops(cluster, "manage", "--assume=read-only-config", candidate.address)
     cluster.wait_variable("failover", "^ready$")
 
     candidate.sql("CREATE DATABASE only_here")
-    cluster.refused("Rebuild it", "source", "rejoin", candidate.address, "--target-user", "ops")
-    outputs.expect("failover_not_possible", command="holdfast server check")
+    cluster.refused("Rebuild it", "replica", "rejoin", candidate.address, "--db-user", "ops")
+    outputs.expect("failover_not_possible", command="holdfast check")
     assert candidate.address in outputs.expect("server_condition")["text"]
     outputs.expect("server_refused", command=f"holdfast replica add {candidate.address} --replace")
 
@@ -436,7 +436,7 @@ def test_an_old_source_that_takes_writes(world, outputs):
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
     ops(cluster, "promote", candidate.address, "--accept-data-loss=test")
     source.start("--read-only=OFF")
-    assert outputs.expect("second_source", source.address, "holdfast source check")["severity"] == "critical"
+    assert outputs.expect("second_source", source.address, "holdfast check")["severity"] == "critical"
     source.sql("SET GLOBAL read_only = ON")
     outputs.expect_end("second_source")
 
@@ -463,7 +463,7 @@ def test_replicas_that_get_or_apply_nothing(world, outputs):
 @raises("procedure_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     cluster = outputs.new_cluster()
-    ops(cluster, "prepare", "--auto", "--assume=read-only-config", candidate_of(world, cluster, protect(world, cluster)).address)
+    ops(cluster, "manage", "--assume=read-only-config", candidate_of(world, cluster, protect(world, cluster)).address)
     certificates = cluster.holdfast("member", "certificates").out
     ca = world.file("ca.pem", certificates)
     cluster.holdfast("source", "set", "ssl_mode=preferred", f"ssl_ca={ca}")
@@ -483,13 +483,13 @@ def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(w
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
     topology.set("start_read_only=off")
     cluster.holdfast("source", "account", "--remove")  # so the leader cannot finish the change
-    world.start(*cluster[1].command(*topology.ops_words("promote", topology.heir, "--force", "--accept-data-loss=test")),
+    world.start(*cluster[1].command(*topology.ops_words("failover", topology.heir, "--force", "--accept-data-loss=test")),
                 env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="promote.log")
     wait_for(lambda: topology.change()["step"], "closed")
     world.background(old.sql, "INSERT INTO d.t VALUES (2)")
     commands = wait_until(lambda: [row["Command"] for row in cluster.leader().rows("SHOW PROBLEMS LOCAL")
                                    if row["Kind"] == "commits_waiting"])
-    assert commands == ["holdfast source changes"]
+    assert commands == ["holdfast history"]
 
 
 # ---- replicas
@@ -539,7 +539,7 @@ def test_replicas_with_trouble(world, outputs):
     replica.sql("STOP REPLICA; CREATE DATABASE errant")
     replica.sql("CHANGE MASTER TO MASTER_USE_GTID = current_pos; START REPLICA" if replica.is_mariadb else
                 "START REPLICA")
-    outputs.expect("errant_replica", command="holdfast source check")
+    outputs.expect("errant_replica", command="holdfast check")
 
 
 @flavours(full=MARIADB)

@@ -194,7 +194,7 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
     cluster.wait_protected()
     source.kill()
     scene(browser, "no-source", other, r"\|The source does not answer\|.*is safe",
-          r"What to do\|Source unreachable.*Start the source again.*holdfast source promote HOST")
+          r"What to do\|Source unreachable.*Start the source again.*holdfast failover HOST")
 
 
 @flavours(full=MARIADB)

@@ -42,7 +42,7 @@ class Site:
         return gtid
 
     def command(self, *words, user="ops"):
-        return self.node.command("undo", *words, "--target-user", user)
+        return self.node.command("undo", *words, "--db-user", user)
 
     def undo(self, *words, user="ops", **options):
         """Returns the command's JSON, also after a refusal."""

@@ -161,7 +161,7 @@ def test_values_come_back_exactly_however_they_are_logged(world):
                 log.source.sql(f"SET GLOBAL log_bin_compress = {is_compressed}, GLOBAL log_bin_compress_min_len = 10")
             elif world.flavour != MYSQL_5_7:
                 log.session.sql(f"SET binlog_transaction_compression = {is_compressed}")
-            check_all_types(log, rng, 25, *["--target-user", "ops"] * is_compressed)
+            check_all_types(log, rng, 25, *["--db-user", "ops"] * is_compressed)
 
 
 @flavours(full=[MARIADB, MARIADB_11])
@@ -242,7 +242,7 @@ def tables_with_hidden_columns(log):
 def test_a_table_with_hidden_columns_has_its_names(world):
     log = Log(world)
     for table, gtid in tables_with_hidden_columns(log):
-        for options in [], ["--target-user", "ops"]:
+        for options in [], ["--db-user", "ops"]:
             [row] = log.after(gtid, *options)
             assert (row.get("a"), row.get("b")) == ("-1", "x"), f"{table}: {log.warnings}"
 
@@ -254,7 +254,7 @@ def test_names_that_differ_by_case_or_need_quotes_are_kept_apart(world):
     for name, column in names.items():
         log.session.sql(f"CREATE TABLE `{name}` ({column} INT)")
     gtid = log.commit("BEGIN; " + "".join(f"INSERT INTO `{name}` VALUES (1); " for name in names) + "COMMIT")
-    for options in [], ["--target-user", "ops"]:
+    for options in [], ["--db-user", "ops"]:
         assert {row["table"]: list(row["after"]) for row in log.rows(gtid, *options)} == {t: [c] for t, c in names.items()}
     log.commit("SET sql_log_bin = 0; DROP TABLE `T`, `tä`; SET sql_log_bin = 1")
     assert [list(row) for row in log.after(gtid)] == [["small"], ["@1"], ["@1"], ["plain"], ["wild"], ["odd"]]
@@ -292,7 +292,7 @@ def test_names_come_from_the_source_only_if_no_ddl_came_between(world):
 
     log.node.holdfast("source", "stop", "--yes")  # now the cluster does not see all DDL
     log.source.sql("ALTER TABLE shop.t MODIFY a INT FIRST")
-    assert log.after(second, "--target-user", "ops") == [{"@1": "5", "@2": "4"}]
+    assert log.after(second, "--db-user", "ops") == [{"@1": "5", "@2": "4"}]
 
 
 @flavours(full=[*BOTH, MYSQL_5_7])
@@ -315,9 +315,9 @@ def test_an_account_on_the_source_gives_the_names_that_the_node_cannot(world):
     log = Log(world, sees_columns=False)
     gtid = log.commit("CREATE TABLE t (a INT UNSIGNED); INSERT INTO t VALUES (4294967295)")
     result = log.node.holdfast("log", "show", gtid)
-    assert "@1  -1 (4294967295 if unsigned)" in result.out and "--target-user" in result.err
-    assert log.after(gtid, "--target-user", "ops") == [{"a": "4294967295"}]
-    log.node.refused("denied", "log", "show", gtid, "--target-user", "nobody")
+    assert "@1  -1 (4294967295 if unsigned)" in result.out and "--db-user" in result.err
+    assert log.after(gtid, "--db-user", "ops") == [{"a": "4294967295"}]
+    log.node.refused("denied", "log", "show", gtid, "--db-user", "nobody")
 
 
 # ---- the command
@@ -378,7 +378,7 @@ def test_follow_goes_on_through_ddl_and_a_failover_until_the_pipe_is_closed(worl
     old, new = topology.source, topology.heir
     old.sql("CREATE DATABASE shop; CREATE TABLE shop.t (a INT PRIMARY KEY, b INT); INSERT INTO shop.t VALUES (0, 0)")
     node = topology.cluster.any()
-    words = "--format", "json", "log", "show", "--table", "shop.t", "--target-user", "ops", "--follow"
+    words = "--format", "json", "log", "show", "--table", "shop.t", "--db-user", "ops", "--follow"
     follower = world.start(*node.command(*words, "--since", "1h"), log=subprocess.PIPE)
 
     def next_row(process=follower):

@@ -119,7 +119,7 @@ def test_a_wrong_update_is_found_and_taken_back_with_one_node_and_no_semi_sync(w
                                   "--kind", "update", *words).out
 
     found = wait_until(lambda: mistake in find() and find())
-    said = shop.node.refused(re.escape(later), "undo", "-", "--target-user", "ops", input=found).text
+    said = shop.node.refused(re.escape(later), "undo", "-", "--db-user", "ops", input=found).text
     assert "status" in said and "shop.orders" in said
     shop.check_conflicts(mistake, *(("shop.orders", f"id={n}", "changed", later) for n in (2, 3)))
 
@@ -746,7 +746,7 @@ def test_no_write_is_lost_and_no_child_orphaned_while_clients_write_during_the_u
 def test_what_happens_between_the_question_and_the_answer_is_seen(shop):
     mistake = shop.commit("UPDATE orders SET a = 5")
     state = shop.state()
-    shop.node.refused("--yes", "undo", mistake, "--apply", "--target-user", "ops")  # nobody can be asked
+    shop.node.refused("--yes", "undo", mistake, "--apply", "--db-user", "ops")  # nobody can be asked
     with shop.at_the_question(mistake, answer="n") as process:
         pass
     assert process.wait() > 0 and shop.state() == state
@@ -897,7 +897,7 @@ def test_only_an_account_that_may_read_the_binlog_can_undo(shop):
     for role, status in ("monitor", 1), ("replica,monitor", 0):
         shop.cluster.add_user(f"user{status}", role)
         login = shop.world.file("login.cnf", f"[client]\nhost = {shop.node.address}\nuser = user{status}\npassword = {PASSWORD}\n")
-        assert shop.world.run(shop.node.command()[0], "--defaults-file", login, "undo", mistake, "--target-user", "ops",
+        assert shop.world.run(shop.node.command()[0], "--defaults-file", login, "undo", mistake, "--db-user", "ops",
                               *APPLY, check=False).status == status
         assert shop.column("SELECT DISTINCT a FROM orders") == [5 if status else 1]
 

@@ -8,7 +8,7 @@ from undo.test_log_show import Log, create_tables, draw, insert_rows, new_rng, s
 
 
 def undo(log, gtid, *words):
-    result = log.node.holdfast("--format", "json", "undo", gtid, "--target-user", "ops", *words, check=False, quiet=True)
+    result = log.node.holdfast("--format", "json", "undo", gtid, "--db-user", "ops", *words, check=False, quiet=True)
     return json.loads(result.out)
 
 

@@ -1,4 +1,4 @@
-/* test_cli_gate: `holdfast server gate` with a made-up node and a made-up data directory: what it
+/* test_cli_gate: `holdfast gate run` with a made-up node and a made-up data directory: what it
  * reads from the server's configuration and binlog, what it tells the node, and its init file. */
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
@@ -76,7 +76,7 @@ static bool init_file_has(const char *text)
 
 static struct ran pass_gate(const struct fake_node *node)
 {
-    return cli_run("", "-S", node->socket, "server", "gate", "--server-config", config, NULL);
+    return cli_run("", "-S", node->socket, "gate", "run", "--server-config", config, NULL);
 }
 
 static void the_binlog_tells_the_server_id_and_a_crash(void)
@@ -140,7 +140,7 @@ static void persisted_variables_beat_the_command_line_which_beats_the_file(void)
         "mysqld-auto.cnf",
         "{\"Version\": 2, \"mysql_dynamic_variables\": {\"super_read_only\": {\"Value\": \"OFF\"}, "
         "\"offline_mode\": {\"Value\": \"ON\", \"Metadata\": {}}}}");
-    struct ran r = cli_run("", "-S", node.socket, "server", "gate", "--server-config", config, "--",
+    struct ran r = cli_run("", "-S", node.socket, "gate", "run", "--server-config", config, "--",
                            "echo", "--server-id", "9", "--skip-read-only", "--super-read-only",
                            "--event-scheduler=DISABLED", "-psecret", NULL);
     UNIT_TRUE(cli_has(&r.out, "Server 9 "));
@@ -161,7 +161,7 @@ static void the_users_init_file_is_kept(void)
     EXPECT(r, 0, "starts read-only", "");
     UNIT_TRUE(init_file_has("DO 2\n-- the end;\n;\nSET GLOBAL read_only = ON;"));
 
-    /* the option file of `server install` is not the user's */
+    /* the option file of `gate install` is not the user's */
     LOCAL_STR(text) = mem_printf("[mysqld]\ndatadir = %s\nserver_id = 1\ninit-file = own.sql\n"
                                  "!include %s/holdfast-gate.cnf\n!include %s/missing.cnf\n",
                                  dir, dir, dir);
@@ -182,7 +182,7 @@ static void a_directory_without_data_is_refused(void)
     make_server("mysql.ibd", "server_id = 1\ninnodb_data_home_dir = elsewhere");
     r = pass_gate(&node);
     EXPECT(r, 1, "", "Initialize the server's data directory first");
-    r = cli_run("", "server", "gate", "--", NULL);
+    r = cli_run("", "gate", "run", "--", NULL);
     EXPECT(r, 2, "", "the command after -- is missing");
     fake_node_stop(&node);
 }
@@ -191,10 +191,10 @@ static void a_directory_without_data_is_refused(void)
 static void a_marker_counts_only_for_its_server(void)
 {
     make_server("mysql.ibd", "server_id = 1");
-    struct ran r = cli_run("", "-S", "/nowhere", "server", "open", "--server-config", config,
+    struct ran r = cli_run("", "-S", "/nowhere", "gate", "override", "--server-config", config,
                            "--writable", "--accept-data-loss=test", NULL);
     EXPECT(r, 0, "open for writing", "two sources");
-    r = cli_run("", "-S", "/nowhere", "server", "gate", "--server-config", config, "--", "true",
+    r = cli_run("", "-S", "/nowhere", "gate", "run", "--server-config", config, "--", "true",
                 "--server-id=2", NULL);
     UNIT_INT(r.status, 0);
     UNIT_TRUE(cli_has(&r.out, "starts read-only"));

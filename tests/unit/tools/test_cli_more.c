@@ -355,10 +355,10 @@ static void compensate(const char *has_answer, const char *replica, const char *
     start_cluster(&cluster);
     fake_node_start(&server, answers, sizeof answers / sizeof answers[0], true, NULL);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
-    setenv("HOLDFAST_TARGET_PASSWORD", "secret", 1);
-    struct ran r = cli_run("", "-S", cluster.socket, "compensate", target, "--target-user=ops",
+    setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
+    struct ran r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops",
                            "--via=node1:3307", option, NULL);
-    unsetenv("HOLDFAST_TARGET_PASSWORD");
+    unsetenv("HOLDFAST_DB_PASSWORD");
     EXPECT(r, status, out, err);
     cli_expect_log(&server, log);
     fake_node_stop(&cluster);
@@ -449,15 +449,15 @@ static void several_servers_are_ranked(void)
         fake_node_start(&server[i], answers, 2, true, NULL);
         snprintf(target[i], sizeof target[i], "127.0.0.1:%u", server[i].port);
     }
-    setenv("HOLDFAST_TARGET_PASSWORD", "secret", 1);
+    setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
     struct ran r = cli_run("", "-S", cluster.socket, "compensate", target[0], target[1], target[2],
-                           "--target-user=ops", NULL);
-    unsetenv("HOLDFAST_TARGET_PASSWORD");
+                           "--db-user=ops", NULL);
+    unsetenv("HOLDFAST_DB_PASSWORD");
     snprintf(
         want, sizeof want,
         "%s         0         0  -\n%s        17         0  " U1
         ":101-117\n%s         0         4  -\n\n%s lacks nothing.\n"
-        "%s has transactions that no other server has. Check them before it follows another server: holdfast source check %s\n",
+        "%s has transactions that no other server has. Check them before it follows another server: holdfast check %s\n",
         target[2], target[1], target[0], target[2], target[0], target[0]);
     EXPECT(r, 0, want, "");
     fake_node_stop(&cluster);
@@ -480,11 +480,11 @@ static void an_old_source_is_told_how_to_rejoin(void)
     start_cluster(&cluster);
     fake_node_start(&server, answers, 4, true, NULL);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
-    setenv("HOLDFAST_TARGET_PASSWORD", "secret", 1);
-    struct ran r = cli_run("", "-S", cluster.socket, "source", "check", target, "--target-user=ops",
+    setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
+    struct ran r = cli_run("", "-S", cluster.socket, "source", "check", target, "--db-user=ops",
                            "--via=node1:3307", NULL);
-    unsetenv("HOLDFAST_TARGET_PASSWORD");
-    LOCAL_STR(advice) = mem_printf("holdfast source rejoin %s --target-user ops --via node1:3307\n",
+    unsetenv("HOLDFAST_DB_PASSWORD");
+    LOCAL_STR(advice) = mem_printf("holdfast replica rejoin %s --db-user ops --via node1:3307\n",
                                    target);
     EXPECT(r, 0, advice, "");
     fake_node_stop(&cluster);
@@ -492,7 +492,7 @@ static void an_old_source_is_told_how_to_rejoin(void)
 }
 
 /* The password for the server comes from the first line of a file, else from the environment, else
- * the program asks for it. With --target-ssl-ca the connection is encrypted. */
+ * the program asks for it. With --db-ssl-ca the connection is encrypted. */
 static void the_account_on_the_server_has_a_password(void)
 {
     static const struct fake_answer answers[] = {
@@ -509,27 +509,27 @@ static void the_account_on_the_server_has_a_password(void)
     start_cluster(&cluster);
     fake_node_start(&server, answers, 4, true, ca);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
-    snprintf(file_option, sizeof file_option, "--target-password-file=%s", file);
-    snprintf(ca_option, sizeof ca_option, "--target-ssl-ca=%s", ca);
-    struct ran r = cli_run("secret\n", "-S", cluster.socket, "compensate", target,
-                           "--target-user=ops", "--via=node1:3307", "--dry-run", NULL);
+    snprintf(file_option, sizeof file_option, "--db-password-file=%s", file);
+    snprintf(ca_option, sizeof ca_option, "--db-ssl-ca=%s", ca);
+    struct ran r = cli_run("secret\n", "-S", cluster.socket, "compensate", target, "--db-user=ops",
+                           "--via=node1:3307", "--dry-run", NULL);
     EXPECT(r, 0, "lacks nothing", "");
-    r = cli_run("wrong\n", "-S", cluster.socket, "compensate", target, "--target-user=ops",
+    r = cli_run("wrong\n", "-S", cluster.socket, "compensate", target, "--db-user=ops",
                 "--via=node1:3307", "--dry-run", NULL);
     EXPECT(r, 1, "", "login");
-    setenv("HOLDFAST_TARGET_PASSWORD", "wrong", 1);
-    r = cli_run("", "-S", cluster.socket, "compensate", target, "--target-user=ops",
-                "--via=node1:3307", "--dry-run", file_option, NULL);
+    setenv("HOLDFAST_DB_PASSWORD", "wrong", 1);
+    r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
+                "--dry-run", file_option, NULL);
     EXPECT(r, 0, "lacks nothing", "");
-    r = cli_run("", "-S", cluster.socket, "compensate", target, "--target-user=ops",
-                "--via=node1:3307", "--dry-run", NULL);
+    r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
+                "--dry-run", NULL);
     EXPECT(r, 1, "", "login");
-    unsetenv("HOLDFAST_TARGET_PASSWORD");
-    r = cli_run("", "-S", cluster.socket, "compensate", target, "--target-user=ops",
-                "--via=node1:3307", "--dry-run", file_option, ca_option, NULL);
+    unsetenv("HOLDFAST_DB_PASSWORD");
+    r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
+                "--dry-run", file_option, ca_option, NULL);
     EXPECT(r, 0, "lacks nothing", "");
-    r = cli_run("", "-S", cluster.socket, "compensate", target, "--target-user=ops", "--dry-run",
-                "--target-password-file=/nowhere", NULL);
+    r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--dry-run",
+                "--db-password-file=/nowhere", NULL);
     EXPECT(r, 2, "", "cannot read /nowhere");
     fake_node_stop(&cluster);
     fake_node_stop(&server);
@@ -652,13 +652,13 @@ static void piped_gtids_are_no_password(void)
     START(node, {"SHOW", "ERR 1105 the password was read"});
     LOCAL_BUF(seen, 65536);
     int fd;
-    struct ran r = cli_run("0-1-5\n", "-S", node.socket, "undo", "-", "--target-user=ops", NULL);
-    EXPECT(r, 2, "", "no terminal. Give --target-password-file, or set HOLDFAST_TARGET_PASSWORD");
+    struct ran r = cli_run("0-1-5\n", "-S", node.socket, "undo", "-", "--db-user=ops", NULL);
+    EXPECT(r, 2, "", "no terminal. Give --db-password-file, or set HOLDFAST_DB_PASSWORD");
     r = cli_run("0-1-5\n0-1-6\n", "-S", node.socket, "-p", "log", "show", "-", NULL);
     EXPECT(r, 2, "", "set HOLDFAST_PASSWORD");
     int pid = forkpty(&fd, NULL, NULL, NULL);
     if (pid == 0) {
-        execl("/bin/sh", "sh", "-c", "echo 0-1-5 | \"$0\" -S \"$1\" undo - --target-user ops",
+        execl("/bin/sh", "sh", "-c", "echo 0-1-5 | \"$0\" -S \"$1\" undo - --db-user ops",
               cli_program(), node.socket, (char *)NULL);
         _exit(127);
     }
@@ -684,7 +684,7 @@ static void what_would_have_no_effect_is_refused(void)
     START(node, {"SHOW STATUS", "Variable_name\tValue\nHoldfast_source\t"});
     struct ran r = cli_run("", "-S", node.socket, "source", "release", "--dry-run", NULL);
     EXPECT(r, 1, "", "no source is set");
-    r = cli_run("", "-S", node.socket, "source", "check", "--target-user=ops", NULL);
+    r = cli_run("", "-S", node.socket, "source", "check", "--db-user=ops", NULL);
     EXPECT(r, 2, "", "only needed with HOST");
     r = cli_run("", "-S", node.socket, "undo", "0-1-5", "--batch=10", NULL);
     EXPECT(r, 2, "", "--batch needs --apply");

@@ -584,7 +584,7 @@ static void the_verdict_says_why(void)
     report.unseen_s = 0;
     checks.results[0].state = GRADE_UNKNOWN;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
-    UNIT_STR(advice_for(&facts, PROBLEM_settings_unchecked), "holdfast source check");
+    UNIT_STR(advice_for(&facts, PROBLEM_settings_unchecked), "holdfast check");
     checks.results[0].state = GRADE_CRITICAL;
     snprintf(checks.results[0].value, sizeof checks.results[0].value, "AFTER_COMMIT");
     facts.voters = 1;
@@ -608,8 +608,7 @@ static void the_verdict_says_why(void)
     UNIT_STR(
         reason,
         "catching up: the lag is 123 bytes, about 4 s; commits on db1:3306 have been waiting for 12 s, and no semi-sync replica is registered there");
-    UNIT_STR(advice_for(&facts, PROBLEM_commits_waiting),
-             "holdfast source release --target-user USER");
+    UNIT_STR(advice_for(&facts, PROBLEM_commits_waiting), "holdfast source release --db-user USER");
     report.hanging_s = 0;
     UNIT_TRUE(!advice_for(&facts, PROBLEM_commits_waiting));
     link.catching_up = false;
@@ -624,7 +623,7 @@ static void the_verdict_says_why(void)
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(reason, "the source db1:3306 does not wait for ACKs (semi-sync is off)");
     UNIT_STR(advice_for(&facts, PROBLEM_semi_sync_off),
-             "holdfast source protect db1:3306 --target-user USER");
+             "holdfast source protect db1:3306 --db-user USER");
     /* the kind comes from the error's number, whatever its text says */
     struct source_status broken = {
         .phase = SOURCE_WAITING, .error = "Access denied", .error_code = 2003};
