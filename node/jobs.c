@@ -77,7 +77,7 @@ static bool start_runner(struct child *runner, enum failover_job job, const char
                                     [JOB_REOPEN] = {"source", "reopen"},
                                     [JOB_SWITCH] = {"switchover"},
                                     [JOB_DRY_SWITCH] = {"switchover", "--dry-run"},
-                                    [JOB_CHECK] = {"server", "check"},
+                                    [JOB_CHECK] = {"check", "--servers"},
                                     [JOB_REJOIN] = {"replica", "rejoin", address},
                                     [JOB_WATCH_REPLICAS] = {"replica", "watch"}};
     const struct state *state = cluster_state(daemon_cluster(jobs.daemon));

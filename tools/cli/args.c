@@ -78,15 +78,6 @@ static const struct option_row *args_find_short_option(char letter)
     return NULL;
 }
 
-/* Options on the command line that only some commands have. They are checked after all arguments
- * were read, because the command may come after its options. */
-struct scoped_options {
-    struct {
-        const char *name, *value;
-    } given[CLI_WORDS_MAX * 2];
-    size_t n;
-};
-
 /* Returns the command's option of this name; NULL: it has none. Several rows may have the same
  * name, each for other commands. */
 static const struct option_row *args_option_of(const char *name, const struct command *c)
@@ -99,13 +90,21 @@ static const struct option_row *args_option_of(const char *name, const struct co
     return NULL;
 }
 
-static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
-                            struct scoped_options *scoped)
+static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct given_options *given)
 {
     const char *arg = cli->args[*at], *value = NULL, *equals = strchr(arg, '=');
     const struct option_row *row;
+    const struct alias *alias = NULL;
     if (arg[1] == '-') {
-        row = args_find_option(arg + 2, equals ? (size_t)(equals - arg) - 2 : strlen(arg + 2));
+        size_t n = strcspn(arg + 2, "=");
+        const char *flag = aliases_find_flag(arg + 2, n);
+        if (flag && !equals) {
+            given->all[given->n++] = (struct given_option){.name = flag};
+            return OUTCOME_OK;
+        }
+        alias = aliases_find_option(arg + 2, n);
+        row = alias ? args_find_option(alias->replacement + 2, strlen(alias->replacement + 2))
+                    : args_find_option(arg + 2, n);
         value = equals ? equals + 1 : NULL;
     } else {
         row = arg[1] == '?' && !arg[2] ? args_find_option("help", 4)
@@ -130,8 +129,7 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
         return row->set(cli, row, value);
     }
     /* the command may not be known yet, and it decides which row reads the value */
-    scoped->given[scoped->n].name = row->name;
-    scoped->given[scoped->n++].value = value;
+    given->all[given->n++] = (struct given_option){row->name, value, alias};
     return OUTCOME_OK;
 }
 
@@ -311,7 +309,7 @@ static int args_fail_option(const char *option, const struct command *c)
                         option, c->name);
 }
 
-static int args_find_command(struct cli *cli, const struct scoped_options *scoped)
+static int args_find_command(struct cli *cli, const struct given_options *given)
 {
     size_t used = 0;
     if (cli->nwords == 0) {
@@ -328,10 +326,10 @@ static int args_find_command(struct cli *cli, const struct scoped_options *scope
     const struct command *c = cli->command;
     cli->nwords -= used;
     memmove(cli->words, cli->words + used, cli->nwords * sizeof cli->words[0]);
-    for (size_t i = 0; i < scoped->n; i++) {
-        const struct option_row *row = args_option_of(scoped->given[i].name, c);
-        int rv = row ? row->set(cli, row, scoped->given[i].value)
-                     : args_fail_option(scoped->given[i].name, c);
+    for (size_t i = 0; i < given->n; i++) {
+        const struct option_row *row = args_option_of(given->all[i].name, c);
+        int rv = row ? row->set(cli, row, given->all[i].value)
+                     : args_fail_option(given->all[i].name, c);
         if (rv) {
             return rv;
         }
@@ -475,12 +473,11 @@ static bool args_needs_node(const struct cli *cli)
 
 int args_parse(struct cli *cli, int argc, char **argv)
 {
-    struct scoped_options scoped = {.n = 0};
+    struct given_options given = {.n = 0};
     bool options = true;
     cli->port = PORT_CLIENTS;
     cli->node.timeout = TIMEOUT_DEFAULT;
     int rv = args_copy(cli, argc, argv);
-    aliases_apply(cli);
     size_t nargs = cli->nargs;
     const char *format = args_peek(cli, nargs, "--format");
     /* These two decide how an error in any other option is reported. */
@@ -493,7 +490,7 @@ int args_parse(struct cli *cli, int argc, char **argv)
         if (options && strcmp(arg, "--") == 0) {
             options = false;
         } else if (options && arg[0] == '-' && arg[1]) {
-            rv = args_take_option(cli, &i, nargs, &scoped);
+            rv = args_take_option(cli, &i, nargs, &given);
         } else if (cli->nwords == CLI_WORDS_MAX) {
             rv = report_usage("too many arguments");
         } else {
@@ -502,7 +499,9 @@ int args_parse(struct cli *cli, int argc, char **argv)
     }
     if (!rv) {
         args_override_file(cli, &in_file);
-        rv = args_find_command(cli, &scoped);
+        rv = aliases_replace_command(cli, &given);
+        rv = rv ? rv : args_find_command(cli, &given);
+        aliases_finish(cli, &given);
     }
     if (rv) {
         return rv;

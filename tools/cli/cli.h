@@ -39,7 +39,11 @@ enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
  * not given. */
 struct command_options {
     bool all; /* all clusters of this machine */
-    bool force_restart;
+    bool force_restart, drill;
+    struct {
+        bool source, servers;
+        const char *gtids;
+    } check;
     struct {
         bool check;
     } status;
@@ -74,6 +78,7 @@ struct command_options {
     struct {
         unsigned wait;
         bool no_wait, standby;
+        const char *role;
     } member;
     struct {
         const char *kind, *uses, *expires;
@@ -128,11 +133,13 @@ struct cli {
     bool json, help, version;
 
     const struct command *command; /* NULL: none was given */
+    const struct alias *alias;     /* the deprecated name that was used for it, or NULL */
     char *words[CLI_WORDS_MAX];    /* its arguments */
     size_t nwords;
     struct command_options options;
 
-    char *args[CLI_WORDS_MAX * 2 + 32]; /* copies of argv, and values from the defaults file */
+    /* copies of argv, values from the defaults file, and the replacement of an alias */
+    char *args[CLI_WORDS_MAX * 2 + 32 + 1];
     size_t nargs;
 
     struct buf out;
@@ -184,6 +191,16 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
  * there is none, or if an option chooses one node. */
 int cli_read_machine(struct cli *cli, const char *command, struct local_clusters *list);
 
+/* ---- cmd_procedures.c ---- */
+
+struct run *procedure_begin(struct cli *cli);
+int procedure_end(struct cli *cli, struct run *r); /* returns an enum outcome */
+
+/* ---- cmd_gtid.c ---- */
+
+/* Prints the differences between a GTID set and that of the cluster. */
+int cli_compare_gtids(struct cli *cli, const char *set);
+
 /* ---- cmd_member.c ---- */
 
 /* Warns if the source refuses the login of a new voter. */
@@ -206,20 +223,20 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
 
 /* clang-format off */
 #define CLI_COMMANDS(X) \
-    X(status) X(source_show) X(source_set) X(source_check) X(source_start) X(source_reset) \
-    X(history) X(source_stop) X(source_protect) X(source_release) X(source_examine) \
+    X(status) X(source_show) X(source_set) X(check) X(source_start) X(source_reset) \
+    X(history) X(source_stop) X(source_protect) X(source_release) \
     X(source_account) \
-    X(switchover) X(failover) X(source_resume) X(source_manage) X(source_unmanage) X(replica_set) X(replica_remove) X(source_drill) \
-    X(source_reopen) X(server_list) X(server_trust) X(server_clear) X(server_check) \
+    X(switchover) X(failover) X(source_resume) X(source_manage) X(source_unmanage) X(replica_set) X(replica_remove) \
+    X(source_reopen) X(server_list) X(server_trust) X(server_clear) \
     X(gate_rewind) X(replica_rejoin) X(replica_fill) X(compensate) \
     X(gate_install) X(gate_uninstall) X(gate_override) X(gate_run) X(gate_guard) \
     X(gate_leave) \
     X(init) X(join) X(token_create) X(token_list) X(token_revoke) \
-    X(member_list) X(member_add) X(member_replace) X(member_remove) X(member_promote) \
-    X(member_demote) X(member_accept_loss) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
+    X(member_list) X(member_add) X(member_replace) X(member_remove) \
+    X(member_set) X(member_accept_loss) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
     X(replica_watch) X(replica_move) X(replica_add) X(topology) \
     X(log_find) X(log_show) X(undo) X(restore) X(archive_pull) \
-    X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_missing) X(gtid_wait) \
+    X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_wait) \
     X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \
     X(archive_list) X(archive_verify) X(archive_fetch) \
     X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \

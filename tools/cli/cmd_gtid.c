@@ -60,12 +60,12 @@ static void gtids_put_difference(struct buf *b, const struct gtid_set *of,
     gtid_set_print(rest, b);
 }
 
-int cmd_gtid_missing(struct cli *cli)
+int cli_compare_gtids(struct cli *cli, const char *set)
 {
     LOCAL_RESULT(r);
     LOCAL_BUF(here, SET_TEXT_MAX);
     LOCAL_BUF(there, SET_TEXT_MAX);
-    LOCAL_GTIDS(given) = gtids_read_argument(cli->words[0], "gtid missing");
+    LOCAL_GTIDS(given) = gtids_read_argument(set, "check --gtids");
     struct errmsg em;
     const char *text;
     if (!given) {
@@ -114,7 +114,7 @@ int cmd_gtid_wait(struct cli *cli)
     int rv = node_query(&cli->node, buf_cstr(&sql), &r);
     if (!rv && strcmp(rows_cell(&r, 0, "answer"), "0") != 0) {
         rv = report_error(
-            "gtid wait: the cluster does not hold the whole set after %u seconds; to see what is missing: holdfast gtid missing SET",
+            "gtid wait: the cluster does not hold the whole set after %u seconds; to see what is missing: holdfast check --gtids SET",
             cli->node.timeout);
     }
     return cli_done(cli, rv, "The cluster has all these GTIDs.");

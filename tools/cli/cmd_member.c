@@ -266,14 +266,16 @@ int cmd_member_remove(struct cli *cli)
     return rv;
 }
 
-int cmd_member_promote(struct cli *cli)
+int cmd_member_set(struct cli *cli)
 {
-    return member_change(cli, (struct member_change){"PROMOTE", "voter", "a voter", false});
-}
-
-int cmd_member_demote(struct cli *cli)
-{
-    return member_change(cli, (struct member_change){"DEMOTE", "standby", "a standby", false});
+    const char *role = cli->options.member.role;
+    if (role && !strcmp(role, "voter")) {
+        return member_change(cli, (struct member_change){"PROMOTE", "voter", "a voter", false});
+    }
+    if (role && !strcmp(role, "standby")) {
+        return member_change(cli, (struct member_change){"DEMOTE", "standby", "a standby", false});
+    }
+    return report_usage("member set: give --role voter or --role standby");
 }
 
 /* ---- leader transfer ---- */

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static struct run *procedure_begin(struct cli *cli)
+struct run *procedure_begin(struct cli *cli)
 {
     static struct run run; /* a process runs one procedure */
     cli->options.run.json = cli->json;
@@ -17,7 +17,7 @@ static struct run *procedure_begin(struct cli *cli)
     return &run;
 }
 
-static int procedure_end(struct cli *cli, struct run *r)
+int procedure_end(struct cli *cli, struct run *r)
 {
     const char *result = run_ok(r) ? r->summary : r->failure.text;
     if (cli->options.result_fd) {
@@ -72,8 +72,24 @@ int cmd_server_clear(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+static int procedure_drill(struct cli *cli)
+{
+    const struct run_options *o = &cli->options.run;
+    if (cli->nwords || o->user || o->password_file || o->via || o->wait || o->waive ||
+        o->loss_reason || cli->options.switchover.allow_errant) {
+        return report_usage(
+            "switchover --drill: the leader chooses the candidate and uses its own account, so only --dry-run and --yes apply");
+    }
+    struct run *r = procedure_begin(cli);
+    drill_failover(r);
+    return procedure_end(cli, r);
+}
+
 int cmd_switchover(struct cli *cli)
 {
+    if (cli->options.drill) {
+        return procedure_drill(cli);
+    }
     struct run *r = procedure_begin(cli);
     procedure_take_candidates(cli, &cli->options.switchover);
     switch_source(r, &cli->options.switchover);
@@ -150,13 +166,6 @@ int cmd_source_reopen(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_server_check(struct cli *cli)
-{
-    struct run *r = procedure_begin(cli);
-    check_servers(r);
-    return procedure_end(cli, r);
-}
-
 int cmd_replica_watch(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
@@ -184,13 +193,6 @@ int cmd_replica_add(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_drill(struct cli *cli)
-{
-    struct run *r = procedure_begin(cli);
-    drill_failover(r);
-    return procedure_end(cli, r);
-}
-
 int cmd_gate_rewind(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
@@ -215,14 +217,6 @@ int cmd_replica_fill(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     fill_source(r, procedure_servers(cli));
-    return procedure_end(cli, r);
-}
-
-/* `check` with a HOST */
-int cmd_source_examine(struct cli *cli)
-{
-    struct run *r = procedure_begin(cli);
-    examine_server(r, cli->words[0]);
     return procedure_end(cli, r);
 }
 

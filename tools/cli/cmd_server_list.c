@@ -4,8 +4,6 @@
 #include "tools/run/known_servers.h"
 #include "tools/db/missing_rows.h"
 
-enum { FOR_PEOPLE = 7 }; /* columns in the table; the later ones are for the procedures */
-
 static void server_list_put_json(struct cli *cli, const struct result *r)
 {
     struct json j = json_begin(&cli->out, '[');
@@ -15,6 +13,8 @@ static void server_list_put_json(struct cli *cli, const struct result *r)
         json_number(&j, "server_id", rows_cell(r, i, "Server_id"));
         json_str(&j, "address", rows_cell(r, i, "Address"));
         json_str(&j, "role", rows_cell(r, i, "Role"));
+        json_str(&j, "state", result_get(r, i, "State"));
+        json_str(&j, "data", result_get(r, i, "Data"));
         json_bool(&j, "candidate", value_is_yes(rows_cell(r, i, "Candidate")));
         json_number(&j, "priority", rows_cell(r, i, "Priority"));
         json_bool(&j, "gate", value_is_yes(rows_cell(r, i, "Gate")));
@@ -38,7 +38,9 @@ int cmd_server_list(struct cli *cli)
         buf_str(&cli->out,
                 "The cluster knows no server. Begin with: holdfast source protect HOST\n");
     } else {
-        out_columns(&cli->out, &r, FOR_PEOPLE, TITLES_HUMAN, 0);
+        out_named_columns(&cli->out, &r,
+                          "Server_id Address Role State Data Candidate Priority Gate Refusal",
+                          NULL);
     }
     for (size_t i = 0; !cli->json && i < r.nrows; i++) {
         if (value_is_yes(rows_cell(&r, i, "Filtered"))) {

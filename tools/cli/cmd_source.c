@@ -1,5 +1,5 @@
-/* cmd_source.c: `holdfast source …`: the commands that only ask a node: set, start, reset, show,
- * check and changes. The others are in cmd_procedures.c.
+/* cmd_source.c: `holdfast source …`: the commands that only ask a node: set, start, reset and
+ * show. The others are in cmd_procedures.c.
  *
  * Happy path of set: the KEY=VALUE arguments become one CHANGE REPLICATION SOURCE TO. Keys that are
  * not given keep their values. No message contains the password.
@@ -8,7 +8,6 @@
  * refuse a change, for example while the source is being followed; its message is printed. */
 #include "tools/cli/cli.h"
 
-#include "protocol/policy/setting_checks.h"
 #include "protocol/wire/compress.h"
 
 #include <string.h>
@@ -205,90 +204,6 @@ int cmd_source_show(struct cli *cli)
         json_end(&j, '}');
     } else if (!rv) {
         status_source_text(&cli->out, 0, &status, &replica);
-    }
-    return rv;
-}
-
-/* ---- check ---- */
-
-/* This reads SQL, whose form the servers fix, and no message. */
-static bool source_statement_ends_at_restart(const char *sql)
-{
-    static const char verb[] = "SET GLOBAL ";
-    return strncmp(sql, verb, sizeof verb - 1) == 0;
-}
-
-/* Prints, below the table, what is wrong and how to correct it. */
-static void source_print_advice(struct buf *b, const struct result *r)
-{
-    size_t wrong = 0, advised = 0;
-    bool global = false;
-    for (size_t i = 0; i < r->nrows; i++) {
-        const char *name = rows_cell(r, i, "Name"), *state = rows_cell(r, i, "State");
-        const char *sql = rows_cell(r, i, "Statement"), *run = rows_cell(r, i, "Run");
-        if (strcmp(state, check_grade_text(GRADE_OK)) == 0) {
-            continue;
-        }
-        bool is_advice = strcmp(state, check_grade_text(GRADE_ADVICE)) == 0;
-        wrong += !is_advice;
-        advised += is_advice;
-        out_text(b, "\n", name, "");
-        buf_printf(b, " (%s): ", state);
-        out_text(b, "", rows_cell(r, i, "Why"), "\n");
-        if (run[0]) {
-            out_text(b, "  ", run, sql[0] ? ":\n" : "\n");
-        }
-        if (sql[0]) {
-            global = global || (source_statement_ends_at_restart(sql) &&
-                                strcmp(name, CHECK_ROWS[CHECK_semi_sync].name) != 0);
-            out_text(b, "  ", sql, ";\n");
-        }
-    }
-    if (global) {
-        /* This advice is not given for the statement that switches semi-sync on: the cluster
-         * repeats that one after each start of the server. See docs/protect-a-source.md. */
-        buf_str(
-            b,
-            "\nSET GLOBAL lasts until the server's next start: add these settings to its configuration file, too.\n");
-    }
-    if (!wrong) {
-        buf_printf(b, "\nAll settings are as they should be.%s\n",
-                   advised ? " The advice is only about finding and undoing mistakes." : "");
-    }
-}
-
-int cmd_source_check(struct cli *cli)
-{
-    LOCAL_RESULT(r);
-    if (cli->nwords) {
-        return cmd_source_examine(cli);
-    }
-    if (cli->options.run.user || cli->options.run.password_file) {
-        return report_usage(
-            "source check: an account is only needed with HOST; without it, the cluster checks the source");
-    }
-    int rv = node_query(&cli->node, "CHECK REPLICATION SOURCE", &r);
-    if (!rv && cli->json) {
-        out_json_rows(&cli->out, &r);
-    } else if (!rv) {
-        /* The first four columns. The others are advice, which is printed below the table. */
-        out_columns(&cli->out, &r, r.ncols < 4 ? r.ncols : 4, TITLES_HUMAN, 0);
-        source_print_advice(&cli->out, &r);
-    }
-    return rv;
-}
-
-/* ---- changes ---- */
-
-int cmd_history(struct cli *cli)
-{
-    enum { FOR_PEOPLE = 9 }; /* columns in the table for people; the later ones are for programs */
-    LOCAL_RESULT(r);
-    int rv = node_query(&cli->node, "SHOW SOURCE CHANGES", &r);
-    if (!rv && r.nrows && !cli->json) {
-        out_columns(&cli->out, &r, FOR_PEOPLE, TITLES_HUMAN, 0);
-    } else if (!rv) {
-        cli_print_rows(cli, &r, "There has been no switchover and no failover.");
     }
     return rv;
 }

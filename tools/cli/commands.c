@@ -28,19 +28,19 @@ const struct command COMMANDS_TABLE[] = {
      "--dsn-table and --replica-hosts are for tools that wait for replicas. They list only those servers, and none that is delayed on purpose.\n",
      "holdfast topology\nholdfast topology --dsn-table percona.dsns | mysql -h db1\nholdfast -h node1 -u monitor -p --format json topology\n", "", 0, 0,
      cmd_topology, 0},
-    {"source show", TASK_WATCH, "show the source; check its settings", "",
+    {"check", TASK_WATCH, "check the source and the other servers", "[HOST[:PORT] | --source | --servers | --gtids SET] [--db-user USER]",
+     "check the settings of the source and all known database servers",
+     "Lists the failed checks, each with its fix. With --db-user the command logs in to the servers; otherwise it shows the results that the cluster has stored. "
+     "The exit status is 1 if a setting of the source is critical, or if a failed check blocks a failover.\n"
+     "\n"
+     "With HOST, such as an old source, it shows the transactions that HOST lacks, its errant transactions, and whether holdfast replica rejoin can make it a replica.\n"
+     "\n"
+     "--gtids shows the differences without a login. SET is @@gtid_executed (MySQL) or @@gtid_binlog_state (MariaDB).\n",
+     "holdfast check\nholdfast check --db-user ops\nholdfast check db1 --db-user ops\nholdfast check --gtids 0-1-4711\n",
+     "", 0, 1, cmd_check, 0},
+    {"source show", TASK_WATCH, "show the source", "",
      "show the source, and how far the cluster has followed it", "", "holdfast source show\n", "",
      0, 0, cmd_source_show, 0},
-    {"source check", TASK_WATCH, NULL, "[HOST[:PORT] [--db-user USER]]",
-     "check the settings of the source, or whether HOST can rejoin as a replica",
-     "Asks the source now, even if it is not followed yet. "
-     "Each setting is ok, advice (it only limits finding and undoing a mistake), warn, critical (commits are not protected) or unknown. "
-     "Below the table are the statements that correct them.\n"
-     "\n"
-     "With HOST, for an old source that came back: shows the transactions that it lacks, those that only it has, with their events (its account needs REPLICATION SLAVE for that), and whether holdfast replica rejoin can make it a replica. "
-     "Nothing is changed.\n",
-     "holdfast check\nholdfast --format json source check\nholdfast check db1 --db-user ops\n",
-     "", 0, 1, cmd_source_check, 0},
     {"source protect", TASK_PROTECT, "switch the protection on or off",
      "HOST[:PORT] [--semi-sync-timeout DURATION] [--db-user USER] [--dry-run] [--yes]",
      "protect a source that is in use, without stopping it",
@@ -164,11 +164,6 @@ const struct command COMMANDS_TABLE[] = {
     {"replica remove", TASK_PROTECT, NULL, "HOST[:PORT]... [--dry-run]", "make the cluster forget replicas",
      "The replica itself is not changed, and does not have to be running.\n",
      "holdfast replica remove db3\n", "", 1, 15, cmd_replica_remove, 0},
-    {"source drill", TASK_CHANGE, NULL, "[--dry-run] [--yes]",
-     "rehearse an automatic failover",
-     "The leader checks everything that a failover needs, chooses the best candidate with its own account, makes it the source, and runs the hook of [failover]. "
-     "The old source is not killed: it hands over as in holdfast switchover.\n",
-     "holdfast switchover --drill --dry-run\nholdfast switchover --drill\n", "", 0, 0, cmd_source_drill, 0},
     {"source account", TASK_CHANGE, NULL, "[--renew | --existing | --remove] [--db-user USER] [--dry-run]",
      "create or replace the account with which the nodes change the servers",
      "holdfast source prepare does this too. The account is created on the source, with a random password, and replicated from there. "
@@ -222,15 +217,10 @@ const struct command COMMANDS_TABLE[] = {
      "\n"
      "Only MySQL needs this.\n",
      "holdfast replica fill db2 db3 --db-user ops\n", "", 1, 16, cmd_replica_fill, 0},
-    {"server list", TASK_CHANGE, "list the servers; check them for a failover", "",
+    {"server list", TASK_CHANGE, "the known database servers", "",
      "list the database servers that the cluster knows",
      "A server is known by its server_id, since it was protected or prepared, or since its gate has asked.\n",
      "holdfast server list\n", "", 0, 0, cmd_server_list, 0},
-    {"server check", TASK_CHANGE, NULL, "[--db-user USER]",
-     "check all known servers for what would endanger a failover",
-     "For each condition that a server does not meet, the command says why it matters and what to do. "
-     "The cluster stores the result, and status shows it. With a failover account, the leader does this every five seconds.\n",
-     "holdfast check --db-user ops\n", "", 0, 0, cmd_server_check, 0},
     {"server trust", TASK_CHANGE, NULL, "HOST[:PORT] [FINGERPRINT]",
      "accept the new key of a database server",
      "The cluster pins the key of a MySQL server at the first login, and sends no password to any other key. "
@@ -389,15 +379,11 @@ const struct command COMMANDS_TABLE[] = {
      "If it leads, another voter takes over first. "
      "The last voter cannot be removed, nor a voter without which no majority is reachable.\n",
      "holdfast member remove 5\n", "", 1, 1, cmd_member_remove, 0},
-    {"member promote", TASK_MEMBERS, "change which nodes vote, and which one leads",
-     "ID [--wait DURATION | --no-wait] [--dry-run]", "make a standby a voter",
-     "The standby becomes a voter as soon as it has caught up.\n", "holdfast member promote 4\n",
-     "", 1, 1, cmd_member_promote, 0},
-    {"member demote", TASK_MEMBERS, NULL, "ID [--wait DURATION | --no-wait] [--dry-run]",
-     "make a voter a standby",
-     "A standby has all data and serves replicas, but does not count for the majority. "
-     "If the member leads, another voter takes over first.\n",
-     "holdfast member demote 4\n", "", 1, 1, cmd_member_demote, 0},
+    {"member set", TASK_MEMBERS, "change which nodes vote, and which one leads",
+     "ID --role voter|standby [--wait DURATION | --no-wait] [--dry-run]", "make a member a voter or a standby",
+     "A standby has all data and serves replicas, but does not count for the majority. It can become a voter as soon as it has caught up. "
+     "Before the leader becomes a standby, another voter takes over.\n",
+     "holdfast member set 4 --role voter\n", "", 1, 1, cmd_member_set, 0},
     {"member lead", TASK_MEMBERS, NULL, "[ID]",
      "make another node the leader; the source stays the same",
      "Transfers the leadership of the cluster to the given voter, or to the best one, and waits until it leads. "
@@ -560,14 +546,6 @@ const struct command COMMANDS_TABLE[] = {
      "", 1, 1, cmd_restore, 0},
     {"gtid show", TASK_BINLOG, "the GTIDs that the cluster holds", "",
      "show the GTIDs that the cluster holds", "", "holdfast gtid show\n", "", 0, 0, cmd_gtid_show, 0},
-    {"gtid missing", TASK_BINLOG, NULL, "SET", "compare a GTID set with that of the cluster",
-     "Shows what the cluster lacks of SET, and what it holds beyond SET. "
-     "SET is @@gtid_executed of a MySQL server, or @@gtid_binlog_state of a MariaDB server.\n"
-     "\n"
-     "A server that lacks transactions can get them from a node (holdfast compensate). "
-     "A server that has transactions which the cluster lacks can still become the source, but the nodes may refuse it as a replica; holdfast check HOST says whether they do.\n",
-     "holdfast gtid missing 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120\nholdfast gtid missing 0-1-4711\n",
-     "", 1, 1, cmd_gtid_missing, 0},
     {"gtid wait", TASK_BINLOG, NULL, "SET [--timeout DURATION]",
      "wait until the cluster holds a GTID set",
      "Exit status: 0 if it does, 1 if the time is over (--timeout, 10 seconds by default).\n",

@@ -228,26 +228,25 @@ static int option_set_result_fd(struct cli *cli, const struct option_row *row, c
 #define ACCOUNT "source account"
 #define CHANGES_ROLES SWITCH ", " PROMOTE ", " PREPARE ", replica rejoin, replica move, replica add"
 #define LOGS_IN_TO_SERVER \
-    "log find, log show, undo, restore, compensate, source check, replica fill, source protect, source release, source resume, source reopen, server check, replica watch, " ACCOUNT \
+    "log find, log show, undo, restore, compensate, check, replica fill, source protect, source release, source resume, source reopen, replica watch, " ACCOUNT \
     ", " CHANGES_ROLES
 #define RUN_BY_NODES \
-    "source resume, source reopen, replica rejoin, server check, replica watch, " SWITCH \
-    ", " PROMOTE
+    "source resume, source reopen, replica rejoin, check, replica watch, " SWITCH ", " PROMOTE
 #define INSTALLS "gate install, gate uninstall"
 #define ON_SERVER_MACHINE INSTALLS ", gate override, gate run, gate guard, gate leave"
 #define READS_ARCHIVE "archive list, archive verify, archive fetch, restore"
 #define ARCHIVE_ACCESS "archive set, archive pull, " READS_ARCHIVE
-#define MEMBER_CHANGES "member add, member replace, member remove, member promote, member demote"
+#define MEMBER_CHANGES "member add, member replace, member remove, member set"
 #define HAS_DRY_RUN \
-    "compensate, replica fill, source protect, source release, gate rewind, source drill, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, member accept-loss, source unmanage, replica remove, server clear, " CHANGES_ROLES \
+    "compensate, replica fill, source protect, source release, gate rewind, log purge, undo, restore, archive set, init, join, drain, undrain, restart, balance, member accept-loss, source unmanage, replica remove, server clear, " CHANGES_ROLES \
     ", " ACCOUNT ", " MEMBER_CHANGES ", " INSTALLS
 #define ASKS_FOR_FACTS \
-    "compensate, source check, replica fill, source protect, source release, restore, " CHANGES_ROLES
+    "compensate, check, replica fill, source protect, source release, restore, " CHANGES_ROLES
 #define MAY_LOSE_DATA \
     "compensate, source protect, source release, gate override, server clear, replica rejoin, replica move, replica add, " SWITCH \
     ", " PROMOTE
 #define ASKS \
-    "compensate, source check, replica fill, source protect, source release, source stop, source reset, source drill, gate override, log purge, undo, restore, archive off, archive forget, recover, member accept-loss, " CHANGES_ROLES
+    "compensate, check, replica fill, source protect, source release, source stop, source reset, gate override, log purge, undo, restore, archive off, archive forget, recover, member accept-loss, " CHANGES_ROLES
 
 const struct option_row OPTIONS[] = {
     {'h', "host", "HOST[:PORT],...", "nodes to try in this order; the first that answers is used",
@@ -278,6 +277,13 @@ const struct option_row OPTIONS[] = {
     {0, "all", NULL, "all clusters of this machine", "status, restart", "", FLAG(options.all)},
     {0, "check", NULL, "only the verdict and the problems, with an exit status", "status", "",
      FLAG(options.status.check)},
+    {0, "source", NULL, "only the settings of the source, in full", "check", "",
+     FLAG(options.check.source)},
+    {0, "servers", NULL, "only the checks of the known servers", "check", "",
+     FLAG(options.check.servers)},
+    {0, "gtids", "SET", "compare a GTID set with that of the cluster", "check", "",
+     TEXT(options.check.gtids)},
+    {0, "drill", NULL, "rehearse an automatic failover", SWITCH, "", FLAG(options.drill)},
     {0, "dsn-table", "DB.TABLE",
      "print SQL that puts the replicas into a DSN table of Percona Toolkit", "topology", "",
      TEXT(options.topology.dsn_table)},
@@ -361,6 +367,8 @@ const struct option_row OPTIONS[] = {
      MEMBER_CHANGES, "", SECONDS(options.member.wait)},
     {0, "no-wait", NULL, "do not wait until it is done", MEMBER_CHANGES, "",
      FLAG(options.member.no_wait)},
+    {0, "role", "voter|standby", "the new role of the member", "member set", "voter standby",
+     TEXT(options.member.role)},
     {0, "standby", NULL, "keep it a standby: it has all data, and does not count for the majority",
      "member add", "", FLAG(options.member.standby)},
     {0, "semi-sync-timeout", "DURATION",
@@ -464,9 +472,9 @@ const struct option_row OPTIONS[] = {
      "address of a member as the server reaches it; with --from: of this machine", "restore", "",
      TEXT(options.run.via)},
     {0, "via", "HOST[:PORT]", "address of a member as the server reaches it (that of -h)",
-     "compensate, source check, source protect, source release", "", TEXT(options.run.via)},
+     "compensate, check, source protect, source release", "", TEXT(options.run.via)},
     {0, "via", "HOST[:PORT]", "address of a member as the servers reach it (spread over all)",
-     "source resume, server check, " CHANGES_ROLES, "", TEXT(options.run.via)},
+     "source resume, " CHANGES_ROLES, "", TEXT(options.run.via)},
     {0, "db-user", "USER", "account on the database server (root)", LOGS_IN_TO_SERVER, "",
      TEXT(options.run.user)},
     {0, "db-password-file", "FILE",

@@ -20,6 +20,16 @@ struct option_row {
     size_t member;
 };
 
+/* Options on the command line that only some commands have. They are checked after all arguments
+ * were read, because the command may come after its options. */
+struct given_options {
+    struct given_option {
+        const char *name, *value;
+        const struct alias *alias; /* the deprecated name that was used, or NULL */
+    } all[CLI_WORDS_MAX * 2];      /* an alias takes two arguments, and adds at most two options */
+    size_t n;
+};
+
 extern const struct option_row OPTIONS[];
 extern const size_t OPTIONS_COUNT;
 

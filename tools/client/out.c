@@ -99,7 +99,7 @@ static bool out_is_number(const struct result *r, size_t column)
 
 /* Formats a cell as it will be printed. Row SIZE_MAX: the title. */
 static void out_format_cell(struct buf *cell, const struct result *r, size_t row, size_t column,
-                            enum out_titles titles)
+                            enum out_titles titles, out_translate *translate)
 {
     size_t n;
     buf_reset(cell);
@@ -117,6 +117,8 @@ static void out_format_cell(struct buf *cell, const struct result *r, size_t row
         buf_str(cell, titles == TITLES_RAW ? "NULL" : "-");
     } else if (n == 0 && titles == TITLES_HUMAN) {
         buf_str(cell, "-");
+    } else if (translate) {
+        out_text(cell, "", translate(result_column_name(r, column), value), "");
     } else {
         out_plain(cell, value, n);
     }
@@ -127,14 +129,15 @@ void out_table(struct buf *b, const struct result *r, enum out_titles titles, un
     out_columns(b, r, r->ncols, titles, indent);
 }
 
-void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum out_titles titles,
-                 unsigned indent)
+static void out_put_table(struct buf *b, const struct result *r, const size_t *columns,
+                          size_t n_columns, enum out_titles titles, unsigned indent,
+                          out_translate *translate)
 {
     LOCAL_BUF(cell, b->max);
     size_t *width = mem_array(n_columns, sizeof *width);
     for (size_t line = 0; line <= r->nrows; line++) {
         for (size_t i = 0; i < n_columns; i++) {
-            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, i, titles);
+            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, columns[i], titles, translate);
             size_t n = out_count_characters(buf_cstr(&cell), cell.len);
             width[i] = n > width[i] ? n : width[i];
         }
@@ -142,9 +145,9 @@ void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum o
     for (size_t line = 0; line <= r->nrows; line++) {
         out_put_spaces(b, indent);
         for (size_t i = 0; i < n_columns; i++) {
-            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, i, titles);
+            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, columns[i], titles, translate);
             size_t room = width[i] - out_count_characters(buf_cstr(&cell), cell.len);
-            bool right = out_is_number(r, i), last = i + 1 == n_columns;
+            bool right = out_is_number(r, columns[i]), last = i + 1 == n_columns;
             out_put_spaces(b, right ? room : 0);
             buf_bytes(b, cell.data, cell.len);
             out_put_spaces(b, last ? 0 : right ? 2 : room + 2);
@@ -155,6 +158,32 @@ void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum o
         b->err = cell.err;
     }
     mem_free(width);
+}
+
+void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum out_titles titles,
+                 unsigned indent)
+{
+    size_t *columns = mem_array(n_columns, sizeof *columns);
+    for (size_t i = 0; i < n_columns; i++) {
+        columns[i] = i;
+    }
+    out_put_table(b, r, columns, n_columns, titles, indent, NULL);
+    mem_free(columns);
+}
+
+void out_named_columns(struct buf *b, const struct result *r, const char *names,
+                       out_translate *translate)
+{
+    LOCAL_STR(list) = mem_str(names);
+    size_t *columns = mem_array(r->ncols, sizeof *columns), n = 0;
+    for (char *rest = list; rest && n < r->ncols;) {
+        int column = result_column(r, strsep(&rest, " "));
+        if (column >= 0) {
+            columns[n++] = (size_t)column;
+        }
+    }
+    out_put_table(b, r, columns, n, TITLES_HUMAN, 0, translate);
+    mem_free(columns);
 }
 
 void out_vertical(struct buf *b, const struct result *r)

@@ -162,11 +162,11 @@ static unsigned check_server(struct run *r, const struct known_server *k)
     return check_say(r, k, &in);
 }
 
-void check_servers(struct run *r)
+bool check_servers(struct run *r)
 {
     unsigned blocking = 0, checked = 0;
     if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_cluster(r)) {
-        return;
+        return false;
     }
     r->connect_quickly = true;
     json_open(&r->json, "servers", '[');
@@ -186,4 +186,5 @@ void check_servers(struct run *r)
     run_done(r, "%s The settings that protect commits on the source: holdfast check",
              blocking ? "Correct the conditions marked \"blocks\", and check again."
                       : "No condition blocks a failover.");
+    return blocking != 0;
 }

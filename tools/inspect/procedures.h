@@ -5,7 +5,7 @@
 
 #include "tools/run/server.h"
 
-void check_servers(struct run *r);
+bool check_servers(struct run *r);
 void examine_server(struct run *r, char *address);
 /* server clear */
 void clear_marks(struct run *r, uint32_t server_id);

@@ -148,7 +148,7 @@ def test_each_node_has_a_commit_as_soon_as_it_has_returned_or_says_that_it_canno
 @pytest.mark.full
 def test_a_standby_that_is_replaced_stays_a_standby(world):
     cluster = world.cluster()
-    cluster.holdfast("member", "demote", 3)
+    cluster.holdfast("member", "set", 3, "--role=standby")
     cluster[1].holdfast("member", "replace", 3, "--no-wait")
     cluster[3].wait_exit()
     shutil.rmtree(cluster[3].dir / "data")

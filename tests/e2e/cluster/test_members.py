@@ -82,7 +82,7 @@ def check_recover_fails(node, reason, *words):
 def test_one_node_grows_to_five_and_their_roles_change(site):
     cluster, first = site.cluster, site.cluster[1]
     first.refused("is the last voter", "member", "remove", 1)
-    first.refused("unknown node 7", "member", "promote", 7)
+    first.refused("unknown node 7", "member", "set", 7, "--role=voter")
 
     second = cluster.new_node(2, first)
     wait_until(lambda: "on any member run: holdfast member add 2 ADDR" in second.log_text(), 20)
@@ -93,18 +93,18 @@ def test_one_node_grows_to_five_and_their_roles_change(site):
     assert len(first.json("member", "list")) == 1
     add(second, first)
     first.refused("is already a member", "member", "add", 2, second.raft_address)
-    first.refused("is already a voter", "member", "promote", 2)
+    first.refused("is already a voter", "member", "set", 2, "--role=voter")
     site.world.ledger.wait_commits(20)
     site.grow_to(5)
     assert voters(cluster[4]) == [1, 2, 3, 4, 5]
 
-    second.holdfast("member", "demote", 5, "--wait", "30")
-    second.refused("is not a voter", "member", "demote", 5)
-    cluster[5].holdfast("member", "promote", 5, "--wait", "30")
+    second.holdfast("member", "set", 5, "--role=standby", "--wait", "30")
+    second.refused("is not a voter", "member", "set", 5, "--role=standby")
+    cluster[5].holdfast("member", "set", 5, "--role=voter", "--wait", "30")
     leader = cluster.leader()
-    leader.holdfast("member", "demote", leader.id, "--wait", "30")
+    leader.holdfast("member", "set", leader.id, "--role=standby", "--wait", "30")
     assert cluster.leader() is not leader
-    second.holdfast("member", "promote", leader.id, "--wait", "30")
+    second.holdfast("member", "set", leader.id, "--role=voter", "--wait", "30")
     site.check_nothing_lost()
 
 
@@ -305,8 +305,8 @@ def test_a_node_that_starts_at_another_address_tells_the_others(world, site):
     moved = cluster.leader()
     move(moved)
     cluster.wait_protected()
-    for verb in ("demote", "promote"):
-        cluster.leader().holdfast("member", verb, moved.id, "--wait", "30")
+    for role in ("standby", "voter"):
+        cluster.leader().holdfast("member", "set", moved.id, "--role", role, "--wait", "30")
     cluster.wait_protected()
     site.check_nothing_lost()
 

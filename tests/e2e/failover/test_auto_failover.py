@@ -193,8 +193,8 @@ def test_a_drill_changes_the_source(world, topology):
     old = topology.source
     topology.enable_failover()
     topology.load()
-    topology.cluster.holdfast("source", "drill", "--dry-run")
-    topology.cluster.holdfast("source", "drill", "--yes")
+    topology.cluster.holdfast("switchover", "--drill", "--dry-run")
+    topology.cluster.holdfast("switchover", "--drill", "--yes")
 
     topology.update_roles()
     assert topology.source is not old

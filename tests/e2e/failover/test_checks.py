@@ -564,7 +564,7 @@ def test_a_replica_with_filters_needs_only_the_events_of_its_databases(topology)
     source.sql(f"CREATE DATABASE jobs; USE jobs; {create}; USE hf_load; {create}")
     partial.catch_up(source)
     wait_until(lambda: topology.cluster.any().rows("SHOW SOURCE EVENTS")[0]["List"].count("+") == 2)
-    assert "missing_events" not in topology.cluster.holdfast("server", "check", "--db-user", "ops", check=False).out
+    assert "missing_events" not in topology.cluster.holdfast("check", "--servers", "--db-user", "ops", check=False).out
     partial.locally("DROP EVENT hf_load.daily")
     wait_until(lambda: "missing_events" in topology.conditions(partial))
 

@@ -44,7 +44,7 @@ def password_of(node, user):
 def drill(topology):
     topology.wait_failover_ready()
     old = topology.source
-    topology.cluster.holdfast("source", "drill", "--yes")
+    topology.cluster.holdfast("switchover", "--drill", "--yes")
     topology.update_roles()
     assert topology.source is not old
 
@@ -71,7 +71,7 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     password = password_of(cluster[1], name)
     assert "CREATE USER" not in cluster.holdfast(*prepare).out
     assert {password_of(node, name) for node in cluster} == {password}
-    assert not cluster.json("server", "check", *ops)["blocked"]  # so it is no errant transaction, either
+    assert not cluster.json("check", "--servers", *ops)["blocked"]  # so it is no errant transaction, either
 
     cluster[1].wait_files_equal(source)
     assert password not in said + "".join(words for node in cluster for words, _ in children(node))
@@ -139,7 +139,7 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     renewal = world.background(topology.ops, "account", "--renew", "--timeout", "100")
     wait_until(lambda: held.statement)
     assert password_of(cluster[2], f"{name}_2") != old_password
-    assert not cluster.json("server", "check", "--db-user", "ops")["blocked"]
+    assert not cluster.json("check", "--servers", "--db-user", "ops")["blocked"]
     topology.wait_failover_ready()
     held.release()
     renewal.result(60)
@@ -153,7 +153,7 @@ def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(wo
     topology.enable_failover()
     heir.locally(f"REVOKE TRIGGER ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account"])
-    assert "lacks TRIGGER" in cluster.holdfast("server", "check", "--db-user", "ops").out
+    assert "lacks TRIGGER" in cluster.holdfast("check", "--servers", "--db-user", "ops", check=False).out
     heir.locally(f"REVOKE RELOAD ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account", "privileges"])
     topology.ops("prepare", heir)

@@ -58,7 +58,7 @@ class Site:
                                         "--via", self.cluster[2].address).out
 
     def check_words(self, server, *words):
-        return ["source", "check", server.address, "--db-user", "ops", *words]
+        return ["check", server.address, "--db-user", "ops", *words]
 
     def held(self):
         """The GTIDs that each node holds."""
@@ -283,7 +283,7 @@ def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(topology, d
     ops = ["--db-user", "ops"]
     if doubt == "a removed filter":
         damaged.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = 'hf_load.%'; START REPLICA")
-        cluster.holdfast("server", "check", *ops, check=False)
+        cluster.holdfast("check", "--servers", *ops, check=False)
     whole.sql("STOP REPLICA")
     source.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'last')")
     damaged.catch_up(source)
@@ -295,7 +295,7 @@ def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(topology, d
         cluster.leader().sql(f"ALTER SERVER {damaged.port} REFUSED 'a table differs'")
 
     assert cluster.json("compensate", damaged.address, whole.address, *ops)["servers"][0]["server"] == whole.address
-    for words in (["compensate"], ["source", "check"]):
+    for words in (["compensate"], ["check"]):
         assert "must not become the source" in cluster.holdfast(*words, damaged.address, *ops).text
     damaged.sql("RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")
@@ -312,7 +312,7 @@ def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(topolog
     replica.catch_up(source)
     source.kill()
 
-    for words in (["compensate"], ["source", "check"]):
+    for words in (["compensate"], ["check"]):
         assert cluster.json(*words, replica.address, "--db-user", "ops")["doubt"]
     replica.sql("STOP REPLICA; RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")

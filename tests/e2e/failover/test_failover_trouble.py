@@ -239,7 +239,7 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
         CREATE EVENT started ON SCHEDULE EVERY 1 SECOND DISABLE DO DO 1""")
     new.catch_up(old)
     new.locally("ALTER EVENT shop.once ENABLE")  # as after the load of a dump
-    cluster.holdfast("server", "check", "--db-user", "ops", check=False)  # without an account, nothing else checks
+    cluster.holdfast("check", "--servers", "--db-user", "ops", check=False)  # without an account, nothing else checks
     old.sql("ALTER EVENT shop.stopped DISABLE; ALTER EVENT shop.started ENABLE")
     wait_until(lambda: old.sql("SELECT * FROM shop.bonus"))
     new.catch_up(old)
@@ -337,7 +337,7 @@ def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(topol
         cluster.holdfast("replica", "move", replica.address, "--db-user", "ops")
     if relaxed == "later":
         replica.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 0")
-        cluster.holdfast("server", "check", "--db-user", "ops", check=False)
+        cluster.holdfast("check", "--servers", "--db-user", "ops", check=False)
     time.sleep(2)  # a start is known by its second
     replica.kill()
     source.kill()

@@ -271,7 +271,7 @@ def test_leak_when_the_semi_sync_timeout_ends(topology):
     topology.wait_rewindable()
     time.sleep(8)  # the cluster sets MariaDB's timeout once
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_timeout = 3000")
-    topology.cluster.holdfast("source", "check")
+    topology.cluster.holdfast("check", "--source", check=False)
     time.sleep(2)
     hung = hang(topology, ROW)
     blind(topology)
@@ -331,7 +331,7 @@ def test_leak_that_the_nodes_see(topology):
 def test_leak_when_the_binlog_was_not_synced(topology):
     topology.wait_rewindable()
     topology.source.sql("SET GLOBAL sync_binlog = 0")
-    topology.cluster.holdfast("source", "check")
+    topology.cluster.holdfast("check", "--source", check=False)
     topology.cluster.wait_variable("source_rewindable_reason", "sync_binlog")
     check_noticed(topology, "its sync_binlog was 0")
 

@@ -261,6 +261,6 @@ def test_two_rows_that_have_swapped_a_value_are_found(topology):
     replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = 'hf_load.swap'; START REPLICA")
     source.sql("UPDATE hf_load.swap SET v = 1 - v")
     replica.catch_up(source)
-    topology.cluster.holdfast("server", "check", "--db-user", "ops", check=False)
+    topology.cluster.holdfast("check", "--servers", "--db-user", "ops", check=False)
     replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = ''; START REPLICA")
     topology.refused("`swap` differs", "rejoin", replica)

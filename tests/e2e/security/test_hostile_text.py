@@ -181,7 +181,7 @@ def test_the_function_of_a_view_does_not_run_as_the_account_for_failovers(world)
               "IF CURRENT_USER() LIKE 'holdfast%' THEN SET GLOBAL max_connect_errors = 4711; END IF; RETURN 1; END",
               "CREATE SQL SECURITY INVOKER VIEW v AS SELECT ROUND(1.5, spy()) a")
     topology.enable_failover()
-    topology.cluster.holdfast("source", "drill", "--yes")
+    topology.cluster.holdfast("switchover", "--drill", "--yes")
     assert 4711 not in [server.value("SELECT @@max_connect_errors") for server in topology.servers]
     assert not topology.source.sql("SELECT 1 FROM mysql.user WHERE User LIKE 'holdfast%' AND Execute_priv = 'Y'")
 

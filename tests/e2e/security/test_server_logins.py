@@ -5,7 +5,7 @@ from harness.programs import built
 
 
 def check_servers(topology):
-    return topology.cluster.holdfast("server", "check", "--db-user", "ops", check=False)
+    return topology.cluster.holdfast("check", "--servers", "--db-user", "ops", check=False)
 
 
 def key_problems(cluster):

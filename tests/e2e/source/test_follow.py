@@ -269,7 +269,7 @@ def test_a_mariadb_that_claims_to_be_mysql_is_recognised(world):
     assert node.gtids(source) == source.gtids()
 
     source.sql("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_COMMIT")
-    checks = {check["name"]: check for check in node.json("source", "check", check=False)}
+    checks = {check["name"]: check for check in node.json("check", "--source", check=False)}
     assert checks["wait_point"]["statement"] == "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC"
     assert not re.search("gtid_mode|binlog_error_action", str(checks))
 

@@ -67,7 +67,7 @@ class Site:
         assert counters["status"] == "ON" and counters["yes_tx"] > 0 and counters["no_tx"] == 0, counters
 
     def check_settings(self):
-        assert "All settings are as they should be" in self.node.holdfast("source", "check").out
+        assert "All settings are as they should be" in self.node.holdfast("check", "--source").out
 
     def check_released(self):
         assert self.source.semi_sync()["status"] == "OFF"
@@ -466,7 +466,7 @@ def test_status_names_the_way_out_when_commits_hang(world):
 
     wait_until(lambda: site.problem("commits_waiting"), 30)
     site.node.refused("1 commit on .* waits for an .* that nobody sends",
-                      "source", "check", site.source.address, "--db-user", "ops")
+                      "check", site.source.address, "--db-user", "ops")
     site.take_the_way_out(commit)
 
 

@@ -10,7 +10,7 @@ pytestmark = flavours(full=[MARIADB, MYSQL, MYSQL_5_7], soak=ALL)
 
 
 def checks(node):
-    return {check["name"]: check for check in node.json("source", "check", check=False)}
+    return {check["name"]: check for check in node.json("check", "--source", check=False)}
 
 
 def complaints(node):
@@ -50,7 +50,7 @@ def test_the_statements_of_the_check_correct_a_server_with_its_own_defaults(worl
             break
         run_as_printed(source, statements[0])
     assert complaints(node) == {}
-    assert "\nAll settings are as they should be" in node.holdfast("source", "check").out
+    assert "\nAll settings are as they should be" in node.holdfast("check", "--source").out
 
     pair.start_following()
     pair.wait_followed()

@@ -111,13 +111,13 @@ def test_a_failure_is_an_object(world):
         return failure["error"]["name"], failure["error"]["number"]
 
     assert error("--no-such-option", "status", status=2) == ("usage", None)
-    assert error("switchover", status=2) == ("usage", None)
+    assert error("compensate", status=2) == ("usage", None)
     assert error("sql", "NONSENSE", status=1) == ("failed", 1064)
     assert error("source", "protect", f"127.0.0.1:{world.port()}", status=1) == ("failed", None)
     assert error("-S", world.dir / "nobody", "user", "list", status=3) == ("unreachable", None)
     cluster[2].kill()
     cluster[3].kill()
-    assert error("source", "drill", "--dry-run", status=1) == ("no_majority", 50003)
+    assert error("switchover", "--drill", "--dry-run", status=1) == ("no_majority", 50003)
 
 
 def check_hold(contract, source):
@@ -133,9 +133,9 @@ def check_hold(contract, source):
 
 def check_lists(contract, source):
     gtids = contract.check("gtid show")["gtid_executed"]
-    contract.check("gtid missing", gtids)
+    contract.check("check --gtids", gtids)
     contract.check("gtid wait", gtids)
-    for title in ("source show", "source check", "member list", "log list", "log events", "setting list", "user list"):
+    for title in ("source show", "check --source", "member list", "log list", "log events", "setting list", "user list"):
         assert contract.check(title)
     found = contract.cluster.holdfast("--format", "json", "log", "find", quiet=True).out.splitlines()
     assert found and not [wrong for line in found for wrong in differences(json.loads(line), list(promised("log find")))]
@@ -210,17 +210,23 @@ def check_undo(contract, source):
 def check_source_changes(contract, topology):
     source, heir, third = topology.servers
     assert contract.ops("source account")["account"].startswith("holdfast_failover_")
-    assert contract.ops("source prepare", "--auto", heir, third, "--assume=read-only-config")["candidates"] == [
+    assert contract.ops("source manage", heir, third, "--assume=read-only-config")["candidates"] == [
         server.address for server in topology.servers]
     assert [server["role"] for server in contract.check("server list")] == ["source", "replica", "replica"]
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = STATEMENT; START REPLICA SQL_THREAD")
-    assert contract.ops("server check")["servers"][2]["conditions"][0]["name"] == "binlog_format"
+    blocked = topology.cluster.json("check", "--db-user", "ops", check=False)["blocked"]
+    for title in ("check", "check --servers"):
+        checked = contract.check_as(title, *title.split(), "--db-user", "ops", status=int(blocked))
+        assert checked["servers"][2]["conditions"][0]["name"] == "binlog_format"
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = ROW; START REPLICA SQL_THREAD")
     contract.check("server clear", third.port, "--dry-run")
+    contract.ops("replica set", third, "--priority=1", "--dry-run")
+    contract.check("replica remove", third, "--dry-run")
+    contract.check("source unmanage", "--dry-run")
     contract.check("server trust", third.address)
     assert not contract.ops("source reopen")["reopened"]
     topology.wait_failover_ready()
-    assert contract.check("source drill", "--dry-run")["source"] == source.address
+    assert contract.check("switchover --drill", "--dry-run")["source"] == source.address
     topology.set("failover=off")
     assert contract.ops("source resume")["change"] is None
     assert contract.ops("switchover", heir, "--dry-run")["change"]["step"] is None
@@ -240,9 +246,9 @@ def check_source_changes(contract, topology):
     rewound = contract.check("gate rewind", *topology.rewind_words(heir)[2:])
     assert rewound["transactions"] == 1
     heir.start(*shlex.split(rewound["start_options"]))
-    assert contract.ops("source check HOST", heir)["needs_rejoin"]
+    assert contract.ops("check HOST", heir)["needs_rejoin"]
     assert contract.ops("replica rejoin", heir)["equal_tables"] == [{"database": "hf_load", "table": "commits"}]
-    assert not contract.ops("source check HOST", heir)["needs_rejoin"]
+    assert not contract.ops("check HOST", heir)["needs_rejoin"]
     assert len(contract.check("history")) == 2
 
     assert contract.ops("replica move", heir, "--dry-run")["moved"]
@@ -250,7 +256,7 @@ def check_source_changes(contract, topology):
     # A replica gets an errant transaction.
     source.catch_up(third)
     source.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (8, 0, 'errant')")
-    assert contract.ops("source check HOST", source)["events"]
+    assert contract.ops("check HOST", source)["events"]
     assert contract.ops("replica fill", third)["filled"] == ""
     return third
 
@@ -274,9 +280,9 @@ def check_alarms_and_the_end(contract, topology, source):
 def check_members(contract, world, cluster):
     assert contract.check("member certificates")["pem"].count("BEGIN CERTIFICATE") == 3
     assert contract.check("member lead")["leader_id"] == cluster.leader().id
-    assert contract.check_as("member --dry-run", "member", "demote", "3", "--dry-run")["steps"]
-    assert contract.check("member demote", "3")["complete"]
-    assert contract.check("member promote", "3")["complete"]
+    assert contract.check_as("member --dry-run", "member", "set", "3", "--role=standby", "--dry-run")["steps"]
+    assert contract.check("member set", "3", "--role=standby")["complete"]
+    assert contract.check("member set", "3", "--role=voter")["complete"]
     assert not contract.check("member add", "4", f"127.0.0.1:{world.port()}", "--no-wait")["complete"]
     contract.check("member remove", "4")
     cluster[3].kill()

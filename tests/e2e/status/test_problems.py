@@ -280,7 +280,7 @@ def test_a_source_with_wrong_settings(world, outputs):
     cluster = outputs.new_cluster()
     source = world.protected_source(cluster)
     source.sql("SET GLOBAL binlog_format = MIXED; SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
-    cluster.holdfast("source", "check", check=False)
+    cluster.holdfast("check", "--source", check=False)
     outputs.expect("unsafe_setting", "wait_point", "holdfast check")
     outputs.expect("risky_setting", "binlog_format", "holdfast check")
 
@@ -304,7 +304,7 @@ def test_a_protection_that_is_weakened(world, outputs):
     source.add_user("repl")
     world.replica(source, options=["--rpl-semi-sync-slave-enabled"])
     outputs.expect("other_client", source.address, "holdfast check")
-    cluster.holdfast("source", "check", check=False)
+    cluster.holdfast("check", "--source", check=False)
     outputs.expect("unsafe_setting", "other_clients")
 
     cluster.holdfast("source", "stop", "--yes")

@@ -126,7 +126,7 @@ def test_source_check_advises_on_undo_and_raises_no_problem(world):
     source = world.protected_source(cluster)
 
     def advice():
-        return {check["name"]: check["statement"] for check in cluster.json("source", "check")
+        return {check["name"]: check["statement"] for check in cluster.json("check", "--source", check=False)
                 if check["state"] == "advice"}
 
     for statement in advice().values():

@@ -316,18 +316,18 @@ static void gtids_are_compared(void)
 {
     START(node, {"SHOW STATUS LIKE 'Holdfast_gtid_executed'",
                  "Variable_name\tValue\nHoldfast_gtid_executed\t" UUID ":1-9"});
-    struct ran r = cli_run("", "-S", node.socket, "gtid", "missing", UUID ":5-12", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "check", "--gtids", UUID ":5-12", NULL);
     UNIT_TRUE(cli_has(&r.out, "only in the cluster: " UUID ":1-4\n"));
     EXPECT(r, 0, "only in the set:     " UUID ":10-12\n", "");
-    r = cli_run("", "-S", node.socket, "gtid", "missing", UUID ":1-9", NULL);
+    r = cli_run("", "-S", node.socket, "check", "--gtids", UUID ":1-9", NULL);
     EXPECT(r, 0, "only in the set:     nothing\nonly in the cluster: nothing\n", "");
-    r = cli_run("", "-S", node.socket, "--format=json", "gtid", "missing", UUID ":9-10", NULL);
+    r = cli_run("", "-S", node.socket, "--format=json", "check", "--gtids", UUID ":9-10", NULL);
     UNIT_TRUE(cli_has(&r.out, "\"missing_there\": \"" UUID ":1-8\""));
     EXPECT(r, 0, "\"missing_here\": \"" UUID ":10\"", "");
-    r = cli_run("", "-S", node.socket, "gtid", "missing", "0-1-5", NULL);
+    r = cli_run("", "-S", node.socket, "check", "--gtids", "0-1-5", NULL);
     EXPECT(r, 2, "", "of the other flavour");
-    r = cli_run("", "-S", node.socket, "gtid", "missing", "nonsense", NULL);
-    EXPECT(r, 2, "", "gtid missing: ");
+    r = cli_run("", "-S", node.socket, "check", "--gtids", "nonsense", NULL);
+    EXPECT(r, 2, "", "check --gtids: ");
     fake_node_stop(&node);
 }
 
@@ -422,20 +422,52 @@ static void options_come_from_a_file(void)
 
 static void source_check_says_what_to_do(void)
 {
-    START(node, {"CHECK REPLICATION SOURCE",
-                 "Name\tState\tValue\tWanted\tStatement\tRun\tWhy\nsemi_sync\tok\tON\tON\t\t\tw\n"
-                 "timeout\twarn\t10000\tan hour\tSET PERSIST t = 1\ton the source\tafter it\n"
-                 "sync_binlog\twarn\t0\t1\tSET GLOBAL sync_binlog = 1\ton the source\tafter it\n"
-                 "filters\tcritical\tdo x\tnone\t\trestart it\tlost"});
-    struct ran r = cli_run("", "-S", node.socket, "source", "check", NULL);
+    START(node, {"SHOW SERVERS", "Server_id"},
+          {"CHECK REPLICATION SOURCE",
+           "Name\tState\tValue\tWanted\tStatement\tRun\tWhy\nsemi_sync\tok\tON\tON\t\t\tw\n"
+           "timeout\twarn\t10000\tan hour\tSET PERSIST t = 1\ton the source\tafter it\n"
+           "sync_binlog\twarn\t0\t1\tSET GLOBAL sync_binlog = 1\ton the source\tafter it\n"
+           "filters\tcritical\tdo x\tnone\t\trestart it\tlost"});
+    struct ran r = cli_run("", "-S", node.socket, "check", "--source", NULL);
     UNIT_TRUE(cli_has(&r.out,
                       "NAME         STATE     VALUE  WANTED\nsemi_sync    ok        ON     ON\n"));
     UNIT_TRUE(cli_has(&r.out, "add these settings to its configuration file, too"));
     UNIT_TRUE(
         cli_has(&r.out, "\ntimeout (warn): after it\n  on the source:\n  SET PERSIST t = 1;\n"));
-    EXPECT(r, 0, "\nfilters (critical): lost\n  restart it\n", "");
+    EXPECT(r, 1, "\nfilters (critical): lost\n  restart it\n", "");
+    r = cli_run("", "-S", node.socket, "--format=json", "check", "--source", NULL);
+    EXPECT(r, 1, "\"statement\": \"SET PERSIST t = 1\"", "");
     r = cli_run("", "-S", node.socket, "--format=json", "source", "check", NULL);
-    EXPECT(r, 0, "\"statement\": \"SET PERSIST t = 1\"", "");
+    EXPECT(r, 0, "\"statement\": \"SET PERSIST t = 1\"", "deprecated");
+    r = cli_run("", "-S", node.socket, "check", NULL);
+    EXPECT(
+        r, 1,
+        "--source)\n  filters (critical): is do x, should be none\n    restart it\n  timeout (warn)",
+        "");
+    r = cli_run("", "-S", node.socket, "check", "--source", "db1", NULL);
+    EXPECT(r, 2, "", "only one of");
+    fake_node_stop(&node);
+}
+
+static void history_shows_accepted_losses(void)
+{
+    START(node, {"SHOW SOURCE CHANGES", "Kind\tOld\npromote\tauto\nswitch\tdb1"},
+          {"SHOW ALARMS", "Kind\tSince\tText\nloss_accepted\tT1\tby ops\nloss_window\tT2\tother"});
+    struct ran r = cli_run("", "-S", node.socket, "history", NULL);
+    EXPECT(r, 0, "failover    auto\nswitchover  db1\n\nAccepted data losses:\n  T1  by ops\n", "");
+    r = cli_run("", "-S", node.socket, "--format=json", "history", NULL);
+    EXPECT(r, 0, "\"kind\": \"promote\"", "");
+    fake_node_stop(&node);
+}
+
+static void aliases_pass_their_arguments_on(void)
+{
+    START(node, {"SHOW STATUS", "Variable_name\tValue\nHoldfast_gtid_executed\t0-1-5"},
+          {"source switch --best", "OK"});
+    struct ran r = cli_run("", "gtid", "-S", node.socket, "missing", "0-1-9", NULL);
+    EXPECT(r, 0, "only in the set:     0-1-9", "deprecated");
+    r = cli_run("", "-S", node.socket, "sql", "--", "source", "switch", "--best", NULL);
+    EXPECT(r, 0, "\n", "");
     fake_node_stop(&node);
 }
 
@@ -571,5 +603,6 @@ UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table)
           UNIT_TEST(options_come_from_a_file), UNIT_TEST(user_add_takes_back),
           UNIT_TEST(passwords_are_wanted), UNIT_TEST(lists_show_what_comes),
           UNIT_TEST(logs_are_verified_file_by_file), UNIT_TEST(events_are_asked_for_as_told),
-          UNIT_TEST(source_check_says_what_to_do), UNIT_TEST(alarms_are_listed_and_acknowledged),
+          UNIT_TEST(source_check_says_what_to_do), UNIT_TEST(history_shows_accepted_losses),
+          UNIT_TEST(aliases_pass_their_arguments_on), UNIT_TEST(alarms_are_listed_and_acknowledged),
           UNIT_TEST(sql_is_sent_as_it_is))

@@ -481,7 +481,7 @@ static void an_old_source_is_told_how_to_rejoin(void)
     fake_node_start(&server, answers, 4, true, NULL);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
-    struct ran r = cli_run("", "-S", cluster.socket, "source", "check", target, "--db-user=ops",
+    struct ran r = cli_run("", "-S", cluster.socket, "check", target, "--db-user=ops",
                            "--via=node1:3307", NULL);
     unsetenv("HOLDFAST_DB_PASSWORD");
     LOCAL_STR(advice) = mem_printf("holdfast replica rejoin %s --db-user ops --via node1:3307\n",
@@ -684,7 +684,7 @@ static void what_would_have_no_effect_is_refused(void)
     START(node, {"SHOW STATUS", "Variable_name\tValue\nHoldfast_source\t"});
     struct ran r = cli_run("", "-S", node.socket, "source", "release", "--dry-run", NULL);
     EXPECT(r, 1, "", "no source is set");
-    r = cli_run("", "-S", node.socket, "source", "check", "--db-user=ops", NULL);
+    r = cli_run("", "-S", node.socket, "check", "--source", "--db-user=ops", NULL);
     EXPECT(r, 2, "", "only needed with HOST");
     r = cli_run("", "-S", node.socket, "undo", "0-1-5", "--batch=10", NULL);
     EXPECT(r, 2, "", "--batch needs --apply");
