@@ -57,34 +57,11 @@ static void args_hide_secret(char *arg, bool in_sql, bool in_options)
     }
 }
 
-/* Finds an option by its long name, of n characters. NULL: there is none. */
-static const struct option_row *args_find_option(const char *name, size_t n)
-{
-    for (size_t i = 0; i < OPTIONS_COUNT; i++) {
-        if (strlen(OPTIONS[i].name) == n && strncmp(OPTIONS[i].name, name, n) == 0) {
-            return &OPTIONS[i];
-        }
-    }
-    return NULL;
-}
-
 static const struct option_row *args_find_short_option(char letter)
 {
-    for (size_t i = 0; i < OPTIONS_COUNT; i++) {
-        if (OPTIONS[i].letter && OPTIONS[i].letter == letter) {
-            return &OPTIONS[i];
-        }
-    }
-    return NULL;
-}
-
-/* Returns the command's option of this name; NULL: it has none. Several rows may have the same
- * name, each for other commands. */
-static const struct option_row *args_option_of(const char *name, const struct command *c)
-{
-    for (size_t i = 0; i < OPTIONS_COUNT; i++) {
-        if (strcmp(OPTIONS[i].name, name) == 0 && option_belongs(&OPTIONS[i], c->name)) {
-            return &OPTIONS[i];
+    for (const struct option_row *o = COMMON_OPTIONS; o->name; o++) {
+        if (o->letter == letter) {
+            return o;
         }
     }
     return NULL;
@@ -103,11 +80,11 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct gi
             return OUTCOME_OK;
         }
         alias = aliases_find_option(arg + 2, n);
-        row = alias ? args_find_option(alias->replacement + 2, strlen(alias->replacement + 2))
-                    : args_find_option(arg + 2, n);
+        row = alias ? commands_find_option(alias->replacement + 2, strlen(alias->replacement + 2))
+                    : commands_find_option(arg + 2, n);
         value = equals ? equals + 1 : NULL;
     } else {
-        row = arg[1] == '?' && !arg[2] ? args_find_option("help", 4)
+        row = arg[1] == '?' && !arg[2] ? commands_find_option("help", 4)
                                        : args_find_short_option(arg[1]);
         value = row && row->letter && arg[2] ? arg + 2 : NULL;
     }
@@ -125,7 +102,7 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct gi
         }
         value = cli->args[++*at];
     }
-    if (!row->only) {
+    if (option_find(COMMON_OPTIONS, row->name, strlen(row->name))) {
         return row->set(cli, row, value);
     }
     /* the command may not be known yet, and it decides which row reads the value */
@@ -191,7 +168,7 @@ static const struct option_row *optfile_find_option(const char *name)
     for (size_t i = 0; i < n; i++) {
         dashed[i] = name[i] == '_' ? '-' : name[i];
     }
-    return args_find_option(dashed, n);
+    return option_find(COMMON_OPTIONS, dashed, n);
 }
 
 static int optfile_read_line(struct cli *cli, char *line, const char *path, unsigned number)
@@ -207,7 +184,7 @@ static int optfile_read_line(struct cli *cli, char *line, const char *path, unsi
         }
     }
     const struct option_row *row = optfile_find_option(optfile_trim(line));
-    if (!row || !row->value || row->only || strcmp(row->name, "defaults-file") == 0) {
+    if (!row || !row->value || strcmp(row->name, "defaults-file") == 0) {
         return report_usage("%s:%u: option '%.64s' is unknown, or not allowed in a file", path,
                             number, optfile_trim(line));
     }
@@ -327,9 +304,9 @@ static int args_find_command(struct cli *cli, const struct given_options *given)
     cli->nwords -= used;
     memmove(cli->words, cli->words + used, cli->nwords * sizeof cli->words[0]);
     for (size_t i = 0; i < given->n; i++) {
-        const struct option_row *row = args_option_of(given->all[i].name, c);
-        int rv = row ? row->set(cli, row, given->all[i].value)
-                     : args_fail_option(given->all[i].name, c);
+        const char *name = given->all[i].name;
+        const struct option_row *row = option_find(c->options, name, strlen(name));
+        int rv = row ? row->set(cli, row, given->all[i].value) : args_fail_option(name, c);
         if (rv) {
             return rv;
         }

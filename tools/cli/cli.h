@@ -35,11 +35,11 @@
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
 
-/* The options of single commands; the table in options.c says what each means. NULL, 0 and false:
- * not given. */
+/* The options of single commands; their declarations in commands/ say what each means. NULL, 0 and
+ * false: not given. */
 struct command_options {
     bool all; /* all clusters of this machine */
-    bool force_restart, drill;
+    bool force_restart, drill, mdoc;
     struct {
         bool source, servers;
         const char *gtids;
@@ -221,32 +221,8 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
 
 /* ---- the commands, in the files cmd_*.c ---- */
 
-/* clang-format off */
-#define CLI_COMMANDS(X) \
-    X(status) X(source_show) X(source_set) X(check) X(source_start) X(source_reset) \
-    X(history) X(source_stop) X(source_protect) X(source_release) \
-    X(source_account) \
-    X(switchover) X(failover) X(source_resume) X(source_manage) X(source_unmanage) X(replica_set) X(replica_remove) \
-    X(source_reopen) X(server_list) X(server_trust) X(server_clear) \
-    X(gate_rewind) X(replica_rejoin) X(replica_fill) X(compensate) \
-    X(gate_install) X(gate_uninstall) X(gate_override) X(gate_run) X(gate_guard) \
-    X(gate_leave) \
-    X(init) X(join) X(token_create) X(token_list) X(token_revoke) \
-    X(member_list) X(member_add) X(member_replace) X(member_remove) \
-    X(member_set) X(member_accept_loss) X(member_lead) X(member_certificates) X(recover) X(debug) X(replica_list) \
-    X(replica_watch) X(replica_move) X(replica_add) X(topology) \
-    X(log_find) X(log_show) X(undo) X(restore) X(archive_pull) \
-    X(log_list) X(log_events) X(log_purge) X(log_verify) X(gtid_show) X(gtid_wait) \
-    X(archive_set) X(archive_show) X(archive_off) X(archive_keep) X(archive_forget) X(archive_push) \
-    X(archive_list) X(archive_verify) X(archive_fetch) \
-    X(setting_list) X(setting_set) X(alarm_list) X(alarm_ack) \
-    X(user_list) X(user_add) X(user_set) X(user_passwd) X(user_drop) \
-    X(drain) X(undrain) X(restart) X(balance) \
-    X(user_holds) X(user_release) X(sql) X(tap) X(help) X(completion)
-/* clang-format on */
-
-#define CLI_COMMAND(name) int cmd_##name(struct cli *cli);
-CLI_COMMANDS(CLI_COMMAND)
-#undef CLI_COMMAND
+#define COMMAND(function, ...) int function(struct cli *cli);
+#include "tools/cli/commands/all.def"
+#undef COMMAND
 
 #endif

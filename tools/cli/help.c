@@ -50,12 +50,11 @@ static void help_put_line(struct buf *b, const char *left, const char *right)
     }
 }
 
-static void help_put_options(struct buf *b, const char *only)
+static void help_put_options(struct buf *b, const struct option_row *list)
 {
-    for (size_t i = 0; i < OPTIONS_COUNT; i++) {
-        const struct option_row *o = &OPTIONS[i];
+    for (const struct option_row *o = list; o && o->name; o++) {
         char left[128], letter[8] = "    ";
-        if (!o->help || (only ? !option_belongs(o, only) : o->only != NULL)) {
+        if (!o->help) {
             continue;
         }
         bool optional = o->value && !option_needs_value(o);
@@ -91,7 +90,7 @@ static void help_put_synopsis(struct buf *b, const char *before, const struct co
 {
     size_t indent = strlen(before) + strlen(c->name), column = indent;
     buf_printf(b, "%s%s", before, c->name);
-    for (const char *at = c->args; *at;) {
+    for (const char *at = c->args; at && *at;) {
         size_t n = help_argument_length(at);
         if (column > indent && column + 1 + n > WIDTH) {
             buf_printf(b, "\n%*s", (int)indent, "");
@@ -112,7 +111,7 @@ void help_usage(struct buf *b, const struct command *c)
 static void help_put_command(struct buf *b, const struct command *c)
 {
     char left[128];
-    snprintf(left, sizeof left, "%s%s%s", c->name, c->args[0] ? " " : "", c->args);
+    snprintf(left, sizeof left, "%s%s%s", c->name, c->args ? " " : "", c->args ? c->args : "");
     if (strlen(left) + 4 > COLUMN) {
         help_put_synopsis(b, "  ", c);
         left[0] = 0;
@@ -120,12 +119,15 @@ static void help_put_command(struct buf *b, const struct command *c)
     help_put_line(b, left, c->summary);
 }
 
-static void help_put_task(struct buf *b, enum task task)
+static void help_put_sections(struct buf *b)
 {
     for (size_t i = 0; i < commands_count_listed(); i++) {
         const struct command *c = &COMMANDS_TABLE[i];
         LOCAL_BUF(names, CLI_STATEMENT_MAX);
-        if (c->task != task || !c->brief) {
+        if (c->section) {
+            buf_printf(b, "\n%s:\n", c->section);
+        }
+        if (!c->brief) {
             continue;
         }
         buf_str(&names, c->name);
@@ -139,27 +141,15 @@ static void help_put_task(struct buf *b, enum task task)
 
 void help_program(struct buf *b)
 {
-    static const char *const titles[TASKS] = {
-        [TASK_WATCH] = "Watch the cluster",
-        [TASK_PROTECT] = "Protect a source (the master); replicas",
-        [TASK_CHANGE] = "Switchover and failover",
-        [TASK_BRING_BACK] = "Bring a server back",
-        [TASK_MEMBERS] = "Members",
-        [TASK_MACHINE] = "This machine",
-        [TASK_BINLOG] = "Binlog files, undo, restore and the archive",
-        [TASK_OTHER] = "Accounts, settings and the rest"};
     buf_str(b, "usage: holdfast [-h HOST -u USER -p] [--format json] COMMAND [ARGUMENT]...\n");
-    for (enum task task = 0; task < TASKS; task++) {
-        buf_printf(b, "\n%s:\n", titles[task]);
-        help_put_task(b, task);
-    }
+    help_put_sections(b);
     buf_str(b, "\nMore: holdfast COMMAND --help, holdfast help options, man holdfast.\n");
 }
 
 static void help_common_options(struct buf *b)
 {
     buf_str(b, "Options of all commands:\n");
-    help_put_options(b, NULL);
+    help_put_options(b, COMMON_OPTIONS);
     buf_str(b, "\n");
     help_put_wrapped(
         b,
@@ -176,14 +166,14 @@ void help_command(struct buf *b, const struct command *c)
     LOCAL_STR(summary) = mem_printf("\n%s: %s", c->name, c->summary);
     help_usage(b, c);
     help_put_wrapped(b, summary);
-    if (c->details[0]) {
+    if (c->details) {
         buf_str(b, "\n");
         help_put_wrapped(b, c->details);
     }
     size_t before = b->len;
     buf_str(b, "\nOptions:\n");
     size_t none = b->len;
-    help_put_options(b, c->name);
+    help_put_options(b, c->options);
     if (b->len == none) {
         b->len = before;
     }
@@ -210,6 +200,10 @@ void help_group(struct buf *b, const char *word)
 int cmd_help(struct cli *cli)
 {
     size_t used = 0;
+    if (cli->options.mdoc) {
+        manual_print(&cli->out);
+        return OUTCOME_OK;
+    }
     if (cli->nwords == 0) {
         help_program(&cli->out);
         return OUTCOME_OK;
