@@ -29,6 +29,7 @@
 #include "node/source/source.h"
 #include "node/source/schema_query.h"
 #include "node/sql/view.h"
+#include "protocol/dialect/dialect.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
@@ -88,9 +89,8 @@ static void put_server_version(const struct state *state, char *text, size_t siz
         snprintf(text, size, "8.4.0-holdfast");
         return;
     }
-    bool old_prefix = era->origin.flavour == FLAVOUR_MARIADB &&
-                      !strncmp(era->origin.version, "10.", 3);
-    snprintf(text, size, "%s%s-holdfast", old_prefix ? "5.5.5-" : "", era->origin.version);
+    struct dialect dialect = dialect_parse(era->origin.flavour, era->origin.version);
+    snprintf(text, size, "%s%s-holdfast", dialect.greeting_prefix, era->origin.version);
 }
 
 /* True if the source seems to be a MySQL server without GTIDs: the cluster holds a transaction or

@@ -12,6 +12,7 @@
 #include "node/source/source.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/dialect/dialect.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -261,12 +262,12 @@ static void reply_replica_status(struct sql_call *call)
                               .file = file ? file->name : "",
                               .position = file ? state->boundary : 0};
     bool mariadb = sql_is_mariadb(call);
-    unsigned major = 0, minor = 0;
-    (void)sscanf(sql_version(call->session->view), "%3u.%3u", &major, &minor);
+    const struct view *view = call->session->view;
+    struct dialect dialect = dialect_parse(view->flavour, view->version);
     struct status_pass pass = {.flavours = (mariadb ? MARIADB : MYSQL) |
                                            (sql_row_has(call, "ALL") ? ALL_SLAVES : 0u),
                                .mysql_names = !mariadb && !sql_row_has(call, "SLAVE"),
-                               .since_11_6 = mariadb && (major > 11 || (major == 11 && minor >= 6)),
+                               .since_11_6 = dialect.has_slave_status_table,
                                .table = table_new(),
                                .heads = true};
     LOCAL_BUF(gtids, GTIDS_MAX);

@@ -58,7 +58,7 @@ static void purged_answered(void *owner, int status, const struct result *r)
 
 void monitor_look_for_imported(struct monitor *m)
 {
-    if (m->client && client_idle(m->client) && !client_server(m->client)->is_mariadb) {
+    if (m->client && client_idle(m->client) && client_dialect(m->client).has_gtid_sets) {
         monitor_query(m, "SELECT @@GLOBAL.server_uuid, @@GLOBAL.gtid_purged", purged_answered);
     }
 }

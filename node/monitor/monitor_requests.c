@@ -73,11 +73,10 @@ static void release_answered(void *owner, int status, const struct result *r)
 void monitor_switch_semi_sync_off(struct monitor *m)
 {
     char sql[128];
-    bool mariadb = client_server(m->client)->is_mariadb,
-         persists = !mariadb && strncmp(client_server(m->client)->version, "5.", 2) != 0;
+    struct dialect dialect = client_dialect(m->client);
     monitor_mark_sent(m, MONITOR_SEMI_SYNC_OFF);
-    snprintf(sql, sizeof sql, "SET %s rpl_semi_sync_%s_enabled = OFF",
-             persists ? "PERSIST" : "GLOBAL", mariadb || m->counters.master ? "master" : "source");
+    snprintf(sql, sizeof sql, "SET %s rpl_semi_sync_%s_enabled = OFF", dialect.lasting_scope,
+             dialect.has_builtin_semi_sync || m->counters.master ? "master" : "source");
     monitor_query(m, sql, release_answered);
 }
 
@@ -96,21 +95,21 @@ struct gtid_set *monitor_parse_gtids(enum flavour flavour, const char *text)
 static void gtid_request_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
-    bool mariadb = client_server(m->client)->is_mariadb;
-    enum flavour flavour = mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL;
+    struct dialect dialect = client_dialect(m->client);
     const char *value = status || !r->nrows ? NULL : result_value(r, 0, 1, NULL);
     const char *second = value ? value : "";
     LOCAL_GTIDS(has) = status || !r->nrows
                            ? NULL
-                           : monitor_parse_gtids(flavour, result_value(r, 0, 0, NULL));
-    LOCAL_GTIDS(more) = mariadb ? monitor_parse_gtids(flavour, second) : gtid_set_of_owned(second);
-    if (!has || !more || (!mariadb && gtid_set_union(has, more))) {
+                           : monitor_parse_gtids(dialect.flavour, result_value(r, 0, 0, NULL));
+    LOCAL_GTIDS(more) = dialect.has_gtid_domains ? monitor_parse_gtids(dialect.flavour, second)
+                                                 : gtid_set_of_owned(second);
+    if (!has || !more || (dialect.has_gtid_sets && gtid_set_union(has, more))) {
         monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_SENT,
                               "the source did not say which transactions it has");
     } else {
-        monitor_answer_requests(
-            m, MONITOR_GTIDS, REQUEST_SENT,
-            &(struct monitor_answer){.has = has, .applied = mariadb ? more : NULL});
+        monitor_answer_requests(m, MONITOR_GTIDS, REQUEST_SENT,
+                                &(struct monitor_answer){
+                                    .has = has, .applied = dialect.has_gtid_domains ? more : NULL});
     }
     /* The GTID query took the place of this second's query for the counters, so send that one
      * now. */
@@ -121,10 +120,6 @@ static void gtid_request_answered(void *owner, int status, const struct result *
 
 void monitor_send_gtid_request(struct monitor *m)
 {
-    bool mariadb = client_server(m->client)->is_mariadb;
     monitor_mark_sent(m, MONITOR_GTIDS);
-    monitor_query(m,
-                  mariadb ? "SELECT @@GLOBAL.gtid_binlog_state, @@GLOBAL.gtid_slave_pos"
-                          : "SELECT @@GLOBAL.gtid_executed, @@GLOBAL.gtid_owned",
-                  gtid_request_answered);
+    monitor_query(m, client_dialect(m->client).select_all_gtids, gtid_request_answered);
 }

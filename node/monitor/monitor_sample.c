@@ -183,10 +183,7 @@ static void counters_answered(void *owner, int status, const struct result *r)
     }
     if (m->counters.on && (state_alarm_open(cluster_state(m->cluster), ALARM_LOSS_WINDOW) ||
                            source_maybe_unprotected(m->source, &held))) {
-        bool mariadb = client_server(m->client)->is_mariadb;
-        monitor_query(m,
-                      mariadb ? "SELECT @@GLOBAL.gtid_binlog_pos" : "SELECT @@GLOBAL.gtid_executed",
-                      source_gtids_answered);
+        monitor_query(m, client_dialect(m->client).select_gtid_position, source_gtids_answered);
         return;
     }
     finish_sample(m, false);

@@ -12,6 +12,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/gtid.h"
+#include "protocol/dialect/dialect.h"
 #include "protocol/wire/result.h"
 #include "storage/filelist.h"
 
@@ -47,7 +48,8 @@ static bool source_is_mariadb(const struct dump *d)
 /* The texts of MySQL 5.5 to 5.7 still say "master" and "slave". */
 static bool source_is_mysql_5(const struct dump *d)
 {
-    return !source_is_mariadb(d) && strncmp(d->session->worker->view->version, "5.", 2) == 0;
+    const struct view *view = d->session->worker->view;
+    return dialect_parse(view->flavour, view->version).has_old_dump_errors;
 }
 
 static void print_place(const struct dump *d, enum error_place how, char *text, size_t size)

@@ -472,3 +472,9 @@ const struct client_auth_result *client_server(const struct client *c)
 {
     return client_auth_result(c->link.auth);
 }
+
+struct dialect client_dialect(const struct client *client)
+{
+    const struct client_auth_result *server = client_server(client);
+    return dialect_parse(server->is_mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL, server->version);
+}

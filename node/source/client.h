@@ -11,6 +11,7 @@
 #ifndef HOLDFAST_NODE_SOURCE_CLIENT_H
 #define HOLDFAST_NODE_SOURCE_CLIENT_H
 
+#include "protocol/dialect/dialect.h"
 #include "protocol/wire/auth_client.h"
 #include "protocol/base/env.h"
 #include "protocol/wire/command.h"
@@ -84,5 +85,6 @@ void client_link_close(struct client_link *link);
 /* The server's version, flavour and capabilities, as learned at the login. Call it after
  * ready(). */
 const struct client_auth_result *client_server(const struct client *client);
+struct dialect client_dialect(const struct client *client); /* of that server */
 
 #endif

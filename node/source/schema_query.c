@@ -188,11 +188,11 @@ static void session_is_set(void *owner, int status, const struct result *r)
 static void tables_logged_in(void *owner)
 {
     struct source_tables *t = owner;
-    bool mariadb = client_server(t->client)->is_mariadb;
+    struct dialect dialect = client_dialect(t->client);
     LOCAL_STR(sql) = mem_printf(
         "SET NAMES utf8mb4, autocommit = 1, sql_select_limit = 18446744073709551615, wait_timeout = %d, lock_wait_timeout = %d, %s = %d",
-        ABANDONED_S, QUERY_S, mariadb ? "max_statement_time" : "max_execution_time",
-        mariadb ? QUERY_S : QUERY_S * 1000);
+        ABANDONED_S, QUERY_S, dialect.statement_timeout,
+        QUERY_S * (int)dialect.statement_timeout_scale);
     client_query(t->client, sql, ANSWER_S * ENV_S, session_is_set);
 }
 

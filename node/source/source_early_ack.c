@@ -24,6 +24,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/dialect/dialect.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -132,11 +133,8 @@ static void early_ack_open_client(struct source *s)
 void source_early_ack_begin(struct source *s, uint32_t server_id)
 {
     s->early_ack.begun = env_now(s->loop);
-    /* MySQL 5.7 holds a lock while it waits for ACKs, and a short dump would need that lock, too.
-     * In 5.6 each dump thread reads the ACKs of its own connection. */
-    bool old = !strncmp(s->peer.origin.version, "5.", 2);
-    if (s->peer.origin.flavour == FLAVOUR_MYSQL && s->peer.semi_sync && s->peer.semi_sync_on &&
-        !old) {
+    struct dialect dialect = dialect_parse(s->peer.origin.flavour, s->peer.origin.version);
+    if (dialect.accepts_early_ack && s->peer.semi_sync && s->peer.semi_sync_on) {
         s->early_ack.until = env_now(s->loop) + DEAF_MS * ENV_MS;
         s->early_ack.wanted = s->early_ack.brought = 0;
         s->early_ack.server_id = server_id;

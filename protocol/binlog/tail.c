@@ -9,6 +9,7 @@
 #include "protocol/binlog/tail.h"
 
 #include "protocol/binlog/table_map.h"
+#include "protocol/dialect/dialect.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -123,9 +124,7 @@ static int tail_take_session(struct tail *t, uint32_t session, struct errmsg *em
  * So cutting them does not take them back. */
 static bool tail_rolls_back_xa(const struct event_format *f)
 {
-    unsigned major = 0, minor = 0, patch = 0;
-    (void)sscanf(f->version, "%4u.%2u.%2u", &major, &minor, &patch);
-    return f->flavour == FLAVOUR_MYSQL && major * 10000 + minor * 100 + patch >= 80030;
+    return dialect_parse(f->flavour, f->version).recovers_xa_from_binlog;
 }
 
 static int tail_take_query(struct tail *t, const struct event_format *f, const uint8_t *event,

@@ -21,6 +21,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
+#include "protocol/dialect/dialect.h"
 #include "protocol/wire/result.h"
 #include "protocol/wire/wire.h"
 
@@ -48,8 +49,8 @@ struct server_auth {
 
 static uint8_t default_charset(const char *version)
 {
-    bool modern = !strstr(version, "MariaDB") && strtol(version, NULL, 10) >= 8;
-    return modern ? CHARSET_UTF8MB4_0900 : CHARSET_UTF8MB4_GENERAL;
+    return dialect_of_greeting(version).has_0900_collations ? CHARSET_UTF8MB4_0900
+                                                            : CHARSET_UTF8MB4_GENERAL;
 }
 
 struct server_auth *server_auth_new(const struct server_auth_opts *opts)

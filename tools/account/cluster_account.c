@@ -149,7 +149,7 @@ static void account_put_options(struct run *r, struct server *s, const char *use
     LOCAL_BUF(name, RUN_TEXT_MAX);
     sql_literal(&name, "", user);
     sql_literal(&name, "@", host);
-    if (s->flavour == FLAVOUR_MYSQL && s->version >= 80017) {
+    if (s->dialect.prints_hash_in_hex) {
         server_ask(r, s, "SET print_identified_with_as_hex = ON");
     }
     const char *text = strstr(server_value(r, s, "SHOW CREATE USER %s", buf_cstr(&name)),
@@ -163,19 +163,18 @@ static void account_put_options(struct run *r, struct server *s, const char *use
 void cluster_account_create_user(struct run *r, struct server *s, const char *verb,
                                  const char *name, const char *password, const char *options)
 {
-    bool mariadb = s->flavour == FLAVOUR_MARIADB;
     char first[64] = "";
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
-    if (mariadb && password_make(first)) {
+    if (s->dialect.logs_passwords && password_make(first)) {
         run_fail(r, "cannot make a password: no random numbers are available");
     }
-    const char *expiry = password_never_expires(mariadb);
+    const char *expiry = s->dialect.password_never_expires;
     LOCAL_STR(shown) = mem_printf("%s %s IDENTIFIED BY '...'%s%s", verb, name, options, expiry);
-    buf_printf(&sql, "%s %s IDENTIFIED BY '%s'%s%s", verb, name, mariadb ? first : password,
-               options, expiry);
+    buf_printf(&sql, "%s %s IDENTIFIED BY '%s'%s%s", verb, name,
+               s->dialect.logs_passwords ? first : password, options, expiry);
     server_change_secret(r, s, buf_cstr(&sql), shown);
     revert_add(r, s, "DROP USER IF EXISTS %s", name);
-    if (mariadb) {
+    if (s->dialect.logs_passwords) {
         LOCAL_SECRET(set, RUN_TEXT_MAX);
         LOCAL_STR(set_shown) = mem_printf("SET PASSWORD FOR %s = PASSWORD('...')", name);
         buf_printf(&set, "SET PASSWORD FOR %s = PASSWORD('%s')", name, password);
@@ -192,12 +191,9 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
     LOCAL_BUF(quoted, RUN_TEXT_MAX);
     sql_literal(&quoted, "", a->user);
     sql_literal(&quoted, "@", host);
-    const char *name = buf_cstr(&quoted), *more = "";
-    if (s->flavour == FLAVOUR_MARIADB) { /* the cluster switches semi-sync on after each restart */
-        more = s->version >= 100500 ? ", REPLICATION MASTER ADMIN" : ", SUPER";
-    }
+    const char *name = buf_cstr(&quoted), *more = s->dialect.semi_sync_privilege;
     /* The link must get into a source that the gate has closed to ordinary accounts. */
-    const char *own_limit = s->flavour == FLAVOUR_MARIADB ? " WITH MAX_USER_CONNECTIONS 1000" : "";
+    const char *own_limit = s->dialect.offline_login_option;
     if (from) {
         /* A replica with several sources may have this account from another cluster. */
         buf_printf(&sql, "CREATE USER IF NOT EXISTS %s", name);
@@ -212,7 +208,7 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
     server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s%s", more, name,
                   own_limit);
     struct attempt attempt = run_attempt(r);
-    if (s->persists && run_ok(r) &&
+    if (s->dialect.has_dynamic_privileges && run_ok(r) &&
         !server_change(r, s, "GRANT CONNECTION_ADMIN ON *.* TO %s", name) &&
         r->failure.number == ER_SPECIFIC_ACCESS_DENIED) {
         run_recover(
@@ -344,7 +340,7 @@ void cluster_account_end_expiry(struct run *r, struct server *s, const struct ac
         LOCAL_BUF(name, RUN_TEXT_MAX);
         sql_literal(&name, "'" OWN_USER "'@", hosts->patterns[i]);
         server_change(r, s, "ALTER USER IF EXISTS %s%s", buf_cstr(&name),
-                      password_never_expires(s->flavour == FLAVOUR_MARIADB));
+                      s->dialect.password_never_expires);
     }
 }
 

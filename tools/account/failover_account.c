@@ -260,7 +260,8 @@ static void account_await(struct run *r, struct server *s, const struct server *
     LOCAL_BUF(faults, RUN_TEXT_MAX);
     do {
         buf_reset(&faults);
-        put_faults_of(r, s, source->version < s->version ? source : s, user, hosts, &faults);
+        put_faults_of(r, s, dialect_is_older(&source->dialect, &s->dialect) ? source : s, user,
+                      hosts, &faults);
     } while (faults.len && run_wait(r, &w, "%s has not replicated the new account", s->name));
 }
 
@@ -367,7 +368,7 @@ static void account_list_operator(struct run *r, const struct server *source)
     LOCAL_STR(all) = mem_printf(",%s,", listed);
     LOCAL_STR(item) = mem_printf(",%s,", user);
     LOCAL_STR(longer) = mem_printf("%s%s%s", listed, listed[0] ? "," : "", user);
-    if (!source->persists && !strstr(all, item)) {
+    if (!source->dialect.has_set_persist && !strstr(all, item)) {
         run_set(r, "administrators", longer);
     }
 }

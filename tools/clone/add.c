@@ -68,7 +68,7 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
         run_fail(r, "%s has no binlog. Set log_bin in its configuration, and restart it", s->name);
     }
     /* The proof takes the GTIDs of MariaDB from its binlog. */
-    if (s->flavour == FLAVOUR_MARIADB &&
+    if (s->dialect.has_gtid_domains &&
         !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_slave_updates"))) {
         run_fail(r,
                  "%s needs log_slave_updates = ON. Set that in its configuration, and restart it",
@@ -115,7 +115,7 @@ static bool add_is_our_copy(struct run *r, const struct server *s, uint32_t unfi
     }
     LOCAL_GTIDS(errant) = gtid_lacking(s->has, r->held, NULL);
     /* A complete copy may still have errant GTIDs of its donor. */
-    if (unfinished & UNFINISHED_PROOF && s->flavour == FLAVOUR_MYSQL &&
+    if (unfinished & UNFINISHED_PROOF && s->dialect.has_gtid_sets &&
         !gtid_set_equal(errant, s->has)) {
         LOCAL_GTIDS(own) = server_own_gtids(s);
         (void)gtid_set_intersect(errant, own);
@@ -184,7 +184,7 @@ static bool add_has_busy_clients(struct run *r, struct server *s)
 static void add_end_semi_sync(struct run *r, struct server *s)
 {
     if (semi_sync_count(r, s).waiting && !add_has_busy_clients(r, s)) {
-        if (s->flavour == FLAVOUR_MARIADB) {
+        if (!s->dialect.has_offline_mode) {
             read_only_end_sessions(r, s, 0);
         } else if (server_change(r, s, "SET GLOBAL offline_mode = ON") &&
                    !add_has_busy_clients(r, s)) {
@@ -205,7 +205,7 @@ static void add_forget_replication(struct run *r, struct server *s)
 {
     if (server_look_at_replication(r, s) && s->channels) {
         replica_stop(r, s);
-        server_change(r, s, "RESET %s ALL", server_replica_word(s));
+        server_change(r, s, "RESET %s ALL", s->dialect.replica);
     }
 }
 
@@ -226,10 +226,10 @@ static void add_make_quiet(struct run *r, struct server *s, bool has_data)
         semi_sync_stop_acks(r, s);
     }
     add_forget_replication(r, s);
-    if (s->persists) {
+    if (s->dialect.has_set_persist) {
         server_change(r, s, "SET PERSIST_ONLY read_only = ON, super_read_only = ON");
     }
-    if (has_data && s->flavour == FLAVOUR_MYSQL) {
+    if (has_data && s->dialect.has_offline_mode) {
         server_change(r, s, "SET GLOBAL offline_mode = ON");
     }
     if (has_data) {
@@ -242,7 +242,7 @@ static void add_make_quiet(struct run *r, struct server *s, bool has_data)
 /* A copy has the donor's errant GTIDs, such as that of a FLUSH. */
 static void add_remove_errant_gtids(struct run *r, struct server *s)
 {
-    if (s->flavour != FLAVOUR_MYSQL || !server_look(r, s) || !run_read_status_and_gtids(r)) {
+    if (!s->dialect.has_gtid_sets || !server_look(r, s) || !run_read_status_and_gtids(r)) {
         return;
     }
     LOCAL_GTIDS(errant) = inspect_errant(r, s);
@@ -334,7 +334,7 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
         known_server_alter_text(r, s->server_id, "REFUSED", "its rebuild is not finished");
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
     }
-    if (k->starts_read_only && !s->persists &&
+    if (k->starts_read_only && !s->dialect.has_set_persist &&
         !has_data) { /* it may have a new configuration file */
         known_server_alter(r, s->server_id, "SET starts_read_only = 0");
     }

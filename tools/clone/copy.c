@@ -17,8 +17,7 @@ void copy_show_progress(uint64_t bytes, uint64_t total)
 
 bool copy_forget_gtids(struct run *r, struct server *s)
 {
-    bool newer = s->flavour == FLAVOUR_MYSQL && s->version >= 80200;
-    return server_change(r, s, "RESET %s", newer ? "BINARY LOGS AND GTIDS" : "MASTER");
+    return server_change(r, s, "%s", s->dialect.reset_binlog);
 }
 
 bool copy_set_gtids(struct run *r, struct server *s, const struct gtid_set *gtids)
@@ -27,9 +26,8 @@ bool copy_set_gtids(struct run *r, struct server *s, const struct gtid_set *gtid
     struct gtid held, newest;
     gtid_set_print_position(gtids, &text);
     copy_forget_gtids(r, s);
-    server_change(r, s, "SET GLOBAL %s = '%s'",
-                  s->flavour == FLAVOUR_MYSQL ? "gtid_purged" : "gtid_slave_pos", buf_cstr(&text));
-    if (s->flavour == FLAVOUR_MYSQL) {
+    server_change(r, s, "SET GLOBAL %s = '%s'", s->dialect.initial_gtids_variable, buf_cstr(&text));
+    if (s->dialect.has_gtid_sets) {
         return run_ok(r);
     }
     /* A position has only the newest GTID of each domain. Without the older sources' GTIDs in its

@@ -42,7 +42,7 @@ static const struct object_class {
     size_t column;    /* of the statement in the result of SHOW CREATE */
     bool has_rows;    /* its rows are part of the script, because no snapshot covers them */
     bool follows_rows;
-    unsigned since_mysql; /* 0: all servers have this class */
+    bool is_library;
 } CLASSES[] = {
     {SELECT_TABLES " AND TABLE_SCHEMA" IS_MYSQL " AND TABLE_NAME NOT IN (" LEFT_OUT ")",
      .column = 1, .has_rows = true},
@@ -51,7 +51,7 @@ static const struct object_class {
     {SELECT_TABLES " AND TABLE_SCHEMA" IS_USER_SCHEMA " ORDER BY 2, 3", .column = 1},
     {"SELECT 'LIBRARY', LIBRARY_SCHEMA, LIBRARY_NAME FROM information_schema.LIBRARIES WHERE " IS_COPIED(
          "LIBRARY_SCHEMA"),
-     .column = 2, .since_mysql = 90200},
+     .column = 2, .is_library = true},
     /* A PACKAGE has to precede its PACKAGE BODY. */
     {"SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME FROM information_schema.ROUTINES WHERE " IS_COPIED(
          "ROUTINE_SCHEMA") " ORDER BY 1",
@@ -115,8 +115,8 @@ static size_t definitions_head_length(const char *text, const char *keyword)
 static size_t definitions_utf8_length(const struct server *donor, const char *keyword,
                                       const char *text)
 {
-    bool is_mysql_8 = donor->flavour == FLAVOUR_MYSQL && donor->version >= 80000;
-    if (!strcmp(keyword, "EVENT") || (is_mysql_8 && strcmp(keyword, "VIEW") != 0)) {
+    if (!strcmp(keyword, "EVENT") ||
+        (donor->dialect.prints_routine_names_in_utf8 && strcmp(keyword, "VIEW") != 0)) {
         return definitions_head_length(text, strcmp(keyword, "TRIGGER") ? keyword : " ON ");
     }
     return 0;
@@ -230,7 +230,7 @@ bool dump_read_definitions(struct copy *c, struct dumping *g, struct buf *before
     for (size_t i = 0; i < sizeof CLASSES / sizeof *CLASSES; i++) {
         const struct object_class *class = &CLASSES[i];
         LOCAL_RESULT(list);
-        if (class->since_mysql <= (catalog.flavour == FLAVOUR_MYSQL ? catalog.version : 0)) {
+        if (!class->is_library || catalog.dialect.has_libraries) {
             dump_query(g, &catalog, class->list, &list);
         }
         for (size_t row = 0; row < list.nrows && run_ok(c->r); row++) {

@@ -57,7 +57,7 @@ static bool dump_await_no_long_statement(struct run *r, struct server *d)
 {
     struct waiting w = run_begin_wait(r, LONG_STATEMENT_WAIT_S);
     LOCAL_BUF(statements, RUN_TEXT_MAX);
-    while (d->flavour == FLAVOUR_MYSQL && server_put_long_statements(r, d, 1, &statements)) {
+    while (d->dialect.flush_blocks_clients && server_put_long_statements(r, d, 1, &statements)) {
         run_wait(r, &w, "%s cannot be locked without holding up its clients: %s", d->name,
                  buf_cstr(&statements));
         buf_reset(&statements);
@@ -84,9 +84,9 @@ static void dump_check_definitions(struct run *r, struct server *d)
                    *printed = rows_cell(&columns, i, "printed");
         bool is_known = column_definitions_read(r, d, &columns, i, &values);
         if (is_known && column_definitions_is_lost(d, &columns, i, &values)) {
-            run_fail(
-                r, "no dump can copy %s exactly: the server prints %s. Build the replica with %s",
-                what, printed, d->flavour == FLAVOUR_MARIADB ? "mariadb-backup" : "XtraBackup");
+            run_fail(r,
+                     "no dump can copy %s exactly: the server prints %s. Build the replica with %s",
+                     what, printed, d->dialect.backup_tool);
         } else if (!is_known && run_ok(r)) {
             report_warn("the copy gets %s as the server prints it, which may not be exact: %s",
                         what, printed);
@@ -109,7 +109,7 @@ static void dump_check_time_zone(struct copy *c)
         run_fail(
             r,
             "no dump can copy %s exactly: it depends on the time zone, which is not UTC on the source or the donor. Build the replica with %s",
-            buf_cstr(&names), source.flavour == FLAVOUR_MARIADB ? "mariadb-backup" : "XtraBackup");
+            buf_cstr(&names), source.dialect.backup_tool);
     }
 }
 
@@ -202,10 +202,10 @@ static void dump_open_load(struct copy *c, struct server *load)
 {
     server_connect(c->r, load, c->recipient->name);
     /* The end of a statement may stay in our buffer while we wait for the donor. */
-    server_ask(
-        c->r, load,
-        DUMP_SETTINGS ", sql_log_bin = OFF, foreign_key_checks = OFF, net_read_timeout = %d%s",
-        SERVER_IDLE_S, load->flavour == FLAVOUR_MARIADB ? ", check_constraint_checks = OFF" : "");
+    server_ask(c->r, load,
+               DUMP_SETTINGS
+               ", sql_log_bin = OFF, foreign_key_checks = OFF, net_read_timeout = %d%s",
+               SERVER_IDLE_S, load->dialect.skip_check_constraints);
 }
 
 /* ---- the servers ---- */
@@ -236,7 +236,7 @@ static void dump_lock_donor(struct copy *c)
     server_ask(c->r, c->donor, "SET SESSION wait_timeout = %d",
                c->from_source ? SOURCE_IDLE_S : REPLICA_IDLE_S);
     c->donor->locked = server_lock_quickly(c->r, c->donor, "FLUSH TABLES WITH READ LOCK");
-    if (c->donor->flavour == FLAVOUR_MYSQL) {
+    if (c->donor->dialect.flush_blocks_clients) {
         run_explain(
             c->r,
             "If clients there are in \"Waiting for table flush\", KILL QUERY of the oldest statement releases them.");
@@ -259,7 +259,7 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
     struct server *d = c->donor;
     dump_open_reader(c, reader);
     server_ask(r, d, "DO GET_LOCK(CONCAT('" DUMP_LOCK "', CONNECTION_ID()), 0)");
-    if (c->from_source && d->flavour == FLAVOUR_MARIADB) {
+    if (c->from_source && d->dialect.has_binlog_snapshot) {
         /* A MariaDB source may have applied a domain as a replica, and never have logged it. */
         struct gtid_set *gtids = lossless_begin_unlocked_snapshot(r, reader);
         struct gtid applied, logged;

@@ -13,12 +13,6 @@
 #include "tools/run/consent.h"
 #include "tools/inspect/inspect.h"
 
-enum {
-    FIRST_CLONE = 80017,
-    FIRST_CLONE_WITH_DDL = 80027, /* before this version, CLONE blocks DDL on the donor */
-    FIRST_CLONE_OF_SERIES = 80037 /* before this version, both servers need the same one */
-};
-
 #define MEMORY_TABLES \
     "FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA
 
@@ -42,7 +36,7 @@ static void donor_open_memory_tables(struct run *r, struct server *d)
         sql_name(&name, ".", table);
         sql_name(&where, "", database);
         sql_literal(&where, " LIKE ", table);
-        if (d->flavour == FLAVOUR_MARIADB) {
+        if (d->dialect.opens_memory_tables_unlogged) {
             server_ask(r, d, "SELECT 1 FROM %s LIMIT 1", buf_cstr(&name));
         } else if (!server_value(r, d, "SHOW OPEN TABLES FROM %s", buf_cstr(&where))[0]) {
             run_fail(
@@ -61,16 +55,16 @@ static bool donor_objects(struct copy *c)
     struct inspection in = {.as = OF_CANDIDATE};
     c->from_source = server_is_source(r, d);
     c->has_unsafe_tables = compare_has_unsafe_tables(r, d);
-    c->clones = d->flavour == FLAVOUR_MYSQL && d->version >= FIRST_CLONE && !c->has_unsafe_tables;
+    c->clones = d->dialect.has_clone && !c->has_unsafe_tables;
     if (!c->clones && !c->has_unsafe_tables) {
         c->has_unsafe_tables = server_value(r, d, "SELECT 1 " MEMORY_TABLES " LIMIT 1")[0];
     }
     bool exact = c->clones &&
-                 (d->version < FIRST_CLONE_OF_SERIES || s->version < FIRST_CLONE_OF_SERIES);
+                 (!d->dialect.clones_within_series || !s->dialect.clones_within_series);
     if (d->server_id == s->server_id) {
         run_fail(r, "%s is %s itself, or has its server_id", d->name, s->name);
-    } else if (run_ok(r) &&
-               (exact ? d->version != s->version : d->version / 100 != s->version / 100)) {
+    } else if (run_ok(r) && (exact ? !dialect_is_same_version(&d->dialect, &s->dialect)
+                                   : !dialect_is_same_series(&d->dialect, &s->dialect))) {
         run_fail(r, "%s has version %s, and %s has %s", d->name, conn_version(d->conn), s->name,
                  conn_version(s->conn));
     } else if (c->from_source && c->has_unsafe_tables) {
@@ -97,11 +91,11 @@ static void donor_confirm_source(struct copy *c)
     struct run *r = c->r;
     struct server *d = c->donor;
     const char *harm = NULL;
-    if (!c->clones && d->flavour == FLAVOUR_MYSQL) {
+    if (!c->clones && !d->dialect.has_binlog_snapshot) {
         harm =
             "Its commits wait for up to a second while the dump begins, or until a long statement ends that starts just then";
     } else if (c->clones &&
-               (d->version < FIRST_CLONE_WITH_DDL ||
+               (!d->dialect.clone_allows_ddl ||
                 value_is_yes(server_value(
                     r, c->recipient,
                     "SELECT COUNT(*) FROM performance_schema.global_variables "

@@ -26,7 +26,7 @@ bool column_definitions_list(struct run *r, struct server *s, struct result *col
         "OR DATA_TYPE IN ('char', 'varchar') AND COLUMN_DEFAULT LIKE '%s%%?%%' AND EXTRA NOT LIKE '%%DEFAULT_GENERATED%%' "
         "OR DATA_TYPE = 'float' AND CONVERT(COLUMN_DEFAULT USING utf8mb4) REGEXP '^[-+.e0-9]*[1-9][-+.e0-9]*$') "
         "AND " IS_COLUMN_OF_USER_TABLE " ORDER BY 1, 2, 3",
-        s->flavour == FLAVOUR_MARIADB ? "''" : "");
+        s->dialect.column_default_quote);
     s->extra_time += LIST_S;
     server_query(r, s, sql, columns);
     s->extra_time -= LIST_S;
@@ -114,8 +114,7 @@ bool column_definitions_is_lost(const struct server *s, const struct result *col
     if (!strcmp(type, "float")) {
         return (float)strtod(printed, NULL) != (float)strtod(buf_cstr(values), NULL);
     }
-    /* Since MySQL 8.0, SHOW CREATE TABLE prints such a default in hex. */
-    if (strstr(type, "char") && s->flavour == FLAVOUR_MYSQL && s->version >= 80000) {
+    if (strstr(type, "char") && s->dialect.prints_defaults_in_hex) {
         return false;
     }
     return column_definitions_count_marks(values->data, values->len) <

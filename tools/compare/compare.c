@@ -231,8 +231,8 @@ static void compare_in_scope(struct comparison *c, enum compare_scope scope, con
 {
     struct server *s = c->replica;
     bool all_rows = scope == COMPARE_ALL || (scope == COMPARE_OLD_SOURCE && !strcmp(tables, "*")),
-         atomic_ddl = s->flavour == FLAVOUR_MYSQL && s->version >= 80000,
-         catalog = scope == COMPARE_ALL || (scope == COMPARE_OLD_SOURCE && !atomic_ddl);
+         catalog = scope == COMPARE_ALL ||
+                   (scope == COMPARE_OLD_SOURCE && !s->dialect.has_atomic_ddl);
 
     /* When a MEMORY table is first opened after a start, the server logs that it is empty now. That
      * would be an errant transaction. */

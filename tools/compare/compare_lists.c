@@ -19,18 +19,11 @@
 
 enum { ROUNDS = 12, ROUND_PAUSE_US = 100000 };
 
-#define IS_REMOTE_ACCOUNT(user, host) \
-    host " NOT IN ('localhost', '127.0.0.1', '::1') AND " user \
-         " NOT IN ('PUBLIC', 'root', '', '" CLONE_USER "')"
 #define IS_REMOTE_GRANTEE \
     "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%' AND GRANTEE <> '''" CLONE_USER \
     "''@''%'''"
 
-/* `name` and `facts` are lists of SQL expressions. Servers of different versions describe the same
- * thing in different words, so `version_facts` count only between servers of one version. */
-static const struct catalog_list {
-    const char *what, *name, *facts, *version_facts, *from;
-} CATALOG[] = {
+static const struct catalog_list CATALOG[] = {
     {"the schema", "SCHEMA_NAME", "''", "DEFAULT_COLLATION_NAME",
      "information_schema.SCHEMATA WHERE SCHEMA_NAME NOT LIKE '#mysql50#%' AND SCHEMA_NAME" IS_USER_SCHEMA},
     {"the table", "TABLE_SCHEMA, TABLE_NAME", "TABLE_TYPE, ENGINE", "TABLE_COLLATION",
@@ -86,50 +79,6 @@ static const struct catalog_list {
      "mysql.procs_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
     {"a PROXY privilege of", "User, Host", "Proxied_user, Proxied_host, With_grant", "''",
      "mysql.proxies_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
-};
-
-/* Each flavour has tables of its own for these. A list counts if both servers are new enough. */
-static const struct {
-    unsigned since;
-    struct catalog_list list;
-} OF_FLAVOUR[][5] = {
-    [FLAVOUR_MYSQL] =
-        {
-            {80016,
-             {"a CHECK of", "TABLE_SCHEMA, TABLE_NAME", "ENFORCED", "CHECK_CLAUSE",
-              "information_schema.CHECK_CONSTRAINTS JOIN information_schema.TABLE_CONSTRAINTS USING (CONSTRAINT_SCHEMA, CONSTRAINT_NAME) WHERE CONSTRAINT_TYPE = 'CHECK' AND TABLE_SCHEMA" IS_USER_SCHEMA}},
-            {80000,
-             {"the role", "FROM_USER, FROM_HOST, TO_USER, TO_HOST", "WITH_ADMIN_OPTION", "''",
-              "mysql.role_edges WHERE " IS_REMOTE_ACCOUNT("TO_USER", "TO_HOST")}},
-            {80000,
-             {"the default role of", "USER, HOST", "DEFAULT_ROLE_USER, DEFAULT_ROLE_HOST", "''",
-              "mysql.default_roles WHERE " IS_REMOTE_ACCOUNT("USER", "HOST")}},
-            {0,
-             {"the lock or expiry of the account", "User, Host", "account_locked",
-              "password_lifetime", "mysql.user WHERE " IS_REMOTE_ACCOUNT("User", "Host")}},
-            {80016,
-             {"a partial revoke of", "User, Host", "db, privilege", "''",
-              "mysql.user, JSON_TABLE(User_attributes, '$.Restrictions[*]' COLUMNS (db VARCHAR(64) CHARSET utf8mb4 PATH '$.Database', "
-              "NESTED PATH '$.Privileges[*]' COLUMNS (privilege VARCHAR(64) PATH '$'))) revokes WHERE " IS_REMOTE_ACCOUNT(
-                  "User", "Host")}},
-        },
-    [FLAVOUR_MARIADB] =
-        {
-            {100310,
-             {"a CHECK of", "CONSTRAINT_SCHEMA, TABLE_NAME", "''", "CHECK_CLAUSE",
-              "information_schema.CHECK_CONSTRAINTS WHERE CONSTRAINT_SCHEMA" IS_USER_SCHEMA}},
-            {0,
-             {"the role", "Role, User, Host", "Admin_option", "''",
-              "mysql.roles_mapping WHERE " IS_REMOTE_ACCOUNT("User", "Host")}},
-            {0,
-             {"the default role of", "User, Host", "default_role", "''",
-              "mysql.user WHERE default_role <> '' AND " IS_REMOTE_ACCOUNT("User", "Host")}},
-            {100400,
-             {"the lock or expiry of the account", "User, Host",
-              "IFNULL(JSON_VALUE(Priv, '$.account_locked'), '') IN ('1', 'true')",
-              "IFNULL(JSON_VALUE(Priv, '$.password_lifetime'), -1)",
-              "mysql.global_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")}},
-        },
 };
 
 /* ---- sorted lines ---- */
@@ -223,7 +172,7 @@ static struct lines compare_read_xa(struct comparison *c, struct server *s)
 
 static bool compare_has_one_version(const struct comparison *c)
 {
-    return c->replica->version / 100 == c->source.version / 100;
+    return dialect_is_same_series(&c->replica->dialect, &c->source.dialect);
 }
 
 static void compare_read_list(struct comparison *c, struct server *s,
@@ -244,12 +193,12 @@ static struct lines compare_read_catalog(struct comparison *c, struct server *s)
     for (size_t i = 0; i < sizeof CATALOG / sizeof *CATALOG; i++) {
         compare_read_list(c, s, &CATALOG[i], order++, &l);
     }
-    for (size_t i = 0; i < sizeof *OF_FLAVOUR / sizeof **OF_FLAVOUR; i++) {
-        unsigned since = OF_FLAVOUR[s->flavour][i].since;
-        if (OF_FLAVOUR[s->flavour][i].list.what && c->replica->version >= since &&
-            c->source.version >= since) {
-            compare_read_list(c, s, &OF_FLAVOUR[s->flavour][i].list, order++, &l);
-        }
+    /* A list is compared only if both servers have it. */
+    const struct dialect *source = &c->source.dialect, *replica = &c->replica->dialect;
+    const struct dialect *older = dialect_is_older(source, replica) ? source : replica;
+    const struct catalog_list *list;
+    for (size_t i = 0; (list = dialect_catalog_list(older, i)); i++) {
+        compare_read_list(c, s, list, order++, &l);
     }
     return l;
 }
@@ -316,7 +265,7 @@ void compare_prepared_xa(struct comparison *c)
      * the binlog through a crash, so that a missing privilege is no reason to refuse the server. */
     compare_lines(c, compare_read_xa);
     if (!run_ok(c->r) && c->r->failure.number == NEEDS_PRIVILEGE) {
-        if (c->replica->version >= 80030) {
+        if (!c->replica->dialect.needs_xa_comparison) {
             run_recover(c->r, attempt, NULL);
         }
         run_explain(c->r, "The account of --db-user needs XA_RECOVER_ADMIN.");

@@ -87,7 +87,8 @@ static void rows_put_value(const struct comparison *c, const struct exact_column
     } else if (column->kind == EXACT_ROW_END) { /* "for ever" is another time since MariaDB 11.5 */
         buf_printf(sql, "NULLIF(NULLIF(UNIX_TIMESTAMP(%s), 2147483647.999999), 4294967295.999999)",
                    name);
-    } else if (column->kind == EXACT_JSON && c->source.version == c->replica->version) {
+    } else if (column->kind == EXACT_JSON &&
+               dialect_is_same_version(&c->source.dialect, &c->replica->dialect)) {
         /* Only within one version: they differ in how they read the text of a number. */
         buf_printf(sql, "CONCAT(CRC32(%s), ", name);
         lossless_put_json_test(column, sql);
@@ -137,7 +138,7 @@ static char *rows_run_sum(struct run *r, struct server *s, struct buf *sql, bool
     const char *rest = buf_cstr(sql) + strlen("SELECT");
     unsigned ms = brief ? HOLD_MS : 0;
     struct attempt attempt = run_attempt(r);
-    const char *sum = s->flavour == FLAVOUR_MYSQL
+    const char *sum = s->dialect.has_timeout_hint
                           ? server_value(r, s, "SELECT /*+ MAX_EXECUTION_TIME(%u) */%s", ms, rest)
                           : server_value(r, s,
                                          "SET STATEMENT max_statement_time = %.3f FOR SELECT%s",
@@ -197,7 +198,7 @@ static void rows_ask_size(struct comparison *c, struct table_part *part)
 
 void compare_ask_sizes(struct comparison *c)
 {
-    if (c->source.persists) { /* otherwise MySQL tells sizes that are up to a day old */
+    if (c->source.dialect.caches_table_sizes) {
         server_ask(c->r, &c->source, "SET SESSION information_schema_stats_expiry = 0");
     }
     for (size_t i = 0; i < c->n_parts; i++) {
@@ -284,9 +285,8 @@ static bool rows_compare_exactly(struct comparison *c, const struct table_part *
     } else {
         gtid_set_print_position(at, &until);
         run_show(r, s->name, "START %s UNTIL ..., the moment at which the source was read",
-                 server_replica_word(s));
-        server_ask(r, s, "START %s UNTIL %s = '%s'", server_replica_word(s),
-                   s->flavour == FLAVOUR_MYSQL ? "SQL_AFTER_GTIDS" : "master_gtid_pos",
+                 s->dialect.replica);
+        server_ask(r, s, "START %s UNTIL %s = '%s'", s->dialect.replica, s->dialect.until_gtids,
                    buf_cstr(&until));
         compare_await(c, at);
         replica_stop(r, s);

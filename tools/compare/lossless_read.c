@@ -49,7 +49,7 @@ bool lossless_describe(struct run *r, struct server *s, const char *database, co
         }
     }
     /* Unless the table's definition names these two columns, the catalog does not list them. */
-    if (s->flavour == FLAVOUR_MARIADB && !names_period &&
+    if (s->dialect.has_system_versioning && !names_period &&
         server_value(
             r, s, "SELECT 1 FROM information_schema.TABLES %s AND TABLE_TYPE = 'SYSTEM VERSIONED'",
             buf_cstr(&where))[0]) {
@@ -82,7 +82,7 @@ struct gtid_set *lossless_begin_unlocked_snapshot(struct run *r, struct server *
     struct gtid_set *gtids = gtid_set_new(source->flavour);
     struct waiting w = {.began = clock_seconds(), .timeout = QUIET_MOMENT_S};
     LOCAL_STR(text) = NULL;
-    while (run_ok(r) && source->flavour == FLAVOUR_MYSQL) {
+    while (run_ok(r) && !source->dialect.has_binlog_snapshot) {
         mem_free(text);
         text = mem_str(server_value(r, source, "SELECT @@GLOBAL.gtid_executed"));
         server_ask(r, source, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
@@ -93,7 +93,7 @@ struct gtid_set *lossless_begin_unlocked_snapshot(struct run *r, struct server *
         run_wait(r, &w, "a transaction on %s prevents a lock, and commits never pause there",
                  source->name);
     }
-    if (source->flavour == FLAVOUR_MARIADB) {
+    if (source->dialect.has_binlog_snapshot) {
         LOCAL_BUF(file, RUN_TEXT_MAX);
         server_ask(r, source, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
         server_ask(r, source, "SHOW STATUS LIKE 'binlog\\_snapshot\\_%%'");

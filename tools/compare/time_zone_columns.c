@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-enum { LIST_S = 3600 /* timeout for the list of columns */, FIRST_INDEX_ON_EXPRESSION = 80013 };
+enum { LIST_S = 3600 /* timeout for the list of columns */ };
 
 /* `columns`: quoted names, each with a NUL. */
 static bool time_zone_expression_depends(const char *expression, const struct buf *columns)
@@ -56,7 +56,7 @@ static void time_zone_put_of_table(struct run *r, struct server *s, const struct
                        table, column, 0);
         }
     }
-    if (s->flavour != FLAVOUR_MYSQL || s->version < FIRST_INDEX_ON_EXPRESSION) {
+    if (!s->dialect.has_functional_indexes) {
         return;
     }
     server_ask(r, s, "SELECT INDEX_NAME, EXPRESSION FROM information_schema.STATISTICS %s",
@@ -75,7 +75,7 @@ bool time_zone_put_names(struct run *r, struct server *s, bool with_stored, stru
     LOCAL_STR(sql) = mem_printf(
         "SELECT DISTINCT TABLE_SCHEMA, TABLE_NAME FROM information_schema.COLUMNS WHERE GENERATION_EXPRESSION <> '' AND TABLE_SCHEMA" IS_USER_SCHEMA
         "%s ORDER BY 1, 2",
-        s->flavour == FLAVOUR_MYSQL && s->version >= FIRST_INDEX_ON_EXPRESSION
+        s->dialect.has_functional_indexes
             ? " UNION SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.STATISTICS WHERE EXPRESSION IS NOT NULL"
             : "");
     s->extra_time += LIST_S;

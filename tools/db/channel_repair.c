@@ -109,7 +109,7 @@ bool channel_is_unreadable(const struct server *s)
 static bool channel_may_not_open(const struct server *s)
 {
     return !s->channel_opens && !s->has_named_channel &&
-           (s->channels ? !s->source_id : s->flavour == FLAVOUR_MARIADB);
+           (s->channels ? !s->source_id : s->dialect.hides_damaged_channel);
 }
 
 static bool channel_is_damaged(struct run *r, struct server *s)
@@ -129,8 +129,8 @@ static bool channel_is_damaged(struct run *r, struct server *s)
     if (s->conn && r->failure.number) { /* the account may lack the privilege */
         run_recover(r, attempt, NULL);
     }
-    if (server_ask(r, s, "START %s IO_THREAD", server_replica_word(s))) {
-        s->channel_opens = server_ask(r, s, "STOP %s IO_THREAD", server_replica_word(s));
+    if (server_ask(r, s, "START %s IO_THREAD", s->dialect.replica)) {
+        s->channel_opens = server_ask(r, s, "STOP %s IO_THREAD", s->dialect.replica);
         return false;
     }
     unsigned e = r->failure.number;
@@ -170,7 +170,7 @@ static bool channel_can_refetch(struct run *r, const struct server *s)
     LOCAL_GTIDS(purged) = replica_purged_on_nodes(r);
     struct gtid gone, applied;
     bool newest;
-    if (s->flavour == FLAVOUR_MYSQL) {
+    if (s->dialect.has_gtid_sets) {
         return gtid_set_subset(purged, s->has);
     }
     /* MariaDB continues at gtid_slave_pos. After a crash its binlog may be ahead of that. */
@@ -208,7 +208,7 @@ static bool channel_check_reset(struct run *r, const struct server *s, uint32_t 
 
 static bool channel_set(struct run *r, struct server *s, const char *options, const char *shown)
 {
-    const char *change = s->replica_words ? "CHANGE REPLICATION SOURCE TO" : "CHANGE MASTER TO";
+    const char *change = s->dialect.change_source;
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_STR(sql_shown) = mem_printf("%s %s", change, shown);
     buf_printf(&sql, "%s %s", change, options);
@@ -236,14 +236,13 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
             channel_begin_change(r, s);
         }
         replica_stop(r, s);
-        s->channel_opens = server_change(r, s, "RESET %s", server_replica_word(s));
+        s->channel_opens = server_change(r, s, "RESET %s", s->dialect.replica);
         s->apply_failed = s->receives = false;
         gtid_set_free(s->received);
         s->received = NULL;
     }
     if (s->delay && (is_damaged || has_lost_delay)) {
-        LOCAL_STR(delay) = mem_printf("%s_DELAY=%lu", s->replica_words ? "SOURCE" : "MASTER",
-                                      s->delay);
+        LOCAL_STR(delay) = mem_printf("%s_DELAY=%lu", s->dialect.source, s->delay);
         if (s->receives || s->applies) {
             replica_stop(r, s);
         }
@@ -254,7 +253,7 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
 
 static void channel_restart(struct run *r, struct server *s, const char *options, const char *shown)
 {
-    bool stops_both = options && s->flavour == FLAVOUR_MARIADB;
+    bool stops_both = options && !s->dialect.keeps_relay_log;
     LOCAL_GTIDS(unapplied) = replica_unapplied(s);
     sigset_t all, before;
     /* MariaDB changes options only while both threads are stopped, and deletes its relay log. */
@@ -272,7 +271,7 @@ static void channel_restart(struct run *r, struct server *s, const char *options
     r->must_finish = true;
     s->extra_time = CHANGE_S;
     struct attempt attempt = run_attempt(r);
-    server_change(r, s, "STOP %s%s", server_replica_word(s), thread);
+    server_change(r, s, "STOP %s%s", s->dialect.replica, thread);
     if (options) {
         channel_set(r, s, options, shown);
     }
@@ -280,7 +279,7 @@ static void channel_restart(struct run *r, struct server *s, const char *options
     run_recover(r, attempt, NULL);
     /* A source change ends our connection when it takes the server. Then the server is its own. */
     if (s->conn || (server_reconnect(r, s) && !server_is_claimed(r, s))) {
-        server_change(r, s, "START %s%s", server_replica_word(s), thread);
+        server_change(r, s, "START %s%s", s->dialect.replica, thread);
         channel_end_change(r, s, 0);
     }
     r->failure = run_ok(r) ? failure : r->failure;
@@ -305,7 +304,7 @@ static bool channel_has_wrong_password(struct run *r, const struct server *s, ui
 /* This fails if an operator has dropped the account, and grants nothing. */
 static void channel_renew_password(struct run *r, struct server *s)
 {
-    const char *option = s->replica_words ? "SOURCE_PASSWORD" : "MASTER_PASSWORD";
+    const char *option = s->dialect.source_password;
     char password[64] = "";
     LOCAL_SECRET(options, RUN_TEXT_MAX);
     LOCAL_STR(shown) = mem_printf("%s='...'", option);

@@ -229,7 +229,7 @@ int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
         return err_set(em, rv, "its GTIDs cannot be compared: %s", err_text(rv));
     }
     if (!own_is_done(&g)) {
-        rv = s->flavour == FLAVOUR_MYSQL ? own_read_dump(&g, "", em) : own_read_files(&g, em);
+        rv = s->dialect.has_gtid_sets ? own_read_dump(&g, "", em) : own_read_files(&g, em);
     }
     return rv || own_is_done(&g) ? rv : err_set(em, E_NOTFOUND, "its binlog lacks some of them");
 }
@@ -362,7 +362,7 @@ bool errant_fill(struct run *r, struct server *source, const struct gtid_set *gt
 {
     LOCAL_SERVER(second); /* after a failure, GTID_NEXT would make the session useless */
     LOCAL_BUF(sql, SET_MAX);
-    if (source->flavour != FLAVOUR_MYSQL || gtid_set_is_empty(gtids) ||
+    if (!source->dialect.has_gtid_sets || gtid_set_is_empty(gtids) ||
         !server_connect(r, &second, source->name)) {
         return run_ok(r);
     }

@@ -54,14 +54,14 @@ static enum own_id_gap own_id_worst_gap(const struct run *r, const struct server
 
 bool own_id_prepare(struct run *r, struct server *s)
 {
-    return s->flavour == FLAVOUR_MARIADB ? server_identify(r, s) && known_servers_read_local(r)
-                                         : run_ok(r);
+    return s->dialect.has_gtid_domains ? server_identify(r, s) && known_servers_read_local(r)
+                                       : run_ok(r);
 }
 
 enum own_id_gap own_id_find_gap(struct run *r, struct server *s)
 {
-    if (!run_ok(r) || s->flavour != FLAVOUR_MARIADB || !r->held ||
-        gtid_set_flavour(r->held) != FLAVOUR_MARIADB || own_id_worst_gap(r, s) == OWN_ID_COMPLETE) {
+    if (!run_ok(r) || !s->dialect.has_gtid_domains || !r->held ||
+        !run_dialect(r).has_gtid_domains || own_id_worst_gap(r, s) == OWN_ID_COMPLETE) {
         return OWN_ID_COMPLETE;
     }
     /* Look again: if it was the source at the last look, it has committed more since. */

@@ -1,47 +1,9 @@
-/* privileges.c: see privileges.h.
- *
- * GRANT is replicated, and stops a replica that does not know a privilege. So the list has only
- * names that all later versions know too. That is why MySQL gets SUPER: the privilege to name the
- * definer of an event is SET_USER_ID in 8.0 and SET_ANY_DEFINER in 8.4. */
+/* privileges.c: parses the output of SHOW GRANTS, and reports missing privileges. */
 #include "tools/db/privileges.h"
 
 #include "protocol/base/mem.h"
 
 #include <string.h>
-
-#define EVERYTHING "*.*"
-enum { NEVER = 999999 }; /* as a version */
-
-/* Rows with the same object are next to each other. */
-static const struct privilege {
-    const char *name, *object;
-    unsigned mysql_since, mariadb_since; /* the first version on which it is needed */
-    enum privilege_need need;
-} PRIVILEGES[] = {
-    {"SUPER", EVERYTHING, 0, 0, NEEDED_TO_PROMOTE},
-    {"RELOAD", EVERYTHING, 0, 0, NEEDED_TO_PROMOTE},
-    {"SELECT", EVERYTHING, 0, 0, NEEDED_TO_PROMOTE},
-    {"PROCESS", EVERYTHING, 0, 0, NEEDED_TO_SWITCH},
-    {"EVENT", EVERYTHING, 0, 0, NEEDED_TO_SWITCH},
-    {"REPLICATION SLAVE", EVERYTHING, 0, 0, NEEDED_BY_LEADER},
-    {"LOCK TABLES", EVERYTHING, 0, 0, NEEDED_BY_LEADER},
-    {"SHOW VIEW", EVERYTHING, 0, 0, NEEDED_BY_LEADER},
-    {"TRIGGER", EVERYTHING, 0, 0, NEEDED_BY_LEADER},
-    {"SYSTEM_VARIABLES_ADMIN", EVERYTHING, 80000, NEVER, NEEDED_TO_PROMOTE},
-    {"PERSIST_RO_VARIABLES_ADMIN", EVERYTHING, 80000, NEVER, NEEDED_TO_PROMOTE},
-    {"XA_RECOVER_ADMIN", EVERYTHING, 80000, NEVER, NEEDED_TO_SWITCH},
-    {"SYSTEM_USER", EVERYTHING, 80016, NEVER, NEEDED_TO_SWITCH},
-    {"READ_ONLY ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
-    {"REPLICATION SLAVE ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
-    {"REPLICATION MASTER ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
-    {"CONNECTION ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
-    {"BINLOG ADMIN", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
-    {"BINLOG REPLAY", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
-    {"BINLOG MONITOR", EVERYTHING, NEVER, 100502, NEEDED_TO_PROMOTE},
-    {"SLAVE MONITOR", EVERYTHING, NEVER, 100509, NEEDED_TO_PROMOTE},
-    {"SET USER", EVERYTHING, NEVER, 100502, NEEDED_TO_SWITCH},
-    {"UPDATE", "`mysql`.`event`", NEVER, 0, NEEDED_BY_LEADER},
-};
 
 /* Is there a line "VERB NAME, NAME" with this privilege, which goes on with `on`? */
 static bool grants_have_line(const struct result *grants, const char *verb, const char *name,
@@ -71,7 +33,7 @@ static bool grants_have_on(const struct result *grants, const char *name, const 
 
 bool privileges_have(const struct result *grants, const char *name)
 {
-    return grants_have_on(grants, name, EVERYTHING);
+    return grants_have_on(grants, name, ALL_OBJECTS);
 }
 
 bool privileges_need(struct run *r, struct server *s, const char *const *names)
@@ -108,22 +70,22 @@ bool privileges_need_to_see(struct run *r, struct server *s, bool definitions)
 static bool privilege_is_granted(const struct result *grants, const struct privilege *p)
 {
     return privileges_have(grants, p->name) ||
-           (strcmp(p->object, EVERYTHING) != 0 && (grants_have_on(grants, p->name, "`mysql`.*") ||
-                                                   grants_have_on(grants, p->name, p->object)));
+           (strcmp(p->object, ALL_OBJECTS) != 0 && (grants_have_on(grants, p->name, "`mysql`.*") ||
+                                                    grants_have_on(grants, p->name, p->object)));
 }
 
 void privileges_put_missing(const struct server *s, const struct result *grants,
                             enum privilege_need need, struct buf *lines)
 {
-    const struct privilege *end = PRIVILEGES + sizeof PRIVILEGES / sizeof *PRIVILEGES;
+    const struct privilege *p;
     bool line_is_open = false;
-    for (const struct privilege *p = PRIVILEGES; p < end; p++) {
-        unsigned since = s->flavour == FLAVOUR_MYSQL ? p->mysql_since : p->mariadb_since;
-        if (s->version >= since && p->need <= need && !privilege_is_granted(grants, p)) {
+    for (size_t i = 0; (p = dialect_privilege(&s->dialect, i)); i++) {
+        const struct privilege *next = dialect_privilege(&s->dialect, i + 1);
+        if (p->need <= need && !privilege_is_granted(grants, p)) {
             buf_printf(lines, "%s%s", line_is_open ? ", " : "", p->name);
             line_is_open = true;
         }
-        if (line_is_open && (p + 1 == end || strcmp(p[1].object, p->object) != 0)) {
+        if (line_is_open && (!next || strcmp(next->object, p->object) != 0)) {
             buf_printf(lines, " ON %s\n", p->object);
             line_is_open = false;
         }

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_DB_PRIVILEGES_H
 #define HOLDFAST_TOOLS_DB_PRIVILEGES_H
 
+#include "protocol/dialect/privileges.h"
 #include "tools/run/server.h"
 
 /* Does this answer to SHOW GRANTS have the global privilege, by its name or through ALL? */
@@ -16,14 +17,8 @@ bool privileges_need(struct run *r, struct server *s, const char *const *names);
  */
 bool privileges_need_to_see(struct run *r, struct server *s, bool definitions);
 
-enum privilege_need {
-    NEEDED_TO_PROMOTE,
-    NEEDED_TO_SWITCH,
-    NEEDED_BY_LEADER /* to compare a server, and to restore or disable scheduled events */
-};
-
 /* Appends a line "PRIVILEGE, ... ON OBJECT" for each object on which `grants` lack something, up to
- * this need. `grants` NULL: the account has nothing yet. `s` gives the flavour and the version. */
+ * this need. `grants` NULL: the account has nothing yet. `s` gives the dialect. */
 void privileges_put_missing(const struct server *s, const struct result *grants,
                             enum privilege_need need, struct buf *lines);
 

@@ -15,12 +15,12 @@
 
 bool replica_start(struct run *r, struct server *s)
 {
-    return server_change(r, s, "START %s", server_replica_word(s));
+    return server_change(r, s, "START %s", s->dialect.replica);
 }
 
 bool replica_stop(struct run *r, struct server *s)
 {
-    return server_change(r, s, "STOP %s", server_replica_word(s));
+    return server_change(r, s, "STOP %s", s->dialect.replica);
 }
 
 bool replica_find_node(struct run *r, const struct server *s, const struct env_addr *usual,
@@ -96,7 +96,7 @@ static bool replica_confirm_relay_log(struct run *r, struct server *s)
 
 void replica_put_tls(const struct server *s, struct buf *sql)
 {
-    const char *p = s->replica_words ? "SOURCE" : "MASTER";
+    const char *p = s->dialect.source;
     if (s->lacks_tls) {
         buf_printf(sql, ", %s_SSL=0", p);
     } else if (!s->has_ca) { /* without a CA, the server cannot verify the node's certificate */
@@ -107,19 +107,17 @@ void replica_put_tls(const struct server *s, struct buf *sql)
 void replica_put_source(const struct server *s, const struct env_addr *node,
                         const struct replica_account *account, struct buf *sql)
 {
-    const char *p = s->replica_words ? "SOURCE" : "MASTER";
-    bool mariadb = s->flavour == FLAVOUR_MARIADB;
-    buf_printf(sql, "CHANGE %s TO %s_HOST=", s->replica_words ? "REPLICATION SOURCE" : "MASTER", p);
+    const char *p = s->dialect.source;
+    buf_printf(sql, "%s %s_HOST=", s->dialect.change_source, p);
     sql_literal(sql, "", node->host);
     buf_printf(sql, ", %s_PORT=%u", p, (unsigned)node->port);
-    if (mariadb) {
-        /* MariaDB resets this when the host changes, so it is given each time */
-        buf_str(sql, ", MASTER_USE_GTID=slave_pos");
+    if (s->dialect.has_gtid_domains) {
+        buf_str(sql, s->dialect.keep_gtid_option);
     } else if ((account && !account->receiver_only) || !s->by_gtid) {
         buf_printf(sql, ", %s_AUTO_POSITION=1", p);
     }
     if (account) {
-        if (!mariadb) {
+        if (s->dialect.has_retry_count) {
             buf_str(sql, ", ");
             source_list_put_options(s, account->list, sql);
         }
@@ -191,7 +189,7 @@ static bool replica_check_position_is_clear(struct run *r, const struct server *
 
 bool replica_continue_numbers(struct run *r, struct server *s)
 {
-    if (s->flavour != FLAVOUR_MARIADB || !server_look(r, s) || s->receives || s->applies) {
+    if (!s->dialect.has_gtid_domains || !server_look(r, s) || s->receives || s->applies) {
         return run_ok(r);
     }
     struct gtid applied, logged;
@@ -210,7 +208,7 @@ bool replica_continue_numbers(struct run *r, struct server *s)
  * without GTIDs. By GTID it would get these transactions again. */
 static bool replica_check_gtids_complete(struct run *r, const struct server *s)
 {
-    if (!run_ok(r) || s->flavour != FLAVOUR_MYSQL || !s->channels || s->by_gtid) {
+    if (!run_ok(r) || !s->dialect.has_gtid_sets || !s->channels || s->by_gtid) {
         return run_ok(r);
     }
     LOCAL_GTIDS(lacking) = gtid_lacking(r->held, s->has, NULL);
@@ -231,12 +229,12 @@ static bool replica_set_source(struct run *r, struct server *s, const struct env
     LOCAL_BUF(shown, RUN_TEXT_MAX);
     struct replica_account hidden = account ? *account : (struct replica_account){0};
     hidden.password = "...";
-    if (!s->channels && s->flavour == FLAVOUR_MARIADB && !server_look(r, s)) {
+    if (!s->channels && s->dialect.has_gtid_domains && !server_look(r, s)) {
         return false;
     }
     if (s->channels) {
         replica_stop(r, s);
-    } else if (s->flavour == FLAVOUR_MARIADB && !s->has_lost_channel) {
+    } else if (s->dialect.has_gtid_domains && !s->has_lost_channel) {
         LOCAL_BUF(position, RUN_TEXT_MAX);
         replica_put_position(s, known_server_find(r, s->server_id).replaced_by ? r->held : NULL,
                              &position);
@@ -256,8 +254,8 @@ bool replica_point(struct run *r, struct server *s, const struct env_addr *node)
 
 void replica_put_detach(const struct server *s, struct buf *sql)
 {
-    buf_printf(sql, "STOP %s\nRESET %s ALL\n", server_replica_word(s), server_replica_word(s));
-    if (s->read_only && s->persists) {
+    buf_printf(sql, "STOP %s\nRESET %s ALL\n", s->dialect.replica, s->dialect.replica);
+    if (s->read_only && s->dialect.has_set_persist) {
         /* with super_read_only, the server would refuse the statements of `source protect`, too */
         buf_str(sql, "SET GLOBAL super_read_only = OFF\n");
     }
@@ -280,7 +278,7 @@ static bool replica_change_account(struct run *r, struct server *on, const char 
     buf_printf(&sql, "%s '%s'", verb, user);
     buf_str(&shown, buf_cstr(&sql));
     if (password) {
-        const char *expiry = on ? password_never_expires(on->flavour == FLAVOUR_MARIADB) : "";
+        const char *expiry = on ? on->dialect.password_never_expires : "";
         buf_printf(&sql, " IDENTIFIED BY '%s'%s", password, expiry);
         buf_printf(&shown, " IDENTIFIED BY '...'%s", expiry);
     }
@@ -356,7 +354,7 @@ bool replica_follow_node(struct run *r, struct server *s)
         semi_sync_stop_acks(r, s);
     }
     read_only_unlock(r, s);
-    if (s->persists) {
+    if (s->dialect.has_set_persist) {
         server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
     }
     enum source_list_use list = source_list_set(r, s, &nodes);
@@ -383,12 +381,12 @@ bool replica_follow_node(struct run *r, struct server *s)
 /* MariaDB deletes the relay log when a thread starts after both were stopped. */
 static bool replica_can_apply(const struct server *s)
 {
-    return s->applies || s->receives || s->flavour == FLAVOUR_MYSQL;
+    return s->applies || s->receives || s->dialect.keeps_relay_log;
 }
 
 static bool replica_start_applier(struct run *r, struct server *s)
 {
-    return server_change(r, s, "START %s SQL_THREAD", server_replica_word(s));
+    return server_change(r, s, "START %s SQL_THREAD", s->dialect.replica);
 }
 
 /* The leader may be repairing or moving the server, and a failover cannot wait for that. */
@@ -463,7 +461,7 @@ bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool m
 bool replica_drain(struct run *r, struct server *s, struct waiting *w)
 {
     if (s->receives && s->applies) {
-        server_change(r, s, "STOP %s IO_THREAD", server_replica_word(s));
+        server_change(r, s, "STOP %s IO_THREAD", s->dialect.replica);
     }
     while (!r->options.dry_run && server_look(r, s) && replica_has_unapplied(s)) {
         if (!s->applies) {

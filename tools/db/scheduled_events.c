@@ -140,12 +140,6 @@ static void events_alter(struct run *r, struct server *s, const char *which, con
     }
 }
 
-static const char *events_replica_status(const struct server *s)
-{
-    return s->flavour == FLAVOUR_MYSQL && s->version >= 80200 ? "'DISABLE ON REPLICA'"
-                                                              : "'DISABLE ON SLAVE'";
-}
-
 /* A one-time event that has run is disabled only on the source, and would run again. On a server
  * that was built from a dump it is even enabled. */
 static void events_disable_due(struct run *r, struct server *s)
@@ -154,7 +148,7 @@ static void events_disable_due(struct run *r, struct server *s)
             r, s,
             "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND " IS_DUE)[0]) {
         server_ask(r, s, "SET SESSION sql_log_bin = OFF");
-        events_alter(r, s, "STATUS = 'ENABLED' AND " IS_DUE, events_replica_status(s));
+        events_alter(r, s, "STATUS = 'ENABLED' AND " IS_DUE, s->dialect.disable_on_replica);
         server_ask(r, s, "SET SESSION sql_log_bin = ON");
     }
 }
@@ -254,7 +248,7 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
 
 void events_disable_on_old_source(struct run *r, struct server *s)
 {
-    if (s->flavour == FLAVOUR_MARIADB &&
+    if (s->dialect.has_writable_event_table &&
         server_value(r, s, "SELECT 1 FROM mysql.event WHERE status = 'ENABLED'")[0]) {
         events_stop_scheduler(r, s);
         server_ask(r, s, "SET SESSION sql_log_bin = OFF");
@@ -265,7 +259,7 @@ void events_disable_on_old_source(struct run *r, struct server *s)
 
 bool events_disable_on_replica(struct run *r, struct server *s)
 {
-    events_alter(r, s, "STATUS = 'ENABLED'", events_replica_status(s));
+    events_alter(r, s, "STATUS = 'ENABLED'", s->dialect.disable_on_replica);
     if (server_value(r, s, "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")[0]) {
         run_fail(r, "%s still has scheduled events that are enabled", s->name);
     }

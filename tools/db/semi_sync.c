@@ -20,12 +20,11 @@ static bool semi_sync_has_plugin(struct run *r, const struct server *s)
 
 bool semi_sync_install(struct run *r, struct server *s)
 {
-    bool newer = s->version >= 80026;
-    const char *plugin = newer ? "rpl_semi_sync_source" : "rpl_semi_sync_master";
+    const char *plugin = s->dialect.semi_sync_plugin;
     if (s->plugin || !run_ok(r)) {
         return run_ok(r);
     }
-    if (s->flavour == FLAVOUR_MARIADB) {
+    if (s->dialect.has_builtin_semi_sync) {
         return run_fail(r, "%s has no semi-sync; MariaDB 10.3 or later is needed", s->name);
     }
     bool super = value_is_yes(server_value(r, s, "SELECT @@GLOBAL.super_read_only"));
@@ -46,8 +45,7 @@ bool semi_sync_install(struct run *r, struct server *s)
         server_change(r, s, "SET SESSION sql_log_bin = OFF");
         server_change(r, s, "DELETE FROM mysql.plugin WHERE name = '%s'", plugin);
     }
-    server_change(r, s, "INSTALL PLUGIN %s SONAME 'semisync_%s.so'", plugin,
-                  newer ? "source" : "master");
+    server_change(r, s, "INSTALL PLUGIN %s SONAME '%s'", plugin, s->dialect.semi_sync_library);
     revert_add(r, s, "UNINSTALL PLUGIN %s", plugin);
     struct failure failure = r->failure;
     run_recover(r, attempt, NULL);
@@ -76,7 +74,7 @@ struct semi_sync_settings semi_sync_protecting(const struct server *s, uint64_t 
     const char *const endings[SEMI_SYNC_VARIABLES] = {
         "wait_point", newer ? "wait_no_replica" : "wait_no_slave", "timeout", "enabled"};
     /* MySQL documents 49 days as the maximum, but accepts more. Keep what the operator has set. */
-    uint64_t longest = s->flavour == FLAVOUR_MARIADB ? UINT64_MAX : UINT32_MAX;
+    uint64_t longest = s->dialect.max_semi_sync_timeout;
     longest = s->semi_sync_timeout_ms > longest ? s->semi_sync_timeout_ms : longest;
     struct semi_sync_settings to = {
         {{.value = "AFTER_SYNC"}, {.value = "ON"}, {.value = ""}, {.value = "ON"}}};
@@ -99,7 +97,7 @@ bool semi_sync_apply(struct run *r, struct server *s, const struct semi_sync_set
         }
     }
     semi_sync_has_plugin(r, s);
-    return server_change(r, s, "SET %s %s", lasting ? server_lasting_scope(s) : "GLOBAL",
+    return server_change(r, s, "SET %s %s", lasting ? s->dialect.lasting_scope : "GLOBAL",
                          buf_cstr(&list));
 }
 
@@ -115,7 +113,7 @@ bool semi_sync_switch_on(struct run *r, struct server *s, bool lasting)
 bool semi_sync_switch_off(struct run *r, struct server *s)
 {
     if (s->plugin) {
-        server_change(r, s, SEMI_SYNC_OFF, server_lasting_scope(s), s->plugin);
+        server_change(r, s, SEMI_SYNC_OFF, s->dialect.lasting_scope, s->plugin);
     }
     return run_ok(r);
 }
@@ -198,7 +196,7 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
  * ask for them, and stops with "Missing magic number". */
 bool semi_sync_stop_acks(struct run *r, struct server *s)
 {
-    if (s->persists) {
+    if (s->dialect.has_set_persist) {
         server_change(r, s, "RESET PERSIST IF EXISTS %s", s->acknowledges);
     }
     return server_change(r, s, "SET GLOBAL %s = OFF", s->acknowledges);

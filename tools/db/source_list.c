@@ -15,7 +15,6 @@
 #include <string.h>
 
 enum {
-    FIRST_VERSION = 80022,
     OUR_WEIGHT = 47, /* any number that a person is unlikely to choose */
     RETRY_FOR_EVER = 1000000
 };
@@ -30,7 +29,7 @@ static void source_list_read(struct run *r, struct server *s, struct source_list
 {
     list->n = 0;
     list->is_off_limits = true;
-    if (!run_ok(r) || s->flavour != FLAVOUR_MYSQL || s->version < FIRST_VERSION) {
+    if (!run_ok(r) || !s->dialect.has_source_list) {
         return;
     }
     struct attempt attempt = run_attempt(r);
@@ -132,7 +131,7 @@ void source_list_clear(struct run *r, struct server *s)
 
 void source_list_put_options(const struct server *s, enum source_list_use use, struct buf *sql)
 {
-    buf_printf(sql, "%s_RETRY_COUNT=%d", s->replica_words ? "SOURCE" : "MASTER",
+    buf_printf(sql, "%s_RETRY_COUNT=%d", s->dialect.source,
                use == SOURCE_LIST_ON ? SOURCE_LIST_RETRY_COUNT : RETRY_FOR_EVER);
     if (use != SOURCE_LIST_UNTOUCHED) {
         buf_printf(sql, ", SOURCE_CONNECTION_AUTO_FAILOVER=%d", use == SOURCE_LIST_ON);
@@ -141,7 +140,7 @@ void source_list_put_options(const struct server *s, enum source_list_use use, s
 
 bool source_list_is_in_use(struct run *r, struct server *s)
 {
-    return s->flavour == FLAVOUR_MYSQL && s->version >= FIRST_VERSION &&
+    return s->dialect.has_source_list &&
            value_is_yes(server_value(
                r, s,
                "SELECT Source_connection_auto_failover FROM mysql.slave_master_info WHERE Channel_name = ''"));

@@ -110,7 +110,7 @@ static void install_local_account(struct run *r, struct local_server *s, struct 
 {
     LOCAL_SECRET(statements, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
-    bool super = s->kind != LOCAL_MARIADB &&
+    bool super = s->dialect.has_super_read_only &&
                  value_is_yes(server_value(r, session, "SELECT @@GLOBAL.super_read_only"));
     if (password_make(s->password)) {
         run_fail(r, "cannot make a password: no random numbers are available");

@@ -61,8 +61,7 @@ static bool leave_tell_cluster(struct run *r, const struct local_server *s, stru
 /* This waits for all commits that have begun, and for statements and locks that write. */
 static bool leave_set_read_only(struct run *r, struct server *session)
 {
-    return server_change(r, session, "SET GLOBAL %sread_only = ON",
-                         session->flavour == FLAVOUR_MYSQL ? "super_" : "");
+    return server_change(r, session, "SET GLOBAL %s = ON", session->dialect.strictest_read_only);
 }
 
 /* Fails unless no commit waits for an ACK, and none can begin to. */

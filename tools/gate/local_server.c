@@ -238,6 +238,8 @@ static bool local_find_directory(struct run *r, struct local_server *s)
         return run_fail(r, "%s is missing. Initialize the server's data directory first", innodb);
     }
     snprintf(s->config.datadir, sizeof s->config.datadir, "%s", s->dir);
+    s->dialect = dialect_of_data_directory(local_has(s, "mysql.ibd"),
+                                           local_has(s, "aria_log_control"));
     /* mysql.ibd comes first: Aria's file may be left over from a migration */
     s->kind = local_has(s, "mysql.ibd")          ? LOCAL_MYSQL_8
               : local_has(s, "aria_log_control") ? LOCAL_MARIADB
@@ -254,7 +256,7 @@ bool local_server_find(struct run *r, const struct local_options *options, struc
 bool local_server_read(struct run *r, struct local_server *s, bool after_gate)
 {
     LOCAL_SECRET(persisted, TEXT_MAX);
-    if (s->kind == LOCAL_MYSQL_8) {
+    if (s->dialect.has_set_persist) {
         server_config_take_persisted(&s->config, local_read(s, "mysqld-auto.cnf", &persisted));
     }
     if (after_gate) {
@@ -279,8 +281,8 @@ bool local_server_enter(struct run *r, struct local_server *s, bool after_gate)
 /* MySQL locks InnoDB's first file. MariaDB may not, but always locks that of Aria. */
 pid_t local_server_locker(const struct local_server *s)
 {
-    LOCAL_STR(path) = s->kind == LOCAL_MARIADB ? server_config_path(s->dir, "aria_log_control", "")
-                                               : local_innodb_path(s);
+    LOCAL_STR(path) = s->dialect.locks_aria_log ? server_config_path(s->dir, "aria_log_control", "")
+                                                : local_innodb_path(s);
     struct flock lock = {.l_type = F_WRLCK};
     AS_OWNER(s->user);
     int fd = open(path, O_RDONLY | O_CLOEXEC);

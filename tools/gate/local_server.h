@@ -39,6 +39,7 @@ struct local_server {
     char dir[PATH_MAX];          /* the data directory; absolute */
     struct owner user;           /* as whom the files are read and written */
     enum local_kind kind;
+    struct dialect dialect; /* as far as the data directory shows it */
     uint32_t server_id;
     char password[64];          /* of the local account; "": unknown */
     char credentials[PATH_MAX]; /* absolute; "": unknown */

@@ -50,7 +50,7 @@ static void open_running(struct run *r, const struct local_server *s, bool writa
             server_change(r, &session, "SET GLOBAL event_scheduler = ON");
         }
     }
-    if (s->kind != LOCAL_MARIADB) {
+    if (s->dialect.has_offline_mode) {
         server_change(r, &session, "SET GLOBAL offline_mode = OFF");
     } else if (!strcmp(server_value(r, &session, "SELECT @@GLOBAL.max_user_connections"), "-1")) {
         server_change(r, &session, "SET GLOBAL max_user_connections = %lu", start_user_limit(s));

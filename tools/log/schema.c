@@ -13,8 +13,6 @@
 #include <string.h>
 #include <strings.h>
 
-enum { MYSQL_8 = 80000, MYSQL_WITH_GENERATED_KEYS = 80030 }; /* versions */
-
 /* ---- asking ---- */
 
 /* The answer is in r->rows. Each server compares these two names as it compares the names of
@@ -78,8 +76,8 @@ bool schema_read(struct run *r, struct server *s, const char *db, const char *ta
                  struct table_schema *schema)
 {
     *schema = (struct table_schema){.may_hide_key = !s};
-    schema->has_old_json_text = s && s->flavour == FLAVOUR_MYSQL && s->version < MYSQL_8;
-    if (s && s->flavour == FLAVOUR_MYSQL && s->version >= MYSQL_WITH_GENERATED_KEYS) {
+    schema->has_old_json_text = s && s->dialect.has_old_json_text;
+    if (s && s->dialect.has_invisible_primary_keys) {
         server_ask(r, s, "SET SESSION show_gipk_in_create_table_and_information_schema = ON");
     }
     ask_about_table(r, s, "SELECT TABLE_TYPE FROM information_schema.TABLES", db, table, "");

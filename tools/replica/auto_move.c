@@ -115,13 +115,12 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
 
 static void move_to_node(struct run *r, struct server *s, const struct env_addr *node)
 {
-    const char *p = s->replica_words ? "SOURCE" : "MASTER";
+    const char *p = s->dialect.source;
     LOCAL_BUF(options, RUN_TEXT_MAX);
     run_say(r, "The node of %s (%s) is gone, or its disk hangs:", s->name, s->source);
     buf_printf(&options, "%s_HOST=", p);
     sql_literal(&options, "", node->host);
-    buf_printf(&options, ", %s_PORT=%u%s", p, (unsigned)node->port,
-               s->flavour == FLAVOUR_MARIADB ? ", MASTER_USE_GTID=slave_pos" : "");
+    buf_printf(&options, ", %s_PORT=%u%s", p, (unsigned)node->port, s->dialect.keep_gtid_option);
     channel_restart_receiver(r, s, buf_cstr(&options));
 }
 

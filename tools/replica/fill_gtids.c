@@ -43,7 +43,7 @@ void fill_source(struct run *r, struct server_list named)
     if (!server_prepare_login(r, named) || !run_read_cluster(r)) {
         return;
     }
-    if (gtid_set_flavour(r->held) == FLAVOUR_MARIADB) {
+    if (run_dialect(r).has_gtid_domains) {
         json_str(&r->json, "filled", "");
         run_done(
             r,

@@ -178,7 +178,7 @@ static void moving_check_server(struct moving *m)
                  s->name);
     } else if (!s->receives && !s->io_errno && !was_stopped_by_us) {
         run_fail(r, "the receiver of %s is stopped. If it may run, start it: START %s IO_THREAD",
-                 s->name, server_replica_word(s));
+                 s->name, s->dialect.replica);
     }
 }
 
@@ -213,7 +213,7 @@ static void moving_check_position(struct moving *m)
     if (!server_look(r, s) || !moving_open_source(m)) {
         return;
     }
-    if (s->flavour == FLAVOUR_MARIADB) {
+    if (s->dialect.has_gtid_domains) {
         LOCAL_GTIDS(there) = moving_gtids_at(m, file, position);
         LOCAL_BUF(text, RUN_TEXT_MAX);
         struct gtid wanted, applied;
@@ -252,7 +252,7 @@ static void moving_check_position(struct moving *m)
 static struct gtid_set *moving_purged_on_source(struct moving *m)
 {
     struct run *r = m->r;
-    if (m->s->flavour == FLAVOUR_MYSQL) {
+    if (m->s->dialect.has_gtid_sets) {
         return moving_parse_gtids(m, server_value(r, m->source, "SELECT @@GLOBAL.gtid_purged"));
     }
     LOCAL_STR(oldest) = mem_str(server_value(r, m->source, "SHOW BINARY LOGS"));
@@ -280,7 +280,7 @@ static struct gtid_set *moving_purged_needs(struct moving *m, bool on_source)
 
 static bool moving_can_keep_relay_log(const struct server *s, const struct gtid_set *needed)
 {
-    return s->flavour == FLAVOUR_MYSQL && s->by_gtid && s->applies &&
+    return s->dialect.keeps_relay_log && s->by_gtid && s->applies &&
            gtid_set_subset(needed, s->received);
 }
 
@@ -332,7 +332,7 @@ static struct gtid_set *moving_replicated(const struct moving *m)
     const struct server *s = m->s;
     struct gtid_set *got = gtid_set_copy(s->applied ? s->applied : s->has);
     LOCAL_GTIDS(unapplied) = replica_unapplied(s);
-    if (s->flavour == FLAVOUR_MYSQL) {
+    if (s->dialect.has_gtid_sets) {
         LOCAL_GTIDS(own) = server_own_gtids(s);
         (void)gtid_set_subtract(got, own);
         (void)gtid_set_keep_related(got, m->r->held);
@@ -425,7 +425,7 @@ static void moving_find_target(struct moving *m)
 
 static void moving_stop(struct moving *m)
 {
-    server_change(m->r, m->s, "STOP %s%s", server_replica_word(m->s),
+    server_change(m->r, m->s, "STOP %s%s", m->s->dialect.replica,
                   m->keeps_relay_log ? " IO_THREAD" : "");
 }
 
@@ -433,12 +433,12 @@ static void moving_stop_acks(struct moving *m)
 {
     struct run *r = m->r;
     struct server *s = m->s;
-    const char *word = server_replica_word(s);
+    const char *word = s->dialect.replica;
     semi_sync_stop_acks(r, s);
-    revert_add(r, s, "SET %s %s = ON", server_lasting_scope(s), s->acknowledges);
+    revert_add(r, s, "SET %s %s = ON", s->dialect.lasting_scope, s->acknowledges);
     /* An idle MySQL source counts the ended connection for up to a minute, and the verdict would
      * stay "no". A new connection of the same replica ends the old one at once. */
-    if (m->clients && s->flavour == FLAVOUR_MYSQL && !r->options.dry_run &&
+    if (m->clients && s->dialect.counts_disconnected_replicas && !r->options.dry_run &&
         semi_sync_count(r, m->source).clients >= m->clients) {
         double end = clock_seconds() + FORGET_S;
         server_change(r, s, "START %s IO_THREAD", word);
@@ -462,7 +462,7 @@ static void moving_put_list(const struct moving *m, bool on, struct buf *sql)
 static void moving_revert_address(struct moving *m)
 {
     const struct result *before = &m->before;
-    const char *p = m->s->replica_words ? "SOURCE" : "MASTER";
+    const char *p = m->s->dialect.source;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     struct env_addr old = {
         .port = (uint16_t)strtoul(rows_either(before, "Source_Port", "Master_Port"), NULL, 10)};
@@ -479,7 +479,7 @@ static void moving_try_address(struct moving *m)
 {
     struct run *r = m->r;
     struct server *s = m->s;
-    const char *word = server_replica_word(s);
+    const char *word = s->dialect.replica;
     char name[SERVER_NAME_SIZE];
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     env_addr_format(&m->target, name, sizeof name);
@@ -563,7 +563,7 @@ static void moving_set_account(struct moving *m, const char *user)
     if (server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown))) {
         revert_forget(r);
     }
-    server_change(r, s, "START %s%s", server_replica_word(s), m->applies ? "" : " IO_THREAD");
+    server_change(r, s, "START %s%s", s->dialect.replica, m->applies ? "" : " IO_THREAD");
     explicit_bzero(password, sizeof password);
 }
 
@@ -595,8 +595,8 @@ static void moving_change(struct moving *m)
     s->extra_time = CHANGE_S;
     known_server_mark(r, s->server_id, m->applies ? UNFINISHED_MOVE : 0,
                       m->applies ? 0 : UNFINISHED_MOVE);
-    server_change(r, s, "STOP %s IO_THREAD", server_replica_word(s));
-    revert_add(r, s, "START %s IO_THREAD", server_replica_word(s));
+    server_change(r, s, "STOP %s IO_THREAD", s->dialect.replica);
+    revert_add(r, s, "START %s IO_THREAD", s->dialect.replica);
     if (s->acknowledges) {
         moving_stop_acks(m);
     }
@@ -680,7 +680,7 @@ static void moving_one(struct run *r, const char *address, bool to_source)
     server_claim(r, &s, false);
     run_read_cluster(r);
     known_server_read(r, s.server_id, &m.known);
-    server_query(r, &s, s.replica_words ? "SHOW REPLICA STATUS" : "SHOW SLAVE STATUS", &m.before);
+    server_query(r, &s, s.dialect.show_replica_status, &m.before);
     server_look(r, &s);
     moving_check_server(&m);
     moving_find_target(&m);

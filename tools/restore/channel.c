@@ -136,7 +136,7 @@ void channel_close(struct restore *x)
         replica_stop(r, s);
         warn_of_temporary_tables(r, s);
         x->has_channel = !(tuning_take_back(x, note_of(x->user)) &&
-                           server_change(r, s, "RESET %s ALL", server_replica_word(s)));
+                           server_change(r, s, "RESET %s ALL", s->dialect.replica));
     }
     if (cleanup.before.outcome) {
         run_recover(r, attempt, "cannot clean up");
@@ -171,13 +171,13 @@ bool channel_close_leftover(struct restore *x)
     char *rest;
     uint64_t started = strtoull(note_of(user) + 1, &rest, 10);
     uint64_t file = rest[0] == '_' ? strtoull(rest + 1, NULL, 10) : 0;
-    bool may_accept = s->flavour == FLAVOUR_MYSQL; /* see tuning.c */
+    bool may_accept = s->dialect.gtids_can_outlive_rows; /* see tuning.c */
     if (!(may_accept && x->options->accept_crash) && has_crashed_since(r, s, started, file)) {
         return run_fail(
             r,
             "%s has crashed during a restore (without a binlog: or was restarted), while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
             "Load the backup again, after STOP %s and RESET %s ALL%s",
-            s->name, server_replica_word(s), server_replica_word(s),
+            s->name, s->dialect.replica, s->dialect.replica,
             may_accept
                 ? ". If only the server has crashed, and its machine kept running, nothing is lost: give --accept-crash"
                 : "");
@@ -262,7 +262,7 @@ uint64_t channel_count_missing(const struct restore *x, const struct gtid_set *h
     struct gtid wanted, at;
     uint64_t n = 0;
     bool is_newest;
-    if (x->server.flavour == FLAVOUR_MYSQL) {
+    if (x->server.dialect.has_gtid_sets) {
         (void)gtid_set_subtract(missing, has);
         return gtid_set_count(missing);
     }
@@ -342,7 +342,7 @@ static void fail_to_apply(struct run *r, struct server *s)
 {
     struct attempt attempt = run_attempt(r);
     const char *why =
-        s->flavour == FLAVOUR_MARIADB
+        !s->dialect.has_worker_status
             ? ""
             : server_value(
                   r, s,

@@ -248,7 +248,7 @@ static bool point_check_backup(struct restore *x)
     (void)gtid_set_subtract(related, x->point.gtids);
     if (!gtid_set_is_empty(related)) {
         gtid_set_print(related, &text);
-        if (x->server.flavour != FLAVOUR_MYSQL || !point_are_all_empty(x, buf_cstr(&text))) {
+        if (!x->server.dialect.has_gtid_sets || !point_are_all_empty(x, buf_cstr(&text))) {
             return run_fail(
                 x->r, "the backup on %s is newer than the point: it has %.*s. Load an older backup",
                 x->server.name, GTIDS_SHOWN, buf_cstr(&text));

@@ -48,7 +48,7 @@ static bool restore_remove_old_channel(struct restore *x)
             s->name, s->source)) {
         return false;
     }
-    return server_change(r, s, "RESET %s ALL", server_replica_word(s)) && server_look(r, s);
+    return server_change(r, s, "RESET %s ALL", s->dialect.replica) && server_look(r, s);
 }
 
 /* Returns the GTIDs that the server has although they are neither in the backup nor before the

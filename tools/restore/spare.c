@@ -53,10 +53,10 @@ static void spare_check_unused(struct restore *x)
         run_fail(
             r,
             "%s has %zu replication channels. If it is a spare server, run there: STOP %s; RESET %s ALL",
-            s->name, s->channels, server_replica_word(s), server_replica_word(s));
+            s->name, s->channels, s->dialect.replica, s->dialect.replica);
     } else if (!x->has_channel && (s->receives || s->applies)) {
         run_fail(r, "%s replicates from %s. If it is a spare server, run STOP %s there at once",
-                 s->name, s->source, server_replica_word(s));
+                 s->name, s->source, s->dialect.replica);
     } else if (server_has_readers(r, s)) {
         run_fail(r, "%s has replicas, or readers of its binlog. A restore needs a spare server",
                  s->name);

@@ -19,26 +19,24 @@ enum { PARALLEL_FROM_CORES = 4, WORKERS_MAX = 16 };
 /* The first of the names that the server knows counts. */
 static const struct setting {
     const char *names[3];
-    const char *value;      /* NULL: the number of parallel appliers */
-    const char *on_mariadb; /* NULL: the same */
+    const char *value; /* NULL: it depends on the server */
 } SETTINGS[] = {
     /* nobody else may write */
-    {{"event_scheduler"}, "OFF", NULL},
-    {{"read_only"}, "ON", NULL},
+    {{"event_scheduler"}, "OFF"},
+    {{"read_only"}, "ON"},
     /* the copy of a source would wait for ACKs */
-    {{"rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled"}, "OFF", NULL},
+    {{"rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled"}, "OFF"},
     /* a row that does not fit is an error, and no trigger runs a second time */
-    {{"replica_exec_mode", "slave_exec_mode"}, "STRICT", NULL},
-    {{"slave_run_triggers_for_rbr"}, "NO", NULL},
+    {{"replica_exec_mode", "slave_exec_mode"}, "STRICT"},
+    {{"slave_run_triggers_for_rbr"}, "NO"},
     /* the load of a dump may have used higher sequence numbers than those that come now */
-    {{"gtid_strict_mode"}, "OFF", NULL},
-    /* Speed. With 2, a crash of MySQL alone still loses nothing. MariaDB writes its redo log past
-     * the page cache, so with 2 each commit would still wait for the disk. */
-    {{"sync_binlog"}, "0", NULL},
-    {{"innodb_flush_log_at_trx_commit"}, "2", "0"},
-    {{"replica_parallel_workers", "slave_parallel_workers"}, NULL, NULL},
+    {{"gtid_strict_mode"}, "OFF"},
+    /* speed */
+    {{"sync_binlog"}, "0"},
+    {{"innodb_flush_log_at_trx_commit"}, NULL},
+    {{"replica_parallel_workers", "slave_parallel_workers"}, NULL},
 };
-enum { N_SETTINGS = sizeof SETTINGS / sizeof *SETTINGS, SEMI_SYNC_ROW = 2 };
+enum { N_SETTINGS = sizeof SETTINGS / sizeof *SETTINGS, SEMI_SYNC_ROW = 2, LOG_FLUSH_ROW = 7 };
 
 /* Returns the name that this server uses, and the value. NULL: it lacks the setting. */
 static const char *setting_find(const struct result *variables, const struct setting *setting,
@@ -55,10 +53,10 @@ static const char *setting_find(const struct result *variables, const struct set
 /* 0: unknown. Both values are the number of cores unless somebody has set them. */
 static unsigned long tuning_count_cores(struct run *r, struct server *s)
 {
-    if (s->flavour == FLAVOUR_MARIADB) {
+    if (s->dialect.has_thread_pool_size) {
         return strtoul(server_value(r, s, "SELECT @@GLOBAL.thread_pool_size"), NULL, 10);
     }
-    if (s->version < 80000) {
+    if (!s->dialect.has_resource_groups) {
         return 0;
     }
     const char *cpus = server_value(
@@ -74,7 +72,7 @@ static bool tuning_spans_domains(const struct restore *x)
     struct gtid last, applied;
     bool is_newest;
     unsigned domains = 0;
-    for (size_t at = 0; x->server.flavour == FLAVOUR_MARIADB &&
+    for (size_t at = 0; x->server.dialect.has_gtid_domains &&
                         gtid_set_next(x->point.gtids, &at, &last, &is_newest);) {
         domains += is_newest && !(gtid_set_newest(x->backup, last.domain, &applied) &&
                                   gtid_equal(&last, &applied));
@@ -96,11 +94,9 @@ static void tuning_choose_workers(struct restore *x, char text[24])
         unsigned long cores = tuning_count_cores(x->r, s);
         n = cores > WORKERS_MAX ? WORKERS_MAX : cores >= PARALLEL_FROM_CORES ? cores : cores > 0;
     }
-    /* 0 means that one thread reads and applies; MySQL 9.3 has removed that */
-    bool has_zero = s->flavour == FLAVOUR_MARIADB || s->version < 90300;
     text[0] = 0;
     if (n) {
-        snprintf(text, 24, "%lu", n == 1 && has_zero ? 0 : n);
+        snprintf(text, 24, "%lu", n == 1 && s->dialect.allows_zero_workers ? 0 : n);
     }
 }
 
@@ -112,8 +108,8 @@ bool tuning_plan(struct restore *x, struct buf *note, struct buf *sql)
     server_query(x->r, &x->server, "SHOW GLOBAL VARIABLES", &variables);
     for (size_t i = 0; i < N_SETTINGS; i++) {
         const char *wanted = SETTINGS[i].value ? SETTINGS[i].value : workers, *now;
-        if (x->server.flavour == FLAVOUR_MARIADB && SETTINGS[i].on_mariadb) {
-            wanted = SETTINGS[i].on_mariadb;
+        if (i == LOG_FLUSH_ROW) {
+            wanted = x->server.dialect.fast_log_flush;
         }
         const char *name = setting_find(&variables, &SETTINGS[i], &now);
         if (name && wanted[0] && strcmp(now, wanted) != 0 && strcmp(now, "DISABLED") != 0 &&

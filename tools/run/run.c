@@ -479,3 +479,8 @@ bool run_setting_is_on(struct run *r, const char *name)
 {
     return value_is_yes(run_setting(r, name));
 }
+
+struct dialect run_dialect(const struct run *r)
+{
+    return dialect_of(gtid_set_flavour(r->held), 0);
+}

@@ -17,6 +17,7 @@
 #define HOLDFAST_TOOLS_RUN_RUN_H
 
 #include "protocol/admin/status_variables.h"
+#include "protocol/dialect/dialect.h"
 #include "protocol/wire/seal.h"
 #include "tools/client/clock.h"
 #include "tools/client/node.h"
@@ -194,6 +195,8 @@ bool run_read_changes(struct run *r); /* needs a majority */
 bool run_read_status_and_gtids(struct run *r);
 /* Reads the changes, the servers, the settings, the status and r->held. */
 bool run_read_cluster(struct run *r);
+/* The dialect of the cluster's servers, from r->held. Its version is unknown. */
+struct dialect run_dialect(const struct run *r);
 
 /* Fails if r->changes has a source change that is not finished. */
 bool run_check_no_change(struct run *r);

@@ -132,8 +132,7 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
 bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown)
 {
     bool sends = !r->options.dry_run && server_is_usable(r, s);
-    /* MySQL takes passwords out of the statements that it logs. MariaDB does not. */
-    bool hides = sends && s->flavour == FLAVOUR_MARIADB && strcmp(sql, shown) != 0;
+    bool hides = sends && s->dialect.logs_passwords && strcmp(sql, shown) != 0;
     run_show(r, s->name, "%s", shown);
     if (hides) {
         server_switch_logs(r, s, false);
@@ -189,15 +188,9 @@ static int server_read_gtids(const struct server *s, const char *text, struct gt
 
 static bool server_look_at_gtids(struct run *r, struct server *s)
 {
-    bool mariadb = s->flavour == FLAVOUR_MARIADB;
     struct errmsg em;
     LOCAL_RESULT(answer);
-    if (!server_query(
-            r, s,
-            mariadb
-                ? "SELECT @@GLOBAL.gtid_binlog_state, @@GLOBAL.read_only, @@GLOBAL.gtid_slave_pos"
-                : "SELECT @@GLOBAL.gtid_executed, @@GLOBAL.read_only, @@GLOBAL.gtid_mode",
-            &answer)) {
+    if (!server_query(r, s, s->dialect.select_gtid_state, &answer)) {
         return false;
     }
     const char *has = result_value(&answer, 0, 0, NULL),
@@ -205,10 +198,10 @@ static bool server_look_at_gtids(struct run *r, struct server *s)
                *third = result_value(&answer, 0, 2, NULL);
     s->read_only = read_only && strcmp(read_only, "0") != 0 && strcasecmp(read_only, "OFF") != 0;
     if (server_read_gtids(s, has, &s->has, &em) ||
-        (mariadb && server_read_gtids(s, third, &s->applied, &em))) {
+        (s->dialect.has_gtid_domains && server_read_gtids(s, third, &s->applied, &em))) {
         return run_fail(r, "%s: its GTIDs cannot be read: %s", s->name, em.text);
     }
-    if (!mariadb && (!third || strcasecmp(third, "ON") != 0)) {
+    if (s->dialect.has_gtid_sets && (!third || strcasecmp(third, "ON") != 0)) {
         return run_fail(
             r, "%s: its gtid_mode is %s, but must be ON: transactions are compared by GTID",
             s->name, third ? third : "unknown");
@@ -321,8 +314,7 @@ bool server_find_plugin(struct run *r, struct server *s)
 
 bool server_identify(struct run *r, struct server *s)
 {
-    if (server_ask(r, s, "SELECT @@GLOBAL.server_id AS id, %s AS uuid",
-                   s->flavour == FLAVOUR_MYSQL ? "@@GLOBAL.server_uuid" : "''")) {
+    if (server_ask(r, s, "SELECT @@GLOBAL.server_id AS id, %s AS uuid", s->dialect.server_uuid)) {
         s->server_id = (uint32_t)strtoul(rows_cell(&r->rows, 0, "id"), NULL, 10);
         snprintf(s->uuid, sizeof s->uuid, "%s", rows_cell(&r->rows, 0, "uuid"));
     }
@@ -379,8 +371,8 @@ const char *server_log_updates_name(const struct server *s)
 
 bool server_logs_updates(struct run *r, struct server *s)
 {
-    return value_is_yes(
-        server_value(r, s, "SELECT @@GLOBAL.log_bin AND @@GLOBAL.%s", server_log_updates_name(s)));
+    return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_bin AND @@GLOBAL.%s",
+                                     s->dialect.log_replica_updates));
 }
 
 bool server_is_same(struct run *r, struct server *a, struct server *b)
@@ -476,30 +468,16 @@ bool server_check_flavour(struct run *r, const struct server *s)
 
 /* ---- the connection ---- */
 
-/* MariaDB puts "5.5.5-" in front of its version, for old replicas. */
-static unsigned server_read_version(const char *text)
-{
-    unsigned major = 0, minor = 0, patch = 0;
-    text += strncmp(text, "5.5.5-", 6) == 0 ? 6 : 0;
-    (void)sscanf(text, "%u.%u.%u", &major, &minor, &patch);
-    return major * 10000 + minor * 100 + patch;
-}
-
 /* A session inherits the global values, which the DBA has chosen for applications. They could make
  * our statements fail, cut a result short, or change the text of SHOW GRANTS. */
 static bool server_set_up_session(struct run *r, struct server *s)
 {
-    bool mariadb = s->flavour == FLAVOUR_MARIADB;
-    bool has_new_name = s->version >= (mariadb ? 110101 : 50720);
     return server_ask(
         r, s,
-        "SET SESSION autocommit = 1, NAMES utf8mb4 COLLATE utf8mb4_general_ci, completion_type = 0, %s_read_only = 0, "
+        "SET SESSION autocommit = 1, NAMES utf8mb4 COLLATE utf8mb4_general_ci, completion_type = 0, %s = 0, "
         "sql_mode = '', time_zone = '+00:00', sql_safe_updates = 0, sql_big_selects = 1, "
         "sql_select_limit = 18446744073709551615, sql_auto_is_null = 0, sql_quote_show_create = 1, wait_timeout = %d, %s",
-        has_new_name ? "transaction" : "tx", SERVER_IDLE_S,
-        mariadb ? "old_passwords = 0, max_statement_time = 0, idle_transaction_timeout = 0, "
-                  "idle_write_transaction_timeout = 0, idle_readonly_transaction_timeout = 0"
-                : "max_execution_time = 0");
+        s->dialect.transaction_read_only, SERVER_IDLE_S, s->dialect.session_defaults);
 }
 
 static bool server_is_node(const struct server *s)
@@ -514,7 +492,8 @@ static bool server_log_in(struct run *r, struct server *s)
     }
     bool mysql = !strcasestr(conn_version(s->conn), "mariadb");
     s->flavour = mysql ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
-    s->version = server_read_version(conn_version(s->conn));
+    s->dialect = dialect_of_greeting(conn_version(s->conn));
+    s->version = s->dialect.version;
     /* MySQL knows both SHOW REPLICA STATUS and CHANGE REPLICATION SOURCE TO since 8.0.23 */
     s->replica_words = mysql && s->version >= 80023;
     s->persists = mysql && s->version >= 80000;
@@ -527,7 +506,7 @@ bool server_connect(struct run *r, struct server *s, const char *address)
     struct errmsg em;
     int rv = env_addr_parse(address, SERVER_PORT, &addr, &em);
     server_close(s);
-    *s = (struct server){.flavour = FLAVOUR_MYSQL};
+    *s = (struct server){.flavour = FLAVOUR_MYSQL, .dialect = dialect_of(FLAVOUR_MYSQL, 0)};
     if (rv) {
         return run_fail(r, "%s", em.text);
     }
@@ -558,10 +537,10 @@ bool server_open(struct run *r, struct server *s, const char *address)
     server_limit_lock_waits(r, s, 1);
     server_check_identity(r, s);
     server_identify(r, s);
-    if (s->flavour == FLAVOUR_MYSQL && !s->persists) {
+    if (s->dialect.may_lack_tls_1_2) {
         s->lacks_tls = !strstr(server_value(r, s, "SELECT @@GLOBAL.tls_version"), "TLSv1.2");
     }
-    if (s->flavour == FLAVOUR_MARIADB && server_ask(r, s, "SHOW ALL SLAVES STATUS") &&
+    if (s->dialect.has_named_connections && server_ask(r, s, "SHOW ALL SLAVES STATUS") &&
         (r->rows.nrows > 1 || rows_cell(&r->rows, 0, "Connection_name")[0])) {
         return run_fail(r, "%s replicates over a named connection; change its role by hand",
                         s->name);

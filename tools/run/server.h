@@ -5,6 +5,8 @@
 #ifndef HOLDFAST_TOOLS_RUN_SERVER_H
 #define HOLDFAST_TOOLS_RUN_SERVER_H
 
+#include "protocol/dialect/catalog.h"
+#include "protocol/dialect/dialect.h"
 #include "tools/run/run.h"
 
 enum { SERVERS_MAX = 16, SERVER_PORT = 3306, SERVER_NAME_SIZE = 300 };
@@ -27,6 +29,7 @@ struct server {
      * which the server then rolls back. */
     bool stops_at_signal;
     enum tls_mode tls_mode; /* TLS_REQUIRED also if a pin requires it */
+    struct dialect dialect;
     enum flavour flavour;
     unsigned version;          /* the server's version as a number: 80023 is 8.0.23 */
     bool replica_words;        /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
@@ -83,7 +86,8 @@ struct server {
 };
 
 #define LOCAL_SERVER(name) \
-    __attribute__((cleanup(server_close))) struct server name = {.conn = NULL}
+    __attribute__((cleanup(server_close))) struct server name = { \
+        .dialect = dialect_of(FLAVOUR_NONE, 0)}
 
 /* ---- server_login.c ---- */
 
@@ -193,11 +197,6 @@ bool server_put_long_statements(struct run *r, struct server *s, unsigned second
 /* Fails unless the server has the flavour of the cluster's GTIDs. */
 bool server_check_flavour(struct run *r, const struct server *s);
 
-#define CLONE_USER "holdfast_clone" /* exists on a donor and its recipient during a copy */
-
-/* Follows the name of a column, and leaves out the server's own schemas. `Sys` is a user's. */
-#define IS_USER_SCHEMA \
-    " NOT IN (CAST('mysql' AS BINARY), CAST('sys' AS BINARY), 'information_schema', 'performance_schema')"
 /* Conditions for information_schema.TABLES. The server's only table in `sys` is sys_config. */
 #define IS_USER_TABLE_IN_SYS \
     "(TABLE_SCHEMA = CAST('sys' AS BINARY) AND TABLE_TYPE <> 'VIEW' AND TABLE_NAME <> 'sys_config')"

@@ -203,8 +203,7 @@ static bool login_read_policy(struct run *r, struct login_target *t)
     unsigned error = rv ? r->node->error_number : 0;
     if (!r->has_login_policy || error == UNKNOWN_STATEMENT || error == NOT_SUPPORTED) {
         t->is_known = r->has_login_policy;
-        t->trust.rule = r->held && gtid_set_flavour(r->held) == FLAVOUR_MARIADB ? TRUST_NO_KEY
-                                                                                : TRUST_PINNED;
+        t->trust.rule = r->held && !run_dialect(r).has_server_key ? TRUST_NO_KEY : TRUST_PINNED;
         return true;
     }
     if (rv) {
@@ -280,7 +279,7 @@ static void login_note_key(struct run *r, struct server *s, struct login_target 
                            const struct server_key *seen)
 {
     const char *changed = server_key_changed(&t->trust.pin, seen);
-    bool may_pin = s->conn && !strcasestr(conn_version(s->conn), "mariadb");
+    bool may_pin = s->conn && dialect_of_greeting(conn_version(s->conn)).has_server_key;
     if ((changed || (may_pin && server_key_pin(&t->trust.pin, seen))) && t->has_policy &&
         !r->options.dry_run) {
         LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -385,7 +384,7 @@ static bool login_server_knows_password(struct run *r, struct server *s)
  * that reads the whole binlog. An operator's account need not be able to read mysql.user. */
 bool server_check_identity(struct run *r, struct server *s)
 {
-    if (run_ok(r) && r->options.unattended && s->flavour == FLAVOUR_MARIADB &&
+    if (run_ok(r) && r->options.unattended && !s->dialect.has_server_key &&
         s->tls_mode < TLS_VERIFY_CA && r->password[0] && !login_server_knows_password(r, s)) {
         run_fail(r, "%s cannot prove that it has the account %s, so it may be an impostor", s->name,
                  r->options.user);

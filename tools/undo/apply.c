@@ -76,8 +76,8 @@ static void put_row(struct statement *s, const struct table *t, const struct cel
     static const uint8_t types[2][ROWS_KINDS] = {
         {EVENT_WRITE_ROWS, EVENT_UPDATE_ROWS, EVENT_DELETE_ROWS},
         {EVENT_WRITE_ROWS_V1, EVENT_UPDATE_ROWS_V1, EVENT_DELETE_ROWS_V1}};
-    bool mariadb = s->u->source.flavour == FLAVOUR_MARIADB;
-    uint8_t type = types[mariadb][!before ? ROWS_INSERT : after ? ROWS_UPDATE : ROWS_DELETE];
+    bool is_v1 = s->u->source.dialect.has_v1_row_events;
+    uint8_t type = types[is_v1][!before ? ROWS_INSERT : after ? ROWS_UPDATE : ROWS_DELETE];
     const struct cell *images[] = {before, after};
     if (!s->has_map[t->number]) {
         put_table_map(s, t);
@@ -85,7 +85,7 @@ static void put_row(struct statement *s, const struct table *t, const struct cel
     buf_reset(&s->head);
     buf_u48(&s->head, t->number + 1u);
     buf_u16(&s->head, ROWS_NO_FOREIGN_KEY_CHECKS); /* see constraints_check.c */
-    if (!mariadb) {
+    if (!is_v1) {
         buf_u16(&s->head, 2); /* bytes of the extra data, with this length */
     }
     buf_lenenc(&s->head, t->map.n);
@@ -145,9 +145,7 @@ static bool send_events(struct undo *u, const struct buf *events)
         run_explain(r,
                     "The account needs %s, and INSERT, UPDATE and DELETE on the tables. "
                     "--sql prints statements that need less",
-                    u->source.flavour == FLAVOUR_MARIADB ? "BINLOG REPLAY"
-                    : u->source.version < 80018          ? "SUPER"
-                                                         : "REPLICATION_APPLIER");
+                    u->source.dialect.binlog_privilege);
         break;
     default: break;
     }
@@ -372,13 +370,12 @@ bool apply_prepare(struct undo *u)
     LOCAL_BUF(format, RUN_TEXT_MAX);
     struct span event;
     struct errmsg em;
-    bool mariadb = u->source.flavour == FLAVOUR_MARIADB;
     try_setting(u, "binlog_format", "ROW");
     try_setting(u, "binlog_row_image", "FULL"); /* so that the undo can be undone */
     /* otherwise the text of the BINLOG statements is logged too */
-    try_setting(u, mariadb ? "binlog_annotate_row_events" : "binlog_rows_query_log_events", "OFF");
+    try_setting(u, u->source.dialect.log_statement_text, "OFF");
     check_row_image(u);
-    if (!mariadb &&
+    if (u->source.dialect.replay_needs_row_format &&
         !strcmp(server_value(u->r, &u->source, "SELECT @@SESSION.binlog_format"), "STATEMENT")) {
         undo_refuse(
             u, "setting",
@@ -389,7 +386,7 @@ bool apply_prepare(struct undo *u)
     if (event_build_format(&format, event.data, event.len, EVENT_FDE_CREATED_0, &em)) {
         return run_fail(u->r, "%s", em.text);
     }
-    if (send_events(u, &format) && !mariadb) {
+    if (send_events(u, &format) && u->source.dialect.has_gtid_sets) {
         server_ask(u->r, &u->source, "SET gtid_next = AUTOMATIC"); /* that event has unset it */
     }
     return run_ok(u->r);

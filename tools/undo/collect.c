@@ -288,10 +288,7 @@ static bool node_has_reached(struct undo *u, const char *file, uint64_t position
 static bool wait_for_node(struct undo *u)
 {
     struct run *r = u->r;
-    bool has_new_words = u->source.flavour == FLAVOUR_MYSQL && u->source.version >= 80200;
-    if (run_ok(r) &&
-        !server_ask(r, &u->source,
-                    has_new_words ? "SHOW BINARY LOG STATUS" : "SHOW MASTER STATUS") &&
+    if (run_ok(r) && !server_ask(r, &u->source, "%s", u->source.dialect.show_binlog_status) &&
         r->failure.number == ER_SPECIFIC_ACCESS_DENIED) {
         run_explain(r, "The account needs REPLICATION CLIENT (MariaDB: BINLOG MONITOR)");
     }

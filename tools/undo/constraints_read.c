@@ -54,9 +54,7 @@ bool account_has(struct undo *u, const char *privileges, const char *db)
 
 static void check_sees_foreign_keys(struct undo *u, const struct table *t)
 {
-    /* MariaDB does not show them to an account that may only read. */
-    bool mariadb = u->source.flavour == FLAVOUR_MARIADB;
-    if (!account_has(u, mariadb ? "REFERENCES" : "REFERENCES,SELECT", NULL)) {
+    if (!account_has(u, u->source.dialect.foreign_key_privileges, NULL)) {
         undo_refuse(u, "privileges",
                     "the account %s cannot see all foreign keys that may refer to %s.\n"
                     "It needs: GRANT SELECT, REFERENCES ON *.*, without partial revokes",
@@ -306,7 +304,7 @@ static void read_constraints_of(struct undo *u, struct table *t)
             "If it did not, give --without-cascades. Otherwise restore the rows from a backup (holdfast restore)",
             u->dropped_by, t->label);
     }
-    if (u->source.flavour == FLAVOUR_MARIADB && t->has[ROWS_UPDATE]) {
+    if (u->source.dialect.replay_skips_checks && t->has[ROWS_UPDATE]) {
         read_checks(u, t);
     }
 }

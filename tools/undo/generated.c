@@ -17,8 +17,8 @@ static bool server_computes_them(const struct undo *u, const struct table *t,
                                  const struct rows_event *rows)
 {
     const uint8_t *in_image = rows->in_before ? rows->in_before : rows->in_after;
-    if (u->source.flavour == FLAVOUR_MYSQL) {
-        return u->source.version >= 80020;
+    if (u->source.dialect.logs_generated_columns) {
+        return u->source.dialect.replay_computes_generated;
     }
     /* The versions of MariaDB that compute them leave them out of an UPDATE and a DELETE. */
     for (size_t i = 0; i < t->schema.n && i < rows->columns; i++) {
@@ -26,7 +26,7 @@ static bool server_computes_them(const struct undo *u, const struct table *t,
             return false;
         }
     }
-    return u->source.version >= 110800;
+    return u->source.dialect.replay_computes_generated;
 }
 
 /* A generated column may use earlier generated columns; their inputs are known by then. */
@@ -59,7 +59,7 @@ static bool needs_time_zone(const struct undo *u, const struct table *t, const b
         }
         needs = needs || (inputs[i] && !strcmp(t->schema.columns[i].data_type, "timestamp"));
     }
-    return needs && u->source.flavour == FLAVOUR_MYSQL;
+    return needs && u->source.dialect.logs_generated_columns;
 }
 
 /* Adds the condition that the column holds what its expression gives, apart from rounding. Only a
@@ -145,8 +145,9 @@ void generated_read(struct undo *u, struct table *t, const struct rows_event *fi
 
 void generated_reconsider(struct undo *u, struct table *t, const struct rows_event *rows)
 {
-    if (u->source.flavour == FLAVOUR_MARIADB && t->sends_generated && rows->kind != ROWS_INSERT &&
-        !t->has[ROWS_UPDATE] && !t->has[ROWS_DELETE] && server_computes_them(u, t, rows)) {
+    if (!u->source.dialect.logs_generated_columns && t->sends_generated &&
+        rows->kind != ROWS_INSERT && !t->has[ROWS_UPDATE] && !t->has[ROWS_DELETE] &&
+        server_computes_them(u, t, rows)) {
         for (size_t i = 0; i < t->schema.n; i++) {
             t->columns[i].role = table_column_role(u, t, i);
             t->columns[i].is_involved = false;

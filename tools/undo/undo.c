@@ -39,10 +39,9 @@ static bool set_up_session(struct undo *u)
 {
     struct run *r = u->r;
     struct server *s = &u->source;
-    bool mariadb = s->flavour == FLAVOUR_MARIADB;
     server_ask(r, s, "SET NAMES utf8mb4");
     server_ask(r, s, "SET character_set_results = NULL, %s" SESSION_TO_COMPARE,
-               mariadb ? "in_predicate_conversion_threshold = 0, " : "");
+               s->dialect.keep_in_lists);
     server_ask(r, s, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ"); /* locks gaps */
     server_limit_lock_waits(r, s, DEFINITION_LOCK_S);
     server_ask(
@@ -82,7 +81,7 @@ static bool check_not_replica(struct undo *u)
     bool is_own = gtid->flavour == FLAVOUR_MARIADB ? gtid->server == s->server_id
                                                    : !strcmp(uuid, s->uuid);
     bool is_replica;
-    if (s->flavour == FLAVOUR_MARIADB) { /* SHOW REPLICA STATUS would need another privilege */
+    if (s->dialect.has_named_connections) { /* SHOW REPLICA STATUS would need another privilege */
         server_ask(r, s, "SHOW GLOBAL STATUS LIKE 'Slaves_running'");
         is_replica = strtol(rows_cell(&r->rows, 0, "Value"), NULL, 10) > 0;
     } else {
@@ -321,7 +320,7 @@ static void note_commit(struct undo *u)
 {
     const char *name = u->own;
     u->own[0] = 0;
-    if (u->source.flavour == FLAVOUR_MARIADB) {
+    if (u->source.dialect.has_last_gtid) {
         name = server_value(u->r, &u->source, "SELECT @@last_gtid");
     } else {
         u->watched = (struct range){0, 0};
