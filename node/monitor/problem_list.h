@@ -13,6 +13,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* Distinguishes the cases of replica_stopped, which have different causes and consequences. */
+enum problem_detail { DETAIL_NONE, DETAIL_UNREACHABLE, DETAIL_DISCONNECTED, DETAIL_APPLIER_ERROR };
+
 struct problem {
     struct problem *next;
     enum problem_kind kind;
@@ -26,6 +29,8 @@ struct problem {
     const char *action; /* what to do: a constant that begins with a capital, without a full stop */
     char *command;      /* the command or statement that the action refers to; NULL: none */
     uint64_t alarm;     /* id of the stored alarm that this problem shows; 0: none */
+    enum problem_detail detail;
+    struct problem *cause; /* the problem of which this one is a consequence; NULL: none */
 };
 
 struct problem_list {
@@ -43,6 +48,10 @@ struct problem *problem_add(struct problem_list *list, enum problem_kind kind, c
                             const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 void problem_advise(struct problem *p, const char *action, const char *command, ...)
     __attribute__((format(printf, 3, 4)));
+
+/* problem_causes.c: sets `cause` in each problem that is a consequence of another one, and adds the
+ * consequences to the text of the root cause. Call it once, on the complete list. */
+void problem_list_link_causes(struct problem_list *list);
 
 /* The subject "node 2". */
 struct node_subject {

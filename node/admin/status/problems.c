@@ -49,6 +49,7 @@ void problems_find(struct control *control, struct problem_list *list)
         problems_find_of_cluster(control, list);
     }
     problems_find_of_node(control, list);
+    problem_list_link_causes(list);
     for (struct problem *p = list->first; p; p = p->next) {
         name_cluster_in_command(control, p);
         if (!p->since) {

@@ -22,7 +22,7 @@ struct problems *problems_new(struct control *control);
 void problems_free(struct problems *problems);
 
 /* Adds the problems that this node is responsible for (enum problem_scope). Each has its `since`.
- */
+ * A problem with a `cause` is not shown to the operator, but keeps its metric. */
 void problems_find(struct control *control, struct problem_list *list);
 
 /* problems_cluster.c: adds the problems with SCOPE_CLUSTER, as far as this node knows them. */

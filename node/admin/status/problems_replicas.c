@@ -15,14 +15,28 @@ static void find_stopped_replicas(const struct control *control, struct problem_
     const struct record_server *s;
     for (size_t at = 0; (s = roster_next_replica(control, &at));) {
         const struct sighting *seen = roster_sighting(control, s->server_id);
-        if (what[seen->state]) {
-            /* Without an error, a person has stopped it. On a delayed replica an error may be
+        if (seen->state == REPLICATION_UNREACHABLE) {
+            struct problem *p = problem_add(list, PROBLEM_replica_stopped, s->address,
+                                            "%s is unreachable%s%s", s->address,
+                                            seen->error[0] ? ": " : "", seen->error);
+            p->detail = DETAIL_UNREACHABLE;
+            problem_advise(
+                p, "Start the server, or check the network to it. Only if it is permanently gone",
+                "holdfast replica remove %s", s->address);
+        } else if (what[seen->state]) {
+            /* Without an error, an operator has stopped it. On a delayed replica an error may be
              * older than such a stop. */
             bool may_be_wanted = seen->state != REPLICATION_DISCONNECTED &&
                                  (seen->delay || !seen->error[0]);
-            problem_add(list, PROBLEM_replica_stopped, s->address, "%s does not replicate: %s%s%s",
-                        s->address, what[seen->state], seen->error[0] ? ": " : "", seen->error)
-                ->action =
+            struct problem *p = problem_add(
+                list, PROBLEM_replica_stopped, s->address, "%s does not replicate: %s%s%s",
+                s->address, what[seen->state], seen->error[0] ? ": " : "", seen->error);
+            if (seen->state == REPLICATION_DISCONNECTED) {
+                p->detail = DETAIL_DISCONNECTED;
+            } else if (seen->state == REPLICATION_APPLIER_STOPPED && seen->error[0]) {
+                p->detail = DETAIL_APPLIER_ERROR;
+            }
+            p->action =
                 may_be_wanted
                     ? "Somebody may have stopped it on purpose, to save data from a mistake such as a DROP. Find that out first: once it runs again, it applies the mistake too"
                     : "Its data is getting old. Read SHOW REPLICA STATUS there, remove the cause, and run START REPLICA";

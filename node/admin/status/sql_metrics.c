@@ -147,7 +147,7 @@ static void put_problems(struct metric_rows *r)
     for (size_t i = 0; i < 2; i++) {
         size_t n = 0;
         for (const struct problem *p = r->problems->first; p; p = p->next) {
-            n += !strcmp(problem_severity(p->kind), severities[i]);
+            n += !p->cause && !strcmp(problem_severity(p->kind), severities[i]);
         }
         begin_sample(r, NULL, "{severity=\"%s\"}", severities[i]);
         table_number(r->table, n);

@@ -23,6 +23,9 @@ enum { COLUMN_KIND, COLUMN_SEVERITY, COLUMN_NODE = 7 };
 static void put_problems(struct table *table, const struct problem_list *list, uint64_t node)
 {
     for (const struct problem *p = list->first; p; p = p->next) {
+        if (p->cause) {
+            continue;
+        }
         char since[SQL_TIME_SIZE];
         sql_time_text(p->since, since);
         TABLE_ROW(table, PROBLEM_KIND_ROWS[p->kind].name, problem_severity(p->kind), p->subject,

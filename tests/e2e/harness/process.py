@@ -25,6 +25,11 @@ class Result:
     def text(self):
         return self.out + self.err
 
+    @property
+    def unwrapped(self):
+        """The output as one line, for finding a phrase in wrapped text."""
+        return " ".join(self.out.split())
+
 
 class Process:
     def __init__(self, argv, log=None, env=None, stdin=subprocess.DEVNULL):

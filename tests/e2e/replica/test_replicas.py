@@ -1,4 +1,5 @@
 """Replicas do not depend on one node, and the cluster knows what they have applied."""
+import re
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, PASSWORD, SickDisk,
                      Topology, check_times, flavours, holds_for, limit, now, wait_for, wait_until)
 
@@ -22,6 +23,12 @@ def ask(node, replica, query="?lag=5"):
 
 def problems(cluster, kind):
     return [problem for problem in cluster.json("status")["problems"] if problem["kind"] == kind]
+
+
+def stranded(cluster):
+    """The problem of a dead node names the replicas that it has stranded."""
+    return [problem for problem in cluster.json("status")["problems"]
+            if re.search("replicas? gets? nothing", problem["text"])]
 
 
 def listed(replica):
@@ -68,7 +75,7 @@ def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, top
         times.append(seconds_until_each_reads(topology, began))
         poller.result()
         assert [answer for answer in answers if answer[0] != 200] == []  # a load balancer keeps its readers
-        wait_for(lambda: problems(cluster, "replica_stranded"), [])
+        wait_for(lambda: stranded(cluster), [])
         victim.start()
     check_times("each replica reads again", times, median=5, worst=5)
     topology.check_all_equal()
@@ -144,11 +151,11 @@ def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_name
         cluster.holdfast("member", "lead", victim.id)
     victim.kill()
 
-    assert replica.address in wait_until(lambda: problems(cluster, "replica_stranded"))[0]["text"]
+    assert replica.address in wait_until(lambda: stranded(cluster))[0]["text"]
     assert [(row["node_id"], row["state"]) for row in cluster.json("replica", "list")["replicas"]
             if row["server_id"] == replica.port] == [(victim.id, "stranded")]
     topology.ops("rejoin", replica)
-    wait_for(lambda: problems(cluster, "replica_stranded"), [])
+    wait_for(lambda: stranded(cluster), [])
 
 
 # ---- what a move must not do
@@ -185,7 +192,7 @@ def test_a_relay_log_with_the_last_copy_is_not_dropped(topology):
 
     wait_until(lambda: "relay log would be deleted" in cluster.log_text())
     assert node_of(cluster, delayed) is victim and delayed.replica_status()["Gtid_IO_Pos"] == source.gtids()
-    assert delayed.address in wait_until(lambda: problems(cluster, "replica_stranded"))[0]["text"]
+    assert delayed.address in wait_until(lambda: stranded(cluster))[0]["text"]
 
 
 @flavours(full=MARIADB)

@@ -56,7 +56,7 @@ class Outputs:
             assert calls and calls[-1][0] == "begins" and calls[-1][4] == p["severity"], self.hook.calls()
             assert advice in calls[-1][6:]
 
-            status = node.holdfast("status", quiet=True).out
+            status = node.holdfast("status", quiet=True).unwrapped
             assert f"{p['severity']}: {kind} ({p['subject']}) since " in status and advice in status
 
             labels = f'kind="{kind}",severity="{p["severity"]}",subject="{p["subject"]}"'
@@ -68,6 +68,13 @@ class Outputs:
 
         self.found.add(kind)
         return wait_until(everywhere, seconds, f"{kind} is in all five outputs")
+
+    def expect_consequence(self, kind, cause, words):
+        """Waits until `kind` is only a metric, and the text of the problem `cause` has these words for it."""
+        __tracebackhide__ = True
+        self.found.add(kind)
+        wait_until(lambda: f'kind="{kind}"' in self.cluster.leader().get("/metrics").text
+                   and not self.listed(kind) and words in (self.listed(cause) or {}).get("text", ""))
 
     def expect_end(self, kind):
         __tracebackhide__ = True
@@ -419,10 +426,12 @@ def test_a_failover_that_would_not_work(world, outputs):
     cluster.wait_variable("failover", "^ready$")
 
     candidate.sql("CREATE DATABASE only_here")
-    cluster.refused("Rebuild it", "replica", "rejoin", candidate.address, "--db-user", "ops")
-    outputs.expect("failover_not_possible", command="holdfast check")
     assert candidate.address in outputs.expect("server_condition")["text"]
+    outputs.expect_consequence("failover_not_possible", "server_condition", "a failover is not possible")
+    cluster.refused("Rebuild it", "replica", "rejoin", candidate.address, "--db-user", "ops")
     outputs.expect("server_refused", command=f"holdfast replica add {candidate.address} --replace")
+    cluster.holdfast("replica", "remove", candidate.address)
+    outputs.expect("failover_not_possible", command="holdfast ")
 
 
 @flavours(full=MARIADB)
@@ -442,7 +451,7 @@ def test_an_old_source_that_takes_writes(world, outputs):
 
 
 @flavours(full=MARIADB)
-@raises("replica_stopped", "replica_stranded")
+@raises("replica_stopped", "replica_stranded", "member_unreachable")
 def test_replicas_that_get_or_apply_nothing(world, outputs):
     cluster = outputs.new_cluster()
     known = candidate_of(world, cluster, protect(world, cluster))
@@ -454,9 +463,10 @@ def test_replicas_that_get_or_apply_nothing(world, outputs):
     outputs.expect("replica_stopped", known.address)
     wait_until(lambda: all(len(node.json("topology")["replicas"]) == 2 for node in cluster))
     cluster[3].kill()
-    assert f"server_id {unknown.port}" in outputs.expect("replica_stranded", "node 3")["text"]
+    outputs.expect_consequence("replica_stranded", "member_unreachable", f"server_id {unknown.port}")
+    outputs.expect("member_unreachable", "node 3", "holdfast replica move")
     unknown.replicate_from(cluster[2])
-    outputs.expect_end("replica_stranded")
+    wait_for(lambda: outputs.listed("member_unreachable")["command"], "holdfast member replace 3")
 
 
 @flavours(full=MARIADB)
