@@ -45,7 +45,7 @@ struct command_options {
         const char *gtids;
     } check;
     struct {
-        bool check;
+        bool check, verbose;
     } status;
     struct {
         const char *dsn_table;

@@ -21,5 +21,8 @@ int cmd_status(struct cli *cli)
     enum status_form form = cli->options.status.check ? STATUS_AS_CHECK
                             : cli->json               ? STATUS_AS_JSON
                                                       : STATUS_AS_TEXT;
+    if (form == STATUS_AS_TEXT && cli->options.status.verbose && !cli->options.all) {
+        form = STATUS_AS_VERBOSE_TEXT;
+    }
     return cli->options.all ? status_show_all(cli, form) : status_show(&cli->node, form, &cli->out);
 }

@@ -3,12 +3,12 @@
  * nodes'.
  *
  * Happy path: combine the answers to SHOW STATUS LIKE 'Holdfast_%' (of this node and of the
- * leader), SHOW PROBLEMS, SHOW CLUSTER MEMBERS and SHOW CLUSTER REPLICAS.
+ * leader), SHOW PROBLEMS, SHOW TOPOLOGY, and the lists of members, servers and replicas.
  *
  * Failure modes: without the first answer there is no status. A server without these variables is
  * not a Holdfast node. If the node does not tell its problems, members or replicas, the reason is
  * printed in their place, and --check never says OK. */
-#include "tools/client/status.h"
+#include "tools/client/status_impl.h"
 
 #include "protocol/admin/problem_kinds.h"
 
@@ -16,20 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-enum { TIME_SIZE = 32 };
-
-/* A part of the status, which has its own statement. */
-struct part {
-    struct result rows;
-    struct errmsg em; /* why there are no rows; "": no error */
-};
-
-struct report {
-    struct result own; /* the answer of the node that was asked */
-    struct part leader, problems, members, replicas;
-    const struct result *status; /* the leader's answer, if there is one; otherwise `own` */
-};
 
 const char *status_value(const struct result *status, enum status_variable variable)
 {
@@ -41,7 +27,15 @@ static bool status_is_protected(const struct result *status)
     return value_is_yes(status_value(status, STATUS_protected));
 }
 
-/* ---- text ---- */
+const char *status_time(const struct result *status, enum status_variable variable,
+                        char text[TIME_SIZE])
+{
+    time_t seconds = (time_t)strtoull(status_shown(status, variable), NULL, 10);
+    struct tm tm;
+    return seconds && strftime(text, TIME_SIZE, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm))
+               ? text
+               : NULL;
+}
 
 void status_verdict(struct buf *b, const struct result *status)
 {
@@ -60,94 +54,6 @@ void status_verdict(struct buf *b, const struct result *status)
         out_text(b, " (", reason, ")");
     }
     buf_str(b, "\n");
-}
-
-/* Prints the title of a part. False: the part has no rows, and the reason was printed too. */
-static bool status_begin_part(struct buf *b, const char *title, const struct part *part)
-{
-    buf_printf(b, "\n%s:\n", title);
-    if (part->em.text[0]) {
-        out_text(b, "  unknown: ", part->em.text, "\n");
-    } else if (part->rows.nrows == 0) {
-        buf_str(b, "  none\n");
-    }
-    return part->rows.nrows > 0;
-}
-
-static void status_put_problems(struct buf *b, const struct result *problems)
-{
-    for (size_t i = 0; i < problems->nrows; i++) {
-        const char *command = rows_cell(problems, i, "Command");
-        out_text(b, "  ", rows_cell(problems, i, "Severity"), ": ");
-        out_text(b, "", rows_cell(problems, i, "Kind"), " (");
-        out_text(b, "", rows_cell(problems, i, "Subject"), ")");
-        out_text(b, " since ", rows_cell(problems, i, "Since"), "\n");
-        out_text(b, "    ", rows_cell(problems, i, "Text"), "\n");
-        out_text(b, "    ", rows_cell(problems, i, "Action"), command[0] ? ":\n" : ".\n");
-        if (command[0]) {
-            out_text(b, "      ", command, "\n");
-        }
-    }
-}
-
-static void status_put_node(struct buf *b, const struct result *status)
-{
-    const char *leader = status_shown(status, STATUS_leader_id);
-    const unsigned width = STATUS_TITLE_WIDTH;
-    out_pair(b, 0, width, "node", status_shown(status, STATUS_node_id));
-    out_pair(b, 0, width, "version", status_shown(status, STATUS_version));
-    out_pair(b, 0, width, "leader", strcmp(leader, "0") == 0 ? "none" : leader);
-    out_pair(b, 0, width, "term", status_shown(status, STATUS_term));
-    out_pair(b, 0, width, "applied index", status_shown(status, STATUS_applied_index));
-    out_pair(b, 0, width, "GTIDs", status_shown(status, STATUS_gtid_executed));
-}
-
-/* The variable has seconds since 1970. NULL: it is unknown. */
-static const char *status_time(const struct result *status, enum status_variable variable,
-                               char text[TIME_SIZE])
-{
-    time_t seconds = (time_t)strtoull(status_shown(status, variable), NULL, 10);
-    struct tm tm;
-    return seconds && strftime(text, TIME_SIZE, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm))
-               ? text
-               : NULL;
-}
-
-static void status_put_archive(struct buf *b, const struct result *status)
-{
-    char first[TIME_SIZE], last[TIME_SIZE];
-    const unsigned width = STATUS_TITLE_WIDTH;
-    buf_str(b, "\nArchive:\n");
-    out_pair(b, 2, width, "URL", status_shown(status, STATUS_archive));
-    out_pair(b, 2, width, "restores from", status_time(status, STATUS_archive_first, first));
-    out_pair(b, 2, width, "restores to", status_time(status, STATUS_archive_last, last));
-    out_pair(b, 2, width, "lag (s)", status_shown(status, STATUS_archive_lag_seconds));
-}
-
-static void status_print_text(struct buf *b, const struct report *r)
-{
-    status_verdict(b, r->status);
-    buf_str(b, "\n");
-    status_put_node(b, &r->own);
-    out_pair(b, 0, STATUS_TITLE_WIDTH, "survives", status_shown(r->status, STATUS_survives));
-    if (status_begin_part(b, "Members", &r->members)) {
-        out_table(b, &r->members.rows, TITLES_HUMAN, 2);
-    }
-    buf_str(b, "\nSource:\n");
-    if (status_shown(r->status, STATUS_source)[0]) {
-        status_source_text(b, 2, r->status, NULL);
-    } else {
-        buf_str(b, "  none is set\n");
-    }
-    if (status_shown(r->status, STATUS_archive)[0]) {
-        status_put_archive(b, r->status);
-    }
-    if (status_begin_part(b, "Replicas", &r->replicas)) {
-        out_table(b, &r->replicas.rows, TITLES_HUMAN, 2);
-    }
-    if (status_begin_part(b, "Problems", &r->problems)) {
-        status_put_problems(b, &r->problems.rows);
-    }
 }
 
 /* ---- JSON ---- */
@@ -189,6 +95,30 @@ static void status_json_archive(struct json *j, const struct result *status)
     json_close(j, '}');
 }
 
+static void status_json_waivers(struct json *j, const char *names)
+{
+    json_open(j, "waivers", '[');
+    while (names && *names) {
+        size_t n = strcspn(names, ",");
+        json_text(j, NULL, names, n);
+        names += n + strspn(names + n, ", ");
+    }
+    json_close(j, ']');
+}
+
+static void status_json_servers(struct json *j, const struct result *servers)
+{
+    json_open(j, "servers", '[');
+    for (size_t i = 0; i < servers->nrows; i++) {
+        json_open(j, NULL, '{');
+        json_number(j, "server_id", result_get(servers, i, "Server_id"));
+        json_str(j, "address", result_get(servers, i, "Address"));
+        json_str(j, "state", result_get(servers, i, "State"));
+        json_close(j, '}');
+    }
+    json_close(j, ']');
+}
+
 static void status_print_json(struct buf *b, const struct report *r)
 {
     const struct result *own = &r->own, *status = r->status;
@@ -197,6 +127,8 @@ static void status_print_json(struct buf *b, const struct report *r)
     status_json_str(&j, "protected_since", status, STATUS_protected_since);
     status_json_str(&j, "protected_reason", status, STATUS_protected_reason);
     status_json_str(&j, "protected_but", status, STATUS_protected_but);
+    json_str(&j, "mode", rows_find(status, "Holdfast_", "mode"));
+    status_json_waivers(&j, rows_find(status, "Holdfast_", "waivers"));
     status_json_part(&j, "problems", "problems_error", &r->problems);
     json_number(&j, "node_id", status_value(own, STATUS_node_id));
     json_str(&j, "version", status_value(own, STATUS_version));
@@ -214,6 +146,7 @@ static void status_print_json(struct buf *b, const struct report *r)
         json_str(&j, "source", NULL);
     }
     status_json_archive(&j, status);
+    status_json_servers(&j, &r->servers.rows);
     status_json_part(&j, "replicas", "replicas_error", &r->replicas);
     json_end(&j, '}');
 }
@@ -255,7 +188,7 @@ static enum status_check status_print_check(struct buf *out, const struct report
     if (r->problems.rows.warnings) {
         buf_str(out, "  a member does not answer, so its problems are unknown\n");
     }
-    status_put_problems(out, &r->problems.rows);
+    status_put_problems(out, &r->problems.rows, SIZE_MAX);
     return state;
 }
 
@@ -291,7 +224,17 @@ static int status_read(struct node *node, enum status_form form, struct report *
         return rv;
     }
     rv = rv ? rv : status_read_part(node, "SHOW CLUSTER MEMBERS", &r->members);
-    return rv ? rv : status_read_part(node, "SHOW CLUSTER REPLICAS", &r->replicas);
+    /* Only the leader answers this. Do not wait for one that is missing or has just been silent. */
+    if (!rv && (r->leader.rows.nrows || value_is_yes(status_value(&r->own, STATUS_leads)))) {
+        rv = status_read_part(node, "SHOW SERVERS", &r->servers);
+    }
+    if (!rv && form != STATUS_AS_TEXT) {
+        rv = status_read_part(node, "SHOW CLUSTER REPLICAS", &r->replicas);
+    }
+    if (!rv && form != STATUS_AS_JSON) {
+        rv = status_read_part(node, "SHOW TOPOLOGY", &r->topology);
+    }
+    return rv;
 }
 
 int status_show_verdict(struct node *node, enum status_form form, struct buf *out,
@@ -301,6 +244,8 @@ int status_show_verdict(struct node *node, enum status_form form, struct buf *ou
                        .leader.rows = rows_new(),
                        .problems.rows = rows_new(),
                        .members.rows = rows_new(),
+                       .servers.rows = rows_new(),
+                       .topology.rows = rows_new(),
                        .replicas.rows = rows_new()};
     int rv = status_read(node, form, &r);
     if (is_protected) {
@@ -309,9 +254,14 @@ int status_show_verdict(struct node *node, enum status_form form, struct buf *ou
     if (form == STATUS_AS_CHECK) {
         rv = (int)(rv ? CHECK_IS_UNKNOWN : status_print_check(out, &r));
     } else if (!rv) {
-        (form == STATUS_AS_JSON ? status_print_json : status_print_text)(out, &r);
+        (form == STATUS_AS_JSON ? status_print_json : status_print_summary)(out, &r);
+        if (form == STATUS_AS_VERBOSE_TEXT) {
+            status_print_details(out, &r);
+        }
     }
     result_free(&r.own);
+    result_free(&r.servers.rows);
+    result_free(&r.topology.rows);
     result_free(&r.leader.rows);
     result_free(&r.problems.rows);
     result_free(&r.members.rows);

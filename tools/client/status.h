@@ -6,7 +6,7 @@
 #include "tools/client/node.h"
 #include "tools/client/out.h"
 
-enum status_form { STATUS_AS_TEXT, STATUS_AS_JSON, STATUS_AS_CHECK };
+enum status_form { STATUS_AS_TEXT, STATUS_AS_VERBOSE_TEXT, STATUS_AS_JSON, STATUS_AS_CHECK };
 
 /* The exit status of STATUS_AS_CHECK, as monitoring systems expect it of their plugins. */
 enum status_check { CHECK_IS_OK, CHECK_IS_WARNING, CHECK_IS_CRITICAL, CHECK_IS_UNKNOWN };

@@ -313,7 +313,7 @@ def test_an_encrypted_binlog_is_stored_as_the_source_sends_it(world):
     def check_equal_and_reported():
         pair.check_all_equal()
         pair.cluster.wait_variable("source_encrypted", "^yes", 10)
-        assert "files are encrypted, and arrive decrypted" in node.holdfast("status").out
+        assert "files are encrypted, and arrive decrypted" in node.holdfast("status", "--verbose").out
         assert "its binlog is encrypted" in str(node.sql("SHOW REPLICA STATUS"))
 
     write_workload(source)
@@ -518,7 +518,7 @@ def test_a_damaged_file_is_named_and_not_served_until_it_is_whole_again(world):
 
     replica = world.server("replica")
     replica.replicate_from(node)
-    wait_until(lambda: f"binlog file {file.name} of era 1 is damaged" in node.holdfast("status", quiet=True).out)
+    wait_until(lambda: f"binlog file {file.name} of era 1 is damaged" in node.holdfast("status", quiet=True).unwrapped)
     assert re.search(f"binlog file damaged, nothing from there on is served until it is repaired .*{file.name}",
                      node.log_text())
     wait_until(lambda: "binlog file of this Holdfast node is damaged" in replica.log.read_text(errors="replace"))
@@ -527,6 +527,6 @@ def test_a_damaged_file_is_named_and_not_served_until_it_is_whole_again(world):
 
     flip_bit(file)
     node.holdfast("log", "verify")
-    assert "is damaged" not in node.holdfast("status").out
+    assert "is damaged" not in node.holdfast("status").unwrapped
     replica.sql("STOP REPLICA; START REPLICA")
     pair.check_tables_equal(replica)

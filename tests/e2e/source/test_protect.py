@@ -178,7 +178,7 @@ def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
     site.protect()  # as problems advise it; the timeout stays
     site.check_settings()
     assert site.node.status()["source"]["timeout_seconds"] == 60
-    assert re.search(r"timeout: +60 s", site.node.holdfast("status").out)
+    assert re.search(r"timeout: +60 s", site.node.holdfast("status", "--verbose").out)
     site.node.stop()
 
 

@@ -155,7 +155,7 @@ def test_each_commit_without_an_ack_is_named_by_an_alarm_until_that_is_acknowled
         alarm = alarms(node, "loss_window")[-1]
         last_commit = f"[-:]{source.gtids().rpartition('-')[2]}$"
         assert re.search(last_commit, alarm["to_gtid"]) and re.search(last_commit, alarm["text"])
-        assert re.search(rf": loss_window (.*\n){{1,3}}.*  holdfast alarm ack {alarm['id']}\n",
+        assert re.search(rf": loss_window .*\n(    .*\n)+      holdfast alarm ack {alarm['id']}\n",
                          node.holdfast("status").out)
         node.holdfast("alarm", "ack", alarm["id"])
         assert "loss_window" not in node.holdfast("status").out

@@ -103,19 +103,63 @@ static void status_for_people(void)
     START(node, {"SHOW STATUS LIKE 'Holdfast_%'", STATUS_ROWS}, {"SHOW PROBLEMS", PROBLEM_ROWS},
           {"SHOW CLUSTER MEMBERS", MEMBER_ROWS},
           {"SHOW CLUSTER REPLICAS", "Server_Id#\tHost\tPort#"});
-    struct ran r = cli_run("", "-S", node.socket, "status", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "status", "--verbose", NULL);
     const char *first = "protected: no (one voter, no redundancy)\n";
     UNIT_TRUE(strncmp(buf_cstr(&r.out), first, strlen(first)) == 0);
     UNIT_TRUE(cli_has(&r.out, "\nleader:        1\n"));
     UNIT_TRUE(cli_has(&r.out, "ID  ADDRESS         ROLE   STATE   VERSION  APPLIED  SELF\n"
                               "   1  127.0.0.1:4307  voter  leader  0.1.0         42  yes\n"));
     UNIT_TRUE(cli_has(&r.out, "  acknowledged:  mysql-bin.000002:4711\n"));
-    UNIT_TRUE(cli_has(&r.out, "Replicas:\n  none\n"));
+    UNIT_TRUE(cli_has(&r.out, "Replica connections:\n  none\n"));
     EXPECT(
         r, 0,
         "Problems:\n  critical: single_voter (cluster) since T1\n    one voter\n    Add two:\n"
         "      holdfast member add\n  warning: from_the_future (node 2) since T2\n    something\n    Wait.\n",
         "");
+    fake_node_stop(&node);
+}
+
+#define DOMAIN ".prod.eu-west-1.example.com:3306"
+
+static void status_summarizes_by_host_name(void)
+{
+    START(
+        node,
+        {"SHOW STATUS", "Variable_name\tValue\nHoldfast_protected\tyes\nHoldfast_node_id\t1\n"
+                        "Holdfast_leader_id\t1\nHoldfast_leads\tyes\nHoldfast_mode\tprotected\n"
+                        "Holdfast_waivers\tdefiners,tls\nHoldfast_source_phase\tstreaming\n"
+                        "Holdfast_change_number\t1\nHoldfast_change_step\tdone\n"
+                        "Holdfast_change_since\t2020-01-01T00:00:00Z"},
+        {"SHOW PROBLEMS", PROBLEM_COLUMNS
+         "\nk\twarning\ts\tT\t"
+         "db-orders-03" DOMAIN " differs (holdfast replica rejoin HOST)\tRebuild it\t"
+         "holdfast replica add db-orders-03" DOMAIN " --replace --db-user USER\t1\t1"},
+        {"SHOW SERVERS", "Server_id\tState\n1\tsource\n2\treplica\n3\trefused"},
+        {"SHOW TOPOLOGY",
+         "Kind\tId\tAddress\tRole\tState\tKnown\tCandidate\tReplication\tLag_seconds\tLag_exact\tDelay_seconds\n"
+         "source\t1\tdb-orders-01" DOMAIN "\tsource\t-\t-\t-\t-\t-\t-\t-\n"
+         "node\t1\tholdfast-01" DOMAIN "\tvoter\tleader\t-\t-\t-\t-\t-\t-\n"
+         "replica\t2\tdb-orders-02" DOMAIN
+         "\treplica\tconnected\tyes\tyes\treplicating\t0\tyes\t0\n"
+         "replica\t3\tdb-orders-03" DOMAIN "\treplica\tgone\tyes\tno\tclosed\t90\tno\t0"});
+    struct ran r = cli_run("", "-S", node.socket, "status", NULL);
+    EXPECT(r, 0,
+           "protected: yes\nmode: protected\n"
+           "failover: manual (holdfast failover HOST --db-user USER)\n"
+           "waived checks: definers,tls\n\n"
+           "Problems:\n  warning: k (s) since T\n"
+           "    db-orders-03" DOMAIN " differs\n"
+           "    (holdfast replica rejoin HOST)\n    Rebuild it:\n"
+           "      holdfast replica add db-orders-03" DOMAIN " --replace --db-user USER\n\n"
+           "ROLE       ADDRESS                                       STATE        LAG\n"
+           "source     db-orders-01.prod.eu-west-1.example.com:3306  streaming\n"
+           "node 1     holdfast-01.prod.eu-west-1.example.com:3306   leader\n"
+           "candidate  db-orders-02.prod.eu-west-1.example.com:3306  replicating  0 s\n"
+           "replica    db-orders-03.prod.eu-west-1.example.com:3306  refused      >= 90 s\n",
+           "");
+    r = cli_run("", "-S", node.socket, "status", "--format=json", NULL);
+    EXPECT(r, 0, "\"mode\": \"protected\",\n  \"waivers\": [\n    \"definers\",\n    \"tls\"\n  ]",
+           "");
     fake_node_stop(&node);
 }
 
@@ -593,7 +637,8 @@ static void sql_is_sent_as_it_is(void)
 }
 
 UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table),
-          UNIT_TEST(no_node_is_3), UNIT_TEST(status_for_people), UNIT_TEST(status_for_programs),
+          UNIT_TEST(no_node_is_3), UNIT_TEST(status_for_people),
+          UNIT_TEST(status_summarizes_by_host_name), UNIT_TEST(status_for_programs),
           UNIT_TEST(the_check_is_as_bad_as_the_worst_problem),
           UNIT_TEST(another_server_is_recognized), UNIT_TEST(source_set_quotes),
           UNIT_TEST(source_set_knows_tls_and_compression), UNIT_TEST(source_starts_and_stops),
