@@ -1,4 +1,4 @@
-/* archive_children.c: see archive_children.h.
+/* archive_children.c: keeps `holdfast archive push` and `holdfast archive pull` running.
  *
  * Happy path: `push` runs while there is an archive, and asks the node for its work. `pull` runs
  * while a file is only in the archive. It has all that it needs on its command line, and is

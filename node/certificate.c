@@ -1,4 +1,4 @@
-/* certificate.c: see certificate.h.
+/* certificate.c: provides the certificates and keys that this node presents to clients.
  *
  * Happy path: the certificate for clients is read at the start, or made once and kept in the data
  * directory. At SIGHUP the files are read again: new sessions get the new certificate, existing

@@ -1,4 +1,4 @@
-/* child.c: see child.h. */
+/* child.c: starts and stops the node's child processes. */
 #include "node/child.h"
 
 #include "node/watcher.h"

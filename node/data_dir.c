@@ -1,4 +1,4 @@
-/* data_dir.c: see data_dir.h.
+/* data_dir.c: locks the data directory, and checks that it belongs to this node.
  *
  * Two processes in one directory would damage each other's files. The lock is an flock, so it ends
  * with the process, even after a crash.

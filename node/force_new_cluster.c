@@ -1,4 +1,4 @@
-/* force_new_cluster.c: see offline.h.
+/* force_new_cluster.c: the offline command that makes a new cluster from one surviving node.
  *
  * Happy path: the process switches to the user that owns the data directory. Otherwise root would
  * leave files that the daemon cannot read. The directory is locked. What it contains is read and

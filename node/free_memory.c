@@ -1,4 +1,4 @@
-/* free_memory.c: see free_memory.h.
+/* free_memory.c: gives memory that the node has freed back to the system.
  *
  * The allocator is locked while it returns memory, and a commit may have to wait for that. So this
  * is done only while the log hardly grows. */

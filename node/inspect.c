@@ -1,4 +1,4 @@
-/* inspect.c: see offline.h.
+/* inspect.c: the offline command that prints the files of a data directory as text.
  *
  * Happy path: the first bytes or the name say what kind of file it is. Each kind has a function
  * that prints it, one line for each record, with facts as key=value.

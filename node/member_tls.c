@@ -1,4 +1,4 @@
-/* member_tls.c: see member_tls.h.
+/* member_tls.c: authenticates members to each other, by certificates or by a shared secret.
  *
  * Failure modes: a file that is missing or invalid, or a secret that is too short, is an error that
  * names the file. A secret that other users can read causes a warning. */

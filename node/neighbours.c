@@ -1,4 +1,4 @@
-/* neighbours.c: see neighbours.h.
+/* neighbours.c: counts the other nodes that keep their data on this node's disk.
  *
  * Happy path: they are counted at the start, then once a minute, and more often while the disk is
  * almost full. A thread that lives only for this reads the files, because the loop must not wait

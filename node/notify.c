@@ -1,4 +1,4 @@
-/* notify.c: see notify.h.
+/* notify.c: reports the node's state to systemd (Type=notify).
  *
  * Failure modes: a message that cannot be sent is lost. The next sign of life for the watchdog
  * follows a second later, and a status text is sent again only when it has changed. If the loop

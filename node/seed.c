@@ -1,4 +1,4 @@
-/* seed.c: see offline.h, and storage/seed.h for the file.
+/* seed.c: initializes a data directory from a seed file (storage/seed.h).
  *
  * Happy path: the store gets a checkpoint at entry 0 that names the files. The replicated state
  * begins with the same files, no source, and an archive that is only read. From there on it is an

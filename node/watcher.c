@@ -1,4 +1,4 @@
-/* watcher.c: see watcher.h.
+/* watcher.c: runs holdfast-watch as a child of the node, if the configuration needs it.
  *
  * Happy path: holdfast-watch is started once, and ends when the node does.
  *

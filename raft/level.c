@@ -1,4 +1,4 @@
-/* level.c: see level.h. */
+/* level.c: refuses to start a holdfastd that is older than the data. */
 #include "raft/level.h"
 
 #include "raft/cluster_impl.h"

@@ -1,4 +1,4 @@
-/* new_cluster.c: see new_cluster.h.
+/* new_cluster.c: turns one node into a new cluster after a permanent loss of the majority.
  *
  * Happy path: the snapshot's state and all entries after it are applied in memory. Uncommitted
  * entries count too, because an entry may have been acknowledged although only this node still has

@@ -1,4 +1,4 @@
-/* cache.c: see cache.h. */
+/* cache.c: manages DATA/cache, from which readers get files that are only in the archive. */
 #include "storage/cache.h"
 
 #include "protocol/base/mem.h"

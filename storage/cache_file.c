@@ -1,4 +1,4 @@
-/* cache_file.c: see cache_file.h.
+/* cache_file.c: reads an archived binlog file through the cache, like an ordinary file.
  *
  * Happy path: the block of a read is in the cache. Its checksum is compared once, and it stays open
  * while the reader is in it. A reader that goes from block to block asks for the next ones in

@@ -1,4 +1,4 @@
-/* dirs.c: see dirs.h; also checks and splits the names of binlog files (storage/store.h). */
+/* dirs.c: builds paths, validates binlog file names, and wraps directory operations. */
 #include "storage/dirs.h"
 
 #include "protocol/base/mem.h"

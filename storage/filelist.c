@@ -1,4 +1,4 @@
-/* filelist.c: see filelist.h.
+/* filelist.c: a compact list of binlog files with names, sizes, checksums and GTID states.
  *
  * Happy path: the list is an array of parts. A part has some hundred files; its first record (KEY)
  * is complete, and the others say what changed. To find a file, the functions first look for its

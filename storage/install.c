@@ -1,4 +1,4 @@
-/* install.c: see install.h.
+/* install.c: replaces binlog files by files that were fetched from another member.
  *
  * Happy path: each file in fetch/ERA that the new list names is renamed to binlog/ERA, and its
  * index to index/ERA. If a file comes without an index, the old index is unlinked; a new one is

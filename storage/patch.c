@@ -1,4 +1,4 @@
-/* patch.c: see patch.h.
+/* patch.c: describes how a string of bytes differs from the one before it.
  *
  * patch_make compares both strings from left to right. Where they differ, it looks for the nearest
  * place from which they agree again. That can be the same number of bytes ahead in both strings (a

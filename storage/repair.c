@@ -1,4 +1,4 @@
-/* repair.c: see repair.h.
+/* repair.c: repairs a damaged binlog file in place from another member's copy.
  *
  * Happy path of a repair: each piece of the other copy is compared with ours. Pieces that differ go
  * to a scratch file without a name. If the other copy's checksum is right, they are written into

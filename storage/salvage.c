@@ -1,4 +1,4 @@
-/* salvage.c: see salvage.h.
+/* salvage.c: saves the end of the binlog files before a start truncates them.
  *
  * Happy path: the directories are listed, because the checkpoint and its list may be damaged. Of
  * each file from the given position on, the format description and the complete transactions are

@@ -1,4 +1,4 @@
-/* scan.c: see scan.h.
+/* scan.c: reads a binlog file in steps, checks each event, and feeds an index builder.
  *
  * Happy path: the format description at the beginning of the file is read first, wherever the scan
  * begins. For each event, the scan checks the length, the checksum, and the end position that the

@@ -1,4 +1,4 @@
-/* search.c: see search.h.
+/* search.c: finds the binlog position at which a reader starts, by time or by GTIDs.
  *
  * By GTIDs: the list of files has the GTIDs before each file, and the index those inside it.
  *

@@ -1,4 +1,4 @@
-/* seed.c: see seed.h. */
+/* seed.c: the file with the initial state of a temporary node that serves an archive. */
 #include "storage/seed.h"
 
 #include "protocol/base/fields.h"

@@ -1,4 +1,4 @@
-/* verify.c: see verify.h.
+/* verify.c: reads whole binlog files and checks them for damage.
  *
  * Happy path: a scan reads the file, computes its checksum, and makes its index again in memory.
  * The checksum is compared with the one that the cluster agreed on, and the index with the one on

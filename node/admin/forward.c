@@ -1,4 +1,4 @@
-/* forward.c: see forward.h.
+/* forward.c: forwards a statement to the leader, and returns its reply.
  *
  * Happy path: the text of the statement and the client's account go to the leader. The leader looks
  * up the account's roles and runs the statement. Its reply has the kind, texts and rows, and the

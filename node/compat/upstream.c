@@ -1,4 +1,4 @@
-/* upstream.c: see upstream.h.
+/* upstream.c: chooses the next era to send to another cluster that follows this node.
  *
  * A cluster without files begins in the oldest era, unless its `start` (upstream.h) says otherwise.
  * A cluster that has a part of an era reads this era to its end, and then the next one that brought

@@ -1,4 +1,4 @@
-/* lag.c: see lag.h.
+/* lag.c: computes how far a replica is behind the end of the log, in bytes and seconds.
  *
  * A replica is behind by the time since the first transaction that it lacks was committed. To find
  * that time, this file notes every second how many bytes have been committed.

@@ -1,4 +1,4 @@
-/* monitor.c: see monitor.h.
+/* monitor.c: watches the source over a second connection.
  *
  * Happy path: when the link streams, the monitor opens a second connection with the same account.
  * This file keeps that connection, and decides what is sent on it next: a request

@@ -1,5 +1,6 @@
-/* source_variables.c: see source_variables.h. The replicated state has one record for each
- * variable. */
+/* source_variables.c: records the source's settings that determine how its binlog is read.
+ *
+ * The replicated state has one record for each variable. */
 #include "node/monitor/source_variables.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* survival.c: see survival.h.
+/* survival.c: computes whether the cluster would survive the loss of a node or of a site.
  *
  * A commit is acknowledged when any majority of the voters has it. So a site that has a majority
  * may have the only copies, whichever voters run now. Commits go on without a site if a majority

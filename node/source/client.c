@@ -1,4 +1,4 @@
-/* client.c: see client.h.
+/* client.c: a small MySQL client on the loop, for all connections to the source.
  *
  * Happy path: the PEM files are read, if the settings name any. Then the client connects, logs in
  * and calls ready(). Now it takes one statement after the other. One timer limits connect and login

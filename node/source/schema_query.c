@@ -1,4 +1,4 @@
-/* schema_query.c: see schema_query.h.
+/* schema_query.c: asks the source about its tables, for clients of this node.
  *
  * Happy path: the first query starts the thread, which opens a connection with the cluster's
  * account. It sets time limits for that session, and takes this node's lock. Then the queries are

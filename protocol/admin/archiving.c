@@ -1,4 +1,4 @@
-/* archiving.c: see archiving.h. */
+/* archiving.c: the vocabulary that the nodes and the archive uploader share. */
 #include "protocol/admin/archiving.h"
 
 const char *const UPLOADER_STATE_NAMES[UPLOADER_STATE_COUNT] = {

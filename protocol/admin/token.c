@@ -1,4 +1,4 @@
-/* token.c: see token.h. */
+/* token.c: encodes and verifies the tokens with which a node or a gate joins a cluster. */
 #include "protocol/admin/token.h"
 
 #include "protocol/base/check.h"

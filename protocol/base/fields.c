@@ -1,4 +1,4 @@
-/* fields.c: see fields.h. */
+/* fields.c: writes and reads a record according to its list of fields. */
 #include "protocol/base/fields.h"
 
 #include "protocol/base/check.h"

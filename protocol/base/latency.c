@@ -1,6 +1,8 @@
-/* latency.c: see latency.h. A duration is first rounded down to units of 128 ns. The first eight
- * buckets are for 0 to 7 units. After them, each power of two has eight buckets: 8 to 15 units, 16
- * to 31, and so on. The last bucket also counts everything longer. */
+/* latency.c: counts durations in buckets, to estimate the median and the 99th percentile.
+ *
+ * A duration is first rounded down to units of 128 ns. The first eight buckets are for 0 to 7
+ * units. After them, each power of two has eight buckets: 8 to 15 units, 16 to 31, and so on. The
+ * last bucket also counts everything longer. */
 #include "protocol/base/latency.h"
 
 #include <stddef.h>

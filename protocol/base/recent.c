@@ -1,4 +1,4 @@
-/* recent.c: see recent.h. */
+/* recent.c: keeps the last few measurements of a duration, so that outliers can be ignored. */
 #include "protocol/base/recent.h"
 
 #include <stddef.h>

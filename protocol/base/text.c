@@ -1,4 +1,4 @@
-/* text.c: see text.h. */
+/* text.c: decides which characters of untrusted text may be written to a terminal or a log. */
 #include "protocol/base/text.h"
 
 /* Returns the length of the valid UTF-8 character at `p`; 0: there is none. */

@@ -1,4 +1,4 @@
-/* filter.c: see filter.h.
+/* filter.c: changes the events of a binlog for one reader.
  *
  * Happy path: a statement in row format is a TABLE_MAP event for each of its tables, and then row
  * events. Maps and rows of other tables are hidden. Most other events are sent as they are.

@@ -1,4 +1,4 @@
-/* filter_query.c: see filter_query.h.
+/* filter_query.c: filters logged statements for a reader that is limited to some tables.
  *
  * Happy path: DDL is shown if it defines one of the reader's tables, or their database. All other
  * statements are hidden, such as those about views, triggers, routines and accounts.

@@ -1,4 +1,4 @@
-/* filter_queue.c: see filter_queue.h. */
+/* filter_queue.c: queues the output events of a filter until its caller takes them. */
 #include "protocol/binlog/filter_queue.h"
 
 #include "protocol/base/check.h"

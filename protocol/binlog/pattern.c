@@ -1,4 +1,4 @@
-/* pattern.c: see pattern.h. */
+/* pattern.c: parses and matches lists of table names with wildcards. */
 #include "protocol/binlog/pattern.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* payload.c: see payload.h.
+/* payload.c: returns the events of a compressed transaction (MySQL) one by one.
  *
  * Happy path: `plain` is filled piece by piece until it has a whole event.
  *

@@ -1,4 +1,4 @@
-/* query_lex.c: see query_lex.h.
+/* query_lex.c: splits a logged statement into tokens, using its sql_mode and character set.
  *
  * The text in a versioned comment counts, whatever its version: a server that did not run it has
  * logged it as a plain comment. A quote or comment that is not closed ends with the text. */

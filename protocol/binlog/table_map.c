@@ -1,4 +1,4 @@
-/* table_map.c: see table_map.h.
+/* table_map.c: reads the columns of a table from a TABLE_MAP event.
  *
  * After the types, the event has optional fields. Each has a number, a length and a value. Most
  * values are lists with one item for each column of a class: whether a number is unsigned, or the

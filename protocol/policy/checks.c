@@ -1,4 +1,4 @@
-/* checks.c: the rows of checks.h. */
+/* checks.c: the table of server checks as an array, and lookups in it. */
 #include "protocol/policy/checks.h"
 
 #include <string.h>

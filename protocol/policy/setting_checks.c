@@ -1,5 +1,7 @@
-/* setting_checks.c: see setting_checks.h. For each condition that is a setting, a row has the
- * query, the value that is wanted, and how to correct it.
+/* setting_checks.c: evaluates the checks of checks.h that concern a server's settings.
+ *
+ * For each condition that is a setting, a row has the query, the value that is wanted, and how to
+ * correct it.
  *
  * Failure modes: the server may not know a variable (error 1193). If the row is `optional`, it has
  * no result then; maybe the next row asks for the same thing by another name. If a query is not

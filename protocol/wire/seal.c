@@ -1,4 +1,4 @@
-/* seal.c: see seal.h. */
+/* seal.c: encrypts short texts that must be readable later, such as passwords. */
 #include "protocol/wire/seal.h"
 
 #include "protocol/base/check.h"

@@ -1,4 +1,4 @@
-/* statement.c: see statement.h.
+/* statement.c: the packets of prepared statements (COM_STMT_PREPARE, COM_STMT_EXECUTE).
  *
  * COM_STMT_EXECUTE has an id, flags and the number 1. If both sides have query attributes, the
  * number of parameters follows; it includes the attributes, which come after the parameters and are

@@ -1,6 +1,8 @@
-/* configuration.c: see configuration.h. The bytes: format (1), number of members (8), and for each
- * member its id (8), address with a NUL, role (1); then zeros up to a multiple of 8. libraft reads
- * them without checking where they end, so they are checked here first. */
+/* configuration.c: encodes and decodes libraft's list of members.
+ *
+ * The bytes: format (1), number of members (8), and for each member its id (8), address with a NUL,
+ * role (1); then zeros up to a multiple of 8. libraft reads them without checking where they end,
+ * so they are checked here first. */
 #include "raft/core/configuration.h"
 
 #include "protocol/base/check.h"

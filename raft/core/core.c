@@ -1,5 +1,7 @@
-/* core.c: see core.h. The callbacks of libraft's requests are not used, because they do not always
- * come (docs/internals/raft.md). */
+/* core.c: wraps libraft, so that no other file depends on its internal state.
+ *
+ * The callbacks of libraft's requests are not used, because they do not always come
+ * (docs/internals/raft.md). */
 #include "raft/core/core_impl.h"
 
 #include "raft/core/configuration.h"

@@ -1,4 +1,6 @@
-/* end_marker.c: see end_marker.h. The file: magic, the fields, CRC32C. */
+/* end_marker.c: reads and writes raft/end, which records how far the log has been synced.
+ *
+ * The file: magic, the fields, CRC32C. */
 #include "raft/core/end_marker.h"
 
 #include "protocol/base/crc.h"

@@ -1,4 +1,4 @@
-/* floor.c: see floor.h. */
+/* floor.c: decides whom a node may help to elect after its log has lost entries. */
 #include "raft/core/floor.h"
 
 #include "raft/mutation.h"

@@ -1,5 +1,7 @@
-/* guard.c: see guard.h. Each rule is a separate function, apart from sending and receiving, so that
- * it can be tested and switched off alone (raft/mutation.h). */
+/* guard.c: changes or holds back Raft messages that libraft would handle unsafely.
+ *
+ * Each rule is a separate function, apart from sending and receiving, so that it can be tested and
+ * switched off alone (raft/mutation.h). */
 #include "raft/core/guard.h"
 
 #include "raft/core/message.h"

@@ -1,4 +1,4 @@
-/* io_snapshot.c: raft_io's snapshots.
+/* io_snapshot.c: implements the snapshot functions of raft_io.
  *
  * Happy path: storage writes its checkpoint first. Then both copies of the snapshot are stored, and
  * the log gives back its oldest segments. When libraft asks for the last snapshot, it gets a copy

@@ -1,6 +1,8 @@
-/* known_logs.c: see known_logs.h. The file has two blocks, called slots. Each has a whole copy of
- * the data: magic, version, sequence number of the write, a row for each member, CRC32C. Writes go
- * to the slots in turn, so that after a torn write the other slot is still valid. */
+/* known_logs.c: records in raft/peers how far the other members' logs are known to reach.
+ *
+ * The file has two blocks, called slots. Each has a whole copy of the data: magic, version,
+ * sequence number of the write, a row for each member, CRC32C. Writes go to the slots in turn, so
+ * that after a torn write the other slot is still valid. */
 #include "raft/core/known_logs.h"
 
 #include "protocol/base/buf.h"

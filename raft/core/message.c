@@ -1,4 +1,4 @@
-/* message.c: see message.h.
+/* message.c: encodes and decodes what members send to each other.
  *
  * Failure: anything invalid is E_MALFORMED, and the caller ends the connection. The booleans and
  * enumerators in messages for libraft are normalised, so that a peer cannot give libraft a value

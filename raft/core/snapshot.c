@@ -1,5 +1,7 @@
-/* snapshot.c: see snapshot.h. The file: magic, version, CRC32C of everything after it, then the
- * fields. Reads bypass the page cache, so that the scrubber sees what is on the disk. */
+/* snapshot.c: reads and replaces the file raft/snapshot.
+ *
+ * The file: magic, version, CRC32C of everything after it, then the fields. Reads bypass the page
+ * cache, so that the scrubber sees what is on the disk. */
 #include "raft/core/snapshot.h"
 
 #include "raft/core/configuration.h"

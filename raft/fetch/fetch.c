@@ -1,4 +1,4 @@
-/* fetch.c: see fetch.h.
+/* fetch.c: fetches the binlog files that a follower lacks from the other members.
  *
  * Happy path: a leader offers a snapshot. First its manifest is fetched, then the files that it
  * names and that are missing here, oldest first. They come in pieces from all members in turn; up

@@ -1,4 +1,4 @@
-/* fetch_disk.c: see fetch_disk.h.
+/* fetch_disk.c: writes fetched files to disk without blocking the loop.
  *
  * Happy path: a file is prepared first. If an earlier fetch has left a part of the file in fetch/,
  * that part is read, to compute its checksum. If binlog/ has a longer part, that is copied. Then

@@ -1,4 +1,4 @@
-/* fetch_index.c: see fetch_index.h.
+/* fetch_index.c: builds the indexes of binlog files while they are being fetched.
  *
  * Happy path: after each written piece, all complete events up to its end are read through. When
  * the file is complete and its checksum is right, its index is handed back, to be put beside the

@@ -1,6 +1,7 @@
-/* formation.c: see formation.h. The file has: magic, version, phase, checksum of initial_cluster,
- * the cluster's name, members, the reason if the phase is REMOVED, CRC32C. It is always replaced as
- * a whole.
+/* formation.c: forms a new cluster from the empty nodes of initial_cluster.
+ *
+ * The file has: magic, version, phase, checksum of initial_cluster, the cluster's name, members,
+ * the reason if the phase is REMOVED, CRC32C. It is always replaced as a whole.
  *
  * Failure: if the file cannot be written, the node ends. After a restart it would contradict what
  * it has told the others. */

@@ -1,4 +1,4 @@
-/* join.c: see join.h.
+/* join.c: lets an empty node ask an existing cluster to admit it.
  *
  * Happy path of an attempt: connect, TLS if it is configured, send the question, get the answer,
  * close. The timer then passes the answer on to the owner. Failure: the reason is logged when it is

@@ -1,4 +1,4 @@
-/* peers.c: see peers.h.
+/* peers.c: opens, accepts and maintains the connections between members.
  *
  * Happy path of an outgoing connection: connect, TLS if it is configured, send a hello, get a
  * welcome. Then the connection is up, and frames are written as they come. On an incoming

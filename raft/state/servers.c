@@ -1,4 +1,4 @@
-/* servers.c: see servers.h. */
+/* servers.c: the database servers that the cluster knows, and the role of each. */
 #include "raft/state/servers.h"
 
 #include "raft/state/settings.h"

@@ -1,5 +1,6 @@
-/* settings.c: see settings.h. Sizes and times are stored as plain numbers. Units are understood
- * when a value is set. */
+/* settings.c: parses, validates and looks up the cluster-wide settings.
+ *
+ * Sizes and times are stored as plain numbers. Units are understood when a value is set. */
 #include "raft/state/settings.h"
 
 #include "protocol/base/err.h"

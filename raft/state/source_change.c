@@ -1,4 +1,4 @@
-/* source_change.c: see source_change.h.
+/* source_change.c: the cluster's record of each source change.
  *
  * Happy path: begun, closed, following, final, writable, done. Before "final" a source change can
  * go to "undoing" instead.

@@ -1,4 +1,6 @@
-/* state_members.c: see state_members.h. Pure functions, with the same result on every node. */
+/* state_members.c: the part of the replicated state that says who has to be a member.
+ *
+ * Pure functions, with the same result on every node. */
 #include "raft/state/state_members.h"
 
 #include "protocol/base/err.h"

@@ -1,5 +1,7 @@
-/* wal.c: see wal.h. Appends records in block-aligned writes, begins a new segment when one is full,
- * and gives segments back.
+/* wal.c: the write-ahead log of raft entries, in segments on disk.
+ *
+ * Appends records in block-aligned writes, begins a new segment when one is full, and gives
+ * segments back.
  *
  * Happy path: wal_append copies records into an aligned buffer, fills it up to a whole block, and
  * writes it. The write is durable on return. The file for the next segment is there already: an old

@@ -1,4 +1,4 @@
-/* memory_env.c: see memory_env.h. */
+/* memory_env.c: an env whose files are in memory, so that it is fast enough for a fuzzer. */
 #include "tests/fuzz/memory_env.h"
 
 #include "protocol/base/check.h"

@@ -1,4 +1,4 @@
-/* scratch_dir.c: see scratch_dir.h. */
+/* scratch_dir.c: a temporary directory, for fuzz targets whose parsers open files themselves. */
 #include "tests/fuzz/scratch_dir.h"
 
 #include "protocol/base/mem.h"

@@ -1,4 +1,4 @@
-/* admin_sim.c: see admin_sim.h.
+/* admin_sim.c: a simulated operator: root at the local socket of a node.
  *
  * Happy path: connect, log in, run the statements one after the other.
  *

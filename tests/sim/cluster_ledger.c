@@ -1,4 +1,4 @@
-/* cluster_ledger.c: see cluster_ledger.h. */
+/* cluster_ledger.c: records when each log entry became durable on each node. */
 #include "tests/sim/cluster_ledger.h"
 
 #include "protocol/base/check.h"

@@ -1,4 +1,4 @@
-/* cluster_world.c: see cluster_world.h. */
+/* cluster_world.c: builds a simulated cluster with a source, replicas and an operator. */
 #include "tests/sim/cluster_world.h"
 
 #include "tests/sim/node_sim.h"

@@ -1,4 +1,4 @@
-/* faults.c: see faults.h. */
+/* faults.c: faults of a node's disk, and how the node must react. */
 #include "tests/sim/faults.h"
 
 #include "protocol/base/check.h"

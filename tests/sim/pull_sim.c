@@ -1,4 +1,4 @@
-/* pull_sim.c: see pull_sim.h. */
+/* pull_sim.c: simulates `holdfast archive pull` by filling a node's cache. */
 #include "tests/sim/pull_sim.h"
 
 #include "protocol/base/check.h"

@@ -1,5 +1,6 @@
-/* puppet_sim.c: see puppet_sim.h. An order of the test is posted to the puppet's own env, and done
- * there. */
+/* puppet_sim.c: a cluster member that is played by a test.
+ *
+ * An order of the test is posted to the puppet's own env, and done there. */
 #include "tests/sim/puppet_sim.h"
 
 #include "protocol/base/check.h"

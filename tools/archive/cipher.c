@@ -1,4 +1,4 @@
-/* cipher.c: see cipher.h. */
+/* cipher.c: handles the key of an archive, and encrypts frames with AES-256-GCM. */
 #include "tools/archive/cipher.h"
 
 #include "protocol/base/check.h"

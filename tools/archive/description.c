@@ -1,4 +1,6 @@
-/* description.c: see description.h. A later version may add fields at the end. */
+/* description.c: encodes, decodes and prints the description of an archived file.
+ *
+ * A later version may add fields at the end. */
 #include "tools/archive/description.h"
 
 #include "tools/archive/layout.h"

@@ -1,4 +1,4 @@
-/* digest.c: see digest.h. */
+/* digest.c: computes SHA-256 digests and HMACs. */
 #include "tools/archive/digest.h"
 
 #include "protocol/base/check.h"

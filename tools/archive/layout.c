@@ -1,4 +1,4 @@
-/* layout.c: see layout.h. */
+/* layout.c: the keys of the objects in an archive. */
 #include "tools/archive/layout.h"
 
 #include "protocol/base/mem.h"

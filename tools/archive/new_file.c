@@ -1,4 +1,4 @@
-/* new_file.c: see new_file.h. */
+/* new_file.c: creates a file atomically and durably, without replacing an existing one. */
 #include "tools/archive/new_file.h"
 
 #include "protocol/base/mem.h"

@@ -1,4 +1,4 @@
-/* object.c: see object.h. */
+/* object.c: encodes and decodes one object of an archive. */
 #include "tools/archive/object.h"
 
 #include "protocol/base/check.h"

@@ -1,4 +1,4 @@
-/* pull.c: see pull.h.
+/* pull.c: `holdfast archive pull`: downloads requested blocks into a node's cache.
  *
  * Happy path: the main thread watches the directory of requests, and makes a download of each one
  * that is neither in the cache nor under way. Other threads do the downloads, each with a

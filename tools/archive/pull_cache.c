@@ -1,4 +1,4 @@
-/* pull_cache.c: see pull_cache.h. */
+/* pull_cache.c: writes the files of a node's cache, and removes old ones. */
 #include "tools/archive/pull_cache.h"
 
 #include "protocol/base/crc.h"

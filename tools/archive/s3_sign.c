@@ -1,4 +1,6 @@
-/* s3_sign.c: see s3_sign.h. No message contains anything of a credentials file. */
+/* s3_sign.c: loads S3 credentials, and signs requests with AWS Signature Version 4.
+ *
+ * No message contains anything of a credentials file. */
 #include "tools/archive/s3_sign.h"
 
 #include "protocol/base/cursor.h"

@@ -1,4 +1,4 @@
-/* s3_url.c: see s3_url.h. */
+/* s3_url.c: takes an s3:// URL apart, and says where its requests go. */
 #include "tools/archive/s3_url.h"
 
 #include "protocol/base/mem.h"

@@ -1,4 +1,4 @@
-/* s3_xml.c: see s3_xml.h. */
+/* s3_xml.c: reads the XML in the answers of an S3 service: an error, or a page of a listing. */
 #include "tools/archive/s3_xml.h"
 
 #include "protocol/base/cursor.h"

@@ -1,4 +1,4 @@
-/* file.c: see file.h. */
+/* file.c: creates, replaces and removes small files. */
 #include "tools/client/file.h"
 
 #include "protocol/base/mem.h"

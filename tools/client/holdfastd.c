@@ -1,4 +1,4 @@
-/* holdfastd.c: see holdfastd.h. */
+/* holdfastd.c: runs another program of Holdfast, from the same installation as this one. */
 #include "tools/client/holdfastd.h"
 
 #include "tools/client/report.h"

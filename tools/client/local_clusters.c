@@ -1,4 +1,4 @@
-/* local_clusters.c: see local_clusters.h.
+/* local_clusters.c: finds the clusters that have a node on this machine.
  *
  * Failure modes: a file that cannot be read, or has an invalid name, is listed with its error,
  * because an overview or a drain must not miss a cluster. An invalid value is skipped: holdfastd

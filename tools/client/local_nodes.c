@@ -1,4 +1,4 @@
-/* local_nodes.c: see local_nodes.h.
+/* local_nodes.c: queries all nodes of this machine concurrently.
  *
  * Failure mode: a thread cannot be started. Its node is then asked after the others. */
 #include "tools/client/local_nodes.h"

@@ -1,4 +1,4 @@
-/* overview.c: see overview.h.
+/* overview.c: summarizes all clusters of this machine, the worst first.
  *
  * Happy path: each node tells its status and its topology, the leader's status, and the problems of
  * all members. The state of a cluster is the one that `holdfast status --check` would give it.

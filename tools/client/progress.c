@@ -1,4 +1,4 @@
-/* progress.c: see progress.h. */
+/* progress.c: shows on standard error how far long work has come, or what it waits for. */
 #include "tools/client/progress.h"
 
 #include "protocol/base/cursor.h"

@@ -1,4 +1,4 @@
-/* redeem.c: see redeem.h.
+/* redeem.c: presents a token to a cluster, on behalf of a new node or a gate.
  *
  * Failure modes: a member that does not know the token ends the TLS handshake. It cannot say more,
  * because neither side has proved anything. */

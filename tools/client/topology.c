@@ -1,4 +1,4 @@
-/* topology.c: see topology.h.
+/* topology.c: parses the answer to SHOW TOPOLOGY, and prints it as JSON.
  *
  * Failure mode: the node runs another version, and lacks a column or sends an unknown state. That
  * is an error, because a load balancer decides by these values. */

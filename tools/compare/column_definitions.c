@@ -1,4 +1,4 @@
-/* column_definitions.c: see column_definitions.h.
+/* column_definitions.c: handles the parts of a column definition that servers print inexactly.
  *
  * Happy path: a temporary table gets the column, and a row for each member or for the default. That
  * would round the default of a FLOAT too, so DEFAULT() reads that one.

@@ -1,4 +1,4 @@
-/* lossless_read.c: see lossless_read.h. */
+/* lossless_read.c: reads a table's values without loss, at a moment whose GTIDs are known. */
 #include "tools/compare/lossless_read.h"
 
 #include "protocol/base/mem.h"

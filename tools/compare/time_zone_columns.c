@@ -1,4 +1,4 @@
-/* time_zone_columns.c: see time_zone_columns.h.
+/* time_zone_columns.c: finds stored values that depend on the writer's time zone.
  *
  * An expression depends on the zone if it converts a Unix time, or names a TIMESTAMP column or a
  * generated column that depends on the zone. That includes a few that do not, such as `ts IS NULL`.

@@ -1,5 +1,7 @@
-/* channel_repair.c: see channel_repair.h. By default a server syncs neither its relay log nor, on
- * MariaDB, master.info and relay-log.info. Its executed GTIDs are crash-safe, however.
+/* channel_repair.c: repairs the replication channel of a server after a power cut.
+ *
+ * By default a server syncs neither its relay log nor, on MariaDB, master.info and relay-log.info.
+ * Its executed GTIDs are crash-safe, however.
  *
  * Happy path: RESET REPLICA deletes the damaged files, and the server fetches the transactions
  * again by GTID. Without ALL, that statement keeps the address, the account and the filters. It

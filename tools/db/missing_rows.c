@@ -1,4 +1,4 @@
-/* missing_rows.c: see missing_rows.h.
+/* missing_rows.c: detects replicas whose data may differ although their GTIDs match.
  *
  * Happy path: the server has no such setting, and reads from a node or from the source.
  *

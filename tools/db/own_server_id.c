@@ -1,4 +1,4 @@
-/* own_server_id.c: see own_server_id.h. */
+/* own_server_id.c: detects missing transactions that a MariaDB replica would skip as its own. */
 #include "tools/db/own_server_id.h"
 
 #include "tools/run/known_servers.h"

@@ -1,4 +1,4 @@
-/* scheduled_events.c: see scheduled_events.h.
+/* scheduled_events.c: carries the scheduled events over to a new source.
  *
  * The list has an item for each event: "+" for enabled or "-" for disabled, and a checksum of its
  * name. Only the servers read it, with FIND_IN_SET. The stored list begins with the source's time

@@ -1,4 +1,4 @@
-/* source_list.c: see source_list.h.
+/* source_list.c: maintains a MySQL replica's sources for asynchronous connection failover.
  *
  * The replica tries an address twice, a second apart, and then the next one. It goes
  * round the list for ever, so a small count does not make it give up while all nodes are down.

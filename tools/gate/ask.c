@@ -1,4 +1,4 @@
-/* ask.c: see ask.h. */
+/* ask.c: asks the cluster about the server on this machine, without ever waiting long. */
 #include "tools/gate/ask.h"
 
 #include "protocol/admin/errors.h"

@@ -1,4 +1,4 @@
-/* enrol.c: see enrol.h.
+/* enrol.c: gets the gate's account on the nodes with a token, for `holdfast gate install`.
  *
  * Happy path: the token proves both sides to each other, so the member's answer can be trusted: its
  * address for clients, and its certificate. Make a password, store it, and send it with the token.

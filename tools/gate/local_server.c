@@ -1,4 +1,4 @@
-/* local_server.c: see local_server.h. */
+/* local_server.c: examines the configuration, binlog and process of the local database server. */
 #include "tools/gate/local_server.h"
 
 #include "protocol/base/check.h"

@@ -1,4 +1,4 @@
-/* node_list.c: see node_list.h. */
+/* node_list.c: reads and writes the gate's file of node addresses and certificates. */
 #include "tools/gate/node_list.h"
 
 #include "protocol/admin/ports.h"

@@ -1,4 +1,4 @@
-/* systemd.c: see systemd.h. */
+/* systemd.c: the files outside of the data directory with which systemd runs the gate. */
 #include "tools/gate/systemd.h"
 
 #include "build.h"

@@ -1,6 +1,7 @@
-/* inspect.c: see inspect.h. There is a function ask_NAME for each condition that needs an
- * administrator's account. The settings are checked by protocol/policy/setting_checks.c, as on the
- * source.
+/* inspect.c: runs the checks of protocol/policy/checks.h on one server, as an administrator.
+ *
+ * There is a function ask_NAME for each condition that needs an administrator's account. The
+ * settings are checked by protocol/policy/setting_checks.c, as on the source.
  *
  * Failure mode: a question is refused or not answered. The whole inspection fails then, because an
  * unknown answer must not count as a good one. Only a condition that blocks nothing may stay

@@ -1,4 +1,4 @@
-/* release_mark.c: see release_mark.h. */
+/* release_mark.c: the marks that `holdfast source release` leaves if no majority can be told. */
 #include "tools/inspect/release_mark.h"
 
 #include "protocol/base/mem.h"

@@ -1,5 +1,7 @@
-/* charset.c: see charset.h. The C library's iconv converts each character. Its tables are a package
- * of their own on some systems; without them only ASCII and UTF-8 are converted.
+/* charset.c: converts texts from the character set of a column to UTF-8.
+ *
+ * The C library's iconv converts each character. Its tables are a package of their own on some
+ * systems; without them only ASCII and UTF-8 are converted.
  *
  * For a few characters iconv and the database servers do not agree. A text with one of those is not
  * converted. tests/e2e/undo/test_log_show.py compares the characters with real servers. */

@@ -1,4 +1,4 @@
-/* columns.c: see columns.h.
+/* columns.c: finds the names of the columns for the rows that a reader (reader.h) returns.
  *
  * Happy path: the first rows of a table make this module ask the source for its columns. After the
  * answer a second reader, the scout, goes ahead to the end of the binlog, and collects the DDL that

@@ -1,4 +1,4 @@
-/* find.c: see find.h.
+/* find.c: `holdfast log find`: prints one line for each transaction that matches.
  *
  * Happy path: a transaction consists of changes: the rows of one event, or one statement that was
  * logged as such. It is printed if it has a change that passes all filters. Rows are only counted,

@@ -1,4 +1,4 @@
-/* key.c: see key.h. */
+/* key.c: matches rows against the option --key, such as id=42. */
 #include "tools/log/key.h"
 
 #include "protocol/base/mem.h"

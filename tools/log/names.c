@@ -1,4 +1,4 @@
-/* names.c: see names.h.
+/* names.c: parses the names of the transactions that a user selects.
  *
  * MySQL's GTIDs are kept as a set. Those of MariaDB and the places are ranges, sorted so that a
  * transaction is looked up by binary search: `log find` may print millions.

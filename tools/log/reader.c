@@ -1,4 +1,6 @@
-/* reader.c: see reader.h. stream.c brings the events; this file makes items of them.
+/* reader.c: reads the cluster's binlog from a node, as transactions with statements and rows.
+ *
+ * stream.c brings the events; this file makes items of them.
  *
  * Happy path: protocol/binlog/txn.h says where a transaction begins and ends. One event gives up to
  * three things, in this order: the beginning, its content, and the end. The content of a compressed

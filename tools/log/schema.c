@@ -1,4 +1,4 @@
-/* schema.c: see schema.h.
+/* schema.c: reads a table's current columns, and compares them with a TABLE_MAP event.
  *
  * For each column of information_schema, expect_column makes the column that a TABLE_MAP event with
  * all metadata would have. Metadata that the real event has is compared with that column; metadata

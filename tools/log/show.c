@@ -1,4 +1,4 @@
-/* show.c: see show.h.
+/* show.c: `holdfast log show`: prints the rows and the statements of transactions.
  *
  * Happy path: each row and each statement is printed when the reader returns it. The heading of a
  * transaction, and the statement that made some rows, wait until the filters let a row through.

@@ -1,4 +1,4 @@
-/* shown.c: see shown.h. */
+/* shown.c: converts a column value to the form that users read and type. */
 #include "tools/log/shown.h"
 
 #include "protocol/wire/packet.h"

@@ -1,4 +1,4 @@
-/* stream.c: see stream.h.
+/* stream.c: reads the raw events of the cluster's binlog from a node.
  *
  * Happy path: SHOW BINLOG START finds the place. Then comes a dump by position, marked as a search
  * (node/serve/dump_start.c). The place is kept by adding up the sizes of the events. Where that is

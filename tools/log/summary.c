@@ -1,5 +1,7 @@
-/* summary.c: see summary.h. names.c reads these lines again: it needs the name of the transaction
- * after the time, or as the first field of the object. */
+/* summary.c: summarizes one transaction as a line of `holdfast log find`.
+ *
+ * names.c reads these lines again: it needs the name of the transaction after the time, or as the
+ * first field of the object. */
 #include "tools/log/summary.h"
 
 #include "protocol/base/mem.h"

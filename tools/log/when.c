@@ -1,4 +1,4 @@
-/* when.c: see when.h. */
+/* when.c: parses the times given to --since, --until and --before. */
 #include "tools/log/when.h"
 
 #include "protocol/base/units.h"

@@ -1,4 +1,4 @@
-/* free_ports.c: see free_ports.h. */
+/* free_ports.c: chooses ports for a new node and for holdfast-watch. */
 #include "tools/machine/free_ports.h"
 
 #include "protocol/admin/ports.h"

@@ -1,4 +1,4 @@
-/* readiness.c: see readiness.h.
+/* readiness.c: decides whether a cluster can currently do without this machine's node.
  *
  * A voter counts if it has answered just now, is not drained, has a working disk and has caught up.
  * The node may go down if the voters that count are a majority of all voters without it, and

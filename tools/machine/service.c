@@ -1,4 +1,4 @@
-/* service.c: see service.h.
+/* service.c: starts and stops the nodes and the holdfast-watch of this machine.
  *
  * A detached process holds a POSIX lock on its file `pid`. The lock survives exec, is not inherited
  * by children, and ends with the process. So the kernel tells which process is ours, and a pid that

@@ -1,4 +1,4 @@
-/* restore.c: see restore.h.
+/* restore.c: `holdfast restore`: rolls a base backup forward to a point in the cluster's log.
  *
  * Happy path:
  * - Check that the server is a spare one, and ask what its backup has (spare.c).

@@ -1,4 +1,4 @@
-/* cluster_verdict.c: see cluster_verdict.h. */
+/* cluster_verdict.c: waits for the cluster's verdict at the end of a procedure, and prints it. */
 #include "tools/run/cluster_verdict.h"
 
 #include "protocol/admin/problem_kinds.h"

@@ -1,4 +1,4 @@
-/* known_servers.c: see known_servers.h.
+/* known_servers.c: reads and writes what the cluster knows of the database servers.
  *
  * Failure mode: the node runs another version, and lacks a column or sends an unknown role. That is
  * an error, because an empty value would mean "not replaced" or "has not crashed". */

@@ -1,4 +1,4 @@
-/* node_addresses.c: see node_addresses.h.
+/* node_addresses.c: lists the nodes' addresses for replicas, and chooses a node for a replica.
  *
  * The n-th known server gets the n-th node that serves. That needs no count of connections, so two
  * procedures that run at the same time cannot both choose the emptiest node.

@@ -1,4 +1,4 @@
-/* direct_replicas.c: see direct_replicas.h.
+/* direct_replicas.c: finds the direct replicas of the source, and offers to move them.
  *
  * SHOW REPLICAS has the port of each replica, and its host only with report_host. The process list
  * has the hosts, and no port that can be used. So the two lists are joined where that is clear.

@@ -1,4 +1,4 @@
-/* output.c: see output.h. */
+/* output.c: writes the lines of `holdfast tap` to a file or a terminal, on a thread of its own. */
 #include "tools/tap/output.h"
 
 #include "protocol/base/mem.h"

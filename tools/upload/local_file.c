@@ -1,5 +1,7 @@
-/* local_file.c: see local_file.h. The scan notes the checksum at the start of each segment, so a
- * segment that is read again later can be checked by itself. */
+/* local_file.c: reads a binlog file of a running node for upload to the archive.
+ *
+ * The scan notes the checksum at the start of each segment, so a segment that is read again later
+ * can be checked by itself. */
 #include "tools/upload/local_file.h"
 
 #include "protocol/base/crc.h"

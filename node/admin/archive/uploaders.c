@@ -1,4 +1,4 @@
-/* uploaders.c: see uploaders.h.
+/* uploaders.c: chooses the member that uploads to the archive.
  *
  * Happy path: a member other than the leader is chosen, and stays chosen as long as it reports that
  * it is ready. It reports during slow transfers too.

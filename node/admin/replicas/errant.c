@@ -1,4 +1,4 @@
-/* errant.c: see errant.h.
+/* errant.c: decides whether to serve a replica that has errant transactions.
  *
  * Happy path: if this node holds everything that the replica has, the answer is SERVE_LEVEL at
  * once. Otherwise the replica goes on a list, with the GTIDs that are missing here. Every second

@@ -1,4 +1,6 @@
-/* roster.c: see roster.h. It also has the statement with which `holdfast replica watch` reports.
+/* roster.c: keeps the connections and the last observed state of each replica.
+ *
+ * This file also has the statement with which `holdfast replica watch` reports.
  *
  * Failure mode: the reports stop, because that program has ended or finds no leader. The last one
  * counts for SIGHTING_VALID_S. After that the server's state is unknown. */

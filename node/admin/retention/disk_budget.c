@@ -1,4 +1,6 @@
-/* disk_budget.c: see disk_budget.h. A disk of 100 GB goes through these stages:
+/* disk_budget.c: limits a cluster's share of a disk that other clusters also use.
+ *
+ * A disk of 100 GB goes through these stages:
  *
  *   less than 10 GB free   almost full: files beyond the budget are purged, and archived ones
  *   less than 5 GB free    urgent: holds end, and files go although the archive lacks them

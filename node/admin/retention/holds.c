@@ -1,4 +1,4 @@
-/* holds.c: see holds.h.
+/* holds.c: retains binlog files for the readers of an account, even while they are away.
  *
  * Happy path: a new hold gets one place without a reader. The first reader takes it over, and each
  * further one gets a place at the file where it begins.

@@ -1,4 +1,4 @@
-/* retention.c: see retention.h.
+/* retention.c: decides which of the oldest binlog files may be removed.
  *
  * Happy path: all members have just reported which files their replicas need. The oldest of these
  * files stays, and so do all files after it. A node that has just been started does not know yet

@@ -1,5 +1,4 @@
-/*
- * test_auth: our client and our server log in to each other with every plugin and TLS mode. Both
+/* test_auth: our client and our server log in to each other with every plugin and TLS mode. Both
  * also process packets that were recorded from real servers and clients. A truncated or changed
  * packet may end the login, but does no other harm. */
 #include "protocol/wire/auth_client.h"

@@ -1,5 +1,4 @@
-/*
- * test_auth_hash: a scramble matches the verifier of the same password; so do scrambles that
+/* test_auth_hash: a scramble matches the verifier of the same password; so do scrambles that
  * real clients sent. It does not match after one changed bit, with another length or for another
  * plugin. An account without a password accepts only an empty response. */
 #include "protocol/wire/auth_hash.h"

@@ -1,5 +1,4 @@
-/*
- * test_auth_more: logins that need more than a simple scramble. These are MariaDB's ed25519,
+/* test_auth_more: logins that need more than a simple scramble. These are MariaDB's ed25519,
  * sha256_password, and accounts of which our server knows only the stored form, so that it must
  * ask for the password itself. The results are compared with values of real servers. Where our
  * client is tested, the test plays the server. */

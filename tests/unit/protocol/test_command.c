@@ -1,5 +1,4 @@
-/*
- * test_command: commands that real clients sent are decoded, and encoded to the same bytes
+/* test_command: commands that real clients sent are decoded, and encoded to the same bytes
  * again. The packets of a dump are read and written with and without semi-sync. No parser reads
  * past the end of a truncated or changed packet. */
 #include "protocol/wire/command.h"

@@ -1,5 +1,4 @@
-/*
- * test_compress: data that is packed into frames is the same after unpacking, with zlib and with
+/* test_compress: data that is packed into frames is the same after unpacking, with zlib and with
  * zstd, in one piece or many, and also through a wire. A frame that is truncated, changed or has
  * a false length ends the connection and does no other harm. It never takes more memory than one
  * frame may have. */

@@ -1,5 +1,4 @@
-/*
- * test_result: result sets that we write can be read back, with and without CAP_DEPRECATE_EOF.
+/* test_result: result sets that we write can be read back, with and without CAP_DEPRECATE_EOF.
  * Responses of real servers can be read. Error packets have the same bytes as MySQL's and are
  * cut at the same length. Truncated, changed and endless responses do no harm. */
 #include "protocol/wire/result.h"

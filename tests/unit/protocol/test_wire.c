@@ -1,5 +1,4 @@
-/*
- * test_wire: packets come out of a wire as they were put into another one. They may arrive in
+/* test_wire: packets come out of a wire as they were put into another one. They may arrive in
  * one piece or byte by byte, unencrypted or over TLS, and are split if they have 16 MiB or more.
  * A packet that is too large or has a wrong number ends the connection. */
 #include "protocol/base/mem.h"

@@ -1,4 +1,4 @@
-/* sim_life.c: see sim_life.h. */
+/* sim_life.c: runs one function as the whole life of a process on a simulated host. */
 #include "tests/unit/raft/sim_life.h"
 
 enum { LIFE_S = 60 };

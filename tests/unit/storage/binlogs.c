@@ -1,4 +1,4 @@
-/* binlogs.c: see binlogs.h. */
+/* binlogs.c: loads sample binlog files, and splits them into events and transactions. */
 #include "tests/unit/storage/binlogs.h"
 
 #include "protocol/base/mem.h"

@@ -1,6 +1,7 @@
-/* env_test.c: see env_test.h. There are no streams and no listeners: their entries in the table
- * are NULL, so a call stops the test at once. A timer that was started may fire at any time,
- * whatever its duration. */
+/* env_test.c: a minimal implementation of struct env for the storage tests.
+ *
+ * There are no streams and no listeners: their entries in the table are NULL, so a call stops the
+ * test at once. A timer that was started may fire at any time, whatever its duration. */
 #include "tests/unit/storage/env_test.h"
 
 #include "protocol/base/buf.h"

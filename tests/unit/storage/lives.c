@@ -1,5 +1,6 @@
-/* lives.c: see lives.h. This file runs stories on real files and lets calls fail. Each life is a
- * child process, because a fatal error ends the process. */
+/* lives.c: tests that a store on real files survives a failure at any call.
+ *
+ * Each life is a child process, because a fatal error ends the process. */
 #include "tests/unit/storage/lives.h"
 
 #include "protocol/base/mem.h"

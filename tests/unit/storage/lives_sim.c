@@ -1,4 +1,4 @@
-/* lives_sim.c: see lives.h. This file runs stories on the simulator's disk.
+/* lives_sim.c: tests that a store on the simulated disk survives crashes.
  *
  * There is a short pause after each step, so that a crash can interrupt the storage thread
  * anywhere in its work. A process that was killed continues as a ghost until the simulator ends

@@ -1,4 +1,4 @@
-/* cli_program.c: see cli_program.h. */
+/* cli_program.c: runs the holdfast program, and checks its output and exit status. */
 #include "tests/unit/tools/cli_program.h"
 
 #include "protocol/base/mem.h"

@@ -1,5 +1,7 @@
-/* fake_node.c: see fake_node.h. The child serves one connection after the other, with blocking
- * calls, until fake_node_stop kills it. */
+/* fake_node.c: a made-up MySQL server for tests of clients.
+ *
+ * The child serves one connection after the other, with blocking calls, until fake_node_stop kills
+ * it. */
 #include "tests/unit/tools/fake_node.h"
 
 #include "protocol/wire/auth_server.h"

@@ -1,4 +1,4 @@
-/* made_archive.c: see made_archive.h. */
+/* made_archive.c: writes made-up files into an archive, without a cluster. */
 #include "tests/unit/tools/made_archive.h"
 
 #include "protocol/base/crc.h"

@@ -1,4 +1,4 @@
-/* control_script.c: see control_script.h.
+/* control_script.c: sends a script of SQL statements to a node, and compares the answers.
  *
  * A node that is stopped must still answer every statement. So the cluster is closed only after the
  * last answer. */
