@@ -168,10 +168,10 @@ def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_othe
     cluster.add_user("repl")
     older.replicate_from(cluster.any())
     wait_until(lambda: "purged" in older.replica_status()["Last_IO_Error"])
-    ops("rejoin", complete.address)
+    cluster.holdfast("replica", "rejoin", complete.address, "--db-user", "ops", "--yes")
     ops("prepare", complete.address)
     for row, new, old in ((2, complete, source), (3, source, complete)):
-        ops("switchover", new.address)
+        cluster.holdfast("switchover", new.address, "--db-user", "ops", "--yes")
         new.sql(f"INSERT INTO bank.accounts VALUES ({row}, 0)")
         wait_for(old.content, new.content())
 

@@ -99,7 +99,7 @@ class Site(SqlEndpoint):
             f"[client]\nhost = {','.join(NODES)}\nuser = gate_{replica.port}\npassword = {PASSWORD}\n"))
         replica.replicate_from(self, user="ops", tls=False)
         replica.catch_up(self)
-        self.ops("rejoin", replica.address)
+        self.holdfast("replica", "rejoin", replica.address, "--db-user", "ops")
         replica.restart()
         wait_until(replica.replicates)
         return replica
@@ -125,7 +125,7 @@ class Site(SqlEndpoint):
         wait_for(lambda: self.value("SELECT COUNT(*) > 0 FROM hf_load.commits", user="app", password=PASSWORD), 1)
 
     def make_source(self):
-        wait_until(lambda: self.ops("switchover", DB1, "--wait", "30"))
+        wait_until(lambda: self.holdfast("switchover", DB1, "--db-user", "ops", "--wait", "30"))
         wait_for(lambda: self.variable("failover"), "ready")
         wait_for(lambda: self.variable("source_rewindable"), "yes")
 

@@ -27,7 +27,7 @@ class Site:
         replica = self.world.server("db2", options=[f"--server-id={server_id}"], config="read_only = ON")
         replica.replicate_from(self.source, user="ops", tls=False)
         replica.catch_up(self.source)
-        self.ops("rejoin", replica.address)
+        self.cluster.holdfast("replica", "rejoin", replica.address, "--db-user", "ops")
         return replica
 
     def token(self, *words):

@@ -67,7 +67,7 @@ def made_up_server(world, mark="mysql.ibd"):
 
 
 def server_command(world, verb, config, *words, **options):
-    return world.run(built("holdfast"), "-S", world.dir / "none", "server", verb, "--server-config", config, *words,
+    return world.run(built("holdfast"), "-S", world.dir / "none", "gate", verb, "--server-config", config, *words,
                      **options)
 
 
@@ -80,14 +80,14 @@ def test_the_gate_copies_no_file_of_root_for_the_servers_user(world, victim, mar
     else:
         config.write_text(config.read_text() + "init_file = own.sql\n")
         as_nobody(world, data, f"ln -s {victim} own.sql")
-    server_command(world, "gate", config, *command)  # the server still starts
+    server_command(world, "run", config, *command)  # the server still starts
     assert CANARY not in as_nobody(world, data, "cat holdfast-gate.sql").out
 
 
 def test_the_name_of_the_data_directory_adds_no_option_to_the_server_that_root_starts(world, victim):
     data, config = made_up_server(world)
     as_nobody(world, data.parent, 'name="x\nchroot=chosen\nloose-y="; mv data "$name"; ln -s "$name" data')
-    result = server_command(world, "gate", config, "--", "echo", check=False)
+    result = server_command(world, "run", config, "--", "echo", check=False)
     assert "--chroot" not in result.out and result.status == 1
 
 
@@ -97,7 +97,7 @@ def test_the_gate_does_not_stay_root_in_a_directory_that_the_servers_group_can_w
     os.chown(data.parent, 0, 0)
     os.chown(data, 0, NOBODY)
     data.chmod(0o2770)
-    server_command(world, "gate", config, "--", "true", "--user=nobody")
+    server_command(world, "run", config, "--", "true", "--user=nobody")
     assert (data / "holdfast-gate.sql").stat().st_uid == NOBODY
 
 
@@ -113,7 +113,7 @@ def test_the_servers_user_cannot_pass_off_a_directory_of_root_as_the_data_direct
     else:
         os.chown(config, NOBODY, NOBODY)
         as_nobody(world, data, f"printf 'user = root\ndatadir = {victim.parent}\n' >>{config}")
-    result = server_command(world, "open", config, check=False)
+    result = server_command(world, "override", config, check=False)
     assert not list(world.dir.rglob("holdfast-gate.open")) and result.status == 1
 
 
@@ -134,7 +134,7 @@ def test_a_server_starts_although_a_third_user_owns_the_paths_to_its_files(world
     (world.dir / "link").symlink_to(world.dir)
     for path in (data.parent, world.dir / "link"):
         os.lchown(path, 1234, 1234)
-    server_command(world, "gate", world.dir / "link/my.cnf", "--", "true", f"--user={user}",
+    server_command(world, "run", world.dir / "link/my.cnf", "--", "true", f"--user={user}",
                    f"--datadir={world.dir}/link/db/data")
     assert (data / "holdfast-gate.sql").owner() == user
 

@@ -405,7 +405,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
     outputs.expect_end("change_unfinished")
 
     if cluster.variable("source") != candidate.address:
-        ops(cluster, "switch", candidate.address)
+        cluster.holdfast("switchover", candidate.address, "--db-user", "ops", "--yes")
     outputs.expect("failover_hook_failed", seconds=120)
     # The other nodes take a problem as announced when they have listed it for four seconds.
     holds_for(lambda: outputs.listed("failover_hook_failed"), 10)
@@ -443,7 +443,7 @@ def test_an_old_source_that_takes_writes(world, outputs):
     ops(cluster, "prepare", candidate.address)
     source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    ops(cluster, "promote", candidate.address, "--accept-data-loss=test")
+    cluster.holdfast("failover", candidate.address, "--db-user", "ops", "--yes", "--accept-data-loss=test")
     source.start("--read-only=OFF")
     assert outputs.expect("second_source", source.address, "holdfast check")["severity"] == "critical"
     source.sql("SET GLOBAL read_only = ON")
