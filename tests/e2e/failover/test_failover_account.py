@@ -131,7 +131,7 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     assert accounts(topology.source) == [f"{name}@127.0.0.1"]
     topology.third.sql("START REPLICA SQL_THREAD")
     topology.cables[topology.third].cut()
-    topology.refused("Every candidate has to get the new account", "account", "--renew", "--timeout", "2")
+    topology.refused("Every candidate has to get the new failover account", "account", "--renew", "--timeout", "2")
     topology.cables[topology.third].mend()
 
     # Both accounts exist, and the cluster has the new one.

@@ -51,6 +51,7 @@ def test_the_statements_of_the_check_correct_a_server_with_its_own_defaults(worl
         run_as_printed(source, statements[0])
     assert complaints(node) == {}
     assert "\nAll settings are as they should be" in node.holdfast("check", "--source").out
+    assert "Settings of the source" in node.holdfast("check").out
 
     pair.start_following()
     pair.wait_followed()

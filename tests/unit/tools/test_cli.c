@@ -504,6 +504,16 @@ static void history_shows_accepted_losses(void)
     fake_node_stop(&node);
 }
 
+static void server_list_shows_state_and_data(void)
+{
+    START(node, {"SHOW SERVERS", "Address\tGate\tVersion\tState\tData\ndb1\tyes\t7\ts\td"});
+    struct ran r = cli_run("", "-S", node.socket, "server", "list", NULL);
+    EXPECT(r, 0, "ADDRESS  STATE  DATA  GATE\ndb1      s      d     yes\n", "");
+    r = cli_run("", "-S", node.socket, "--format=json", "server", "list", NULL);
+    EXPECT(r, 0, "\"data\": \"d\"", "");
+    fake_node_stop(&node);
+}
+
 static void aliases_pass_their_arguments_on(void)
 {
     START(node, {"SHOW STATUS", "Variable_name\tValue\nHoldfast_gtid_executed\t0-1-5"},
@@ -649,5 +659,5 @@ UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table)
           UNIT_TEST(passwords_are_wanted), UNIT_TEST(lists_show_what_comes),
           UNIT_TEST(logs_are_verified_file_by_file), UNIT_TEST(events_are_asked_for_as_told),
           UNIT_TEST(source_check_says_what_to_do), UNIT_TEST(history_shows_accepted_losses),
-          UNIT_TEST(aliases_pass_their_arguments_on), UNIT_TEST(alarms_are_listed_and_acknowledged),
-          UNIT_TEST(sql_is_sent_as_it_is))
+          UNIT_TEST(server_list_shows_state_and_data), UNIT_TEST(aliases_pass_their_arguments_on),
+          UNIT_TEST(alarms_are_listed_and_acknowledged), UNIT_TEST(sql_is_sent_as_it_is))
