@@ -13,7 +13,7 @@
  * times follow the measured round trips and disks. */
 #include "raft/cluster_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

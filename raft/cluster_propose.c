@@ -6,7 +6,7 @@
  * ones were never proposed (E_NOTLEADER). */
 #include "raft/cluster_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"

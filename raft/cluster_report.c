@@ -25,7 +25,7 @@
  * malformed report is ignored. */
 #include "raft/cluster_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/fields.h"

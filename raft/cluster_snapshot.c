@@ -18,7 +18,7 @@
  * entry. */
 #include "raft/cluster_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 #include "raft/core/snapshot.h"
 
 #include "protocol/base/mem.h"

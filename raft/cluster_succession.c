@@ -20,7 +20,7 @@
  * Failure: the other voter does not take over. This node then leads on, and tries again. */
 #include "raft/cluster_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"

@@ -16,7 +16,7 @@
 #include "raft/cluster_impl.h"
 
 #include "raft/core/configuration.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/mem.h"
 

@@ -11,7 +11,7 @@
  * that cannot be sent is dropped, because raft repeats it. */
 #include "raft/cluster_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

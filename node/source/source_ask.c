@@ -11,7 +11,7 @@
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -23,7 +23,7 @@
 #include "raft/state/settings.h"
 
 #include "protocol/binlog/gtid.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include <string.h>
 #include <strings.h>

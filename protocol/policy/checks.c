@@ -5,12 +5,13 @@
 
 const struct check_row CHECK_ROWS[CHECK_COUNT] = {
 #define CHECK_ROW(name, asked, servers, dangers, effect, why, remedy) \
-    {#name, ASKED_##asked, servers, dangers, CHECK_##effect, why, remedy},
+    {CHECK_##name, #name, ASKED_##asked, servers, dangers, CHECK_##effect, why, remedy},
     CHECKS(CHECK_ROW)
 #undef CHECK_ROW
 };
 
-const char *const CHECK_EFFECT_NAMES[CHECK_BLOCKS + 1] = {"advises", "warns", "delays", "blocks"};
+const char *const CHECK_EFFECT_NAMES[CHECK_BLOCKS + 1] = {"waived", "advises", "warns", "delays",
+                                                          "blocks"};
 
 const struct check_row *check_find(const char *name)
 {

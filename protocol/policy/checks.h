@@ -1,28 +1,31 @@
-/* checks.h: the conditions that a database server has to meet, as one table. The verdict, the
- * automatic failover and all procedures decide by it, so they cannot disagree.
+/* checks.h: the checks that a database server has to pass, as one table. policy.h says which of
+ * them apply to a cluster, and decisions.h what follows from a failed one.
  *
- * The column `asked` says how a condition is checked:
- * - SETTING: with the statement in protocol/policy/setting_checks.c. That needs only the cluster's
- * own account, so the leader checks the source all the time.
+ * The column `asked` says how a check is made:
+ * - SETTING: with a query in setting_checks.c. That needs only the cluster's replication account,
+ * so the leader checks the source continuously.
  * - ADMIN: by the function ask_NAME in tools/inspect/inspect.c, with an administrator's account.
- * The cluster stores what was found (raft/state/servers.h), so it is known when the server is dead.
+ * The cluster stores the result (raft/state/servers.h), so it is known when the server is dead.
  *
- * CONTRIBUTING.md says how to add a condition. */
+ * CONTRIBUTING.md says how to add a check. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_CHECKS_H
 #define HOLDFAST_PROTOCOL_POLICY_CHECKS_H
 
 #include <stdbool.h>
 
-/* The dangers if a condition is not met; a row may have several. */
+/* The dangers if a check fails; a row may have several. */
 enum danger {
     DANGER_COMMITS = 1,     /* a commit that has returned may be lost */
     DANGER_TWO_SOURCES = 2, /* an old source may commit beside the new one */
     DANGER_FAILOVER = 4,    /* the server may be unable to become the source, or to hand over */
     DANGER_REWIND = 8,      /* after a crash the source may need a rebuild */
-    DANGER_UNDO = 16        /* a wrong statement may be hard to find, or impossible to take back */
+    DANGER_UNDO = 16,       /* a wrong statement may be hard to find, or impossible to take back */
+    DANGER_ROWS = 32        /* rows may be missing although the GTIDs are complete */
 };
 
+/* The table has the effect outside of managed mode; see policy_effect. */
 enum check_effect {
+    CHECK_IGNORED,
     CHECK_ADVISES, /* only `check` tells of it; it is no problem */
     CHECK_WARNS,
     /* A failover is still tried, but with such a candidate last, and status does not say "ready".
@@ -33,7 +36,7 @@ enum check_effect {
     CHECK_BLOCKS
 };
 
-/* The servers that have to meet a condition. */
+/* The servers that have to pass a check. */
 enum {
     OF_SOURCE = 1,
     OF_CANDIDATE = 2,
@@ -60,43 +63,48 @@ enum {
     C(innodb_flush_log_at_trx_commit, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may lack rows that it had committed, although its GTIDs are complete", "") \
     C(binlog_error_action, SETTING, OF_BOTH, DANGER_ALL_THREE, BLOCKS, "otherwise the source continues without a binlog if it cannot write it", "") \
     C(gtid_mode, SETTING, OF_SOURCE, DANGER_FAILOVER, WARNS, "without GTIDs nobody can tell after a failover which server lacks which transactions", "") \
-    C(binlog_format, SETTING, OF_BOTH, DANGER_REWIND | DANGER_UNDO, WARNS, "a statement may have another effect on a replica, and can neither be rewound nor undone (open connections keep the old format)", "") \
+    C(binlog_format, SETTING, OF_BOTH, DANGER_REWIND | DANGER_UNDO, WARNS, "a statement may have another effect on a replica, and can neither be rewound nor undone (open connections keep the old format)", "Set binlog_format = ROW there, also in its configuration, and let the clients reconnect") \
     C(binlog_row_image, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise the binlog lacks old values, and holdfast undo refuses most changes (open connections keep the old value)", "") \
     C(binlog_row_value_options, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "with PARTIAL_JSON, holdfast undo refuses updates of JSON columns", "") \
     C(binlog_row_metadata, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise holdfast log show has to ask the source for the names of columns, and has none for rows from before an ALTER TABLE; FULL makes the binlog larger", "") \
     C(statements_logged, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise holdfast log find can neither show nor search the statement that has changed rows; ON makes the binlog larger", "") \
-    C(persisted_globals_load, SETTING, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "otherwise the server starts writable and without semi-sync, unless it has the gate", "") \
+    C(persisted_globals_load, SETTING, OF_BOTH, DANGER_COMMITS, WARNS, "otherwise the server starts writable and without semi-sync, unless it has the gate", "") \
     C(retention, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "binlog files that the source purges before the cluster has copied them are lost to the cluster", "") \
     C(grants, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the cluster's account needs them to read the binlog, to check the source, and to switch semi-sync on after a restart of MariaDB", "") \
     C(password_expiry, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "once the password of the cluster's account has expired, the next leader cannot log in, and commits hang", "") \
-    C(filters, SETTING, OF_BOTH, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "filtered changes are not in the binlog, and so not in the cluster", "") \
+    C(filters, SETTING, OF_BOTH, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "filtered changes are not in the binlog, and so not in the cluster", "Remove binlog-do-db and binlog-ignore-db from its configuration, and restart it") \
     C(reachable, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the server must answer at its address, and let the account in", "Start the server, or correct the account. If it is gone for good, remove it with holdfast replica remove HOST") \
-    C(rejoined, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "an old source may differ from the new one", "Run holdfast replica rejoin HOST; a server with the gate needs no person for that") \
+    C(rejoined, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its data is incomplete, or has not been compared with the source's", "Finish holdfast replica add HOST, or run holdfast replica rejoin HOST") \
     C(server_uuid, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "two servers would give the same GTID to different transactions, and replicas would skip one of them", "Stop the server, delete auto.cnf in its data directory, and start it") \
     C(waiting_commits, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "their clients would hear OK for transactions that no other server has", "End the server with SIGKILL, and run holdfast gate rewind on its machine") \
     C(replication, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "a candidate must apply everything, at once, over one channel", "Correct its replication; after a filter, also compare it with holdfast replica rejoin HOST. Or remove it with holdfast replica remove HOST") \
     C(skips, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "it may skip or alter a change without an error, and still has its GTID", "Remove that setting, also from its configuration. It may differ already, so compare it with holdfast replica rejoin HOST") \
-    C(filtered, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "it has every GTID, but may lack rows, also after the cause is gone", "Remove its own filters and settings that skip changes. Then compare it with holdfast replica rejoin HOST, or rebuild it with holdfast replica add --replace HOST") \
+    C(filtered, ADMIN, OF_CANDIDATE, DANGER_ROWS | DANGER_FAILOVER, BLOCKS, "it has every GTID, but may lack rows, also after the cause is gone", "Remove its own filters and settings that skip changes. Then compare it with holdfast replica rejoin HOST, or rebuild it with holdfast replica add --replace HOST") \
     C(replicates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Start its replication, or run holdfast replica rejoin HOST") \
     C(lag, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "See in SHOW PROCESSLIST there what holds up its replication") \
     C(errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its tables may differ from the source's", "List the transactions with holdfast check HOST") \
     C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, nobody can tell that they change no data", "Run holdfast replica fill HOST; with failover=auto the cluster does that") \
     C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash a MySQL replica may lack rows although its GTIDs are complete", "Set innodb_flush_log_at_trx_commit = 1 there, also in its configuration") \
-    C(restart, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast replica rejoin HOST") \
-    C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it must be able to serve what it has replicated", "Move its own replicas away, if it has any. Then put log_bin and log_slave_updates into its configuration, and restart it") \
+    C(restart, ADMIN, OF_CANDIDATE, DANGER_ROWS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast replica rejoin HOST") \
+    C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "as the source it must be able to serve what it has replicated", "Move its own replicas away, if it has any. Then put log_bin and log_slave_updates into its configuration, and restart it") \
     C(gtid_domain, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "MariaDB's parallel replicas keep no order between domains, so the old source's commits could overwrite the new one's", "Give it the source's gtid_domain_id, also in its configuration (open connections keep the old value)") \
-    C(gtid_order, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "a replica that lags may seem to have every transaction", "Commit any transaction on the source, so that its GTIDs are higher again. For a deleted domain, first set gtid_domain_id and a higher gtid_seq_no in that session") \
+    C(gtid_order, ADMIN, OF_CANDIDATE, DANGER_ROWS | DANGER_FAILOVER, BLOCKS, "a replica that lags may seem to have every transaction", "Commit any transaction on the source, so that its GTIDs are higher again. For a deleted domain, first set gtid_domain_id and a higher gtid_seq_no in that session") \
     C(imported, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the source has loaded data that replication does not bring", "Load the same dump there, or rebuild it with holdfast replica add HOST --replace. If it has that data, add the GTIDs to its gtid_purged") \
-    C(plugin, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its commits could not wait for ACKs", "Run holdfast source prepare HOST") \
+    C(plugin, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its commits could not wait for ACKs", "Run holdfast replica set HOST --candidate") \
     C(one_ack, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster sends one ACK, so commits would wait forever", "Set the number of ACKs to 1 there") \
     C(semi_sync_clients, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "they would send ACKs in place of the cluster", "Switch semi-sync off on its replicas, or move them below a node with holdfast replica move") \
     C(semi_sync_replica, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, BLOCKS, "it could acknowledge the commits of a source that was replaced", "Move it below a node: holdfast replica move HOST") \
-    C(released, ADMIN, OF_BOTH, DANGER_TWO_SOURCES | DANGER_REWIND, BLOCKS, "the source may have commits that the cluster lacks, and may go on committing", "Protect the source again with holdfast source protect HOST") \
-    C(starts_read_only, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "as an old source it would take writes after a restart", "Install the gate with holdfast gate install, or run holdfast source manage --manual HOST") \
-    C(administrators, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, BLOCKS, "read_only does not stop them, so they can write on an old source", "Revoke READ_ONLY ADMIN (older servers: SUPER) from applications. List all people's accounts, also those that are listed already, with holdfast setting set administrators=NAME,...") \
-    C(definers, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, BLOCKS, "any client that may call them can write on an old source", "Give them a DEFINER without READ_ONLY ADMIN (older servers: SUPER), or SQL SECURITY INVOKER if their callers have the privileges") \
+    C(released, ADMIN, OF_BOTH, DANGER_TWO_SOURCES | DANGER_REWIND, BLOCKS, "the source may have commits that the cluster lacks, and may continue to commit", "Protect the source again with holdfast source protect HOST") \
+    C(gate, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, IGNORED, "an old source without the gate may accept writes after a restart, and cannot be rewound", "Run holdfast source manage, which prints the command that installs the gate") \
+    C(gtid_strict_mode, ADMIN, OF_BOTH, DANGER_FAILOVER, IGNORED, "otherwise MariaDB accepts GTIDs out of order, and a position no longer identifies a history", "Run SET GLOBAL gtid_strict_mode = ON there; the gate sets it again at each start") \
+    C(one_domain, ADMIN, OF_SOURCE, DANGER_FAILOVER, IGNORED, "replicas keep no order between GTID domains", "Stop writing to the other domains, and then waive this check") \
+    C(binlog_checksum, ADMIN, OF_BOTH, DANGER_REWIND, IGNORED, "without checksums, a binlog that a crash has damaged cannot be told from an intact one", "Set binlog_checksum = CRC32 there, also in its configuration") \
+    C(upstream, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, IGNORED, "only a node serves exactly the acknowledged transactions, and still does so when the source is lost", "Run holdfast replica move HOST") \
+    C(large_non_innodb, ADMIN, OF_SOURCE, 0, ADVISES, "comparing such a table blocks writes to it, so after a crash a server rejoins only when an operator runs holdfast replica rejoin --yes", "Convert the table to InnoDB if the rejoin has to be automatic") \
+    C(administrators, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, IGNORED, "read_only does not stop them, so they can write on an old source", "Revoke READ_ONLY ADMIN (older servers: SUPER) from applications. List all operators' accounts, also those that are listed already, with holdfast setting set administrators=NAME,...") \
+    C(definers, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, WARNS, "any client that may call them can write on an old source", "Give them a DEFINER without READ_ONLY ADMIN (older servers: SUPER), or SQL SECURITY INVOKER if their callers have the privileges") \
     C(second_source, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "whatever clients commit there is missing on the source", "Run SET GLOBAL read_only = ON there at once. Then list its own transactions with holdfast check HOST") \
-    C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Keep clients away from it, and see holdfast check HOST") \
+    C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there beside the source", "Run SET GLOBAL read_only = ON there. Then look for errant transactions with holdfast check HOST") \
     C(privileges, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "a statement that is denied during a source change could leave clients without a source", "Grant what is missing") \
     C(failover_account, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "a node may be unable to log in there, to change the source, or to compare a server", "Run holdfast source account; if you have made the account yourself, grant what is missing") \
     C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Let it replicate the cluster's account, or create that account there") \
@@ -107,13 +115,13 @@ enum {
     C(prepared_xa, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, DELAYS, "XA COMMIT succeeds on an old source although it is read-only", "Let the transaction manager commit them or roll them back; XA RECOVER lists them") \
     C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover takes it last", "Upgrade the other servers, or remove it with holdfast replica remove HOST") \
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \
-    C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "after a restart it takes no writes until a person allows them", "Run SET PERSIST super_read_only = OFF, read_only = OFF there. Or let the cluster open it after each start: holdfast source manage --manual") \
+    C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "after a restart it takes no writes until an operator allows them", "Run SET PERSIST super_read_only = OFF, read_only = OFF there") \
     C(missing_events, ADMIN, OF_REPLICAS, DANGER_FAILOVER, WARNS, "as the source it would not run them, and as a replica it stops when a new source enables them", "Unless it only lags, run DROP EVENT IF EXISTS and CREATE EVENT for each on the source; all replicas then get them") \
     C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, and nobody has decided that", "Run ALTER EVENT ... ENABLE or DISABLE on the source")
 
 /* clang-format on */
 
-/* The finding of the condition `released`. Both a node and a procedure store it. */
+/* The finding of the check `released`. Both a node and a procedure store it. */
 #define RELEASED_FINDING "holdfast source release has run without a majority"
 
 enum check_id {
@@ -123,7 +131,12 @@ enum check_id {
         CHECK_COUNT
 };
 
+struct check_set {
+    bool has[CHECK_COUNT];
+};
+
 struct check_row {
+    enum check_id id;
     const char *name;
     enum { ASKED_SETTING, ASKED_ADMIN } asked;
     unsigned servers; /* OF_SOURCE, ... */
@@ -136,7 +149,7 @@ extern const struct check_row CHECK_ROWS[CHECK_COUNT];
 extern const char *const CHECK_EFFECT_NAMES[CHECK_BLOCKS + 1];
 
 const struct check_row *check_find(const char *name); /* NULL: the name is unknown */
-/* Does the condition endanger one of `dangers`, with this effect or a stronger one? */
+/* Does the check endanger one of `dangers`, with this effect or a stronger one? */
 bool check_has(const struct check_row *c, unsigned dangers, enum check_effect least);
 
 #endif

@@ -579,6 +579,10 @@ void setting_checks_answer(struct setting_checks *c, int status, const struct re
         snprintf(out->value, sizeof out->value, "%s", value ? value : "NULL");
         (row->judge ? row->judge : judge_variable)(c, row, r, out);
     }
+    if (out->state > GRADE_OK && c->waived.has[row->id]) {
+        out->state = GRADE_ADVICE;
+        out->is_waived = true;
+    }
     if (out->statement[0] && !out->where[0]) {
         out->where = ON_SOURCE;
     }

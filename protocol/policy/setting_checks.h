@@ -26,6 +26,7 @@ struct check_result {
     enum check_id id;
     const char *name;
     enum check_grade state;
+    bool is_waived; /* the check has failed, but its grade is only GRADE_ADVICE */
     char value[160];
     const char *wanted;
     /* SQL that corrects the value; "": none is needed, or none can correct it */
@@ -66,6 +67,7 @@ struct setting_checks {
      * clients in its count do not yet prove that another replica sends ACKs. */
     bool settling;
     unsigned only; /* check the conditions of these servers: OF_SOURCE unless the caller sets it */
+    struct check_set waived;
     bool has_gate; /* the server starts through the gate */
 
     struct check_result results[SETTING_CHECKS_MAX];

@@ -1,7 +1,7 @@
 /* floor.c: decides whom a node may help to elect after its log has lost entries. */
 #include "raft/core/floor.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 bool log_position_before(struct log_position a, struct log_position b)
 {

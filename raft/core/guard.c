@@ -1,11 +1,11 @@
 /* guard.c: changes or holds back Raft messages that libraft would handle unsafely.
  *
  * Each rule is a separate function, apart from sending and receiving, so that it can be tested and
- * switched off alone (raft/mutation.h). */
+ * switched off alone (protocol/base/mutation.h). */
 #include "raft/core/guard.h"
 
 #include "raft/core/message.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 

@@ -12,7 +12,7 @@
 
 #include "raft/core/configuration.h"
 #include "raft/core/message.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

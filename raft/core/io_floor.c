@@ -9,7 +9,7 @@
  * waits for a missing voter, or for an operator to accept the loss. */
 #include "raft/core/io_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include <inttypes.h>
 #include <string.h>

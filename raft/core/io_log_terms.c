@@ -9,7 +9,7 @@
 #include "raft/core/io_impl.h"
 
 #include "raft/core/configuration.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

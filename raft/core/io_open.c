@@ -10,7 +10,7 @@
  * snapshot, the node does not start. */
 #include "raft/core/io_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include <inttypes.h>
 

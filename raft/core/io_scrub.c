@@ -6,7 +6,7 @@
  * continues in a new segment, and rio_health asks for a snapshot, which replaces the file. */
 #include "raft/core/io_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 

@@ -11,7 +11,7 @@
  * Failure: a disk error ends the process, on the wal env (io_write.c). */
 #include "raft/core/io_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include <stdio.h>
 

@@ -6,7 +6,7 @@
 #include "raft/core/message.h"
 
 #include "raft/core/configuration.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"

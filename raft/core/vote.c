@@ -6,7 +6,7 @@
  * would ignore the floor, refuses to start. */
 #include "raft/core/vote.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"

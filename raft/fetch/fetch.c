@@ -21,7 +21,7 @@
 
 #include "raft/fetch/fetch_disk.h"
 #include "raft/fetch/fetch_index.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"

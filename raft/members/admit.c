@@ -7,7 +7,7 @@
 #include "raft/cluster_impl.h"
 
 #include "raft/core/known_logs.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

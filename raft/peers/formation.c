@@ -7,7 +7,7 @@
  * it has told the others. */
 #include "raft/peers/formation.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"

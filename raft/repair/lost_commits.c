@@ -11,7 +11,7 @@
  *   majority of the logs was damaged. */
 #include "raft/cluster_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/mem.h"
 

@@ -9,7 +9,7 @@
  * log see raft/core/io_scrub.c. */
 #include "raft/cluster_impl.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"

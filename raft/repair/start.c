@@ -9,7 +9,7 @@
 #include "raft/cluster_impl.h"
 
 #include "raft/level.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/mem.h"
 #include "storage/checkpoint.h"

@@ -10,7 +10,7 @@
 #include "protocol/base/env.h"
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 #include "raft/state/servers.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #include "raft/state/state.h"
 
 #include "raft/core/message.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"

@@ -9,7 +9,7 @@
  * and offset, and ends the process. Recovery is in wal_recover.c. */
 #include "raft/wal/wal.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 #include "raft/wal/wal_format.h"
 
 #include "protocol/base/check.h"

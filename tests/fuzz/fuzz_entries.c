@@ -268,9 +268,9 @@ static void put_record_entry(struct cur *in, struct buf *b)
         fuzz_text(in, r.server.address, sizeof r.server.address);
         break;
     case RECORD_CHECK:
-        r.condition.server_id = cur_u8(in);
-        fuzz_text(in, r.condition.name, sizeof r.condition.name);
-        fuzz_text(in, r.condition.text, sizeof r.condition.text);
+        r.check.server_id = cur_u8(in);
+        fuzz_text(in, r.check.name, sizeof r.check.name);
+        fuzz_text(in, r.check.text, sizeof r.check.text);
         break;
     case RECORD_EVENTS: fuzz_text(in, r.events.list, sizeof r.events.list); break;
     case RECORD_VARIABLE: fuzz_text(in, r.variable.name, sizeof r.variable.name); break;

@@ -11,7 +11,7 @@
  *     cluster ... --members [--old]    members come and go, see cluster_members.c; the old
  *                                      machines stay alive, see cluster_old.c
  *     mutant  ... [--mutations] [--mutate NAME]
- *                                      guards can be switched off, see raft/mutation.h
+ *                                      guards can be switched off, see protocol/base/mutation.h
  *
  * Happy path of a run:
  * - The nodes form their cluster. The operator sets the source and creates an account. Clients
@@ -25,7 +25,7 @@
  * During the whole run the invariants of cluster_check.c, source_sim.h and replica_sim.h must hold.
  * Failure mode: if one of them does not hold, the program prints the last lines of the log and the
  * seed, and exits with status 1. */
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 #include "tests/sim/cluster_world.h"
 #include "tests/sim/node_sim.h"
 
@@ -351,7 +351,7 @@ static void cluster_add_mutation(const char *name)
 {
     mutations |= mutation_named(name);
     if (!mutations) {
-        fprintf(stderr, "cluster: there is no mutation %s (raft/mutation.h)\n", name);
+        fprintf(stderr, "cluster: there is no mutation %s (protocol/base/mutation.h)\n", name);
         exit(2);
     }
 }

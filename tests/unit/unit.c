@@ -9,7 +9,7 @@
  * - No test matches, or CUnit cannot start: the exit status is 2. */
 #include "tests/unit/unit.h"
 
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -218,7 +218,7 @@ __attribute__((constructor)) static void unit_mutate(void)
 {
     const char *name = getenv("MUTATE");
     if (name != NULL && (mutations = mutation_named(name)) == 0) {
-        fprintf(stderr, "unknown mutation %s (raft/mutation.h)\n", name);
+        fprintf(stderr, "unknown mutation %s (protocol/base/mutation.h)\n", name);
         exit(2);
     }
 }

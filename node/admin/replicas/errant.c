@@ -17,7 +17,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/gtid.h"
-#include "raft/mutation.h"
+#include "protocol/base/mutation.h"
 
 #include <inttypes.h>
 #include <stdio.h>

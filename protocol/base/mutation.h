@@ -3,14 +3,26 @@
  *
  * Only test programs that are built with -DHOLDFAST_MUTATIONS can do this. In all others MUTATED()
  * is false at compile time. */
-#ifndef HOLDFAST_RAFT_MUTATION_H
-#define HOLDFAST_RAFT_MUTATION_H
+#ifndef HOLDFAST_PROTOCOL_BASE_MUTATION_H
+#define HOLDFAST_PROTOCOL_BASE_MUTATION_H
 
 #include <stdint.h>
 #include <string.h>
 
 /* Columns: name, and what is left out or goes wrong. */
 #define MUTATIONS(X) \
+    X(FENCE_TIMEOUT, "a source with a semi-sync timeout counts as fenced") \
+    X(FENCE_RELEASED, "a source that does not wait for ACKs counts as fenced") \
+    X(FAILOVER_UNGATED, "a source without the gate is replaced automatically") \
+    X(PROMOTE_SUSPECT, "a server that may lack rows is promoted") \
+    X(PROMOTE_OLD_SOURCE, "an old source is promoted before it has rejoined") \
+    X(START_IN_CHANGE, "a server starts during its source change") \
+    X(START_REWIND, "an old source starts without a rewind") \
+    X(START_CRASHED, "a crashed source starts without a majority") \
+    X(START_OPEN, "a server that gets no answer starts as configured") \
+    X(REOPEN_IN_CHANGE, "a source is reopened during a source change") \
+    X(REJOIN_DEPOSED, "an old source rejoins while its commits wait") \
+    X(RESUME, "an abandoned source change is never resumed") \
     X(VOTE_NO_SYNC, "term and vote are written without being synced") \
     X(VOTE_FIRST, "messages leave before term and vote are stored") \
     X(WAL_NO_SYNC, "log writes are not synced") \

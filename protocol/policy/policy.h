@@ -1,0 +1,60 @@
+/* policy.h: what a cluster demands of its database servers: its mode, the server profile, and the
+ * checks that an operator has waived. docs/modes.md is the operator's view. */
+#ifndef HOLDFAST_PROTOCOL_POLICY_POLICY_H
+#define HOLDFAST_PROTOCOL_POLICY_POLICY_H
+
+#include "protocol/base/buf.h"
+#include "protocol/base/err.h"
+#include "protocol/policy/checks.h"
+
+/* Each mode includes the one before it. */
+enum mode {
+    MODE_COPY,      /* stores and serves the binlog */
+    MODE_PROTECTED, /* acknowledges commits; an operator or another tool replaces a lost source */
+    MODE_MANAGED,   /* switchover, automatic failover, rewind and automatic rejoin */
+    MODES
+};
+extern const char *const MODE_NAMES[MODES];
+
+/* The server profile: P(check, requirement). In managed mode, the source and the candidates take
+ * part in a source change only if they pass these checks. Commits never depend on them. */
+/* clang-format off */
+#define SERVER_PROFILE(P) \
+    P(gate, "the server starts through the gate") \
+    P(gtid_mode, "MySQL: gtid_mode = ON") \
+    P(gtid_strict_mode, "MariaDB: gtid_strict_mode = ON; Holdfast sets it") \
+    P(one_domain, "MariaDB: the binlog has one GTID domain") \
+    P(gtid_domain, "MariaDB: all servers have the same gtid_domain_id") \
+    P(binlog_format, "binlog_format = ROW") \
+    P(binlog_checksum, "binlog_checksum = CRC32") \
+    P(log_updates, "candidates log what they replicate") \
+    P(filters, "no binlog filter") \
+    P(replication, "candidates have one channel, without a filter or a delay") \
+    P(skips, "candidates skip no errors") \
+    P(upstream, "candidates replicate directly from a node; Holdfast moves them there") \
+    P(administrators, "MariaDB: no application account can bypass read_only")
+/* clang-format on */
+
+/* The parts of the profile that version 0.2 did not require. An upgrade waives them, because it
+ * must not end the automatic failover of servers that have the gate. */
+#define UPGRADE_WAIVERS "binlog_format,gtid_strict_mode,one_domain,binlog_checksum,upstream"
+
+struct policy {
+    enum mode mode;
+    struct check_set waived;
+};
+
+bool check_is_in_profile(enum check_id id);
+bool check_may_be_waived(enum check_id id);
+
+/* Adds the checks of a comma-separated list, or of "none". Returns E_INVALID if a name is unknown
+ * or cannot be waived; the other names are still added. */
+int policy_waive(struct policy *policy, const char *names, struct errmsg *em);
+void policy_put_waivers(const struct policy *policy, struct buf *names);
+
+/* The effect that a failure of this check has in this cluster. */
+enum check_effect policy_effect(const struct policy *policy, enum check_id id);
+/* Does a failure of this check put a server outside the profile? */
+bool policy_excludes(const struct policy *policy, enum check_id id);
+
+#endif

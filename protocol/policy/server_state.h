@@ -1,0 +1,97 @@
+/* server_state.h: the states of a database server, and the events that change them. server_state.c
+ * has the transition table. The replicated state machine refuses any other transition
+ * (raft/state/servers.c). */
+#ifndef HOLDFAST_PROTOCOL_POLICY_SERVER_STATE_H
+#define HOLDFAST_PROTOCOL_POLICY_SERVER_STATE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* clang-format off */
+/* S(constant, name, meaning) */
+#define SERVER_STATE_ROWS(S) \
+    S(REPLICA, "replica", "it is an ordinary replica") \
+    S(SOURCE, "source", "it is the source") \
+    S(PROMOTING, "promoting", "a source change is making it the source") \
+    S(DEMOTING, "demoting", "a source change is replacing it") \
+    S(INTERRUPTED, "interrupted", "its promotion was undone, and its replication may still be stopped") \
+    S(DEMOTED, "demoted", "a switchover has replaced it, and it does not replicate yet") \
+    S(DEPOSED, "deposed", "it was replaced as the source, and has not restarted through its gate yet") \
+    S(DETACHED, "detached", "it was replaced as the source, and has no gate that keeps clients away") \
+    S(REJOINING, "rejoining", "it was replaced as the source, and has not been compared with the new one yet") \
+    S(BLOCKED, "blocked", "its gate cannot rewind it, and does not let it start") \
+    S(REFUSED, "refused", "it was refused as a replica, or is being rebuilt")
+
+enum server_state {
+#define SERVER_STATE_ENUM(constant, name, meaning) STATE_##constant,
+    SERVER_STATE_ROWS(SERVER_STATE_ENUM)
+#undef SERVER_STATE_ENUM
+    SERVER_STATES
+};
+/* clang-format on */
+
+/* Do the server's rows match its GTIDs? This is independent of its state. */
+enum server_data {
+    DATA_TRUSTED,
+    DATA_CRASHED, /* it has crashed, and has not been checked since */
+    DATA_SUSPECT, /* unknown until all tables are compared: see tools/db/missing_rows.h */
+    SERVER_DATA_STATES
+};
+
+enum server_startup {
+    STARTUP_PLAIN,
+    STARTUP_READ_ONLY, /* version 0.2 has configured it so, and promised to reopen it */
+    STARTUP_GATE
+};
+
+struct server_status {
+    enum server_state state;
+    enum server_data data;
+    enum server_startup startup;
+    uint64_t replaced_by; /* the source change that replaced it; 0: none, or it has rejoined */
+};
+
+/* Log entries have a bit for each event, so new events go to the end. */
+enum server_event {
+    /* reported by the gate */
+    ON_GATE_INSTALLED,
+    ON_GATE_REMOVED,
+    ON_START,
+    ON_CRASH,
+    ON_START_BLOCKED,
+    /* reported by a procedure */
+    ON_CHECKED,
+    ON_SUSPECTED,
+    ON_COMPARED,
+    ON_REFUSED,
+    ON_REJOINED,
+    ON_CLEARED,
+    /* caused only by the steps of a source change */
+    ON_CHOSEN,
+    ON_REPLACING,
+    ON_UNDONE,
+    ON_SWITCHOVER,
+    ON_FAILOVER,
+    SERVER_EVENTS
+};
+
+extern const char *const SERVER_STATE_NAMES[SERVER_STATES];
+extern const char *const SERVER_STATE_MEANINGS[SERVER_STATES];
+extern const char *const SERVER_DATA_NAMES[SERVER_DATA_STATES];
+
+bool server_event_is_legal(enum server_state state, enum server_event event);
+/* Returns false, and changes nothing, if the event is not legal. `change` is the number of the
+ * source change for ON_SWITCHOVER and ON_FAILOVER. */
+bool server_transition(struct server_status *status, enum server_event event, uint64_t change);
+
+/* How version 0.2 stores and sends a status. Data directories and SHOW SERVERS keep this format. It
+ * cannot express the states that follow from the record of source changes; servers_status in
+ * raft/state/servers.h adds them. */
+struct server_flags {
+    bool starts_read_only, filtered, gate, crashed, must_end, interrupted, not_started;
+    uint64_t replaced_by;
+};
+struct server_status server_status_decode(const struct server_flags *flags, bool has_refusal);
+struct server_flags server_status_encode(struct server_status status);
+
+#endif
