@@ -227,6 +227,7 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
     switch (effect->head.kind) {
     case ENTRY_USER:
     case ENTRY_RECORD:
+    case ENTRY_SERVER:
     case ENTRY_IMPORTED:
     case ENTRY_FILE:
     /* the source's flavour and version are unknown again, as before the first source */

@@ -181,11 +181,22 @@ static int print_small(enum entry_kind kind, struct cur *body)
     return rv;
 }
 
+static int print_server_events(struct cur *body)
+{
+    struct entry_server e;
+    int rv = entry_read_server(body, &e);
+    if (!rv) {
+        printf(" events=%#" PRIx32, e.events);
+        print_record(" ", &(struct record){.kind = RECORD_SERVER, .server = e.server}, "");
+    }
+    return rv;
+}
+
 static int print_entry(const uint8_t *data, size_t n)
 {
-    static const char *const names[] = {"?",     "noop",          "file",   "events",  "source",
-                                        "user",  "setting",       "alarm",  "purge",   "member",
-                                        "reset", "source_change", "record", "imported"};
+    static const char *const names[] = {"?",     "noop",          "file",   "events",   "source",
+                                        "user",  "setting",       "alarm",  "purge",    "member",
+                                        "reset", "source_change", "record", "imported", "server"};
     struct entry_head head;
     struct cur body;
     int rv = entry_read(data, n, &head, &body);
@@ -197,6 +208,7 @@ static int print_entry(const uint8_t *data, size_t n)
     case ENTRY_EVENTS: return print_events(&body);
     case ENTRY_FILE: return print_file(&body);
     case ENTRY_IMPORTED: return print_imported(&body);
+    case ENTRY_SERVER: return print_server_events(&body);
     case ENTRY_MEMBER: return print_member(&body);
     default: return print_small(head.kind, &body);
     }

@@ -5,6 +5,8 @@
  * and 1229 for SET without GLOBAL, because all settings belong to the cluster. A statement can
  * change only one setting. */
 #include "node/admin/handler.h"
+#include "raft/core/message.h"
+#include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
 #include <stdio.h>
@@ -38,18 +40,57 @@ bool sql_names_setting(const struct sql_call *call)
     return find_setting_name(call, &global) != NULL;
 }
 
+/* Scripts and members of version 0.2 set this; raft/state/mode.h converts it. */
+static const struct setting OLD_PROTECT = {
+    .name = OLD_SETTING_PROTECT, .kind = SETTING_CHOICE, .choices = "off|on", .standard = ""};
+
+static bool setting_is(const struct entry_setting *s, const char *name, const char *value)
+{
+    return !strcmp(s->name, name) && (!value || !strcmp(s->value, value));
+}
+
+/* Returns why the new value contradicts the mode; NULL: it does not. */
+static const char *setting_conflict(const struct cluster *cluster, const struct entry_setting *s)
+{
+    const struct state *state = cluster_state(cluster);
+    bool is_managed = state_mode(state) == MODE_MANAGED;
+    if ((setting_is(s, "mode", NULL) || setting_is(s, "waive", NULL)) &&
+        cluster_level(cluster) < LEVEL_MODES) {
+        return "this is possible only after all nodes have been upgraded";
+    }
+    if (setting_is(s, "failover", "auto") && !is_managed) {
+        return "failover=auto needs managed mode; run holdfast source manage";
+    }
+    if (setting_is(s, "mode", "managed") &&
+        (!servers_account(state) || setting_number(state, SETTING_ID_give_up_after))) {
+        return "managed mode needs the failover account, and commits that wait without a timeout; run holdfast source manage";
+    }
+    if (setting_is(s, "give_up_after", NULL) && s->value[0] && strcmp(s->value, "0") != 0 &&
+        is_managed) {
+        return "managed mode allows no semi-sync timeout; first run holdfast source unmanage";
+    }
+    return NULL;
+}
+
 static bool build_setting(struct control *control, const void *what, struct reply *reply,
                           struct buf *entry)
 {
     const struct entry_setting *s = what;
-    if (!strcmp(s->name, "failover") && !strcmp(s->value, "auto") &&
-        strcmp(setting_text(cluster_state(control->cluster), SETTING_ID_start_read_only), "on") !=
-            0) {
-        return reply_fail(
-            reply,
-            "failover=auto needs servers that start read-only, or an old source could take writes again. Run: holdfast source manage HOST...");
+    const char *conflict = setting_conflict(control->cluster, s), *value = s->value;
+    struct policy policy = {.mode = MODE_COPY};
+    struct errmsg em;
+    LOCAL_BUF(waivers, 2 * sizeof s->value);
+    if (conflict) {
+        return reply_fail(reply, "%s", conflict);
     }
-    entry_put_setting(entry, s->name, s->value);
+    if (setting_is(s, "waive", NULL)) {
+        if (policy_waive(&policy, s->value, &em)) {
+            return reply_fail(reply, "%s", em.text);
+        }
+        policy_put_waivers(&policy, &waivers);
+        value = buf_cstr(&waivers);
+    }
+    entry_put_setting(entry, s->name, value);
     return true;
 }
 
@@ -82,7 +123,9 @@ void sql_set_setting(struct sql_call *call)
 {
     bool global;
     const struct sql_token *token = find_setting_name(call, &global);
-    const struct setting *setting = setting_find(token->text + sizeof PREFIX - 1);
+    const char *name = token->text + sizeof PREFIX - 1;
+    const struct setting *setting = strcasecmp(name, OLD_PROTECT.name) ? setting_find(name)
+                                                                       : &OLD_PROTECT;
     struct entry_setting s = {.name = ""};
     call->at = (size_t)(token - call->tokens->tokens) + 1;
     if (!setting) {

@@ -1,4 +1,4 @@
-/* failover.c: decides whether a replica may be promoted without a person, and says why not; see
+/* failover.c: decides whether a replica may be promoted automatically, and says why not; see
  * failover.h.
  *
  * Happy path: the source is gone for the leader and a majority of the voters, and it cannot commit
@@ -22,9 +22,14 @@ enum {
     IMMINENT_S = 3        /* the gate holds a crashed source back for this long, for a failover */
 };
 
-bool failover_setting_is(const struct failover *f, enum setting_id id, const char *value)
+bool failover_is_automatic(const struct failover *f)
 {
-    return !strcmp(setting_text(failover_state(f), id), value);
+    return !strcmp(setting_text(failover_state(f), SETTING_ID_failover), "auto");
+}
+
+struct server_status failover_source_status(const struct failover *f)
+{
+    return servers_status(failover_state(f), servers_source_id(failover_state(f)));
 }
 
 struct record_server failover_source(const struct failover *f)
@@ -45,54 +50,63 @@ static bool failover_has_candidates(const struct failover *f)
     return false;
 }
 
-/* Returns what forbids even an attempt. */
-static struct failover_obstacle failover_obstacle(struct failover *f)
+/* Returns the finding that puts the source outside the server profile; NULL: there is none. */
+static const char *failover_profile_fault(const struct state *state)
 {
-    const struct state *state = failover_state(f);
-    if (!failover_has_account(f) || !failover_has_candidates(f) ||
-        !failover_setting_is(f, SETTING_ID_start_read_only, "on")) {
-        return (struct failover_obstacle){"the servers are not prepared",
-                                          "Name the replicas that may take over",
-                                          "holdfast source manage HOST... --db-user USER"};
-    }
-    /* A source change that is decided cannot end while its source is dead. A failover replaces it.
-     */
-    if (source_change_owns_source(state) ||
-        (source_change_unfinished(state) && !failover_is_silent(f))) {
-        return (struct failover_obstacle){"a source change is in progress",
-                                          "Wait. To see how far it is", "holdfast history"};
-    }
-    if (!state->source.running) {
-        return (struct failover_obstacle){"the cluster does not follow a source",
-                                          "Protect the source",
-                                          "holdfast source protect HOST --db-user USER"};
-    }
-    if (strchr(state->source.host, ',')) {
-        return (struct failover_obstacle){"the cluster does not follow exactly one address",
-                                          "Protect the source under one address",
-                                          "holdfast source protect HOST --db-user USER"};
-    }
-    return (struct failover_obstacle){
-        failover_fence_fault(f),
-        "If the source is alive, see what has to be corrected. If it is gone, only a person can "
-        "promote a replica",
-        "holdfast check --db-user USER"};
-}
-
-/* Why would this candidate not take over at once, by the last check? NULL: it would. */
-static const char *failover_objection(const struct state *state, const struct record_server *s)
-{
+    struct policy policy = state_policy(state);
     struct failed_check failed;
-    if (s->replaced_by) {
-        return "it has not rejoined yet";
-    }
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
-        if (failed.server.server_id == s->server_id &&
-            check_has(failed.row, DANGER_FAILOVER, CHECK_DELAYS)) {
+        if (failed.server.server_id == servers_source_id(state) &&
+            policy_excludes(&policy, failed.row->id)) {
             return failed.text;
         }
     }
     return NULL;
+}
+
+#define MANAGE_COMMAND "holdfast source manage --db-user USER"
+#define PROTECT_COMMAND "holdfast source protect HOST --db-user USER"
+#define CORRECT_ACTION \
+    "If the source is lost, an operator has to run holdfast failover. Otherwise see what has to be corrected"
+
+/* clang-format off */
+static const struct failover_obstacle OBSTACLES[] = {
+    [BLOCKER_MODE] = {"the cluster is not in managed mode", "Enter that mode", MANAGE_COMMAND},
+    [BLOCKER_NO_CANDIDATE] = {"there is no candidate", "Name a replica that may take over", "holdfast replica set HOST --candidate --db-user USER"},
+    [BLOCKER_CHANGE] = {"a source change is in progress", "Wait. To see how far it is", "holdfast history"},
+    [BLOCKER_NOT_FOLLOWING] = {"the cluster does not follow a source", "Protect the source", PROTECT_COMMAND},
+    [BLOCKER_ADDRESS_LIST] = {"the cluster does not follow exactly one address", "Protect the source under one address", PROTECT_COMMAND},
+    [BLOCKER_GATE] = {"the source has no gate", "Install the gate; this prints the command for the database hosts", MANAGE_COMMAND},
+    [BLOCKER_FENCE] = {NULL, CORRECT_ACTION, "holdfast check --db-user USER"},
+    [BLOCKER_PROFILE] = {NULL, CORRECT_ACTION, "holdfast check --db-user USER"},
+};
+/* clang-format on */
+
+/* Returns what forbids even an attempt. */
+static struct failover_obstacle failover_obstacle(struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    const char *fence_fault, *profile_fault = failover_profile_fault(state);
+    enum failover_blocker blocker = decide_failover(
+        &(struct failover_facts){.mode = failover_mode(f),
+                                 .source = failover_source_status(f).state,
+                                 .fence = failover_fence(f, &fence_fault),
+                                 .is_silent = failover_is_silent(f),
+                                 .is_outside_profile = profile_fault,
+                                 .has_candidates = failover_has_candidates(f),
+                                 .has_unfinished_change = source_change_unfinished(state),
+                                 .is_following = state->source.running,
+                                 .has_address_list = strchr(state->source.host, ',')});
+    struct failover_obstacle obstacle = OBSTACLES[blocker];
+    if (blocker == BLOCKER_FENCE) {
+        obstacle.text = fence_fault;
+    } else if (blocker == BLOCKER_PROFILE && profile_fault) {
+        snprintf(f->obstacle, sizeof f->obstacle, "the source is outside the server profile: %s",
+                 profile_fault);
+        obstacle.text = f->obstacle;
+    }
+    CHECK(!obstacle.text == (blocker == BLOCKER_NONE));
+    return obstacle;
 }
 
 struct failover_obstacle failover_unready(struct failover *f)
@@ -103,18 +117,18 @@ struct failover_obstacle failover_unready(struct failover *f)
     if (obstacle.text) {
         return obstacle;
     }
-    if (failover_job_error(f, LANE_CHECK)) { /* the stored conditions may be stale */
+    if (failover_job_error(f, LANE_CHECK)) { /* the stored checks may be stale */
         return (struct failover_obstacle){failover_job_error(f, LANE_CHECK), FAILOVER_JOB_ACTION,
                                           NULL};
     }
     for (size_t at = 0; (s = servers_next(state, &at));) {
         if (s->candidate && s->server_id != servers_source_id(state)) {
-            const char *objection = failover_objection(state, s);
-            if (!objection) {
+            const char *reason;
+            if (servers_fitness(state, s->server_id, &reason) == FIT_NOW) {
                 return obstacle;
             }
             snprintf(f->obstacle, sizeof f->obstacle, "no candidate is ready; %s: %s", s->address,
-                     objection);
+                     reason);
         }
     }
     return (struct failover_obstacle){f->obstacle, "See what speaks against each candidate",
@@ -176,7 +190,7 @@ void failover_get_report(struct failover *f, struct failover_report *report)
     struct failover_obstacle obstacle = silent ? failover_obstacle(f) : failover_unready(f);
     const char *reason = "";
     *report = (struct failover_report){.drill = f->drill_state, .drill_result = f->drill_result};
-    if (!failover_setting_is(f, SETTING_ID_failover, "auto")) {
+    if (!failover_is_automatic(f)) {
         report->state = FAILOVER_OFF;
     } else if (!cluster_leading(f->cluster)) {
         report->state = FAILOVER_UNKNOWN;
@@ -210,14 +224,16 @@ void failover_log_decision(void *failover)
     struct failover *f = failover;
     struct failover_report r;
     char text[sizeof f->logged];
-    if (!f->ticking || !failover_setting_is(f, SETTING_ID_failover, "auto")) {
+    if (!f->ticking || !failover_is_automatic(f)) {
         return;
     }
     failover_get_report(f, &r);
     snprintf(text, sizeof text, "%s%s%s", FAILOVER_STATE_NAMES[r.state], r.reason[0] ? ": " : "",
              r.reason);
     if (strcmp(text, f->logged) != 0) {
-        env_log(f->loop, failover_is_silent(f) ? ENV_WARN : ENV_INFO, "failover: %s", text);
+        env_log(f->loop,
+                failover_is_silent(f) || failover_mode(f) != MODE_MANAGED ? ENV_WARN : ENV_INFO,
+                "failover: %s", text);
         memcpy(f->logged, text, sizeof text);
     }
 }
@@ -247,7 +263,7 @@ void failover_settings_changed(struct failover *f)
 {
     silence_settings_changed(f);
     released_forget_if_stored(f);
-    bool wanted = failover_setting_is(f, SETTING_ID_protect, "on") || silence_is_watched(f);
+    bool wanted = failover_mode(f) != MODE_COPY || silence_is_watched(f);
     if (wanted && !f->ticking) {
         env_timer_start(&f->tick, 0);
     } else if (!wanted) {

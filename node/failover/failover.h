@@ -1,5 +1,6 @@
-/* failover.h: decides when the cluster acts on the database servers without a person. It never
- * changes a server itself: node/jobs.c starts the procedure that does the work.
+/* failover.h: collects the facts by which the cluster acts on the database servers automatically;
+ * the rules are in protocol/policy/decisions.h. It never changes a server itself: node/jobs.c
+ * starts the procedure that does the work.
  *
  * - silence.c: is the source gone?
  * - fence.c: could the source commit without our ACK? A dead source cannot be asked, so its last
@@ -13,6 +14,7 @@
 #define HOLDFAST_NODE_FAILOVER_FAILOVER_H
 
 #include "node/monitor/monitor.h"
+#include "protocol/policy/decisions.h"
 
 struct failover;
 
@@ -30,8 +32,8 @@ bool failover_is_silent(const struct failover *f);
 
 /* ---- fence.c ---- */
 
-/* Why could the source commit without the cluster? NULL: it cannot. Valid until the next call. */
-const char *failover_fence_fault(struct failover *f);
+/* *reason says why the fence does not hold, and is valid until the next call. */
+enum fence failover_fence(struct failover *f, const char **reason);
 /* Call it when the source's era is closed. Fills in end->cluster, end->doubt and end->fenced_until,
  * which later decide whether that source may be rewound. */
 void failover_judge_end(const struct failover *f, struct era_end *end);
@@ -86,18 +88,6 @@ struct failover_report {
 void failover_get_report(struct failover *f, struct failover_report *report);
 
 /* ---- job_queue.c ---- */
-
-enum failover_job {
-    JOB_NONE,
-    JOB_PROMOTE,
-    JOB_RESUME, /* finish or undo a source change whose runner is gone */
-    JOB_REOPEN, /* protect a restarted source again, and make it writable */
-    JOB_SWITCH, /* to the best candidate: for a drill, or before the source is shut down */
-    JOB_DRY_SWITCH,
-    JOB_CHECK, /* check the conditions of all known servers, and store what was found */
-    JOB_REJOIN,
-    JOB_WATCH_REPLICAS /* never queued: it runs all the time, on every node */
-};
 
 /* Each lane runs one job at a time. So neither a check that hangs nor a long rejoin delays a
  * failover. */

@@ -74,7 +74,13 @@ static inline bool failover_has_account(const struct failover *f)
     return servers_account(failover_state(f)) != NULL;
 }
 
-bool failover_setting_is(const struct failover *f, enum setting_id id, const char *value);
+static inline enum mode failover_mode(const struct failover *f)
+{
+    return state_mode(failover_state(f));
+}
+
+bool failover_is_automatic(const struct failover *f); /* the setting, whatever the mode */
+struct server_status failover_source_status(const struct failover *f);
 struct record_server failover_source(const struct failover *f);
 void failover_log_decision(void *failover);
 

@@ -39,7 +39,7 @@ static bool fence_from_checks(const struct setting_checks *checks, struct record
         const struct check_result *c = &checks->results[i];
         const struct check_row *row = &CHECK_ROWS[c->id];
         known = known && !check_is_missing(c, failover | DANGER_REWIND);
-        if (c->state > GRADE_OK) {
+        if (c->state > GRADE_OK || c->is_waived) { /* a waiver does not make a rewind safe */
             fence_note(r->no_failover, sizeof r->no_failover,
                        check_has(row, failover, CHECK_BLOCKS), c);
             fence_note(r->no_rewind, sizeof r->no_rewind,
@@ -147,10 +147,9 @@ static struct record_fence fence_judge(const struct failover *f)
     const struct state *state = failover_state(f);
     struct record_fence r = fence_current(f);
     const char *why =
-        !failover_setting_is(f, SETTING_ID_protect, "on")
-            ? "holdfast source protect was not in effect"
-        : released_is_known(f) ? RELEASED_FINDING
-        : !r.era               ? "its settings had not been checked"
+        failover_mode(f) == MODE_COPY ? "holdfast source protect was not in effect"
+        : released_is_known(f)        ? RELEASED_FINDING
+        : !r.era                      ? "its settings had not been checked"
         : strcmp(r.cluster, cluster_name(f->cluster)) != 0
             ? "the cluster went through --force-new-cluster, and may lack acknowledged commits"
         : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"
@@ -163,44 +162,43 @@ static struct record_fence fence_judge(const struct failover *f)
     return r;
 }
 
-/* MySQL 8 and later start with the semi-sync that was persisted. Other servers start without. */
-static bool fence_survives_restart(const struct failover *f)
+/* Could another server have acknowledged the source's commits? */
+static bool fence_find_other_acks(const struct state *state, struct failed_check *failed)
 {
-    const struct state_era *era = state_era(failover_state(f));
-    /* Without the account, the gate lets the source start as it is configured. */
-    return (failover_source(f).gate && failover_has_account(f)) ||
-           failover_setting_is(f, SETTING_ID_start_read_only, "on") ||
-           (era->origin.flavour == FLAVOUR_MYSQL && strncmp(era->origin.version, "5.", 2) != 0);
-}
-
-const char *failover_fence_fault(struct failover *f)
-{
-    const struct state *state = failover_state(f);
-    struct record_fence fence = fence_judge(f);
-    struct failed_check failed;
-    if (fence.no_failover[0]) {
-        snprintf(f->obstacle, sizeof f->obstacle, "the source was not protected when last seen: %s",
-                 fence.no_failover);
-        return f->obstacle;
-    }
-    if (fence.timeout < NEVER_GIVES_UP) {
-        return "the source's semi-sync timeout is not endless, so two sources could commit";
-    }
-    if (!state_era(state) || !fence_survives_restart(f)) {
-        return "the source takes writes again if it restarts, so two sources could commit";
-    }
-    /* It does not matter yet whether a replica would be a safe source. Only what it can do as a
-     * replica does. */
-    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
-        if (check_has(failed.row, DANGER_TWO_SOURCES, CHECK_BLOCKS) &&
-            (failed.server.server_id == servers_source_id(state) ||
-             failed.row->servers & OF_OTHER)) {
-            snprintf(f->obstacle, sizeof f->obstacle, "two sources could commit, because of %s: %s",
-                     failed.server.address, failed.text);
-            return f->obstacle;
+    for (size_t at = 0; servers_next_failed(state, &at, failed);) {
+        if (failed->row->id == CHECK_semi_sync_replica) {
+            return true;
         }
     }
-    return NULL;
+    return false;
+}
+
+enum fence failover_fence(struct failover *f, const char **reason)
+{
+    struct record_fence last = fence_judge(f);
+    struct failed_check other;
+    bool has_other = fence_find_other_acks(failover_state(f), &other);
+    enum fence fence =
+        decide_fence(&(struct fence_facts){.mode = failover_mode(f),
+                                           .waits_for_us = !last.no_failover[0] && !has_other,
+                                           .waits_forever = last.timeout >= NEVER_GIVES_UP,
+                                           .has_account = failover_has_account(f),
+                                           .startup = failover_source_status(f).startup});
+    *reason = f->obstacle;
+    if (fence != FENCE_NONE) {
+        *reason = fence == FENCE_HOLDS
+                      ? ""
+                      : "the source has no gate, so it may accept writes again if it restarts";
+    } else if (last.no_failover[0]) {
+        snprintf(f->obstacle, sizeof f->obstacle, "the source was not protected when last seen: %s",
+                 last.no_failover);
+    } else if (has_other) {
+        snprintf(f->obstacle, sizeof f->obstacle, "two sources could commit, because of %s: %s",
+                 other.server.address, other.text);
+    } else {
+        *reason = "the source's semi-sync timeout is not endless, so two sources could commit";
+    }
+    return fence;
 }
 
 void failover_judge_end(const struct failover *f, struct era_end *end)

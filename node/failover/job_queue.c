@@ -50,50 +50,36 @@ static void switch_ended(struct failover *f, bool ok, const char *result)
     f->wanted_switch = JOB_NONE;
 }
 
-/* Only a server that forgets its semi-sync, or that starts read-only, needs anything after a start.
- * Semi-sync on MariaDB can be switched on with the cluster's own account. */
-static bool source_needs_reopening(const struct failover *f)
+static enum reopening choose_reopening(const struct failover *f, const struct source_status *link)
 {
     const struct state_era *era = state_era(failover_state(f));
-    return era && failover_setting_is(f, SETTING_ID_protect, "on") &&
-           (era->origin.flavour == FLAVOUR_MARIADB ||
-            (failover_has_account(f) &&
-             (failover_source(f).gate || failover_source(f).starts_read_only ||
-              failover_setting_is(f, SETTING_ID_start_read_only, "on"))));
+    struct record_server source = failover_source(f);
+    bool has_passed_gate = failover_has_account(f) && source.starts && !source.checked_start;
+    if (!era || !link->registered || (link->since_wall == f->link_seen && !has_passed_gate)) {
+        return REOPEN_NOTHING;
+    }
+    return decide_reopening(failover_mode(f), failover_source_status(f).startup,
+                            failover_has_account(f), era->origin.flavour == FLAVOUR_MARIADB);
 }
 
 static enum failover_job choose_source_job(struct failover *f, const struct source_status *link)
 {
-    bool unfinished = source_change_unfinished(failover_state(f));
-    if (unfinished && !(failover_has_account(f) && failover_runner_is_gone(f))) {
-        return JOB_NONE;
-    }
-    if (failover_is_due(f)) {
+    enum failover_job job = decide_job(
+        &(struct job_facts){.has_account = failover_has_account(f),
+                            .has_unfinished_change = source_change_unfinished(failover_state(f)),
+                            .runner_is_gone = failover_runner_is_gone(f),
+                            .failover_is_due = failover_is_due(f),
+                            .reopening = choose_reopening(f, link),
+                            .requested = f->wanted_switch});
+    if (job == JOB_PROMOTE) {
         failover_log_decision(f);
         if (f->wanted_switch) { /* it must not move the role away from the new source */
             switch_ended(f, false, "the source was lost before the switchover began");
         }
-        return JOB_PROMOTE;
-    }
-    if (unfinished) {
-        return JOB_RESUME;
-    }
-    struct record_server source = failover_source(f);
-    bool has_passed_gate = failover_has_account(f) && source.starts && !source.checked_start;
-    if (link->registered && (link->since_wall != f->link_seen || has_passed_gate) &&
-        source_needs_reopening(f)) {
+    } else if (job == JOB_REOPEN) {
         f->link_seen = link->since_wall;
-        return JOB_REOPEN;
     }
-    return f->wanted_switch;
-}
-
-/* A source that a failover has replaced waits for its gate. Without one, a person has to rewind it
- * first. */
-static bool server_needs_rejoin(const struct state *state, const struct record_server *s)
-{
-    return s->address[0] && s->server_id != servers_source_id(state) && !s->must_end &&
-           !s->refusal[0] && (s->replaced_by || s->interrupted || (s->crashed && s->candidate));
+    return job;
 }
 
 /* Takes the servers in turn, so that a dead one does not keep the others waiting. */
@@ -102,7 +88,7 @@ static enum failover_job choose_rejoin(struct failover *f, char address[MEMBER_A
     const struct record_server *s, *next = NULL;
     uint32_t after = f->rejoined_last + 1;
     for (size_t at = 0; (s = servers_next(failover_state(f), &at));) {
-        if (server_needs_rejoin(failover_state(f), s) &&
+        if (servers_rejoining(failover_state(f), s) == REJOIN_BY_LEADER &&
             (!next || s->server_id - after < next->server_id - after)) {
             next = s;
         }
@@ -129,7 +115,7 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     }
     source_get_status(f->source, &link);
     bool calm = failover_has_account(f) && link.registered && !source_change_unfinished(state) &&
-                failover_setting_is(f, SETTING_ID_protect, "on");
+                failover_mode(f) != MODE_COPY;
     if (which == LANE_SOURCE) {
         lane->running = choose_source_job(f, &link);
     } else if (which == LANE_REJOIN && calm) {
@@ -200,9 +186,8 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
 const char *failover_job_error(const struct failover *f, enum job_lane which)
 {
     const struct lane *lane = &f->lanes[which];
-    return lane->failures > 1 && lane->error[0] && failover_setting_is(f, SETTING_ID_protect, "on")
-               ? lane->error
-               : NULL;
+    return lane->failures > 1 && lane->error[0] && failover_mode(f) != MODE_COPY ? lane->error
+                                                                                 : NULL;
 }
 
 /* ---- requested switchovers ---- */
@@ -224,7 +209,7 @@ void failover_ask_leave(struct failover *f, uint32_t server_id)
         return;
     }
     f->leaving = server_id;
-    if (!failover_has_account(f) || !failover_setting_is(f, SETTING_ID_failover, "auto")) {
+    if (failover_mode(f) != MODE_MANAGED || !failover_is_automatic(f)) {
         f->leave_state = LEAVE_NONE;
     } else if (f->wanted_switch == JOB_DRY_SWITCH) {
         f->leave_state = LEAVE_FAILED;

@@ -107,7 +107,8 @@ bool released_is_known(const struct failover *f)
 {
     struct failed_check failed;
     for (size_t at = 0; servers_next_failed(failover_state(f), &at, &failed);) {
-        if (failed.row == &CHECK_ROWS[CHECK_released] && !failed.server.replaced_by) {
+        if (failed.row == &CHECK_ROWS[CHECK_released] &&
+            !servers_status(failover_state(f), failed.server.server_id).replaced_by) {
             return true;
         }
     }

@@ -38,8 +38,7 @@ static uint64_t failover_after_ns(const struct failover *f)
 bool silence_is_watched(const struct failover *f)
 {
     const struct state *state = failover_state(f);
-    return failover_setting_is(f, SETTING_ID_failover, "auto") &&
-           (state->source.running || source_change_owns_source(state));
+    return failover_is_automatic(f) && (state->source.running || source_change_owns_source(state));
 }
 
 /* When did this node last hear from the source, on any connection? */
@@ -81,7 +80,7 @@ bool failover_is_silent(const struct failover *f)
     if (!f->ticking || !silence_is_watched(f)) {
         return false;
     }
-    if (silence_process_has_ended(f) && failover_source(f).gate) {
+    if (silence_process_has_ended(f) && failover_source_status(f).startup == STARTUP_GATE) {
         return true;
     }
     /* The pause is against flapping between servers that stall under their load. A port that

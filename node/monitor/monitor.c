@@ -16,6 +16,7 @@
 
 #include "node/monitor/quorum.h"
 #include "node/monitor/verdict.h"
+#include "raft/state/mode.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
@@ -182,7 +183,7 @@ static bool commits_may_wait(const struct monitor *m, const struct source_status
 {
     if (link->phase == SOURCE_OFF) {
         const struct state *state = cluster_state(m->cluster);
-        return !strcmp(setting_text(state, SETTING_ID_protect), "on") ||
+        return state_mode(state) != MODE_COPY ||
                loss_stored(&state->records, link->address).protected_once;
     }
     return link->phase == SOURCE_STREAMING || link->phase == SOURCE_REFUSED;

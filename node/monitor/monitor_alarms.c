@@ -5,6 +5,7 @@
  * Failure mode: a proposal is lost. The next sample, or the next leader, finds the same facts. */
 #include "node/monitor/monitor_impl.h"
 
+#include "raft/state/mode.h"
 #include "raft/state/settings.h"
 
 #include <inttypes.h>
@@ -206,15 +207,15 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     const struct gtid_set *held;
     struct source_status link = monitor_link(m);
     uint64_t now = env_wall(m->loop);
-    struct loss_sample s = {
-        .counters = m->counters,
-        .unguarded = received_unguarded(m),
-        .streaming = link.phase == SOURCE_STREAMING && !link.catching_up,
-        .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000 : 0,
-        .expected = !strcmp(setting_text(cluster_state(m->cluster), SETTING_ID_protect), "on"),
-        .read_only = m->last.read_only,
-        .open = open != NULL,
-        .caught_up = caught_up};
+    struct loss_sample s = {.counters = m->counters,
+                            .unguarded = received_unguarded(m),
+                            .streaming = link.phase == SOURCE_STREAMING && !link.catching_up,
+                            .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000
+                                                                 : 0,
+                            .expected = state_mode(cluster_state(m->cluster)) != MODE_COPY,
+                            .read_only = m->last.read_only,
+                            .open = open != NULL,
+                            .caught_up = caught_up};
     /* Skip the sample while a proposed entry may still open or close a loss window. Never skip the
      * first one: later counters are compared with it, so a commit without an ACK could be missed.
      */

@@ -91,16 +91,16 @@ void monitor_begin_check(struct monitor *m)
     setting_checks_begin(&m->running, server->is_mariadb, server->version,
                          link.phase == SOURCE_STREAMING && !link.catching_up ? 1 + m->old_dumps : 0,
                          source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT));
-    m->running.has_gate = servers_get(state, servers_source_id(state)).gate;
+    m->running.has_gate = servers_has_gate(state, servers_source_id(state));
+    m->running.waived = state_policy(state).waived;
     /* the operator has chosen a shorter timeout */
     if (give_up_ms && give_up_ms < m->running.least_ms) {
         m->running.least_ms = give_up_ms;
     }
-    /* The check demands REPLICATION MASTER ADMIN only while the setting `protect` is on. To give
+    /* The check demands REPLICATION MASTER ADMIN only while commits are protected. To give
      * this privilege, an operator runs a GRANT. The GRANT waits for an ACK, and a source that is
      * not followed yet gets none. So nobody should be asked to run it without need. */
-    m->running.has_admin = m->running.has_admin &&
-                           !strcmp(setting_text(state, SETTING_ID_protect), "on");
+    m->running.has_admin = m->running.has_admin && state_mode(state) != MODE_COPY;
     m->link_since = link.since_wall;
     m->checking = true;
     monitor_mark_sent(m, MONITOR_CHECK);

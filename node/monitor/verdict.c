@@ -6,6 +6,7 @@
 
 #include "protocol/base/units.h"
 #include "protocol/wire/packet.h"
+#include "raft/state/servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -126,7 +127,34 @@ static bool is_password_expired(uint16_t code)
     return code == ER_MUST_CHANGE_PASSWORD || code == ER_MUST_CHANGE_PASSWORD_LOGIN;
 }
 
-static void find_broken_link(struct problem_list *list, const struct source_status *link)
+/* Names the fittest known replicas. The command checks them again, and takes the best. */
+static void advise_failover(struct problem *p, const struct state *state)
+{
+    enum { HOSTS_MAX = 150 }; /* bytes */
+    LOCAL_BUF(hosts, HOSTS_MAX + 2 * MEMBER_ADDRESS_SIZE);
+    const struct record_server *s;
+    const char *reason;
+    int best = 0;
+    for (size_t at = 0; (s = servers_next(state, &at));) {
+        enum fitness fitness = s->address[0] ? servers_fitness(state, s->server_id, &reason)
+                                             : FIT_NEVER;
+        int rank = fitness < promotion_needs(SOURCE_CHANGE_PROMOTE) ? -1 : s->candidate;
+        if (rank > best) {
+            buf_reset(&hosts);
+            best = rank;
+        }
+        if (rank == best && hosts.len + strlen(s->address) < HOSTS_MAX) {
+            buf_printf(&hosts, " %s", s->address);
+        }
+    }
+    problem_advise(
+        p,
+        "Start the source again if its data is intact. If it is lost for good, promote a replica",
+        "holdfast failover%s --db-user USER", hosts.len ? buf_cstr(&hosts) : " HOST");
+}
+
+static void find_broken_link(struct problem_list *list, const struct state *state,
+                             const struct source_status *link)
 {
     uint16_t code = link->error[0] ? link->error_code : 0;
     enum problem_kind kind = link->phase == SOURCE_REFUSED ? PROBLEM_source_rejected
@@ -138,10 +166,7 @@ static void find_broken_link(struct problem_list *list, const struct source_stat
                                     link->address, SOURCE_PHASE_NAMES[link->phase],
                                     link->error[0] ? ": " : "", link->error);
     if (kind == PROBLEM_source_unreachable) {
-        problem_advise(p,
-                       "Start the source again if its data is intact. If it is lost for good, "
-                       "promote a replica",
-                       "holdfast failover HOST --db-user USER");
+        advise_failover(p, state);
     } else if (is_password_expired(code)) {
         verdict_advise_protect(
             p,
@@ -157,11 +182,12 @@ static void find_broken_link(struct problem_list *list, const struct source_stat
     }
 }
 
-static void find_link_problems(struct problem_list *list, const struct source_status *link,
+static void find_link_problems(struct problem_list *list, const struct state *state,
+                               const struct source_status *link,
                                const struct monitor_report *report)
 {
     if (link->phase != SOURCE_STREAMING) {
-        find_broken_link(list, link);
+        find_broken_link(list, state, link);
         return;
     }
     if (link->catching_up) {
@@ -250,7 +276,7 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
             problem_add(list, PROBLEM_source_stopped, address, "following %s is stopped", address),
             "Follow it again with holdfast source start, or follow and protect it", address);
     } else if (facts->leader == facts->self) {
-        find_link_problems(list, facts->source, facts->report);
+        find_link_problems(list, state, facts->source, facts->report);
     }
     find_waiting_commits(list, facts);
 }

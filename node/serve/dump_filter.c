@@ -86,7 +86,8 @@ bool dump_filter_checks_server(struct dump *d)
     struct session *s = d->session;
     struct record key = {.kind = RECORD_SERVER, .server.server_id = d->server_id};
     const struct record *known = records_find(&s->worker->view->records, &key);
-    if (!d->is_server || !d->filter_asked.tables[0] || (known && known->server.filtered)) {
+    if (!d->is_server || !d->filter_asked.tables[0] ||
+        (known && server_status_decode(&known->server.flags, false).data == DATA_SUSPECT)) {
         return false;
     }
     char text[64];

@@ -57,6 +57,7 @@ enum problem_scope {
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has not synced its redo log for six seconds or more; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can go on") \
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and waits for no ACK, so clients can commit on two servers") \
+    K(failover_ended, URGENT, CLUSTER, 0, "failover=auto is set, but the cluster is only in protected mode, as after an upgrade from version 0.2 without gates") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
     K(election_blocked, URGENT, CLUSTER, 10, "a voter's Raft log has lost entries, and no leader is elected until a node that may have them returns") \
@@ -77,10 +78,12 @@ enum problem_scope {
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
+    K(source_read_only, OTHER, SOURCE, 15, "the protected source is read-only, and the cluster will not make it writable") \
+    K(server_detached, OTHER, CLUSTER, 0, "a source change has left a server behind, and an operator has to make it a replica") \
     K(server_refused, OTHER, CLUSTER, 0, "a server was not started or has not rejoined: its rewind was refused, it differs from the source, or it is being rebuilt") \
     K(procedure_fails, OTHER, CLUSTER, 15, "the leader keeps failing to check the database servers, to open the source, or to rejoin a server") \
-    K(server_condition, OTHER, CLUSTER, 15, "a database server does not meet a condition for a safe failover") \
-    K(replica_stopped, OTHER, CLUSTER, 15, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \
+    K(server_condition, OTHER, CLUSTER, 15, "a database server fails a check for a safe failover") \
+    K(replica_stopped, OTHER, CLUSTER, 15, "a known replica has a stopped applier or receiver, or cannot connect") \
     K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not come to another one") \
     K(risky_setting, OTHER, SOURCE, 15, "a setting of the source is risky, although commits are protected") \
     K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; stays until it is acknowledged") \

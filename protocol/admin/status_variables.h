@@ -63,6 +63,7 @@
     V(source_registered, "", true, "would the cluster acknowledge a commit of the source now?") \
     V(source_fenced, "", true, "is the source unable to commit without the cluster, so that it could not commit beside a new source?") \
     V(source_fenced_reason, "", true, "why the source is not fenced") \
+    V(source_fence, "", true, "holds: the source cannot commit without the cluster; until restart: the same, but it has no gate; none: it may have commits that the cluster lacks") \
     V(source_rewindable, "", true, "could the source be rewound if it died now?") \
     V(source_rewindable_reason, "", true, "why the source could not be rewound") \
     V(change_number, "", false, "the newest source change: its number, kind and step, the old and the new source, and when it began; empty: there was none") \
@@ -71,6 +72,8 @@
     V(change_from, "", false, "") \
     V(change_to, "", false, "") \
     V(change_since, "", false, "") \
+    V(mode, "", false, "copy, protected or managed") \
+    V(waivers, "", false, "the checks that are waived, separated by commas") \
     V(failover, "", true, "state of the automatic failover: off, ready, not possible, waiting or promoting; unknown on a node that does not lead") \
     V(failover_reason, "", true, "why a failover is not possible, or what it waits for") \
     V(gate, "", true, "how many of the known database servers have the gate, and what is weaker without it") \

@@ -53,7 +53,7 @@ static bool cut_is_plausible_for_mariadb(const struct state *s, uint32_t server_
 
 bool servers_cut_is_plausible(const struct state *s, uint32_t server_id, const char *cut)
 {
-    if (!servers_get(s, server_id).replaced_by || !s->executed || !state_era(s)) {
+    if (!servers_status(s, server_id).replaced_by || !s->executed || !state_era(s)) {
         return false;
     }
     return gtid_set_flavour(s->executed) == FLAVOUR_MYSQL

@@ -138,7 +138,7 @@ int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *
         return E_MALFORMED;
     }
     if (version < ENTRY_VERSION || version > FEATURE_LEVEL || kind < ENTRY_NOOP ||
-        kind > ENTRY_IMPORTED) {
+        kind > ENTRY_SERVER) {
         return E_VERSION;
     }
     head->kind = (enum entry_kind)kind;

@@ -41,6 +41,7 @@ enum entry_kind {
     ENTRY_SOURCE_CHANGE, /* a step of a source change: see source_change.h */
     ENTRY_RECORD,        /* a fact that the cluster stores for itself: see records.h */
     ENTRY_IMPORTED, /* GTIDs that a MySQL source has executed, but that are in none of its files */
+    ENTRY_SERVER,   /* events that change the state of a database server: see servers.h */
 };
 
 struct entry_head {

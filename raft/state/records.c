@@ -25,9 +25,9 @@ static const struct field record_counters_fields[] = {F(text, source), F(u64, ye
 #define F(type, name) FIELD(type, struct record_server, name)
 static const struct field record_server_fields[] = {
     F(u32, server_id), F(text, address), F(text, uuid), F(flag, candidate), F(u32, priority), F(u32, version),
-    F(flag, starts_read_only), F(text, accepted), F(flag, filtered), F(u64, checked_start), F(flag, relaxed), F(flag, gate),
-    F(u64, starts), F(flag, crashed), F(u32, max_user_connections), F(u64, recovery_until), F(u64, replaced_by),
-    F(flag, must_end), F(flag, interrupted), F(flag, not_started), F(text, refusal), F(u32, unfinished),
+    F(flag, flags.starts_read_only), F(text, accepted), F(flag, flags.filtered), F(u64, checked_start), F(flag, relaxed), F(flag, flags.gate),
+    F(u64, starts), F(flag, flags.crashed), F(u32, max_user_connections), F(u64, recovery_until), F(u64, flags.replaced_by),
+    F(flag, flags.must_end), F(flag, flags.interrupted), F(flag, flags.not_started), F(text, refusal), F(u32, unfinished),
     F(text, compared)};
 #undef F
 #define F(type, name) FIELD(type, struct record_check, name)
@@ -170,6 +170,21 @@ int entry_read_record(struct cur *body, struct record *record)
         return E_VERSION;
     }
     return cur_done(body) ? 0 : E_MALFORMED;
+}
+
+void entry_put_server(struct buf *b, const struct entry_server *e)
+{
+    entry_begin(b, ENTRY_SERVER);
+    buf_u32(b, e->events);
+    fields_put(b, &e->server, FIELDS(record_server_fields));
+    entry_end(b);
+}
+
+int entry_read_server(struct cur *body, struct entry_server *e)
+{
+    *e = (struct entry_server){.events = cur_u32(body)};
+    fields_get(body, &e->server, FIELDS(record_server_fields));
+    return !cur_done(body) ? E_MALFORMED : e->events >> ON_CHOSEN ? E_VERSION : 0;
 }
 
 void records_encode(const struct records *records, struct buf *b)

@@ -12,6 +12,7 @@
 
 #include "protocol/admin/archiving.h"
 #include "protocol/admin/token.h"
+#include "protocol/policy/server_state.h"
 #include "protocol/wire/seal.h"
 #include "protocol/wire/server_key.h"
 #include "raft/state/entry.h"
@@ -52,15 +53,12 @@ struct record_server {
     bool candidate;            /* it may become the source */
     uint32_t priority;         /* a failover prefers the candidate with the highest */
     uint32_t version;          /* 80023 is 8.0.23; 0: unknown */
-    bool starts_read_only;     /* its configuration or its persisted variables say so */
+    struct server_flags flags; /* its status, as stored; only servers.c reads and writes this */
     /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
     char accepted[256];
     /* MariaDB: transactions with its own server_id that its binlog lacks, and whose rows a
      * comparison has found there (tools/db/own_server_id.h) */
     char compared[256];
-    /* It may have GTIDs without their rows: see tools/db/missing_rows.h. That stays true until all
-     * its tables have been compared, or it is rebuilt. */
-    bool filtered;
 
     /* When the server had started that a procedure last opened or checked, in seconds since 1970
      * by its own clock. 0: the present start has not been checked. */
@@ -68,29 +66,21 @@ struct record_server {
     bool relaxed; /* innodb_flush_log_at_trx_commit was not 1 since that start */
 
     /* what its gate has told */
-    bool gate;
+
     uint64_t starts;               /* number of starts through the gate */
-    bool crashed;                  /* it has crashed, and was not checked since */
     uint32_t max_user_connections; /* MariaDB: the value to restore when it is opened */
     /* The source is starting: no failover before this time, in microseconds since 1970. */
     uint64_t recovery_until;
 
-    /* what source changes have left */
-    uint64_t
-        replaced_by;   /* the change that replaced it as the source; 0: none, or it has rejoined */
-    bool must_end;     /* a failover has replaced it, and it has not passed its gate since */
-    bool interrupted;  /* a change that was undone may have stopped its replication */
-    bool not_started;  /* `refusal` comes from its gate, which decides again at the next start */
-    char refusal[400]; /* why it was not started, or did not rejoin; "": it was not refused */
-
+    char refusal[400];   /* why it is blocked or refused; "" in any other state */
     uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */
 };
 
-/* A condition (protocol/policy/checks.h) that a server did not meet when it was last asked. */
+/* A check (protocol/policy/checks.h) that a server failed when it was last asked. */
 struct record_check {
     uint32_t server_id;
     char name[48];
-    char text[400]; /* what was found; "": the condition is met again */
+    char text[400]; /* what was found; "": the check has passed since */
 };
 
 /* Which scheduled events run on the source. A replica cannot tell: it has them all disabled. */
@@ -262,6 +252,14 @@ void records_free(struct records *records);
 
 void entry_put_record(struct buf *b, const struct record *record);
 int entry_read_record(struct cur *body, struct record *record); /* E_MALFORMED, E_VERSION */
+
+/* Events for a server, with the new values of its other fields. `server.flags` is ignored. */
+struct entry_server {
+    uint32_t events; /* a bit for each enum server_event before ON_CHOSEN; applied in that order */
+    struct record_server server;
+};
+void entry_put_server(struct buf *b, const struct entry_server *e);
+int entry_read_server(struct cur *body, struct entry_server *e);
 
 /* All records, for the manifest in a snapshot. */
 void records_encode(const struct records *records, struct buf *b);

@@ -1,8 +1,11 @@
-/* servers.c: the database servers that the cluster knows, and the role of each. */
+/* servers.c: reads the records of the database servers, and applies events to them. */
 #include "raft/state/servers.h"
 
+#include "protocol/base/check.h"
+#include "raft/core/message.h"
 #include "raft/state/settings.h"
 
+#include <stdio.h>
 #include <string.h>
 
 struct record_server servers_get(const struct state *s, uint32_t server_id)
@@ -10,11 +13,6 @@ struct record_server servers_get(const struct state *s, uint32_t server_id)
     struct record key = {.kind = RECORD_SERVER, .server.server_id = server_id};
     const struct record *found = records_find(&s->records, &key);
     return found ? found->server : key.server;
-}
-
-void servers_set(struct state *s, const struct record_server *server)
-{
-    records_set(&s->records, &(struct record){.kind = RECORD_SERVER, .server = *server});
 }
 
 const struct record_failover_account *servers_account(const struct state *s)
@@ -67,20 +65,46 @@ uint32_t servers_source_id(const struct state *s)
     return earlier ? earlier->server_id : state_era(s) ? state_era(s)->origin.server_id : 0;
 }
 
+struct server_status servers_status(const struct state *s, uint32_t server_id)
+{
+    struct record_server server = servers_get(s, server_id);
+    server.flags.starts_read_only |= mode_old_start_read_only(s);
+    struct server_status status = server_status_decode(&server.flags, server.refusal[0]);
+    const struct source_change *replaced = source_change_find(s, status.replaced_by);
+    if (server_id && server_id == servers_source_id(s)) {
+        status.state = source_change_owns_source(s) ? STATE_DEMOTING : STATE_SOURCE;
+        status.replaced_by = 0;
+    } else if (source_change_owns_source(s) && server_id == source_change_newest(s)->to_id) {
+        status.state = STATE_PROMOTING;
+    } else if (status.state == STATE_REJOINING && replaced &&
+               replaced->kind == SOURCE_CHANGE_SWITCH) {
+        status.state = STATE_DEMOTED;
+    }
+    return status;
+}
+
+bool servers_has_gate(const struct state *s, uint32_t server_id)
+{
+    return servers_status(s, server_id).startup == STARTUP_GATE;
+}
+
 enum server_role servers_role(const struct state *s, uint32_t server_id)
 {
-    const struct source_change *h = source_change_newest(s);
-    bool is_source = server_id == servers_source_id(s);
-    if (source_change_owns_source(s) && (is_source || server_id == h->to_id)) {
-        return SERVER_CHANGING;
-    }
-    if (!is_source && servers_get(s, server_id).replaced_by) {
-        return SERVER_REPLACED;
-    }
-    if (strcmp(setting_text(s, SETTING_ID_protect), "on") != 0) {
-        return SERVER_UNMANAGED;
-    }
-    return is_source ? SERVER_SOURCE : SERVER_REPLICA;
+    return decide_role(state_mode(s), servers_status(s, server_id), servers_account(s));
+}
+
+enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server)
+{
+    return server->address[0] ? decide_rejoin(state_mode(s), servers_status(s, server->server_id),
+                                              server->candidate, servers_account(s))
+                              : REJOIN_BY_NOBODY;
+}
+
+static bool servers_check_applies(const struct state *s, const struct failed_check *failed)
+{
+    struct policy policy = state_policy(s);
+    return policy_effect(&policy, failed->row->id) > CHECK_ADVISES &&
+           !(failed->row->id == CHECK_gate && servers_has_gate(s, failed->server.server_id));
 }
 
 bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed)
@@ -93,9 +117,103 @@ bool servers_next_failed(const struct state *s, size_t *at, struct failed_check 
                       : failed->server.candidate                       ? OF_CANDIDATE
                                                                        : OF_OTHER;
         if (failed->text[0] && failed->server.address[0] && failed->row &&
-            failed->row->servers & is) {
+            failed->row->servers & is && servers_check_applies(s, failed)) {
             return true;
         }
     }
     return false;
+}
+
+enum fitness servers_fitness(const struct state *s, uint32_t server_id, const char **reason)
+{
+    const char *texts[CHECK_COUNT] = {
+        [CHECK_gate] = NO_GATE_FINDING, [CHECK_filtered] = "it may lack rows"};
+    struct policy policy = state_policy(s);
+    struct server_status status = servers_status(s, server_id);
+    struct check_set set = {0};
+    struct failed_check failed;
+    for (size_t at = 0; servers_next_failed(s, &at, &failed);) {
+        if (failed.server.server_id == server_id) {
+            set.has[failed.row->id] = true;
+            texts[failed.row->id] = failed.text;
+        }
+    }
+    struct promotion p = decide_promotion(&policy, status, &set);
+    *reason = p.by_state < FIT_NOW ? SERVER_STATE_MEANINGS[status.state] : NULL;
+    for (enum check_id id = 0; id < CHECK_COUNT && !*reason; id++) {
+        *reason = p.by_check[id] < FIT_NOW ? texts[id] : NULL;
+    }
+    CHECK((p.fitness == FIT_NOW) == !*reason);
+    return p.fitness;
+}
+
+/* ---- changes ---- */
+
+static struct record servers_record(const struct record_server *server, struct server_status status)
+{
+    struct record r = {.kind = RECORD_SERVER, .server = *server};
+    r.server.flags = server_status_encode(status);
+    if (status.state != STATE_BLOCKED && status.state != STATE_REFUSED) {
+        r.server.refusal[0] = 0;
+    } else if (!r.server.refusal[0]) {
+        snprintf(r.server.refusal, sizeof r.server.refusal, "no reason was given");
+    }
+    return r;
+}
+
+void servers_set(struct state *s, const struct record_server *server, struct server_status status)
+{
+    struct record record = servers_record(server, status);
+    records_set(&s->records, &record);
+}
+
+static bool servers_status_after(const struct state *s, const struct entry_server *e,
+                                 struct server_status *status)
+{
+    CHECK(!(e->events >> ON_CHOSEN));
+    *status = servers_status(s, e->server.server_id);
+    for (enum server_event event = 0; event < ON_CHOSEN; event++) {
+        if (e->events >> event & 1 && !server_transition(status, event, 0)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool servers_put_entry(const struct state *s, const struct entry_server *e, struct buf *entry)
+{
+    struct server_status status;
+    if (!servers_status_after(s, e, &status)) {
+        return false;
+    }
+    if (s->members.level >= LEVEL_MODES) {
+        entry_put_server(entry, e);
+    } else {
+        struct record record = servers_record(&e->server, status);
+        entry_put_record(entry, &record);
+    }
+    return true;
+}
+
+int servers_apply(struct state *s, struct cur *body, int *status)
+{
+    struct entry_server e;
+    struct server_status next;
+    int rv = entry_read_server(body, &e);
+    if (!rv && servers_status_after(s, &e, &next)) {
+        servers_set(s, &e.server, next);
+    } else {
+        *status = E_CONTRADICTION;
+    }
+    return rv;
+}
+
+bool servers_may_store(const struct state *s, const struct record_server *server)
+{
+    struct record_server old = servers_get(s, server->server_id);
+    struct server_status a = server_status_decode(&old.flags, old.refusal[0]),
+                         b = server_status_decode(&server->flags, server->refusal[0]);
+    return s->members.level < LEVEL_MODES ||
+           (a.state == b.state && a.data == b.data && a.startup == b.startup &&
+            a.replaced_by == b.replaced_by);
 }

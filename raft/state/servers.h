@@ -1,20 +1,22 @@
-/* servers.h: the database servers that the cluster knows, and the role of each.
+/* servers.h: the database servers that the cluster knows, and the state of each.
  *
- * A server becomes known when it is protected or prepared, when it takes part in a source change,
- * or when its gate asks. It has a struct record_server, and a struct record_check for each
- * condition that it has failed. Its role is not stored: it follows from the source changes.
+ * A server becomes known when a command protects, moves or promotes it, or when its gate asks. It
+ * has a struct record_server, and a struct record_check for each check that it has failed. Its
+ * status changes only by the events of protocol/policy/server_state.h.
  *
  * The records are part of the replicated state (state.h). The functions do no I/O. Pointers are
  * valid until the next entry is applied. */
 #ifndef HOLDFAST_RAFT_STATE_SERVERS_H
 #define HOLDFAST_RAFT_STATE_SERVERS_H
 
-#include "protocol/policy/checks.h"
+#include "protocol/policy/decisions.h"
+#include "raft/state/mode.h"
 #include "raft/state/state.h"
 
 /* Returns a copy of a server's record. If there is none, only its server_id is set. */
 struct record_server servers_get(const struct state *s, uint32_t server_id);
-void servers_set(struct state *s, const struct record_server *server);
+struct server_status servers_status(const struct state *s, uint32_t server_id);
+bool servers_has_gate(const struct state *s, uint32_t server_id);
 /* Gives one server after the other. Begin with *at = 0. NULL: there are no more. */
 const struct record_server *servers_next(const struct state *s, size_t *at);
 
@@ -22,6 +24,7 @@ const struct record_server *servers_next(const struct state *s, size_t *at);
 uint32_t servers_source_id(const struct state *s);
 enum server_role servers_role(const struct state *s, uint32_t server_id);
 
+enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server);
 /* Can `cut` (see struct source_change) be the unacknowledged tail of this replaced server? */
 bool servers_cut_is_plausible(const struct state *s, uint32_t server_id, const char *cut);
 
@@ -35,7 +38,7 @@ struct source_settings servers_login(const struct state *s,
 #define SERVERS_PASSWORD_IS_LOST \
     "the password of %s was encrypted with another [raft] secret_file; run holdfast source account --renew"
 
-/* A condition that a server did not meet when it was last asked. */
+/* A check that a server failed when it was last asked. */
 struct failed_check {
     struct record_server server;
     const struct check_row *row;
@@ -43,7 +46,20 @@ struct failed_check {
 };
 
 /* Gives one after the other. Begin with *at = 0. Leaves out servers that were removed, and
- * conditions that do not apply to a server's present role. */
+ * checks that are waived or do not apply to a server's present role. */
 bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed);
+/* decide_promotion with the stored checks. *reason: why the fitness is not FIT_NOW, or NULL. */
+enum fitness servers_fitness(const struct state *s, uint32_t server_id, const char **reason);
+
+/* ---- changes ---- */
+
+/* Writes the entry in a format that all members know. False: one of its events is illegal. */
+bool servers_put_entry(const struct state *s, const struct entry_server *e, struct buf *entry);
+
+/* The rest is only for the code that applies entries. */
+int servers_apply(struct state *s, struct cur *body, int *status);
+/* May a RECORD entry store this? Once all members have upgraded, it must not change the status. */
+bool servers_may_store(const struct state *s, const struct record_server *server);
+void servers_set(struct state *s, const struct record_server *server, struct server_status status);
 
 #endif

@@ -60,22 +60,22 @@ enum setting_kind {
       "on: the lead moves by itself to a voter with which commits are clearly faster") \
     X(follow, SETTING_CHOICE, 0, 0, "manual|auto", "manual", \
       "auto: may follow another server of the source's address list, if it is writable, waits for ACKs and lacks nothing") \
-    X(protect, SETTING_CHOICE, 0, 0, "off|on", "off", \
-      "on: switch semi-sync on after each start of a MariaDB source; set by holdfast source protect and source release") \
+    X(mode, SETTING_CHOICE, 0, 0, "copy|protected|managed", "copy", \
+      "what the cluster does for its source; changed by holdfast source protect, release, manage and unmanage") \
+    X(waive, SETTING_TEXT, 0, 0, "CHECK,...", "", \
+      "checks of the database servers whose failure is ignored; holdfast status shows them") \
     X(give_up_after, SETTING_SECONDS, 0, 4294967, NULL, "0", \
       "seconds after which a commit on a protected source returns without an ACK; 0: never") \
     X(administrators, SETTING_TEXT, 0, 0, "USER,...", "", \
-      "accounts of people on the database servers; only these may have the right to ignore read_only") \
+      "accounts of operators on the database servers; only these may have the right to ignore read_only") \
     X(failover, SETTING_CHOICE, 0, 0, "off|auto", "off", \
-      "auto: the cluster promotes the best candidate when the source is gone; begin with holdfast source manage") \
+      "auto: the cluster promotes the best candidate when the source is gone; needs managed mode") \
     X(failover_after, SETTING_SECONDS, 3, 86400, NULL, "5", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
       "for this many seconds after a failover, the next one needs six times as long a silence") \
     X(recovery_wait, SETTING_SECONDS, 1, 86400, NULL, "120", \
-      "seconds for which no failover begins after the gate has let the source start") \
-    X(start_read_only, SETTING_CHOICE, 0, 0, "off|on", "off", \
-      "on: all servers start read-only, and the leader makes the source writable; set by holdfast source prepare")
+      "seconds for which no failover begins after the gate has let the source start")
 
 enum setting_id {
 #define SETTING_ENUM(name, ...) SETTING_ID_##name,

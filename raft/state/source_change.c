@@ -7,10 +7,12 @@
  * replaced. So two runners can never both decide, one for the old source and one for the new. */
 #include "raft/state/source_change.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/env.h"
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/mutation.h"
+#include "raft/core/message.h"
 #include "raft/state/servers.h"
 
 #include <stdio.h>
@@ -184,6 +186,10 @@ static const char *source_change_begin_obstacle(const struct state *s,
         (source_change_unfinished(s) && with->kind == SOURCE_CHANGE_SWITCH)) {
         return "another source change is not finished; see holdfast history";
     }
+    if (s->members.level >= LEVEL_MODES &&
+        !server_event_is_legal(servers_status(s, with->to_id).state, ON_CHOSEN)) {
+        return "that server cannot be promoted in its present state; see holdfast server list";
+    }
     return NULL;
 }
 
@@ -233,26 +239,32 @@ static struct record_server source_change_server(const struct state *s, uint32_t
     return server;
 }
 
+/* An illegal event has no effect. Only the log of version 0.2 can have one. */
+static void source_change_tell(struct state *s, const struct record_server *server,
+                               enum server_event event, uint64_t number)
+{
+    struct server_status status = servers_status(s, server->server_id);
+    (void)server_transition(&status, event, number);
+    servers_set(s, server, status);
+}
+
+/* Must run before the step FINAL is stored, while the servers are demoting and promoting. */
 static void source_change_swap_roles(struct state *s, const struct source_change *h)
 {
     struct record_server old = source_change_server(s, h->from_id, h->from_host, h->from_port),
                          new = servers_get(s, h->to_id);
-    old.replaced_by = h->number;
-    old.must_end = h->kind != SOURCE_CHANGE_SWITCH;
+    enum server_event event = h->kind == SOURCE_CHANGE_SWITCH ? ON_SWITCHOVER : ON_FAILOVER;
+    CHECK(source_change_owns_source(s));
     old.recovery_until = 0;
-    new.replaced_by = 0;
-    new.must_end = new.interrupted = false;
-    new.refusal[0] = 0;
-    servers_set(s, &old);
-    servers_set(s, &new);
+    source_change_tell(s, &old, event, h->number);
+    source_change_tell(s, &new, event, h->number);
 }
 
 static void source_change_begin(struct state *s, const struct source_change *with)
 {
     uint32_t from_id = servers_source_id(s);
     struct record_server new = source_change_server(s, with->to_id, with->to_host, with->to_port);
-    new.interrupted = true;
-    servers_set(s, &new);
+    source_change_tell(s, &new, ON_CHOSEN, with->number);
     bool stops_old = with->kind == SOURCE_CHANGE_SWITCH;
     if (source_change_unfinished(s)) {
         struct source_change *last = &s->source_changes[s->n_source_changes - 1];
@@ -335,13 +347,15 @@ void source_change_apply(struct state *s, const struct entry_source_change *e)
         }
         break;
     case SOURCE_CHANGE_STEP:
+        if (e->with.step == SOURCE_CHANGE_FINAL) {
+            source_change_swap_roles(s, h);
+        }
         h->step = e->with.step;
         if (h->step == SOURCE_CHANGE_CLOSED) {
             source_change_close_era(s, h, &e->with.end);
         } else if (h->step == SOURCE_CHANGE_FOLLOWING) {
             source_change_follow(s, h->to_host, h->to_port);
-        } else if (h->step == SOURCE_CHANGE_FINAL) {
-            source_change_swap_roles(s, h);
+
         } else if (h->step == SOURCE_CHANGE_UNDOING && h->end.era) {
             source_change_follow(s, h->from_host, h->from_port);
         }

@@ -11,7 +11,9 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
+#include "raft/state/mode.h"
 #include "raft/state/pins.h"
+#include "raft/state/servers.h"
 #include "storage/store.h"
 
 #include <stdio.h>
@@ -595,19 +597,24 @@ static int state_apply_user(struct state *s, struct cur *body)
     return rv;
 }
 
+void state_store_setting(struct state *s, const struct entry_setting *setting)
+{
+    size_t at = state_setting_at(s, setting->name);
+    if (at == s->n_settings) {
+        s->settings = mem_grow(s->settings, ++s->n_settings, sizeof *s->settings);
+    }
+    s->settings[at] = *setting;
+}
+
 static int state_apply_setting(struct state *s, struct cur *body)
 {
     struct entry_setting setting;
     int rv = entry_read_setting(body, &setting);
-    if (rv) {
-        return rv;
+    if (!rv) {
+        state_store_setting(s, &setting);
+        mode_convert_old_settings(s);
     }
-    size_t at = state_setting_at(s, setting.name);
-    if (at == s->n_settings) {
-        s->settings = mem_grow(s->settings, ++s->n_settings, sizeof *s->settings);
-    }
-    s->settings[at] = setting;
-    return 0;
+    return rv;
 }
 
 static int state_apply_source(struct state *s, struct cur *body, struct state_effect *effect)
@@ -791,6 +798,10 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
     if (rv) {
         return rv;
     }
+    if (record.kind == RECORD_SERVER && !servers_may_store(s, &record.server)) {
+        effect->status = E_CONTRADICTION;
+        return 0;
+    }
     records_set(&s->records, &record);
     if (record.kind == RECORD_PIN) {
         pins_apply(s, &record.pin);
@@ -898,7 +909,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     s->index = index;
     enum entry_kind kind = effect->head.kind;
     effect->configures = kind == ENTRY_SOURCE || kind == ENTRY_USER || kind == ENTRY_SETTING ||
-                         kind == ENTRY_SOURCE_CHANGE;
+                         kind == ENTRY_SOURCE_CHANGE || kind == ENTRY_SERVER;
     switch (kind) {
     case ENTRY_NOOP:
         effect->quiet = cur_left(&body) && cur_u8(&body);
@@ -917,7 +928,11 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     case ENTRY_PURGE: return state_apply_purge(s, &body, effect);
     case ENTRY_RESET: return state_apply_reset(s, &body, effect);
     case ENTRY_SOURCE_CHANGE: return state_apply_source_change(s, &body, effect);
-    case ENTRY_MEMBER: return state_members_apply(&s->members, &body, &effect->status);
+    case ENTRY_SERVER: return servers_apply(s, &body, &effect->status);
+    case ENTRY_MEMBER:
+        rv = state_members_apply(&s->members, &body, &effect->status);
+        mode_convert_old_settings(s);
+        return rv;
     }
     return E_VERSION;
 }

@@ -155,6 +155,8 @@ const struct gtid_set *state_head(const struct state *s);
 const struct gtid_set *state_logged(const struct state *s);
 const struct user_account *state_user(const struct state *s, const char *name, const char *host);
 const char *state_setting(const struct state *s, const char *name); /* NULL when not set */
+/* Only for the code that applies entries. */
+void state_store_setting(struct state *s, const struct entry_setting *setting);
 /* the UUID under which the source knows the cluster; "" until the first leader has stored it */
 const char *state_uuid(const struct state *s);
 const struct record_archive *state_archive(const struct state *s); /* never NULL */

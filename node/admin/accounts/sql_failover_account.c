@@ -17,12 +17,17 @@ static bool build_account(struct control *control, const void *what, struct repl
 {
     const struct state *state = cluster_state(control->cluster);
     const struct record_failover_account *account = what;
-    bool drops_needed = !account->user[0] && !strcmp(setting_text(state, SETTING_ID_protect), "on");
-    if (drops_needed && !strcmp(setting_text(state, SETTING_ID_start_read_only), "on")) {
+    bool drops_needed = !account->user[0] && state_mode(state) != MODE_COPY;
+    if (drops_needed && state_mode(state) == MODE_MANAGED) {
+        return reply_fail(reply,
+                          "managed mode needs this account; first run holdfast source unmanage");
+    }
+    if (drops_needed &&
+        servers_status(state, servers_source_id(state)).startup == STARTUP_READ_ONLY) {
         return reply_fail(
             reply, "the source starts read-only, and without this account no node could open it");
     }
-    if (drops_needed && servers_get(state, servers_source_id(state)).gate) {
+    if (drops_needed && servers_has_gate(state, servers_source_id(state))) {
         return reply_fail(
             reply,
             "the source's gate does not work without this account; first run on the source's machine: holdfast gate uninstall");

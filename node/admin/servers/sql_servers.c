@@ -53,25 +53,26 @@ static bool read_u32(struct sql_call *call, uint32_t *value)
 static void put_server(struct table *table, const struct control *control,
                        const struct record_server *s)
 {
-    enum server_role role = servers_role(cluster_state(control->cluster), s->server_id);
-    /* Without an account on the servers, no node would make the source writable after its start. */
-    if (role == SERVER_SOURCE && !servers_account(cluster_state(control->cluster))) {
-        role = SERVER_UNMANAGED;
-    }
-    TABLE_ROW(table, s->server_id, s->address, SERVER_ROLE_NAMES[role], yes_no(s->candidate),
-              s->priority, yes_no(s->gate), s->refusal, s->version,
-              yes_no(role == SERVER_REPLACED && s->must_end),
-              LEAVE_STATE_NAMES[failover_leave_state(control->failover, s->server_id)]);
-    TABLE_10(table, s->replaced_by, yes_no(s->interrupted), s->starts, yes_no(s->crashed),
-             s->checked_start, yes_no(s->relaxed), yes_no(s->starts_read_only),
-             s->max_user_connections, s->accepted, s->uuid);
-    TABLE_3(table, yes_no(s->filtered), s->unfinished, s->compared);
-    /* No commit beyond this position has returned, so the gate may truncate a torn binlog there. */
     const struct state *state = cluster_state(control->cluster);
+    enum server_role role = servers_role(state, s->server_id);
+    struct server_status status = servers_status(state, s->server_id);
+    struct server_flags flags = server_status_encode(status);
+    struct policy policy = state_policy(state);
+    TABLE_ROW(table, s->server_id, s->address, SERVER_ROLE_NAMES[role], yes_no(s->candidate),
+              s->priority, yes_no(flags.gate), s->refusal, s->version, yes_no(flags.must_end),
+              LEAVE_STATE_NAMES[failover_leave_state(control->failover, s->server_id)]);
+    TABLE_10(table, status.replaced_by, yes_no(flags.interrupted), s->starts, yes_no(flags.crashed),
+             s->checked_start, yes_no(s->relaxed), yes_no(flags.starts_read_only),
+             s->max_user_connections, s->accepted, s->uuid);
+    TABLE_3(table, yes_no(flags.filtered), s->unfinished, s->compared);
+    /* No commit beyond this position has returned, so the gate may truncate a torn binlog there. */
     bool known = role == SERVER_SOURCE && state_file(state) &&
                  state_era(state)->origin.server_id == s->server_id &&
                  failover_holds_all_commits(control->failover);
     TABLE_2(table, known ? state_file(state)->name : "", known ? state->boundary : 0);
+    bool has_profile = s->candidate || role == SERVER_SOURCE;
+    TABLE_3(table, SERVER_STATE_NAMES[status.state], SERVER_DATA_NAMES[status.data],
+            yes_no(has_profile && policy_excludes(&policy, CHECK_gtid_strict_mode)));
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -92,21 +93,23 @@ void sql_show_servers(struct sql_call *call)
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
-        "#Acked_position");
+        "#Acked_position State Data Strict_gtids");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
         put_server(table, call->control, &wanted);
     }
     for (size_t at = 0; !one && (s = servers_next(state, &at));) {
-        if (s->address[0] || s->gate || s->filtered || s->unfinished & UNFINISHED_BUILD) {
+        struct server_status status = servers_status(state, s->server_id);
+        if (s->address[0] || status.startup == STARTUP_GATE || status.data == DATA_SUSPECT ||
+            s->unfinished & UNFINISHED_BUILD) {
             put_server(table, call->control, s);
         }
     }
     reply_rows(call->reply, table);
 }
 
-/* Lists all stored conditions, also those of a server's earlier role: a check has to clear them. */
+/* Lists all stored checks, also those of a server's earlier role: a check has to clear them. */
 void sql_show_checks(struct sql_call *call)
 {
     const struct records *records = &cluster_state(call->control->cluster)->records;
@@ -148,7 +151,7 @@ void sql_check_server(struct sql_call *call)
         sql_fail(
             call,
             "the cluster knows no server with the server_id %" PRIu32
-            "; a replica becomes known through holdfast source prepare or holdfast replica move",
+            "; a replica becomes known through holdfast source manage or holdfast replica move",
             server_id);
     } else {
         struct source_settings login = servers_login(state, account);
@@ -162,7 +165,7 @@ void sql_check_filtered(struct sql_call *call)
     if (!read_u32(call, &server_id) || !sql_expect_end(call) || !sql_majority_confirms(call)) {
         return;
     }
-    if (servers_get(cluster_state(call->control->cluster), server_id).filtered) {
+    if (servers_status(cluster_state(call->control->cluster), server_id).data == DATA_SUSPECT) {
         reply_ok(call->reply);
     } else {
         sql_fail_as(call, ADMIN_STEP_REFUSED, "this server is not marked as filtered");
@@ -189,16 +192,18 @@ enum server_verb {
 
 static const struct field settable[] = {
 #define F(type, name) FIELD(type, struct record_server, name)
-    F(text, address),  F(flag, candidate),        F(u32, priority),  F(u32, version),
-    F(text, accepted), F(flag, starts_read_only), F(flag, relaxed),  F(text, uuid),
-    F(flag, filtered), F(u32, unfinished),        F(text, compared),
+    F(text, address), F(flag, candidate), F(u32, priority),   F(u32, version),   F(text, accepted),
+    F(flag, relaxed), F(text, uuid),      F(u32, unfinished), F(text, compared),
 #undef F
 };
 enum { N_SETTABLE = sizeof settable / sizeof *settable };
 
+#define EVENT(event) (UINT32_C(1) << (event))
+
 struct server_change {
     enum server_verb verb;
     struct record_server with; /* the server_id, and the fields that the verb sets */
+    uint32_t events;           /* those that the words of the statement name */
     unsigned set;              /* VERB_SET: a bit for each row of `settable` */
     bool new_data; /* a start: no gate of this server has seen its data directory before */
     bool by_admin;
@@ -208,23 +213,25 @@ struct server_change {
 
 /* A start voids the last check of a server. */
 static void note_start(const struct state *state, const struct server_change *change,
-                       struct record_server *s)
+                       struct entry_server *e)
 {
-    s->gate = true;
+    struct record_server *s = &e->server;
+    struct server_status status = servers_status(state, s->server_id);
+    e->events |= EVENT(ON_GATE_INSTALLED);
     s->starts++;
     s->checked_start = 0;
-    s->crashed = s->crashed || change->with.crashed;
     s->max_user_connections = change->with.max_user_connections;
-    /* The leader must not make a copy a replica by itself. Until a person has set its position, it
-     * would apply transactions twice. */
-    if (change->new_data && s->server_id != servers_source_id(state) &&
-        (s->replaced_by || s->interrupted || s->crashed)) {
+    /* The leader must not rejoin a restored copy. Until an operator has set its position, it would
+     * apply transactions twice. */
+    bool would_rejoin = status.replaced_by || status.state == STATE_INTERRUPTED ||
+                        status.data == DATA_CRASHED || e->events & EVENT(ON_CRASH);
+    if (change->new_data && s->server_id != servers_source_id(state) && would_rejoin) {
         snprintf(s->refusal, sizeof s->refusal,
-                 "it has a new data directory, so a person has to finish its rebuild");
-        s->not_started = false;
-        /* Require a comparison of all tables. A backup that is restored while the old binlog
-         * files stay in place reports the GTIDs of transactions that it does not contain. */
-        s->filtered = s->filtered || !(s->unfinished & UNFINISHED_BUILD);
+                 "it has a new data directory, so an operator has to finish its rebuild");
+        /* Require a comparison of all tables. A backup that is restored while the old binlog files
+         * stay in place reports the GTIDs of transactions that it does not contain. */
+        e->events |= EVENT(ON_REFUSED) |
+                     (s->unfinished & UNFINISHED_BUILD ? 0 : EVENT(ON_SUSPECTED));
     }
 }
 
@@ -242,12 +249,13 @@ static bool restart_is_in_doubt(const struct state *state, uint32_t server_id)
 
 /* False: the gate has to ask again. */
 static bool admit_start(struct control *control, const struct server_change *change,
-                        struct record_server *s, struct reply *reply)
+                        struct entry_server *e, struct reply *reply)
 {
     const struct state *state = cluster_state(control->cluster);
+    struct record_server *s = &e->server;
     enum server_role role = servers_role(state, s->server_id);
-    if (role == SERVER_CHANGING ||
-        (role == SERVER_SOURCE && failover_is_imminent(control->failover))) {
+    if (!decide_admission(servers_status(state, s->server_id).state,
+                          failover_is_imminent(control->failover))) {
         return reply_fail_as(reply, ADMIN_BUSY, "the source is being changed; ask again");
     }
     /* The wait is not extended. Otherwise a source that crashes at each start would never be
@@ -256,12 +264,11 @@ static bool admit_start(struct control *control, const struct server_change *cha
         s->recovery_until = env_wall(control->loop) +
                             setting_number(state, SETTING_ID_recovery_wait) * 1000000;
     }
-    s->must_end = false;
-    s->crashed = s->crashed || (s->checked_start && restart_is_in_doubt(state, s->server_id));
-    if (s->not_started) {
-        s->refusal[0] = 0;
+    e->events |= EVENT(ON_START);
+    if (s->checked_start && restart_is_in_doubt(state, s->server_id)) {
+        e->events |= EVENT(ON_CRASH);
     }
-    note_start(state, change, s);
+    note_start(state, change, e);
     return true;
 }
 
@@ -305,7 +312,8 @@ static bool build_server(struct control *control, const void *what, struct reply
     const struct state *state = cluster_state(control->cluster);
     struct record record = {.kind = RECORD_SERVER,
                             .server = servers_get(state, change->with.server_id)};
-    struct record_server *s = &record.server;
+    struct entry_server e = {.events = change->events, .server = record.server};
+    struct record_server *s = &e.server;
     if (!cluster_leading(control->cluster)) {
         return reply_fail_as(reply, ADMIN_NO_LEADER,
                              "this node is not the leader any more; try again");
@@ -315,22 +323,20 @@ static bool build_server(struct control *control, const void *what, struct reply
     }
     switch (change->verb) {
     case VERB_STARTS:
-        if (!admit_start(control, change, s, reply)) {
+        if (!admit_start(control, change, &e, reply)) {
             return false;
         }
         break;
     case VERB_STARTED:
         if (s->server_id == servers_source_id(state)) { /* `source reopen` notices its start */
             s->max_user_connections = change->with.max_user_connections;
+            e.events = 0;
         } else {
-            note_start(state, change, s);
+            note_start(state, change, &e);
         }
         break;
-    case VERB_GATE: s->gate = change->with.gate; break;
-    case VERB_REFUSED:
-        memcpy(s->refusal, change->with.refusal, sizeof s->refusal);
-        s->not_started = change->with.not_started;
-        break;
+    case VERB_GATE: break;
+    case VERB_REFUSED: memcpy(s->refusal, change->with.refusal, sizeof s->refusal); break;
     case VERB_CUT: return build_cut(state, change, reply, entry);
     case VERB_SET:
         for (size_t i = 0; i < N_SETTABLE; i++) {
@@ -346,7 +352,7 @@ static bool build_server(struct control *control, const void *what, struct reply
                 reply, ADMIN_STEP_REFUSED,
                 "the source and the candidates need all tables; see holdfast replica remove");
         }
-        s->filtered = true;
+        e.events = EVENT(ON_SUSPECTED);
         break;
     case VERB_CHECKED:
         if (s->starts != change->with.starts) {
@@ -355,17 +361,15 @@ static bool build_server(struct control *control, const void *what, struct reply
         }
         s->checked_start = change->with.checked_start;
         s->recovery_until = 0;
-        s->crashed = false;
+        e.events = EVENT(ON_CHECKED);
         break;
     case VERB_REJOINED:
-        s->replaced_by = 0;
-        s->must_end = s->interrupted = false;
+        e.events = EVENT(ON_REJOINED);
         s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
-        s->refusal[0] = 0;
         break;
     case VERB_CLEAR_MARKS:
-        s->filtered = s->crashed = s->relaxed = s->interrupted = s->not_started = false;
-        s->refusal[0] = 0;
+        e.events = EVENT(ON_CLEARED);
+        s->relaxed = false;
         s->recovery_until = 0;
         s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
         break;
@@ -374,16 +378,26 @@ static bool build_server(struct control *control, const void *what, struct reply
                                 &(struct entry_source_change){.verb = SOURCE_CHANGE_CLEAR_CUTS,
                                                               .with.from_id = s->server_id});
         return true;
-    case VERB_CHECK: record = (struct record){.kind = RECORD_CHECK, .check = change->check}; break;
+    case VERB_CHECK:
+        record = (struct record){.kind = RECORD_CHECK, .check = change->check};
+        entry_put_record(entry, &record);
+        return true;
     }
-    entry_put_record(entry, &record);
-    return true;
+    return servers_put_entry(state, &e, entry) ||
+           reply_fail_as(reply, ADMIN_STEP_REFUSED,
+                         "this is not possible for server %" PRIu32 ": %s", s->server_id,
+                         SERVER_STATE_MEANINGS[servers_status(state, s->server_id).state]);
 }
 
 static void read_assignment(struct sql_call *call, struct server_change *change)
 {
     size_t i = 0;
     uint32_t number = 0;
+    if (sql_take_word(call, "filtered")) { /* a leader of version 0.2 understands this form, too */
+        sql_need_mark(call, "=");
+        change->events |= EVENT(read_u32(call, &number) && number ? ON_SUSPECTED : ON_COMPARED);
+        return;
+    }
     while (i < N_SETTABLE && !sql_take_word(call, settable[i].name)) {
         i++;
     }
@@ -408,7 +422,7 @@ static void read_check(struct sql_call *call, struct server_change *change)
     c->server_id = change->with.server_id;
     if (sql_read_text(call, "CONDITION", c->name, sizeof c->name) &&
         sql_read_text(call, "CONDITION", c->text, sizeof c->text) && !check_find(c->name)) {
-        sql_fail(call, "unknown condition '%s'", c->name);
+        sql_fail(call, "unknown check '%s'", c->name);
     }
 }
 
@@ -418,16 +432,17 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
     bool starts = sql_take_word(call, "STARTS");
     if (starts || sql_take_word(call, "STARTED")) {
         change->verb = starts ? VERB_STARTS : VERB_STARTED;
-        with->crashed = sql_match(call, "AFTER CRASH");
+        change->events = sql_match(call, "AFTER CRASH") ? EVENT(ON_CRASH) : 0;
         change->new_data = sql_match(call, "WITH NEW DATA");
         if (sql_take_word(call, "MAX_USER_CONNECTIONS")) {
             read_u32(call, &with->max_user_connections);
         }
     } else if (sql_take_word(call, "GATE")) {
         change->verb = VERB_GATE;
-        with->gate = !sql_take_word(call, "OFF") && sql_need_word(call, "ON");
+        bool is_on = !sql_take_word(call, "OFF") && sql_need_word(call, "ON");
+        change->events = EVENT(is_on ? ON_GATE_INSTALLED : ON_GATE_REMOVED);
     } else if (sql_take_word(call, "REFUSED")) {
-        with->not_started = sql_match(call, "TO START");
+        change->events = EVENT(sql_match(call, "TO START") ? ON_START_BLOCKED : ON_REFUSED);
         const char *why = sql_take_string(call); /* a long reason is cut, and not lost */
         change->verb = VERB_REFUSED;
         snprintf(with->refusal, sizeof with->refusal, "%s", why ? why : "");

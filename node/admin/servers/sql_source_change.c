@@ -103,6 +103,10 @@ static bool build_source_change(struct control *control, const void *what, struc
     if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.to_id == servers_source_id(state)) {
         obstacle = "that server is the source already";
     }
+    if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_SWITCH &&
+        state_mode(state) != MODE_MANAGED) {
+        obstacle = "a switchover needs managed mode; run holdfast source manage";
+    }
     if (obstacle) {
         return reply_fail_as(reply, ADMIN_STEP_REFUSED, "%s", obstacle);
     }

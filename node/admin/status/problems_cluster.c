@@ -296,7 +296,14 @@ static void find_failover_problems(const struct control *control, struct problem
     if (r.state == FAILOVER_OFF || source_change_unfinished(cluster_state(control->cluster))) {
         return;
     }
-    if (r.state == FAILOVER_NOT_POSSIBLE) {
+    if (state_mode(cluster_state(control->cluster)) == MODE_PROTECTED) {
+        problem_advise(
+            problem_add(
+                list, PROBLEM_failover_ended, "cluster",
+                "automatic failover has ended: it needs managed mode, with the gate on the source and the candidates"),
+            "To accept manual failovers, run holdfast source unmanage. To restore automatic failover",
+            "holdfast source manage --db-user USER");
+    } else if (r.state == FAILOVER_NOT_POSSIBLE) {
         struct problem *p = problem_add(list, PROBLEM_failover_not_possible, "cluster",
                                         "a failover is not possible: %s", r.reason);
         p->action = r.action;
@@ -306,20 +313,54 @@ static void find_failover_problems(const struct control *control, struct problem
     }
 }
 
+static void add_server_for_operator(const struct record_server *s, enum server_state state,
+                                    struct problem_list *list)
+{
+    if (state != STATE_BLOCKED && state != STATE_REFUSED) {
+        problem_advise(
+            problem_add(list, PROBLEM_server_detached, s->address, "%s: %s", s->address,
+                        SERVER_STATE_MEANINGS[state]),
+            "Keep clients away from it. If it is lost for good, run holdfast replica remove. Otherwise make it a replica once it runs",
+            "holdfast replica rejoin %s --db-user USER", s->address);
+        return;
+    }
+    problem_advise(
+        problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s", s->address,
+                    s->refusal),
+        state == STATE_BLOCKED
+            ? "Remove the cause, and start the server. Or run holdfast gate override on its machine, start it, and rebuild it"
+            : "Remove the cause, and run holdfast replica rejoin. Or rebuild the server",
+        "holdfast replica add %s --replace --db-user USER", s->address);
+}
+
+/* A promoted replica often has read_only in its configuration file, which applies again after a
+ * restart. */
+static void find_read_only_source(const struct control *control, const struct source_status *link,
+                                  struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct policy policy = state_policy(state);
+    enum server_startup startup = servers_status(state, servers_source_id(state)).startup;
+    struct monitor_report report;
+    monitor_get_report(control->monitor, &report);
+    if (link->phase == SOURCE_STREAMING && report.checks->read_only && policy.mode != MODE_COPY &&
+        !policy.waived.has[CHECK_read_only] && !source_change_unfinished(state) &&
+        decide_reopening(policy.mode, startup, servers_account(state), false) != REOPEN_WRITES) {
+        problem_advise(
+            problem_add(list, PROBLEM_source_read_only, link->address, "the source %s is read-only",
+                        link->address),
+            "If that is intended, waive the check read_only. Otherwise let the clients write",
+            "holdfast source reopen --db-user USER");
+    }
+}
+
 static void find_server_problems(const struct state *state, struct problem_list *list)
 {
     struct failed_check failed;
     const struct record_server *s;
     for (size_t at = 0; (s = servers_next(state, &at));) {
-        if (s->refusal[0] && s->address[0]) {
-            problem_advise(
-                problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s",
-                            s->address, s->refusal),
-                s->not_started
-                    ? "Remove the cause, and start the server. Or run holdfast gate override on its "
-                      "machine, start it, and rebuild it"
-                    : "Remove the cause, and run holdfast replica rejoin. Or rebuild the server",
-                "holdfast replica add %s --replace --db-user USER", s->address);
+        if (servers_rejoining(state, s) == REJOIN_BY_OPERATOR) {
+            add_server_for_operator(s, servers_status(state, s->server_id).state, list);
         }
     }
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
@@ -447,5 +488,6 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_failover_problems(control, list);
     find_change_problems(control, list);
     find_server_problems(state, list);
+    find_read_only_source(control, &link, list);
     problems_find_of_replicas(control, list);
 }

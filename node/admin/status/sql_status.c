@@ -220,7 +220,7 @@ static void put_gates(const struct status_facts *f, struct table *t)
     char text[200] = "";
     for (size_t at = 0; (s = servers_next(f->state, &at));) {
         known += s->address[0] != 0;
-        gates += s->address[0] && s->gate;
+        gates += s->address[0] && servers_has_gate(f->state, s->server_id);
     }
     if (known > 1 || gates) {
         snprintf(text, sizeof text, "on %u of %u servers%s", gates, known,
@@ -243,13 +243,17 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(era_server_id), era ? era->origin.server_id : 0);
     TABLE_ROW(t, NAME(source_registered), f->source.registered ? "yes" : "no");
     TABLE_ROW(t, NAME(source_starting), failover_awaits_recovery(control->failover) ? "yes" : "no");
-    const char *fault = failover_fence_fault(control->failover);
-    TABLE_ROW(t, NAME(source_fenced), fault ? "no" : "yes");
-    TABLE_ROW(t, NAME(source_fenced_reason), fault ? fault : "");
+    const char *fault;
+    enum fence fence = failover_fence(control->failover, &fault);
+    TABLE_ROW(t, NAME(source_fenced), fence == FENCE_HOLDS ? "yes" : "no");
+    TABLE_ROW(t, NAME(source_fenced_reason), fault);
+    TABLE_ROW(t, NAME(source_fence), FENCE_NAMES[fence]);
     const char *risk = failover_rewind_risk(control->failover);
     TABLE_ROW(t, NAME(source_rewindable), risk[0] ? "no" : "yes");
     TABLE_ROW(t, NAME(source_rewindable_reason), risk);
     put_newest_source_change(f, t);
+    TABLE_ROW(t, NAME(mode), setting_text(f->state, SETTING_ID_mode));
+    TABLE_ROW(t, NAME(waivers), setting_text(f->state, SETTING_ID_waive));
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
     TABLE_ROW(t, NAME(failover_reason), failover.reason);
     put_gates(f, t);
