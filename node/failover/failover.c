@@ -76,7 +76,7 @@ static const struct failover_obstacle OBSTACLES[] = {
     [BLOCKER_CHANGE] = {"a source change is in progress", "Wait. To see how far it is", "holdfast history"},
     [BLOCKER_NOT_FOLLOWING] = {"the cluster does not follow a source", "Protect the source", PROTECT_COMMAND},
     [BLOCKER_ADDRESS_LIST] = {"the cluster does not follow exactly one address", "Protect the source under one address", PROTECT_COMMAND},
-    [BLOCKER_GATE] = {"the source has no gate", "Install the gate; this prints the command for the database hosts", MANAGE_COMMAND},
+    [BLOCKER_GATE] = {NULL, "Install the gate; this prints the command for the database hosts", MANAGE_COMMAND},
     [BLOCKER_FENCE] = {NULL, CORRECT_ACTION, "holdfast check --db-user USER"},
     [BLOCKER_PROFILE] = {NULL, CORRECT_ACTION, "holdfast check --db-user USER"},
 };
@@ -100,9 +100,10 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
     struct failover_obstacle obstacle = OBSTACLES[blocker];
     if (blocker == BLOCKER_FENCE) {
         obstacle.text = fence_fault;
-    } else if (blocker == BLOCKER_PROFILE && profile_fault) {
-        snprintf(f->obstacle, sizeof f->obstacle, "the source is outside the server profile: %s",
-                 profile_fault);
+    } else if (blocker == BLOCKER_PROFILE || blocker == BLOCKER_GATE) {
+        snprintf(f->obstacle, sizeof f->obstacle, "the source %s is outside the server profile: %s",
+                 failover_source(f).address,
+                 blocker == BLOCKER_PROFILE && profile_fault ? profile_fault : NO_GATE_FINDING);
         obstacle.text = f->obstacle;
     }
     CHECK(!obstacle.text == (blocker == BLOCKER_NONE));

@@ -215,9 +215,10 @@ void monitor_next_step(struct monitor *m)
         monitor_switch_semi_sync_off(m);
         return;
     }
+    struct check_set waived = state_policy(cluster_state(m->cluster)).waived;
     bool connected_anew = link.phase == SOURCE_STREAMING && m->link_since != link.since_wall;
     if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) || now >= m->check_at ||
-        connected_anew) {
+        connected_anew || memcmp(&waived, &m->running.waived, sizeof waived) != 0) {
         monitor_begin_check(m);
     }
 }

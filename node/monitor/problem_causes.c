@@ -9,7 +9,7 @@
 #include "node/monitor/problem_list.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/policy/checks.h"
+#include "protocol/policy/policy.h"
 
 #include <string.h>
 
@@ -35,6 +35,7 @@ enum inheritance {
 #define KIND(name) {.kind = PROBLEM_##name}
 #define FAILED(name) {.kind = PROBLEM_server_condition, .check = &CHECK_ROWS[CHECK_##name]}
 #define UNSAFE(name) {.kind = PROBLEM_unsafe_setting, .check = &CHECK_ROWS[CHECK_##name]}
+#define RISKY(name) {.kind = PROBLEM_risky_setting, .check = &CHECK_ROWS[CHECK_##name]}
 #define STOPPED(why) {.kind = PROBLEM_replica_stopped, .detail = DETAIL_##why}
 #define RISKS(name, danger) {.kind = PROBLEM_##name, .dangers = DANGER_##danger}
 #define NO_FAILOVER KIND(failover_not_possible)
@@ -62,6 +63,11 @@ static const struct rule {
     {RISKS(server_condition, FAILOVER), KIND(server_refused), SAME_SERVER,     NOTHING},
     {NO_FAILOVER,               KIND(server_refused),      MENTIONS_CAUSE,     HEADLINE},
 
+    /* an old source waits for an operator */
+    {KIND(replica_stopped),     KIND(server_detached),     SAME_SERVER,        NOTHING},
+    {KIND(server_condition),    KIND(server_detached),     SAME_SERVER,        TEXT},
+    {NO_FAILOVER,               KIND(server_detached),     MENTIONS_CAUSE,     HEADLINE},
+
     /* a node is down */
     {KIND(replica_stranded),    KIND(member_unreachable),  SAME_SUBJECT,       TEXT_AND_ADVICE},
     {STOPPED(DISCONNECTED),     KIND(replica_stranded),    MENTIONED_BY_CAUSE, NOTHING},
@@ -76,6 +82,8 @@ static const struct rule {
     {FAILED(filtered),          FAILED(replication),       SAME_SERVER,        TEXT},
 
     /* a server fails a check */
+    {RISKY(binlog_format),      FAILED(binlog_format),     SAME_SERVER,        NOTHING},
+    {FAILED(filters),           UNSAFE(filters),           SAME_SERVER,        NOTHING},
     {NO_FAILOVER,    RISKS(server_condition, FAILOVER),    MENTIONS_CAUSE,     HEADLINE},
     {NO_FAILOVER,    RISKS(server_condition, TWO_SOURCES), MENTIONS_CAUSE,     HEADLINE},
 };
@@ -95,7 +103,9 @@ static bool selector_matches(const struct selector *s, const struct problem *p)
     const char *blank = strchr(p->subject, ' ');
     const struct check_row *check = blank ? check_find(blank + 1) : NULL;
     return (!s->check || check == s->check) &&
-           (!s->dangers || (check && check_has(check, s->dangers, CHECK_DELAYS)));
+           (!s->dangers ||
+            (check && (check_has(check, s->dangers, CHECK_DELAYS) ||
+                       (s->dangers & DANGER_FAILOVER && check_is_in_profile(check->id)))));
 }
 
 /* Does the text contain the address of p's server as a whole word? */

@@ -83,7 +83,7 @@ enum {
     C(replicates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Start its replication, or run holdfast replica rejoin HOST") \
     C(lag, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "See in SHOW PROCESSLIST there what holds up its replication") \
     C(errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its tables may differ from the source's", "List the transactions with holdfast check HOST") \
-    C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, nobody can tell that they change no data", "Run holdfast replica fill HOST; with failover=auto the cluster does that") \
+    C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, nobody can tell that they change no data", "Run holdfast replica fill HOST; in managed mode the cluster does that") \
     C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash a MySQL replica may lack rows although its GTIDs are complete", "Set innodb_flush_log_at_trx_commit = 1 there, also in its configuration") \
     C(restart, ADMIN, OF_CANDIDATE, DANGER_ROWS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast replica rejoin HOST") \
     C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "as the source it must be able to serve what it has replicated", "Move its own replicas away, if it has any. Then put log_bin and log_slave_updates into its configuration, and restart it") \

@@ -126,7 +126,7 @@ bool cluster_account_check_commits_return(struct run *r, struct server *s)
         return run_ok(r);
     }
     /* The nodes may only be cut off. They would not learn of the statement, and might fail over. */
-    bool is_protected = run_read_settings(r) && run_setting_is_on(r, "protect");
+    bool is_protected = run_read_settings(r) && run_mode(r) != MODE_COPY;
     run_fail(
         r,
         "semi-sync is on at %s, and no replica acknowledges: commits wait, and CREATE USER would block every login.",

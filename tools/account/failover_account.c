@@ -1,5 +1,5 @@
 /* failover_account.c: creates the account with which the nodes check and change the database
- * servers, and gives it to the cluster. `holdfast source prepare` and `holdfast source account` do
+ * servers, and gives it to the cluster. `holdfast source manage` and `holdfast source account` do
  * that.
  *
  * An account is never altered. A new password, a missing privilege and a node in a new network all

@@ -266,8 +266,8 @@ static void add_settle(struct run *r, struct server *s)
     events_disable_on_replica(r, s);
     add_remove_errant_gtids(r, s);
     replica_lift_account_limit(r, s);
-    if (known_server_find(r, s->server_id).filtered) {
-        known_server_alter(r, s->server_id, "SET filtered = 0");
+    if (known_server_find(r, s->server_id).status.data == DATA_SUSPECT) {
+        known_server_compared(r, s->server_id);
     }
     if (known_server_unfinished(r, s->server_id) & UNFINISHED_SCHEDULER) {
         server_change(r, s, "SET GLOBAL event_scheduler = ON");
@@ -333,10 +333,6 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
     if (k->address[0]) {
         known_server_alter_text(r, s->server_id, "REFUSED", "its rebuild is not finished");
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
-    }
-    if (k->starts_read_only && !s->dialect.has_set_persist &&
-        !has_data) { /* it may have a new configuration file */
-        known_server_alter(r, s->server_id, "SET starts_read_only = 0");
     }
     run_read_cluster(r);
     add_check_not_source(r, s);

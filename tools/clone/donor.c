@@ -16,9 +16,28 @@
 #define MEMORY_TABLES \
     "FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA
 
-static const enum check_id DONOR_CONDITIONS[] = {CHECK_rejoined, CHECK_replication, CHECK_skips,
-                                                 CHECK_filtered, CHECK_replicates,  CHECK_errant,
-                                                 CHECK_restart};
+static const enum check_id DONOR_CHECKS[] = {CHECK_rejoined, CHECK_replication, CHECK_skips,
+                                             CHECK_filtered, CHECK_replicates,  CHECK_errant,
+                                             CHECK_restart};
+
+/* No waiver applies: a copy would spread the fault. */
+static void donor_check_data(struct run *r, struct server *d)
+{
+    struct inspection in = {.as = OF_CANDIDATE};
+    struct known_server k = known_server_find(r, d->server_id);
+    struct check_report report;
+    if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
+        run_fail(r, "%s: %s", d->name, SERVER_STATE_MEANINGS[k.status.state]);
+    }
+    inspect_server(r, d, &in);
+    missing_rows_store(r, &in.suspects);
+    findings_describe(&in.found, d->name, &report);
+    for (size_t i = 0; i < sizeof DONOR_CHECKS / sizeof *DONOR_CHECKS; i++) {
+        if (in.found.failed.has[DONOR_CHECKS[i]]) {
+            run_fail(r, "%s: %s", d->name, report.text[DONOR_CHECKS[i]]);
+        }
+    }
+}
 
 /* When a MEMORY table is first opened after a start, the server logs that it is empty now. So the
  * dump would make an errant transaction. MariaDB can open the table without that; MySQL cannot. */
@@ -52,7 +71,7 @@ static bool donor_objects(struct copy *c)
 {
     struct run *r = c->r;
     struct server *d = c->donor, *s = c->recipient;
-    struct inspection in = {.as = OF_CANDIDATE};
+
     c->from_source = server_is_source(r, d);
     c->has_unsafe_tables = compare_has_unsafe_tables(r, d);
     c->clones = d->dialect.has_clone && !c->has_unsafe_tables;
@@ -73,12 +92,8 @@ static bool donor_objects(struct copy *c)
             "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits",
             d->name);
     }
-    if (!c->from_source && inspect_server(r, d, &in)) {
-        for (size_t i = 0; i < sizeof DONOR_CONDITIONS / sizeof *DONOR_CONDITIONS; i++) {
-            if (in.found[DONOR_CONDITIONS[i]][0]) {
-                run_fail(r, "%s: %s", d->name, in.found[DONOR_CONDITIONS[i]]);
-            }
-        }
+    if (!c->from_source) {
+        donor_check_data(r, d);
     }
     if (!c->from_source && !c->clones) {
         donor_open_memory_tables(r, d);

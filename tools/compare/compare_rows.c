@@ -329,3 +329,12 @@ void compare_rows(struct comparison *c)
         }
     }
 }
+
+const char *compare_find_blocking_tables(struct run *r, struct server *s)
+{
+    return server_value(
+        r, s,
+        "SELECT GROUP_CONCAT(TABLE_SCHEMA, '.', TABLE_NAME SEPARATOR ', ') FROM information_schema.TABLES WHERE " IS_USER_TABLE
+        " AND ENGINE NOT IN ('InnoDB', 'MEMORY') AND (TABLE_ROWS > %d OR DATA_LENGTH > %d)",
+        SMALL_ROWS, SMALL_BYTES);
+}

@@ -78,7 +78,7 @@ static uint32_t channel_notes(const struct server *s, const struct known_server 
     bool is_stopped = s->has_until || (!s->applies && !s->sql_errno) ||
                       (!s->receives && !s->io_errno);
     return channel_delay_note(s->delay) | (is_standard ? CHANNEL_IS_STANDARD : 0) |
-           (is_stopped && !k->interrupted ? CHANNEL_IS_STOPPED : 0);
+           (is_stopped && k->status.state != STATE_INTERRUPTED ? CHANNEL_IS_STOPPED : 0);
 }
 
 bool channel_begin_change(struct run *r, struct server *s)
@@ -222,7 +222,7 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
     struct known_server k = channel_record(r, s);
     bool is_damaged = channel_is_damaged(r, s);
     /* A former source or a new copy has no channel, and no relay log that is worth keeping. */
-    bool was_replica = s->channels || !(k.replaced_by || k.unfinished & UNFINISHED_BUILD);
+    bool was_replica = s->channels || !(k.status.replaced_by || k.unfinished & UNFINISHED_BUILD);
     bool is_resumed = was_replica && k.unfinished & UNFINISHED_RESTART;
     if (!(is_damaged || is_resumed) ||
         (is_damaged && was_replica && !channel_check_reset(r, s, k.unfinished))) {
@@ -321,8 +321,8 @@ static void channel_renew_password(struct run *r, struct server *s)
 /* Other commands are responsible for these servers. */
 static bool channel_is_off_limits(const struct server *s, const struct known_server *k)
 {
-    return s->has_named_channel || k->role == SERVER_SOURCE || k->replaced_by || k->refusal[0] ||
-           k->unfinished & (UNFINISHED_BUILD | UNFINISHED_MOVE);
+    return s->has_named_channel || k->role == SERVER_SOURCE || k->status.replaced_by ||
+           k->refusal[0] || k->unfinished & (UNFINISHED_BUILD | UNFINISHED_MOVE);
 }
 
 /* Older servers have no variable for skip-slave-start. */

@@ -102,5 +102,5 @@ void difference_put_json(struct run *r, const struct difference *d)
     json_u64(j, "errant", d->n_errant);
     difference_json_set(j, "errant_gtids", d->errant, r->held);
     json_str(j, "source", d->server->channels ? d->server->source : NULL);
-    json_str(j, "doubt", d->doubt);
+    json_str(j, "doubt", d->doubt[0] ? d->doubt : NULL);
 }

@@ -16,9 +16,8 @@ struct difference {
      * false although there are errant ones: replicas skip those that are older than the last
      * replicated transaction, such as the import of an SQL dump. */
     bool diverges;
-    /* Why it may lack rows in spite of its GTIDs, or NULL. The caller sets this; see
-     * missing_rows.h. */
-    const char *doubt;
+    /* Why it may lack rows although its GTIDs are complete; "": no reason is known. */
+    char doubt[1024];
 };
 
 /* Only while the run has not failed: both sets of GTIDs must be known. */

@@ -8,27 +8,24 @@
 #include "tools/db/missing_rows.h"
 
 #include "protocol/admin/node_id.h"
+#include "protocol/base/check.h"
 #include "tools/run/node_addresses.h"
 #include "tools/db/own_server_id.h"
 
 #include <string.h>
 
-enum { CHAIN_MAX = 8 }; /* a longer chain is probably a ring */
-
-static enum missing_rows missing_rows_check_chain(struct run *r, struct server *s, unsigned depth);
+static enum missing_rows missing_rows_check_chain(struct run *r, struct server *s, unsigned depth,
+                                                  struct suspects *suspects);
 
 bool missing_rows_is_marked(struct run *r, const struct server *s)
 {
-    if (known_server_find(r, s->server_id).filtered) {
+    if (known_server_find(r, s->server_id).status.data == DATA_SUSPECT) {
         return true;
     }
     /* Version 0.2 marked any server_id that a reader claimed, even 0 or that of a node. */
-    bool inherits = s->channels && s->source_id && known_server_find(r, s->source_id).filtered &&
-                    !missing_rows_reads_from_node(r, s);
-    if (inherits && !server_is_source(r, s)) {
-        known_server_alter(r, s->server_id, "SET filtered = 1");
-    }
-    return inherits;
+    return s->channels && s->source_id &&
+           known_server_find(r, s->source_id).status.data == DATA_SUSPECT &&
+           !missing_rows_reads_from_node(r, s);
 }
 
 bool missing_rows_has_global_filters(struct run *r, struct server *s)
@@ -49,7 +46,8 @@ bool missing_rows_has_global_filters(struct run *r, struct server *s)
 bool missing_rows_may_have_crashed(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
-    return k.crashed || (k.checked_start && k.checked_start != server_start_time(r, s));
+    return k.status.data == DATA_CRASHED ||
+           (k.checked_start && k.checked_start != server_start_time(r, s));
 }
 
 bool missing_rows_may_lack_rows(struct run *r, struct server *s)
@@ -80,16 +78,16 @@ struct gtid_set *missing_rows_imported(struct run *r)
     return imported;
 }
 
-bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf *finding)
+bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf *gtids)
 {
     enum { NAMED_MAX = 150 }; /* bytes of GTIDs */
     LOCAL_GTIDS(lacking) = missing_rows_imported(r);
     if (!s->has || gtid_set_subtract(lacking, s->has) || gtid_set_is_empty(lacking)) {
         return false;
     }
-    buf_str(finding, "lacks GTIDs that the source has imported, and that are in no binlog (");
-    gtid_lacking_print(lacking, s->has, NAMED_MAX, finding);
-    buf_str(finding, ")");
+
+    gtid_lacking_print(lacking, s->has, NAMED_MAX, gtids);
+
     return true;
 }
 
@@ -124,12 +122,12 @@ bool missing_rows_reads_from_node(struct run *r, const struct server *s)
 }
 
 static enum missing_rows missing_rows_check_upstream(struct run *r, const struct server *s,
-                                                     unsigned depth)
+                                                     unsigned depth, struct suspects *suspects)
 {
     struct known_server k = known_server_find(r, s->source_id);
     /* Without a source_id it has read nothing since its start. An old source that has not rejoined
      * has replicated nothing, and is probably down. */
-    if (!s->source_id || known_server_is_source(r, &k) || k.replaced_by ||
+    if (!s->source_id || known_server_is_source(r, &k) || k.status.replaced_by ||
         (!k.address[0] && missing_rows_reads_from_node(r, s)) || !run_ok(r)) {
         return MISSING_ROWS_NOTHING;
     }
@@ -143,7 +141,7 @@ static enum missing_rows missing_rows_check_upstream(struct run *r, const struct
                    above.server_id == s->source_id;
     r->connect_quickly = was_quick;
     if (is_open) {
-        missed = missing_rows_check_chain(r, &above, depth + 1);
+        missed = missing_rows_check_chain(r, &above, depth + 1, suspects);
         missed = missing_rows_binlog_has_gaps(r, &above) ? MISSING_ROWS_MARKED : missed;
     }
     bool failed = run_recover(r, attempt, NULL);
@@ -167,35 +165,55 @@ static bool missing_rows_own_transactions(struct run *r, struct server *s)
     return gap == OWN_ID_MAY_HAVE_SKIPPED || (gap == OWN_ID_WOULD_SKIP && s->connected);
 }
 
-static enum missing_rows missing_rows_check_chain(struct run *r, struct server *s, unsigned depth)
+static enum missing_rows missing_rows_check_chain(struct run *r, struct server *s, unsigned depth,
+                                                  struct suspects *suspects)
 {
-    if (missing_rows_is_marked(r, s)) {
+    enum missing_rows found = MISSING_ROWS_NOTHING;
+    if (known_server_find(r, s->server_id).status.data == DATA_SUSPECT) {
         return MISSING_ROWS_MARKED;
     }
-    if (missing_rows_own_transactions(r, s)) {
-        report_warn("%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
-                    ". It is no candidate until holdfast replica rejoin has compared it",
-                    s->name);
-        known_server_alter(r, s->server_id, "SET filtered = 1");
-        return MISSING_ROWS_MARKED;
-    }
-    if (!s->channels || server_is_source(r, s)) {
+    if (server_is_source(r, s)) {
         return MISSING_ROWS_NOTHING;
     }
-    enum missing_rows missed = missing_rows_has_cause(r, s)
-                                   ? MISSING_ROWS_MARKED
-                                   : missing_rows_check_upstream(r, s, depth);
-    if (missed == MISSING_ROWS_MARKED) {
-        known_server_alter(r, s->server_id, "SET filtered = 1");
+    if (missing_rows_is_marked(r, s)) {
+        found = MISSING_ROWS_MARKED;
+    } else if (missing_rows_own_transactions(r, s)) {
+        report_warn("%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
+                    ". It is not a candidate until holdfast replica rejoin has compared it",
+                    s->name);
+        found = MISSING_ROWS_MARKED;
+    } else if (s->channels) {
+        found = missing_rows_has_cause(r, s) ? MISSING_ROWS_MARKED
+                                             : missing_rows_check_upstream(r, s, depth, suspects);
+    }
+    if (found == MISSING_ROWS_MARKED) {
+        CHECK(suspects->n <= CHAIN_MAX);
+        suspects->server_ids[suspects->n++] = s->server_id;
     }
     /* Only the source of the first channel was checked. */
-    return missed == MISSING_ROWS_NOTHING && depth && s->channels > 1 ? MISSING_ROWS_UNKNOWN
-                                                                      : missed;
+    return found == MISSING_ROWS_NOTHING && depth && s->channels > 1 ? MISSING_ROWS_UNKNOWN : found;
+}
+
+enum missing_rows missing_rows_observe(struct run *r, struct server *s, struct suspects *suspects)
+{
+    suspects->n = 0;
+    return missing_rows_check_chain(r, s, 0, suspects);
+}
+
+bool missing_rows_store(struct run *r, const struct suspects *suspects)
+{
+    for (size_t i = 0; i < suspects->n; i++) {
+        known_server_suspect(r, suspects->server_ids[i]);
+    }
+    return run_ok(r);
 }
 
 enum missing_rows missing_rows_check(struct run *r, struct server *s)
 {
-    return missing_rows_check_chain(r, s, 0);
+    struct suspects suspects;
+    enum missing_rows found = missing_rows_observe(r, s, &suspects);
+    missing_rows_store(r, &suspects);
+    return found;
 }
 
 bool missing_rows_check_before_move(struct run *r, struct server *s)
@@ -205,7 +223,7 @@ bool missing_rows_check_before_move(struct run *r, struct server *s)
         report_warn(
             "%s replicates through a server that cannot be checked for filters. It is no candidate until holdfast replica rejoin has compared it",
             s->name);
-        known_server_alter(r, s->server_id, "SET filtered = 1");
+        known_server_suspect(r, s->server_id);
     }
     return missed != MISSING_ROWS_NOTHING;
 }
@@ -231,49 +249,21 @@ void missing_rows_mark_replicas_of(struct run *r, struct server *old)
         if (!server_open(r, &s, k->address)) {
             run_recover(r, attempt, "cannot see whether a server reads from the old source");
         } else if (s.channels && (s.source_id == old->server_id || !strcmp(s.source, old->name))) {
-            known_server_alter(r, s.server_id, "SET filtered = 1");
+            known_server_suspect(r, s.server_id);
         }
     }
     r->connect_quickly = was_quick;
 }
 
-static const char *missing_rows_doubt_of_known(struct run *r, struct server *s)
+void missing_rows_note_start(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
-    if (server_is_source(r, s)) {
-        return NULL;
+    if (k.status.replaced_by || k.refusal[0] || k.unfinished & UNFINISHED_BUILD) {
+        return; /* it will be compared */
     }
-    /* A server that is not known may never have been a replica. */
-    if (!k.filtered && (k.address[0] || s->channels) &&
-        (missing_rows_has_cause(r, s) || missing_rows_has_global_filters(r, s))) {
-        known_server_alter(r, s->server_id, "SET filtered = 1");
-        k.filtered = true;
+    if (!missing_rows_may_have_crashed(r, s)) {
+        known_server_checked(r, s);
+    } else if (!k.relaxed && server_is_relaxed(r, s)) {
+        known_server_alter(r, s->server_id, "SET relaxed = 1");
     }
-    return k.filtered                        ? KNOWN_SERVER_FILTERED
-           : !k.address[0]                   ? NULL
-           : k.unfinished & UNFINISHED_BUILD ? "holdfast replica add has not finished it"
-           : k.refusal[0] && !k.replaced_by  ? "it was refused; holdfast server list says why"
-           : missing_rows_may_lack_rows(r, s)
-               ? "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows"
-               : NULL;
-}
-
-const char *missing_rows_find_doubt(struct run *r, struct server *s)
-{
-    return known_servers_read_local(r) && server_identify(r, s) ? missing_rows_doubt_of_known(r, s)
-                                                                : NULL;
-}
-
-const char *missing_rows_find_doubt_or_warn(struct run *r, struct server *s)
-{
-    if (!run_ok(r)) {
-        return NULL;
-    }
-    struct attempt attempt = run_attempt(r);
-    const char *doubt = missing_rows_find_doubt(r, s);
-    if (!doubt && missing_rows_gtids_went_back(r, s)) {
-        doubt = MISSING_ROWS_GTIDS_WENT_BACK;
-    }
-    bool failed = run_recover(r, attempt, "cannot finish the check for missing rows");
-    return failed && !doubt ? "it could not be checked for missing rows" : doubt;
 }

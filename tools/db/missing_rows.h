@@ -21,8 +21,20 @@ enum missing_rows {
     MISSING_ROWS_MARKED
 };
 
+enum { CHAIN_MAX = 8 }; /* a longer chain of replicas is probably a ring */
+
+/* The servers that an observation has newly found to be suspect. */
+struct suspects {
+    uint32_t server_ids[CHAIN_MAX + 1];
+    size_t n;
+};
+
 /* Checks an open server, and logs in to the known or named servers above it, up to a node or the
- * source. Marks each one that may have missed changes. Needs run_read_cluster. */
+ * source. Changes nothing. Needs run_read_cluster. */
+enum missing_rows missing_rows_observe(struct run *r, struct server *s, struct suspects *suspects);
+/* Stores them at once, because the cause may be gone at the next check. */
+bool missing_rows_store(struct run *r, const struct suspects *suspects);
+/* Both of the above. */
 enum missing_rows missing_rows_check(struct run *r, struct server *s);
 /* The same, for a caller that is about to give the server another source. Nobody could see the
  * doubt afterwards, so MISSING_ROWS_UNKNOWN marks it too. Returns whether it is marked. */
@@ -31,13 +43,6 @@ bool missing_rows_check_before_move(struct run *r, struct server *s);
  * this marks the known servers that read from it. A later check might not see the cause any more.
  */
 void missing_rows_mark_replicas_of(struct run *r, struct server *old);
-/* For a failover by hand, also without a leader. Returns why the server may lack rows, judged by
- * the cluster's record of it and by its present settings; NULL: no reason was found. Needs the
- * status and server_look_at_replication. */
-const char *missing_rows_find_doubt(struct run *r, struct server *s);
-/* The same for a command that only reports. If a query fails, the run goes on with a warning, and
- * the unfinished check is returned as the reason. */
-const char *missing_rows_find_doubt_or_warn(struct run *r, struct server *s);
 /* MariaDB: has the source logged old GTIDs again, and no new one since? Needs the status. */
 bool missing_rows_gtids_went_back(struct run *r, const struct server *s);
 #define MISSING_ROWS_GTIDS_WENT_BACK \
@@ -45,16 +50,16 @@ bool missing_rows_gtids_went_back(struct run *r, const struct server *s);
 /* MySQL: the GTIDs that a source has got without logging them. The caller frees the set. Needs the
  * status. */
 struct gtid_set *missing_rows_imported(struct run *r);
-/* Does the server lack imported GTIDs? Then appends a phrase about that to `finding`. */
-bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf *finding);
+/* Does the server lack imported GTIDs? Then appends them. */
+bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf *gtids);
+#define MISSING_ROWS_IMPORTED "lacks GTIDs that the source has imported, and that are in no binlog"
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missing_rows_has_cause(struct run *r, struct server *s);
 /* Is the source to which the server has last connected a node of this cluster? */
 bool missing_rows_reads_from_node(struct run *r, const struct server *s);
 
 /* Has the server, or its source, the mark of missing_rows.h? Then it must be neither a candidate
- * nor a donor, and nothing is restored to it. The cluster does not see who reads from such a
- * server, so this also stores that. */
+ * nor a donor, and nothing is restored to it. */
 bool missing_rows_is_marked(struct run *r, const struct server *s);
 #define KNOWN_SERVER_FILTERED \
     "it may lack changes, because it or a server above it has replicated only some tables, was set to skip changes or not to log them, or may have skipped those with its own server_id, or have come from a backup"
@@ -65,5 +70,9 @@ bool missing_rows_has_global_filters(struct run *r, struct server *s);
 bool missing_rows_may_have_crashed(struct run *r, struct server *s);
 /* May a crash have cost this MySQL server rows, although its GTIDs are complete? */
 bool missing_rows_may_lack_rows(struct run *r, struct server *s);
+
+/* Stores the start and the durability of a replica that is not a candidate, because an operator may
+ * still promote it. A restart stays in doubt until a rejoin or a failover judges it. */
+void missing_rows_note_start(struct run *r, struct server *s);
 
 #endif

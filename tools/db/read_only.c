@@ -125,29 +125,16 @@ bool read_only_unlock(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-bool read_only_at_start(struct run *r, struct server *s)
-{
-    if (s->persists) { /* the cluster has to know it first, or it would not open a restarted source
-                        */
-        known_server_alter(r, s->server_id, "SET starts_read_only = 1");
-        server_change(r, s, "SET PERSIST_ONLY read_only = ON, super_read_only = ON");
-    }
-    return run_ok(r);
-}
-
 bool read_only_is_opened_by_cluster(struct run *r, const struct server *s)
 {
-    struct known_server k = known_server_find(r, s->server_id);
-    return k.gate || k.starts_read_only || run_setting_is_on(r, "start_read_only");
+    return decide_reopening(run_mode(r), known_server_find(r, s->server_id).status.startup,
+                            run_status_is_yes(r, STATUS_failover_account), false) == REOPEN_WRITES;
 }
 
 bool read_only_allow_writes(struct run *r, struct server *s)
 {
-    bool only_now = run_setting_is_on(r, "start_read_only");
+    bool only_now = known_server_find(r, s->server_id).status.startup == STARTUP_READ_ONLY;
     read_only_unlock(r, s);
-    if (only_now && !known_server_find(r, s->server_id).starts_read_only) {
-        read_only_at_start(r, s);
-    }
     return server_change(r, s, "SET %s %sread_only = OFF",
                          only_now ? "GLOBAL" : server_lasting_scope(s),
                          s->flavour == FLAVOUR_MYSQL ? "super_read_only = OFF, " : "");

@@ -20,8 +20,6 @@ bool read_only_end_open_writes(struct run *r, struct server *s);
 bool read_only_unlock(struct run *r, struct server *s);
 bool read_only_allow_writes(struct run *r, struct server *s);
 
-/* Makes the server read-only at its future starts, if it has SET PERSIST. */
-bool read_only_at_start(struct run *r, struct server *s);
 /* If this server is the source, does the leader make it writable after each start? */
 bool read_only_is_opened_by_cluster(struct run *r, const struct server *s);
 

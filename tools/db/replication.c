@@ -2,6 +2,7 @@
 #include "tools/db/replication.h"
 
 #include "tools/db/channel_repair.h"
+#include "tools/db/strict_gtids.h"
 #include "tools/run/consent.h"
 #include "tools/db/gtid_difference.h"
 #include "tools/db/missing_rows.h"
@@ -163,7 +164,7 @@ static void replica_put_position(const struct server *s, const struct gtid_set *
 static bool replica_check_position_is_clear(struct run *r, const struct server *s)
 {
     if (!run_ok(r) || !s->applied || s->channels || s->has_lost_channel ||
-        known_server_find(r, s->server_id).replaced_by) {
+        known_server_find(r, s->server_id).status.replaced_by) {
         return run_ok(r);
     }
     struct gtid logged, applied;
@@ -236,8 +237,8 @@ static bool replica_set_source(struct run *r, struct server *s, const struct env
         replica_stop(r, s);
     } else if (s->dialect.has_gtid_domains && !s->has_lost_channel) {
         LOCAL_BUF(position, RUN_TEXT_MAX);
-        replica_put_position(s, known_server_find(r, s->server_id).replaced_by ? r->held : NULL,
-                             &position);
+        replica_put_position(
+            s, known_server_find(r, s->server_id).status.replaced_by ? r->held : NULL, &position);
         server_change(r, s, "%s", buf_cstr(&position));
     }
     replica_put_source(s, node, account, &sql);
@@ -406,7 +407,7 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
      * connection looks good. */
     const double STALL_S = 1;
     const double CONNECT_S = 4; /* after that, the server probably cannot reach this node */
-    if (!server_look(r, s)) {
+    if (!server_look(r, s) || (s->errant_is_accepted && !strict_gtids_pass_errant(r, s))) {
         return false;
     }
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
@@ -449,7 +450,8 @@ bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool m
         if (missing_rows_put_imported(r, s, &finding)) {
             return run_fail(
                 r,
-                "%s %s.\nLoad the same dump there, or rebuild it. If it has that data, add the GTIDs to its gtid_purged",
+                "%s " MISSING_ROWS_IMPORTED
+                " (%s).\nLoad the same dump there, or rebuild it. If it has that data, add the GTIDs to its gtid_purged",
                 s->name, buf_cstr(&finding));
         }
         run_wait(r, w, "%s lacks %" PRIu64 " transactions%s%s", s->name, c.lacks,

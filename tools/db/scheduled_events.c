@@ -210,7 +210,7 @@ static void events_match_scheduler(struct run *r, struct server *s, const char *
     bool was_on = value_is_yes(rows_cell(&r->rows, 0, "Scheduler"));
     bool differs = was_on ? !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.event_scheduler"))
                           : events_stop_scheduler(r, s);
-    if (differs && run_ok(r) && !known_server_find(r, s->server_id).gate) {
+    if (differs && run_ok(r) && known_server_find(r, s->server_id).status.startup != STARTUP_GATE) {
         report_warn(
             "%s gets event_scheduler = %s, as the old source had. Put that into its configuration, too, for its next start",
             s->name, was_on ? "ON" : "OFF");

@@ -8,6 +8,7 @@
 #include "tools/failover/candidate.h"
 
 #include "protocol/base/mem.h"
+#include "tools/inspect/promotion.h"
 #include "tools/run/consent.h"
 #include "tools/db/gtid_difference.h"
 
@@ -22,23 +23,15 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
     LOCAL_GTIDS(own) = inspect_errant(r, s);
     LOCAL_GTIDS(received) = gtid_lacking(s->received ? s->received : s->has, r->held, NULL);
-    LOCAL_BUF(delays, RUN_TEXT_MAX);
+
     (void)gtid_set_union(received, d.errant);
     (void)gtid_set_subtract(received, own);
     c->has_errant = in->allow_errant && !gtid_set_is_empty(own);
     c->extra = gtid_lacking_count(received, r->held);
-    c->delayed = inspect_objects(in, DANGER_FAILOVER, CHECK_DELAYS, &delays);
-    c->newer = in->found[CHECK_version][0];
+    c->delayed = promotion_of(r, s, in).fitness < FIT_NOW;
+    c->newer = in->found.failed.has[CHECK_version];
     c->priority = known_server_find(r, s->server_id).priority;
     c->lacks = d.n_lacking;
-}
-
-/* A server may lack rows. The operator may know that nothing is missing, or may prefer a loss to an
- * outage. Moves the finding to `doubts`. */
-static void candidate_take_doubt(char *finding, struct buf *doubts)
-{
-    buf_printf(doubts, "%s%s", doubts->len && finding[0] ? "; " : "", finding);
-    finding[0] = 0;
 }
 
 static bool candidate_check(struct run *r, const struct candidate_options *options, bool planned,
@@ -46,11 +39,12 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
 {
     struct server *s = &c->server;
     struct inspection in = {.as = OF_CANDIDATE,
+                            .policy = run_policy(r),
                             .planned = planned,
                             .urgent = !planned,
                             .allow_errant = options->allow_errant};
     LOCAL_BUF(against, RUN_TEXT_MAX);
-    LOCAL_BUF(doubts, RUN_TEXT_MAX);
+
     if (run_ok(r) && server_is_source(r, s)) {
         return run_fail(r,
                         s->channels
@@ -58,26 +52,29 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             : "%s is the source already",
                         s->name);
     }
-    if (!inspect_server(r, s, &in)) {
+    if (!inspect_server(r, s, &in) || !missing_rows_store(r, &in.suspects)) {
         return false;
     }
     /* The candidate shows that the source was released without a majority. Store that in the
      * cluster at once: it forbids an automatic failover, and a rewind of the old source. */
-    if (in.found[CHECK_released][0]) {
+    if (in.found.failed.has[CHECK_released]) {
         known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
     }
-    if (!planned && !options->best) {
-        candidate_take_doubt(in.found[CHECK_restart], &doubts);
-        candidate_take_doubt(in.found[CHECK_gtid_order], &doubts);
+    enum fitness fitness = promotion_of(r, s, &in).fitness,
+                 needed = promotion_needs(planned ? SOURCE_CHANGE_SWITCH : SOURCE_CHANGE_PROMOTE);
+    promotion_put_reasons(r, s, &in, needed, &against);
+    /* The operator may know that nothing is missing, or may prefer a loss to an outage. */
+    if (fitness == FIT_WITH_LOSS && !planned && !options->best) {
+        consent_loss(r, "%s: %s", s->name, buf_cstr(&against));
+    } else if (fitness < needed) {
+        run_fail(r, "%s cannot become the source: %s", s->name, buf_cstr(&against));
     }
-    if (inspect_objects(&in, DANGER_FAILOVER, planned ? CHECK_DELAYS : CHECK_BLOCKS, &against)) {
-        return run_fail(r, "%s cannot become the source: %s", s->name, buf_cstr(&against));
-    }
-    if (doubts.len && !consent_loss(r, "%s: %s", s->name, buf_cstr(&doubts))) {
+    if (!run_ok(r)) {
         return false;
     }
+    s->errant_is_accepted = true;
     if (!options->best) {
-        inspect_warn(s, &in);
+        promotion_warn(s, &in);
     }
     candidate_measure(r, &in, c);
     c->extra = planned ? 0
@@ -157,11 +154,9 @@ bool candidates_find(struct run *r, const struct candidate_options *options, boo
     }
     known_candidates_each(r, options->named, candidate_rank, &k);
     if (!list->n) {
-        run_fail(
-            r, "there is no candidate: %s",
-            refusals.len
-                ? buf_cstr(&refusals)
-                : "name the replicas after --best, or beforehand with holdfast source prepare HOST...");
+        run_fail(r, "there is no candidate: %s",
+                 refusals.len ? buf_cstr(&refusals)
+                              : "name the replica to promote; holdfast topology lists them");
     }
     return run_ok(r);
 }

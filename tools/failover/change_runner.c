@@ -192,10 +192,14 @@ static void change_skip_cut_numbers(struct run *r, struct server *s)
 bool change_runner_open(struct run *r, struct server *s)
 {
     /* Replicas often do not sync at each commit, and their files say so at each start. */
-    if (!value_is_yes(server_value(
-            r, s, "SELECT @@sync_binlog = 1 AND @@innodb_flush_log_at_trx_commit = 1"))) {
-        server_change(r, s, "SET %s sync_binlog = 1, innodb_flush_log_at_trx_commit = 1",
-                      server_lasting_scope(s));
+    static const enum check_id durability[] = {CHECK_sync_binlog,
+                                               CHECK_innodb_flush_log_at_trx_commit};
+    for (size_t i = 0; i < sizeof durability / sizeof *durability; i++) {
+        const char *name = CHECK_ROWS[durability[i]].name;
+        if (!run_policy(r).waived.has[durability[i]] &&
+            !value_is_yes(server_value(r, s, "SELECT @@%s = 1", name))) {
+            server_change(r, s, "SET %s %s = 1", server_lasting_scope(s), name);
+        }
     }
     semi_sync_switch_on(r, s, true);
     /* After a crash the cluster takes the unacknowledged transactions, before any client sees them.
@@ -252,7 +256,9 @@ static void change_demote_old(struct change_runner *c)
 static void change_tidy_up(struct change_runner *c)
 {
     struct run *r = c->r;
-    if (!run_set(r, "protect", "on")) {
+    if (!run_ok(r) ||
+        (run_mode(r) == MODE_COPY &&
+         !run_set_mode(r, known_servers_protected_mode(r, change_record(r)->to_id)))) {
         return;
     }
     struct attempt attempt = run_attempt(r);
@@ -279,41 +285,26 @@ static void change_say_result(struct change_runner *c)
         return;
     }
     run_say(r, "%s", "");
-    bool gate = known_server_find(r, change_record(r)->from_id).gate;
-    if (!c->new.persists && !gate && !run_setting_is_on(r, "start_read_only")) {
+    struct known_server old = known_server_find(r, change_record(r)->from_id);
+    if (!c->new.persists && known_server_find(r, c->new.server_id).status.startup != STARTUP_GATE) {
         run_say(
             r,
-            "For their next start, set read_only = OFF in the configuration file of %s, and ON in that of %s.",
-            c->to, c->from);
-        if (known_server_find(r, c->new.server_id).starts_read_only) {
-            struct attempt attempt = run_attempt(r);
-            known_server_alter(r, c->new.server_id, "SET starts_read_only = 0");
-            run_recover(r, attempt,
-                        "the cluster still believes that the new source starts read-only");
-        }
-    }
-    if (!c->new.persists && !gate) {
-        run_say(
-            r,
-            "The configuration file of %s needs sync_binlog = 1 and innodb_flush_log_at_trx_commit = 1, or it is not protected after its next start.",
-            c->to);
-    }
-    if (!c->new.persists && !gate && c->new.flavour == FLAVOUR_MYSQL) {
-        run_say(
-            r,
-            "Move the semi-sync lines from the old source's configuration file to the new one's.");
+            "%s loses these settings at its next start. This prints the lines for its configuration file: holdfast source protect %s",
+            c->to, c->to);
     }
     if (c->demoted && c->stopped_at > 0) {
         run_say(r, "Clients could not write for %.0f ms.", c->pause * 1000);
     } else if (!c->demoted && c->planned) {
         run_say(r, "%s is not a replica yet. To make it one: holdfast replica rejoin HOST",
                 c->from);
-    } else if (!c->planned && gate) {
-        run_say(r, "%s has the gate, so it rejoins by itself when it starts.", c->from);
+    } else if (!c->planned && known_server_has_gate(&old) && run_mode(r) == MODE_MANAGED) {
+        run_say(r, "%s has the gate, so it rejoins automatically when it starts.", c->from);
     } else if (!c->planned) {
-        run_say(r, "Do not start %s yet. If it runs with commits that hang, end it with SIGKILL.",
+        run_say(
+            r, "Keep clients away from %s. If it runs with commits that hang, end it with SIGKILL.",
+            c->from);
+        run_say(r, "When it has started again, make it a replica: holdfast replica rejoin %s",
                 c->from);
-        run_say(r, "Then, on its machine: holdfast gate rewind --data-dir DIR");
     }
     if (!c->demoted) {
         run_say(r,
@@ -335,7 +326,7 @@ static void change_restore_old(struct change_runner *c)
     if (!c->planned) { /* an earlier, unfinished change left it read-only */
         change_open_replica(r, s);
     } else if (server_start_time(r, s) != known_server_find(r, s->server_id).checked_start &&
-               run_setting_is_on(r, "protect")) {
+               run_mode(r) != MODE_COPY) {
         change_runner_open(r, s);
     } else if (semi_sync_await_cluster(r, s)) {
         read_only_allow_writes(r, s);
@@ -353,7 +344,7 @@ static void change_restore_new(struct change_runner *c)
     if (s->channels) {
         replica_start(r, s);
     }
-    if (s->channels && !known_server_find(r, s->server_id).replaced_by) {
+    if (s->channels && !known_server_find(r, s->server_id).status.replaced_by) {
         known_server_alter(r, s->server_id, "REJOINED");
     }
 }
@@ -492,8 +483,7 @@ void change_runner_run(struct change_runner *c, enum source_change_kind kind, bo
     run_record(r, SOURCE_CHANGE_BEGUN);
     run_read_changes(r);
     /* See release_with_majority in release.c. */
-    if (!c->planned && !c->accepts_loss && run_read_settings(r) &&
-        !run_setting_is_on(r, "protect")) {
+    if (!c->planned && !c->accepts_loss && run_read_settings(r) && run_mode(r) == MODE_COPY) {
         run_fail(r, "source release has just run, so %s may go on committing", c->from);
     }
     change_runner_drive(c);

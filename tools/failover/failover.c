@@ -8,6 +8,7 @@
  */
 #include "tools/failover/procedures.h"
 
+#include "tools/db/semi_sync.h"
 #include "tools/failover/candidate.h"
 #include "tools/run/consent.h"
 #include "tools/clone/copy.h"
@@ -26,7 +27,7 @@ enum {
     PREFERRED_S = 1   /* a candidate that has caught up waits this long for a better one */
 };
 
-struct promotion {
+struct failover_run {
     struct run *r;
     const struct promote_options *options;
     struct candidates candidates;
@@ -38,23 +39,52 @@ struct promotion {
     double lacked_at;
 };
 
-/* Needs consent unless the old source is known to be unable to commit without the cluster. */
-static void promote_confirm_unfenced(struct promotion *p)
+/* Has every commit on the old source waited for the cluster, as far as the leader has seen? */
+static bool promote_source_has_waited(struct run *r)
+{
+    const char *fence = rows_find(&r->status, "", STATUS_NAMES[STATUS_source_fence]);
+    return fence ? state_name_find(FENCE_NAMES, FENCES, fence) > FENCE_NONE
+                 : run_status_is_yes(r, STATUS_source_fenced); /* version 0.2 */
+}
+
+/* A source without the gate may have restarted where the nodes cannot see it. */
+static bool promote_source_commits_alone(struct failover_run *p)
 {
     struct run *r = p->r;
-    run_read_status(r); /* a candidate may just have told of a release */
-    p->fenced = run_status_is_yes(r, STATUS_source_fenced);
+    LOCAL_SERVER(s);
+    struct attempt attempt = run_attempt(r);
+    r->connect_quickly = true;
+    bool is_alone = server_open(r, &s, p->from) && server_is_source(r, &s) && !s.read_only &&
+                    !semi_sync_count(r, &s).on;
+    return !run_recover(r, attempt, NULL) && is_alone;
+}
+
+/* Needs consent unless the cluster has every commit that the old source has confirmed. */
+static void promote_confirm_unfenced(struct failover_run *p)
+{
+    struct run *r = p->r;
+    run_read_status(r); /* a candidate may just have reported a release */
+    p->fenced = promote_source_has_waited(r);
     const char *reason = run_status(r, STATUS_source_fenced_reason);
+    bool may_return = p->fenced && !run_status_is_yes(r, STATUS_source_fenced);
+    if (may_return && promote_source_commits_alone(p)) {
+        p->fenced = false;
+        reason = "the source is running, and its commits do not wait for ACKs";
+    }
     if (!p->fenced) {
         consent_loss(
             r,
             "%s. It may have commits that the cluster lacks, and the new source would lack them too.\nMake sure that %s is down, and cannot restart or be reached by clients",
             reason, p->from);
+    } else if (may_return && run_ok(r)) {
+        report_warn(
+            "%s has no gate, so keeping clients away from it is your job. After a restart it may accept writes, and the new source will not have them",
+            p->from);
     }
 }
 
 /* Fails if the source is there, or is on its way. */
-static bool promote_check_source_is_gone(struct promotion *p)
+static bool promote_check_source_is_gone(struct failover_run *p)
 {
     struct run *r = p->r;
     if (r->options.unattended) {
@@ -73,14 +103,14 @@ static bool promote_check_source_is_gone(struct promotion *p)
     return run_ok(r);
 }
 
-static void promote_remove(struct promotion *p, size_t i, struct server *to)
+static void promote_remove(struct failover_run *p, size_t i, struct server *to)
 {
     candidates_remove(&p->candidates, i, to);
     memmove(&p->progress[i], &p->progress[i + 1], (p->candidates.n - i) * sizeof *p->progress);
 }
 
 /* A candidate must also apply what it has received beyond the cluster's end. */
-static bool promote_is_ready(struct promotion *p, size_t i)
+static bool promote_is_ready(struct failover_run *p, size_t i)
 {
     struct candidate *c = &p->candidates.all[i];
     if (!replica_has_caught_up(p->r, &c->server, &p->progress[i])) {
@@ -91,7 +121,7 @@ static bool promote_is_ready(struct promotion *p, size_t i)
 }
 
 /* Lets every candidate go on. Returns the best one that is ready; p->candidates.n: none is. */
-static size_t promote_find_ready(struct promotion *p)
+static size_t promote_find_ready(struct failover_run *p)
 {
     for (size_t i = 0; i < p->candidates.n && run_ok(p->r);) {
         struct attempt attempt = run_attempt(p->r);
@@ -110,7 +140,7 @@ static size_t promote_find_ready(struct promotion *p)
 
 /* If the source was not fenced, what the best candidate has received may be commits that have
  * returned. Then no other candidate will do. */
-static bool promote_may_take(const struct promotion *p, size_t i, double ready_since)
+static bool promote_may_take(const struct failover_run *p, size_t i, double ready_since)
 {
     const struct candidate *best = &p->candidates.all[0], *c = &p->candidates.all[i];
     return candidates_are_equal(best, c) ||
@@ -118,7 +148,7 @@ static bool promote_may_take(const struct promotion *p, size_t i, double ready_s
 }
 
 /* The locks of a dump can keep its donor from catching up. */
-static void promote_end_dumps(struct promotion *p)
+static void promote_end_dumps(struct failover_run *p)
 {
     for (size_t i = 0; i < p->candidates.n; i++) {
         dump_end_all(p->r, &p->candidates.all[i].server);
@@ -127,7 +157,7 @@ static void promote_end_dumps(struct promotion *p)
 }
 
 /* Any reader of a replica can hold a lock that its applier needs. */
-static void promote_unblock_best(struct promotion *p)
+static void promote_unblock_best(struct failover_run *p)
 {
     bool has_advanced = p->lacked != p->progress[0].lacks || p->lacked_at <= 0;
     if (!has_advanced && clock_seconds() < p->lacked_at + STALLED_S) {
@@ -143,7 +173,7 @@ static void promote_unblock_best(struct promotion *p)
 }
 
 /* Waits until a candidate has caught up, and moves it to *chosen. */
-static bool promote_await_candidate(struct promotion *p, struct server *chosen)
+static bool promote_await_candidate(struct failover_run *p, struct server *chosen)
 {
     struct run *r = p->r;
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
@@ -166,7 +196,7 @@ static bool promote_await_candidate(struct promotion *p, struct server *chosen)
                  best->io_error[0] ? "; " : "", best->io_error);
         run_read_status(r);
         promote_check_source_is_gone(p);
-        if (p->fenced && !run_status_is_yes(r, STATUS_source_fenced)) {
+        if (p->fenced && !promote_source_has_waited(r)) {
             run_fail(r, "%s may now commit without the cluster, so it stays the source: %s",
                      p->from, run_status(r, STATUS_source_fenced_reason));
         }
@@ -175,7 +205,7 @@ static bool promote_await_candidate(struct promotion *p, struct server *chosen)
 }
 
 /* True: the attempt has failed, and another candidate may be tried. */
-static bool promote_attempt(struct promotion *p)
+static bool promote_attempt(struct failover_run *p)
 {
     struct run *r = p->r;
     LOCAL_CHANGE_RUNNER(c) = {.r = r, .accepts_loss = !p->fenced && !r->options.unattended};
@@ -200,14 +230,21 @@ static bool promote_attempt(struct promotion *p)
 
 void promote_replica(struct run *r, const struct promote_options *options)
 {
-    struct promotion p = {.r = r, .options = options};
+    struct failover_run p = {.r = r, .options = options};
     if (!server_prepare_login(r, options->candidate.named) || !run_read_cluster(r)) {
         return;
     }
     snprintf(p.from, sizeof p.from, "%s", run_status(r, STATUS_source));
     change_runner_choose_number(r);
     promote_check_source_is_gone(&p);
-    candidates_find(r, &options->candidate, false, &p.candidates);
+    if (run_ok(r) && !candidates_find(r, &options->candidate, false, &p.candidates) &&
+        !r->options.unattended) {
+        run_explain(
+            r, "--waive NAME ignores a check whose name is in brackets.%s",
+            run_mode(r) == MODE_MANAGED
+                ? " To promote a server that has no gate, first run holdfast source unmanage."
+                : "");
+    }
     promote_confirm_unfenced(&p);
     for (size_t i = 0; i < p.candidates.n; i++) {
         p.progress[i].may_point = true;

@@ -1,7 +1,7 @@
 /* reopen.c: `holdfast source reopen` protects a source again that was restarted, and lets clients
  * write there. The leader runs it by itself whenever it has connected to the source.
  *
- * It acts once for each start of the server. So what a person changes afterwards, such as
+ * The leader's run acts once for each start. So what an operator changes afterwards, such as
  * read_only, stays as it is.
  *
  * A protected MariaDB server starts with semi-sync off. After a crash in a DDL statement it writes
@@ -23,6 +23,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+static bool reopen_is_read_only(struct run *r, struct server *s)
+{
+    return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.read_only"));
+}
+
 /* Needs no privilege on the server. */
 static bool reopen_is_needed(struct run *r, struct server *s)
 {
@@ -33,9 +38,11 @@ static bool reopen_is_needed(struct run *r, struct server *s)
     run_read_changes(r);
     run_read_settings(r);
     run_read_status(r);
-    return run_ok(r) && run_setting_is_on(r, "protect") && !changes_unfinished(&r->changes) &&
+    return run_ok(r) && run_mode(r) != MODE_COPY && !changes_unfinished(&r->changes) &&
            server_is_source(r, s) &&
-           server_start_time(r, s) != known_server_find(r, s->server_id).checked_start && run_ok(r);
+           (server_start_time(r, s) != known_server_find(r, s->server_id).checked_start ||
+            (!r->options.unattended && reopen_is_read_only(r, s))) &&
+           run_ok(r);
 }
 
 /* A failover may rely on the timeout of a server that is protected or read-only, so that is never
@@ -106,31 +113,34 @@ static bool reopen_restarted(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     bool gate = server_has_passed_gate(r, s);
-    /* Without an earlier start, the server has become the source by other means than ours. */
-    bool waits = gate || ((k.starts_read_only || run_setting_is_on(r, "start_read_only")) &&
-                          k.checked_start);
+    /* The present start counts, which may have bypassed the gate. Without an earlier start, the
+     * server has become the source by other means than ours. */
+    enum server_startup startup = gate              ? STARTUP_GATE
+                                  : k.checked_start ? k.status.startup
+                                                    : STARTUP_PLAIN;
+    startup = startup == STARTUP_GATE && !gate ? STARTUP_PLAIN : startup;
     bool may_open = !r->options.unattended || run_status_is_yes(r, STATUS_failover_account);
+    enum reopening reopening = !r->options.unattended && reopen_is_read_only(r, s)
+                                   ? REOPEN_WRITES
+                                   : decide_reopening(run_mode(r), startup, may_open,
+                                                      s->flavour == FLAVOUR_MARIADB);
     known_server_check_gate(r, s);
-    /* Whoever opens a source switches semi-sync on first. So this one has started writable. */
-    if (k.starts_read_only && !s->semi_sync_on &&
-        !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.read_only"))) {
-        known_server_alter(r, s->server_id, "SET starts_read_only = 0");
-    }
-    if (waits && may_open) {
+    if (reopening == REOPEN_WRITES) {
         run_read_status_and_gtids(r);
         reopen_check_not_replaced(r, s);
         reopen_await_current_file(r, s);
         change_runner_open(r, s);
-    } else if (s->flavour == FLAVOUR_MARIADB) {
+    } else if (reopening == REOPEN_SEMI_SYNC) {
         reopen_switch_semi_sync_on(r, s);
     }
     if (gate && may_open) {
         events_start_scheduler(r, s);
     }
-    if (may_open || !waits) { /* otherwise a leader with an account has to finish it */
+    if (may_open ||
+        startup == STARTUP_PLAIN) { /* otherwise a leader with an account has to finish it */
         known_server_checked(r, s);
     }
-    if (run_ok(r) && k.crashed && may_open) {
+    if (run_ok(r) && k.status.data == DATA_CRASHED && may_open) {
         struct attempt attempt = run_attempt(r);
         if (compare_has_unsafe_tables(r, s)) {
             report_warn(
@@ -139,7 +149,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
         }
         run_recover(r, attempt, "cannot list the source's tables");
     }
-    return waits && may_open;
+    return reopening == REOPEN_WRITES;
 }
 
 void reopen_source(struct run *r)

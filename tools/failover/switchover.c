@@ -38,17 +38,11 @@ static void switch_check_cluster(struct run *r, const char *from)
             r,
             "the cluster does not get the binlog of %s. If that server is lost: holdfast failover",
             from);
-    } else if (!run_setting_is_on(r, "protect") && !run_status_is_yes(r, STATUS_source_status)) {
-        run_fail(r, "%s is not protected. Run first: holdfast source protect %s", from, from);
-    }
-}
-
-static void switch_confirm_no_account(struct run *r)
-{
-    if (!r->options.dry_run && !run_status_is_yes(r, STATUS_failover_account)) {
-        consent_continue(
+    } else if (run_mode(r) != MODE_MANAGED) {
+        run_fail(
             r,
-            "the cluster has no failover account (holdfast source prepare creates it).\nIf this command is killed, clients cannot write until an operator runs holdfast source resume");
+            "a switchover needs managed mode, and the cluster is in %s mode. To enter it: holdfast source manage HOST...",
+            MODE_NAMES[run_mode(r)]);
     }
 }
 
@@ -57,18 +51,27 @@ static void switch_object(struct buf *against, const char *text)
     buf_printf(against, "%s%s", against->len ? "; " : "", text);
 }
 
+static void switch_await_long_statements(struct run *r, struct server *s)
+{
+    struct waiting w = run_begin_wait(r, 0);
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    while (r->options.wait && server_put_long_statements(r, s, LONG_STATEMENT_S, &text) &&
+           run_wait(r, &w, "%s: %s", s->name, buf_cstr(&text))) {
+        buf_reset(&text);
+    }
+}
+
 static void switch_check_old(struct run *r, struct server *s)
 {
     LOCAL_BUF(against, RUN_TEXT_MAX);
-    struct inspection in = {.as = OF_SOURCE, .planned = true};
+    struct inspection in = {.as = OF_SOURCE, .policy = run_policy(r), .planned = true};
+    struct check_report report;
     inspect_server(r, s, &in);
-    inspect_objects(&in, DANGER_FAILOVER, CHECK_DELAYS, &against);
-    /* The old source stays within the clients' reach. What it would do after a restart or a
-     * partition does not matter here: a switchover may be the way to get rid of it. */
-    static const enum check_id leaks[] = {CHECK_administrators, CHECK_definers, CHECK_prepared_xa};
-    for (size_t i = 0; i < sizeof leaks / sizeof *leaks; i++) {
-        if (in.found[leaks[i]][0]) {
-            switch_object(&against, in.found[leaks[i]]);
+    findings_describe(&in.found, s->name, &report);
+    for (enum check_id id = 0; id < CHECK_COUNT; id++) {
+        if (in.found.failed.has[id] && policy_effect(&in.policy, id) >= CHECK_DELAYS) {
+            switch_object(&against, report.text[id]);
+            buf_printf(&against, " [%s]", CHECK_ROWS[id].name);
         }
     }
     if (!server_is_source(r, s)) {
@@ -78,7 +81,9 @@ static void switch_check_old(struct run *r, struct server *s)
     if (s->read_only || s->channels) {
         switch_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
     }
-    server_put_long_statements(r, s, LONG_STATEMENT_S, &against);
+    if (server_put_long_statements(r, s, LONG_STATEMENT_S, &against)) {
+        buf_str(&against, ". KILL such statements, or give --wait DURATION");
+    }
     if (against.len) {
         run_fail(r, "%s is not ready for a switchover: %s", s->name, buf_cstr(&against));
     }
@@ -162,11 +167,12 @@ void switch_source(struct run *r, const struct candidate_options *options)
     snprintf(c.from, sizeof c.from, "%s", run_status(r, STATUS_source));
     change_runner_choose_number(r);
     switch_check_cluster(r, c.from);
+    server_open(r, &c.old, c.from);
+    switch_await_long_statements(r, &c.old);
     if (candidates_find(r, options, true, &candidates)) {
         candidates_remove(&candidates, 0, &c.new);
     }
-    switch_confirm_no_account(r);
-    server_open(r, &c.old, c.from);
+
     switch_check_old(r, &c.old);
     switch_confirm_direct_replicas(r, &c);
     replica_find_node(r, &c.old, NULL, &node);

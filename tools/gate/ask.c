@@ -119,6 +119,7 @@ bool ask_state(struct asker *a, struct standing *state)
                                .leaving = (enum leave_state)leaving,
                                .gate = value_is_yes(rows_cell(&answer, 0, "Gate")),
                                .crashed = value_is_yes(rows_cell(&answer, 0, "Crashed")),
+                               .strict_gtids = value_is_yes(rows_cell(&answer, 0, "Strict_gtids")),
                                .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
     snprintf(state->acked_file, sizeof state->acked_file, "%s",
              rows_cell(&answer, 0, "Acked_file"));

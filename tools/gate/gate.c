@@ -141,34 +141,28 @@ static bool gate_ask_cluster(struct gate *g)
     if (!ask_tell_start(g->asker, "STARTS", g->s, g->news) || !ask_state(g->asker, &state)) {
         return false;
     }
+    g->start = decide_start(&(struct start_facts){
+        .has_majority = true,
+        .role = state.role,
+        .had_crashed = state.crashed,
+        .crashed = g->crashed,
+        /* this may read whole files, and matters only for a rewind */
+        .ends_with_own = state.role == SERVER_REPLACED && g->crashed && gate_ends_with_own(g),
+        .has_channel = gate_has_channel(g)});
     struct attempt attempt = run_attempt(g->r);
-    switch (state.role) {
-    case SERVER_UNMANAGED: g->start = (struct start){START_CONFIGURED, false}; break;
-    case SERVER_REPLICA: g->start = (struct start){START_REPLICA, false}; break;
-    case SERVER_SOURCE:
-        if (g->crashed && state.acked_file[0] && local_marker_read(g->s) != MARKER_WRITABLE) {
-            local_binlog_cut_torn_end(g->r, g->s, state.acked_file, state.acked_position);
-            run_recover(g->r, attempt, "the server starts with its binlog as it is");
-        }
-        /* An orderly restart of the closed server does not make its tail acknowledged. */
-        g->start = (struct start){g->crashed || state.crashed ? START_CLOSED : START_READABLE,
-                                  true};
-        break;
-    case SERVER_REPLACED:
-        if (g->crashed && gate_ends_with_own(g) && !gate_try_rewind(g)) {
-            snprintf(g->asker->error, sizeof g->asker->error,
-                     "the cluster stopped answering during the rewind");
-            return false;
-        }
-        if (!run_ok(g->r)) {
-            gate_report_refusal(g, attempt);
-        }
-        g->start = (struct start){START_CLOSED, !gate_has_channel(g)};
-        break;
-    default:
-        snprintf(g->asker->error, sizeof g->asker->error, "a source change is under way");
+    if (g->start.waits || (g->start.rewinds && !gate_try_rewind(g))) {
+        snprintf(g->asker->error, sizeof g->asker->error, "%s",
+                 g->start.waits ? "a source change is under way"
+                                : "the cluster stopped answering during the rewind");
         return false;
     }
+    if (!run_ok(g->r)) {
+        gate_report_refusal(g, attempt);
+    } else if (g->crashed && state.acked_file[0] && local_marker_read(g->s) != MARKER_WRITABLE) {
+        local_binlog_cut_torn_end(g->r, g->s, state.acked_file, state.acked_position);
+        run_recover(g->r, attempt, "the server starts with its binlog as it is");
+    }
+    local_strict_set(g->r, g->s, state.strict_gtids);
     g->role = SERVER_ROLE_NAMES[state.role];
     /* The cluster has decided, so the operator's earlier decision ends. */
     if (state.role != SERVER_UNMANAGED) {
@@ -183,8 +177,12 @@ static bool gate_decide_alone(struct gate *g)
     if (waited < REPLICA_WAIT_S) {
         return false;
     }
-    enum marker marker = local_marker_read(g->s);
-    if (marker == MARKER_NONE && gate_ends_with_own(g) && (g->crashed || waited < SOURCE_WAIT_S)) {
+    g->start = decide_start(&(struct start_facts){.has_waited_long = waited >= SOURCE_WAIT_S,
+                                                  .crashed = g->crashed,
+                                                  .ends_with_own = gate_ends_with_own(g),
+                                                  .has_channel = gate_has_channel(g),
+                                                  .marker = local_marker_read(g->s)});
+    if (g->start.waits) {
         if (clock_seconds() >= g->next_line_at) {
             g->next_line_at = clock_seconds() + PROGRESS_S;
             run_say(g->r, "Waiting for a majority of the nodes: %s", g->asker->error);
@@ -198,9 +196,6 @@ static bool gate_decide_alone(struct gate *g)
         return false;
     }
     run_say(g->r, "No majority of the nodes has decided: %s", g->asker->error);
-    g->start = marker == MARKER_WRITABLE
-                   ? (struct start){START_WRITABLE, false}
-                   : (struct start){START_READABLE, gate_ends_with_own(g) && !gate_has_channel(g)};
     return true;
 }
 

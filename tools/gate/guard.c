@@ -41,6 +41,7 @@ static void guard_obey(struct asker *a, const struct local_server *s, const stru
     if (news.untold && ask_tell_start(a, "STARTED", s, news)) {
         local_news_keep(a->r, s, NULL);
     }
+    local_strict_set(a->r, s, state->strict_gtids);
     if (!state->gate) {
         ask_alter(a, "GATE ON");
     }

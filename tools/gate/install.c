@@ -232,7 +232,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     if (!r->options.dry_run) {
         AS_OWNER(s->user);
         install_check_access(r, s, in.credentials, R_OK);
-        start_write(r, s, (struct start){START_READABLE, false});
+        start_write(r, s, (struct start){.mode = START_READABLE});
     }
     if (run_ok(r) && systemd_add_options(r, s, &in) && !systemd_add_units(r, s, &in)) {
         struct cleanup cleanup = run_cleanup_begin(r);
@@ -270,7 +270,7 @@ static void uninstall_tell_cluster(struct run *r, const struct installation *in)
 static void uninstall_remove(struct run *r, const struct installation *in)
 {
     static const char *const files[] = {GATE_INIT_FILE, GATE_LAST_FILE, GATE_MARKER_FILE,
-                                        GATE_NEWS_FILE};
+                                        GATE_NEWS_FILE, GATE_STRICT_FILE};
     run_say(r, "Take the gate out of %s:", in->unit);
     systemd_remove_options(r, in);
     systemd_remove_units(r, in);

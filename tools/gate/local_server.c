@@ -94,6 +94,23 @@ bool local_marker_set(struct run *r, const struct local_server *s, enum marker m
                                  : local_server_write(r, s, GATE_MARKER_FILE, &content);
 }
 
+bool local_strict_read(const struct local_server *s)
+{
+    LOCAL_BUF(text, TEXT_MAX);
+    return local_read(s, GATE_STRICT_FILE, &text)[0];
+}
+
+bool local_strict_set(struct run *r, const struct local_server *s, bool is_strict)
+{
+    LOCAL_BUF(content, TEXT_MAX);
+    buf_str(&content, "gtid_strict_mode\n");
+    if (s->kind != LOCAL_MARIADB || is_strict == local_strict_read(s)) {
+        return run_ok(r);
+    }
+    return is_strict ? local_server_write(r, s, GATE_STRICT_FILE, &content)
+                     : local_remove(r, s, GATE_STRICT_FILE);
+}
+
 #define CRASHED " AFTER CRASH"
 #define NEW_DATA " WITH NEW DATA"
 

@@ -6,6 +6,7 @@
  *     holdfast-gate.sql    the init file (start.h)
  *     holdfast-gate.last   what the last gate knew, for the commands that come after it
  *     holdfast-gate.open   the marker of `holdfast gate override`
+ *     holdfast-gate.strict exists while the gate has to set gtid_strict_mode
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
  *
  * Errors are those of the run. The caller owns the struct, which needs no freeing. */
@@ -22,6 +23,7 @@
 #define GATE_LAST_FILE GATE_NAME ".last"
 #define GATE_MARKER_FILE GATE_NAME ".open"
 #define GATE_NEWS_FILE GATE_NAME ".news"
+#define GATE_STRICT_FILE GATE_NAME ".strict"
 #define GATE_LOCAL_USER "holdfast_gate"
 
 /* NULL: not given. */
@@ -98,7 +100,10 @@ bool local_file_write(struct run *r, const char *path, struct buf *content, uid_
 bool local_server_write(struct run *r, const struct local_server *s, const char *name,
                         struct buf *content);
 
-enum marker { MARKER_NONE, MARKER_READABLE, MARKER_WRITABLE };
+/* Does the server profile require gtid_strict_mode here? The answer of the cluster is kept for
+ * starts without a majority. */
+bool local_strict_read(const struct local_server *s);
+bool local_strict_set(struct run *r, const struct local_server *s, bool is_strict);
 
 enum marker local_marker_read(const struct local_server *s);
 bool local_marker_set(struct run *r, const struct local_server *s, enum marker marker);

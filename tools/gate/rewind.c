@@ -20,6 +20,7 @@
 #include "tools/client/input.h"
 #include "tools/inspect/release_mark.h"
 #include "tools/db/server_config.h"
+#include "tools/run/known_servers.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -237,6 +238,15 @@ static bool rewind_find_change(struct rewind *w)
             "this cluster has not promoted another server in place of this one (server_id %" PRIu32
             "). Is it the right cluster? holdfast history lists what it knows",
             h.server_id);
+    }
+    /* Only the gate keeps clients and replicas away from the server until it has been compared. */
+    struct known_server k;
+    if (!w->options->gate_config && known_server_read(w->r, h.server_id, &k) &&
+        !known_server_has_gate(&k)) {
+        return run_fail(
+            w->r,
+            "this server has no gate, so it cannot be rewound. Keep clients away from it, start it, and run: holdfast replica rejoin %s",
+            w->change->from);
     }
     if (w->running) {
         return run_fail(
@@ -474,7 +484,7 @@ static void rewind_cut(struct rewind *w)
             w->tail.transactions == 1 ? "" : "s", w->files[at].path, buf_cstr(&gtids));
 }
 
-static void rewind_put_json(struct rewind *w, const char *start_options)
+static void rewind_put_json(struct rewind *w)
 {
     struct json *j = &w->r->json;
     const char *file = w->tail.found ? w->files[w->first + w->tail.file].path : NULL;
@@ -488,19 +498,13 @@ static void rewind_put_json(struct rewind *w, const char *start_options)
     json_str(j, "gtids", buf_cstr(&gtids));
     json_str(j, "file", file);
     json_str(j, "saved_in", saved);
-    json_str(j, "start_options", start_options);
+    json_str(j, "start_options", ""); /* the gate adds them */
 }
 
 static void rewind_finish(struct rewind *w)
 {
     struct run *r = w->r;
-    /* With init_rpl_role=SLAVE (older versions: with rpl_semi_sync_slave_enabled) MariaDB cuts its
-     * binlog by itself, and cuts acknowledged transactions too. So both are switched off. */
-    const char *start_options =
-        gtid_set_flavour(r->held) == FLAVOUR_MYSQL
-            ? "--offline-mode=ON --super-read-only=ON --event-scheduler=OFF"
-            : "--max-user-connections=-1 --read-only=ON --init-rpl-role=MASTER --rpl-semi-sync-slave-enabled=OFF --event-scheduler=OFF";
-    rewind_put_json(w, start_options);
+    rewind_put_json(w);
     if (w->tail.found && r->options.dry_run) {
         run_done(r, "Transactions that would be cut: %" PRIu64 ".", w->tail.transactions);
         return;
@@ -510,13 +514,9 @@ static void rewind_finish(struct rewind *w)
     } else {
         run_say(r, "The binlog has nothing that the cluster lacks, so there is nothing to cut.");
     }
-    if (w->options->gate_config) {
-        return;
+    if (!w->options->gate_config) {
+        run_done(r, "Start the server through its gate.");
     }
-    run_done(
-        r,
-        "\nStart the server once with these options, which keep clients and replicas out:\n  %s\nThen run: holdfast replica rejoin %s --db-user USER\nIf replicas were connected to it directly, add them to that command: they may have read what was cut.",
-        start_options, w->change->from);
 }
 
 bool rewind_server(struct run *r, const struct rewind_options *options)

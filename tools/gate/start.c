@@ -176,6 +176,9 @@ bool start_write(struct run *r, const struct local_server *s, struct start start
     /* Also for the user's statements. On a replica they would be errant. On a MySQL source they
      * would wait for an ACK, before the cluster can connect. */
     buf_str(&sql, "SET SESSION sql_log_bin = 0;\n");
+    if (local_strict_read(s)) {
+        start_put_switch(&sql, "gtid_strict_mode", true);
+    }
     start_put_local_account(s, &sql);
     start_put_users_file(r, s, &sql);
     start_put_access(s, start.mode, &sql); /* the user's statements may have changed it */

@@ -9,22 +9,7 @@
 
 #include "tools/gate/local_server.h"
 
-enum start_mode {
-    START_CLOSED,     /* read-only, and closed to ordinary accounts */
-    START_READABLE,   /* read-only */
-    START_REPLICA,    /* read-only; scheduled events as the user has configured them */
-    START_WRITABLE,   /* by `gate override --writable`: takes writes, and waits for no ACK */
-    START_CONFIGURED, /* all as the user has configured it */
-    START_MODES
-};
 extern const char *const START_MODE_NAMES[START_MODES];
-
-struct start {
-    enum start_mode mode;
-    /* On MariaDB, read_only does not stop administrators. So their commits have to wait for an ACK
-     * if the server is or may be a source. Never for a replica: its applier would wait, too. */
-    bool fenced;
-};
 
 /* Appends the options, a line each, in the form "name=value". */
 void start_put_options(const struct local_server *s, struct buf *lines);

@@ -1,15 +1,15 @@
-/* check_servers.c: `holdfast check` checks the conditions of all servers that the cluster
- * knows, and stores what it finds. With a failover account, the leader runs it every few
- * seconds. Status shows each finding as a problem, and the automatic failover goes by them.
+/* check_servers.c: checks all known servers, and stores the results. With a failover account, the
+ * leader does so every few seconds. Status and the automatic failover rely on these results.
  *
- * It changes no server, with one exception: for failover=auto the leader fills in a candidate's
- * errant transactions that change no data.
+ * Only the leader's run changes servers, and only in managed mode: it resolves errant transactions
+ * that change no data.
  *
  * Failure modes: a server that does not answer keeps those of its last answers that block
  * something. Nothing is stored while the source is being changed. */
 #include "tools/inspect/procedures.h"
 
 #include "tools/db/scheduled_events.h"
+#include "tools/db/strict_gtids.h"
 #include "tools/inspect/inspect.h"
 #include "tools/db/errant.h"
 #include "tools/db/read_only.h"
@@ -19,18 +19,21 @@
 #include <string.h>
 
 static void check_note_unreachable(struct run *r, struct attempt attempt, uint32_t server_id,
-                                   struct inspection *in)
+                                   struct check_report *report)
 {
     char why[FINDING_SIZE];
     snprintf(why, sizeof why, "%.*s", FINDING_SIZE - 1, r->failure.text);
     run_recover(r, attempt, NULL);
-    inspect_load(r, server_id, in);
-    for (size_t id = 0; id < CHECK_COUNT; id++) {
-        if (!check_has(&CHECK_ROWS[id], DANGER_TWO_SOURCES, CHECK_BLOCKS)) {
-            in->found[id][0] = 0;
+    struct policy policy = run_policy(r);
+    bool is_source = known_server_find(r, server_id).status.state == STATE_SOURCE;
+    check_report_load(r, server_id, report);
+    for (enum check_id id = 0; id < CHECK_COUNT; id++) {
+        if (!check_has(&CHECK_ROWS[id], DANGER_TWO_SOURCES, CHECK_BLOCKS) &&
+            !(is_source && policy_excludes(&policy, id))) {
+            report->text[id][0] = 0;
         }
     }
-    memcpy(in->found[CHECK_reachable], why, sizeof why);
+    memcpy(report->text[CHECK_reachable], why, sizeof why);
 }
 
 /* The roles that the check went by must still be true. */
@@ -44,7 +47,7 @@ static bool check_roles_are_unchanged(struct run *r)
     return run_ok(r);
 }
 
-static void check_settle_harmless(struct run *r, struct server *s, struct inspection *in)
+static void check_settle_harmless(struct run *r, struct server *s, struct check_report *report)
 {
     LOCAL_SERVER(source);
     struct attempt attempt = run_attempt(r);
@@ -55,87 +58,101 @@ static void check_settle_harmless(struct run *r, struct server *s, struct inspec
         if (strcmp(buf_cstr(&text), known_server_find(r, s->server_id).accepted) != 0) {
             known_server_alter_text(r, s->server_id, "SET accepted =", buf_cstr(&text));
         }
-    } else if (!r->options.unattended || strcmp(run_setting(r, "failover"), "auto") != 0) {
+    } else if (!r->options.unattended || run_mode(r) != MODE_MANAGED) {
         return;
     } else if (server_open(r, &source, run_status(r, STATUS_source)) &&
                server_is_source(r, &source)) {
         errant_fill(r, &source, own);
     }
     if (!run_recover(r, attempt, "cannot settle the harmless transactions")) {
-        in->found[CHECK_harmless_errant][0] = 0;
+        report->text[CHECK_harmless_errant][0] = 0;
     }
 }
 
 /* Stores what else a later failover has to know of a server that has answered. */
-static void check_remember(struct run *r, struct server *s, struct inspection *in)
+static void check_remember(struct run *r, struct server *s, const struct inspection *in,
+                           struct check_report *report)
 {
     struct known_server k = known_server_find(r, s->server_id);
-    bool restarted = server_start_time(r, s) != k.checked_start;
+    const bool *failed = in->found.failed.has;
     if (in->as == OF_SOURCE) {
-        /* After a restart `source reopen` has to come first, if the leader runs it for this source.
-         */
-        bool awaits_reopen = restarted && (s->flavour == FLAVOUR_MARIADB ||
-                                           read_only_is_opened_by_cluster(r, s));
+        bool awaits_reopen = server_start_time(r, s) != k.checked_start &&
+                             decide_reopening(in->policy.mode, k.status.startup,
+                                              run_status_is_yes(r, STATUS_failover_account),
+                                              s->flavour == FLAVOUR_MARIADB);
         if (!awaits_reopen && !s->read_only) {
             events_remember(r, s);
         }
         return;
     }
     known_server_check_gate(r, s);
-    if (restarted && k.checked_start && k.starts_read_only && !s->read_only) {
-        known_server_alter(r, s->server_id, "SET starts_read_only = 0");
+    if (in->as == OF_OTHER) {
+        missing_rows_note_start(r, s);
+        return;
     }
-    if (in->as == OF_CANDIDATE && !k.replaced_by && !in->found[CHECK_rejoined][0] &&
-        !in->found[CHECK_restart][0]) {
+    if (k.status.replaced_by || k.status.state == STATE_REFUSED || failed[CHECK_rejoined]) {
+        return; /* it has not been inspected in full */
+    }
+    if (!failed[CHECK_restart]) {
         known_server_checked(r, s);
-    } else if (in->as == OF_OTHER) {
-        inspect_note_start(r, s);
     }
-    if (in->found[CHECK_harmless_errant][0]) {
-        check_settle_harmless(r, s, in);
+    if (failed[CHECK_harmless_errant]) {
+        check_settle_harmless(r, s, report);
+    }
+    if (r->options.unattended && in->policy.mode == MODE_MANAGED && !failed[CHECK_errant] &&
+        strict_gtids_have_stopped(s) && server_claim(r, s, false)) {
+        strict_gtids_pass_errant(r, s);
     }
 }
 
-static unsigned check_say(struct run *r, const struct known_server *k, const struct inspection *in)
+static unsigned check_say(struct run *r, const struct known_server *k,
+                          const struct check_report *report)
 {
-    const char *role = in->as == OF_SOURCE      ? "source"
-                       : in->as == OF_CANDIDATE ? "candidate"
-                                                : "replica";
+    const char *role = known_server_is_source(r, k) ? "source"
+                       : k->candidate               ? "candidate"
+                                                    : "replica";
+    struct policy policy = run_policy(r);
     unsigned n = 0, blocking = 0;
     json_open(&r->json, NULL, '{');
     json_str(&r->json, "server", k->address);
     json_u64(&r->json, "server_id", k->server_id);
     json_open(&r->json, "conditions", '[');
     run_say(r, "%s (%s):", k->address, role);
-    for (size_t id = 0; id < CHECK_COUNT; id++) {
+    if (k->status.state != STATE_SOURCE && k->status.state != STATE_REPLICA) {
+        n++;
+        blocking += k->candidate;
+        run_say(r, "  state %s: %s", SERVER_STATE_NAMES[k->status.state],
+                k->refusal[0] ? k->refusal : SERVER_STATE_MEANINGS[k->status.state]);
+    }
+    for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         const struct check_row *row = &CHECK_ROWS[id];
-        const char *remedy = row->remedy[0]
-                                 ? row->remedy
-                                 : "Correct that setting there, also in its configuration";
-        if (!in->found[id][0]) {
+        enum check_effect effect = policy_effect(&policy, id);
+        LOCAL_BUF(remedy, RUN_TEXT_MAX);
+        if (!report->text[id][0] || (effect == CHECK_IGNORED && !policy.waived.has[id])) {
             continue;
         }
+        findings_put_remedy(id, k->address, &remedy);
         n++;
-        blocking += row->effect == CHECK_BLOCKS;
-        run_say(r, "  %s (%s): %s", row->name, CHECK_EFFECT_NAMES[row->effect], in->found[id]);
+        blocking += effect == CHECK_BLOCKS;
+        run_say(r, "  %s (%s): %s", row->name, CHECK_EFFECT_NAMES[effect], report->text[id]);
         run_say(r, "    Why it matters: %s.", row->why);
-        run_say(r, "    %s.", remedy);
+        run_say(r, "    %s.", buf_cstr(&remedy));
         json_open(&r->json, NULL, '{');
         json_str(&r->json, "name", row->name);
-        json_str(&r->json, "effect", CHECK_EFFECT_NAMES[row->effect]);
-        json_str(&r->json, "text", in->found[id]);
-        json_str(&r->json, "remedy", remedy);
+        json_str(&r->json, "effect", CHECK_EFFECT_NAMES[effect]);
+        json_str(&r->json, "text", report->text[id]);
+        json_str(&r->json, "remedy", buf_cstr(&remedy));
         json_close(&r->json, '}');
     }
     if (!n) {
-        run_say(r, "  all conditions are met");
+        run_say(r, "  all checks pass");
     }
     json_close(&r->json, ']');
     json_close(&r->json, '}');
     return blocking;
 }
 
-/* Returns the number of conditions that block something. */
+/* Returns the number of checks that block something. */
 static unsigned check_server(struct run *r, const struct known_server *k)
 {
     LOCAL_SERVER(s);
@@ -143,48 +160,69 @@ static unsigned check_server(struct run *r, const struct known_server *k)
     struct inspection in = {.as = is_source      ? OF_SOURCE
                                   : k->candidate ? OF_CANDIDATE
                                                  : OF_OTHER,
-                            .measures_lag = true};
+                            .policy = run_policy(r),
+                            .measures_lag = true,
+                            .advises = !r->options.unattended};
+    struct check_report report;
     struct attempt attempt = run_attempt(r);
     if (server_open(r, &s, k->address) && s.server_id != k->server_id) {
         run_fail(r, "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
                  s.server_id, k->server_id);
     }
-    if (!inspect_server(r, &s, &in)) {
-        check_note_unreachable(r, attempt, k->server_id, &in);
+    if (inspect_server(r, &s, &in)) {
+        findings_describe(&in.found, s.name, &report);
+    } else {
+        check_note_unreachable(r, attempt, k->server_id, &report);
         server_close(&s);
     }
+    missing_rows_store(r, &in.suspects);
     if (check_roles_are_unchanged(r) && s.conn) {
         struct attempt storing = run_attempt(r);
-        check_remember(r, &s, &in);
+        check_remember(r, &s, &in, &report);
         run_recover(r, storing, "cannot store the result for a server");
     }
-    inspect_store(r, k->server_id, &in);
-    return check_say(r, k, &in);
+    unsigned blocking = check_say(r, k, &report);
+    for (enum check_id id = 0; is_source && id < CHECK_COUNT; id++) {
+        if (CHECK_ROWS[id].asked == ASKED_SETTING && !policy_excludes(&in.policy, id)) {
+            report.text[id][0] = 0; /* the leader's monitor has newer answers */
+        }
+    }
+    check_report_store(r, k->server_id, &report);
+    return blocking;
+}
+
+static unsigned check_say_stored(struct run *r, const struct known_server *k)
+{
+    struct check_report report;
+    if (!run_status_is_yes(r, STATUS_failover_account)) {
+        run_say(r, "The nodes cannot check %s, so this result may be stale or missing.",
+                k->address);
+    }
+    return check_report_load(r, k->server_id, &report) ? check_say(r, k, &report) : 0;
 }
 
 bool check_servers(struct run *r)
 {
     unsigned blocking = 0, checked = 0;
-    if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_cluster(r)) {
+    bool is_live = r->options.user || r->options.unattended;
+    if (!(is_live ? server_prepare_login(r, (struct server_list){.n = 0}) : run_connect(r)) ||
+        !run_read_cluster(r)) {
         return false;
     }
     r->connect_quickly = true;
     json_open(&r->json, "servers", '[');
     for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
         if (r->servers[i].address[0]) {
-            blocking += check_server(r, &r->servers[i]);
+            blocking += (is_live ? check_server : check_say_stored)(r, &r->servers[i]);
             checked++;
         }
     }
     json_close(&r->json, ']');
     json_bool(&r->json, "blocked", blocking != 0);
     if (!checked) {
-        run_fail(
-            r,
-            "the cluster knows no server. Begin with holdfast source protect, and holdfast source prepare");
+        run_fail(r, "the cluster knows no server. Begin with holdfast source protect");
     }
-    run_done(r, "%s The settings that protect commits on the source: holdfast check",
-             blocking ? "Correct the conditions marked \"blocks\", and check again."
-                      : "No condition blocks a failover.");
+    run_done(r, blocking ? "Correct the checks marked \"blocks\", and check again."
+                         : "No check blocks a failover.");
     return blocking != 0;
 }

@@ -30,16 +30,18 @@ void clear_marks(struct run *r, uint32_t server_id)
         clear_put_mark(&marks, c->from_id == server_id && c->cut[0], "cut ", c->cut);
     }
     bool has_cuts = marks.len;
-    clear_put_mark(&marks, k.filtered, "filtered", "");
-    clear_put_mark(&marks, k.crashed, "crashed", "");
+    clear_put_mark(&marks, k.status.data == DATA_SUSPECT, "filtered", "");
+    clear_put_mark(&marks, k.status.data == DATA_CRASHED, "crashed", "");
     clear_put_mark(&marks, k.relaxed, "relaxed durability", "");
-    clear_put_mark(&marks, k.interrupted || k.unfinished & (UNFINISHED_MOVE | UNFINISHED_BUILD),
+    clear_put_mark(&marks,
+                   k.status.state == STATE_INTERRUPTED ||
+                       k.unfinished & (UNFINISHED_MOVE | UNFINISHED_BUILD),
                    "unfinished work", "");
     clear_put_mark(&marks, k.refusal[0], "refused: ", k.refusal);
     run_sql(r, "SHOW SERVER CONDITIONS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
         if (strtoul(rows_cell(&r->rows, i, "Server_id"), NULL, 10) == server_id) {
-            clear_put_mark(&marks, true, "condition ", rows_cell(&r->rows, i, "Name"));
+            clear_put_mark(&marks, true, "check ", rows_cell(&r->rows, i, "Name"));
             sql_literal(&conditions, "", rows_cell(&r->rows, i, "Name"));
             buf_u8(&conditions, 0);
         }

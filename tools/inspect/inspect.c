@@ -1,13 +1,13 @@
-/* inspect.c: runs the checks of protocol/policy/checks.h on one server, as an administrator.
- *
- * There is a function ask_NAME for each condition that needs an administrator's account. The
- * settings are checked by protocol/policy/setting_checks.c, as on the source.
+/* inspect.c: one function ask_NAME for each check that needs an
+ * administrator's account. The settings are checked by protocol/policy/setting_checks.c, as on the
+ * source.
  *
  * Failure mode: a question is refused or not answered. The whole inspection fails then, because an
- * unknown answer must not count as a good one. Only a condition that blocks nothing may stay
+ * unknown answer must not count as a good one. Only a check that blocks nothing may stay
  * unknown. */
 #include "tools/inspect/inspect.h"
 
+#include "protocol/base/check.h"
 #include "protocol/policy/setting_checks.h"
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
@@ -21,6 +21,7 @@
 #include "tools/db/errant.h"
 #include "tools/db/privileges.h"
 #include "tools/db/read_only.h"
+#include "tools/db/strict_gtids.h"
 #include "tools/inspect/release_mark.h"
 #include "tools/db/replication.h"
 #include "tools/db/semi_sync.h"
@@ -35,46 +36,46 @@ enum {
     LAG_S = 3        /* a replica lags if it needs longer than this for what the cluster holds */
 };
 
-/* One condition on one server. */
+/* One check on one server. */
 struct question {
     struct run *r;
     struct server *s;
     struct inspection *in;
     struct known_server known;
     enum missing_rows missed;
-    char *finding;
+    enum check_id check;
 };
 
-PRINTF_LIKE(2) static void found(struct question *q, const char *fmt, ...)
+static void found_two(struct question *q, enum finding_code code, const char *first,
+                      const char *second)
 {
-    LOCAL_BUF(text, RUN_TEXT_MAX);
-    BUF_FORMAT(&text, fmt);
-    size_t n = strlen(q->finding);
-    snprintf(q->finding + n, FINDING_SIZE - n, "%s%s", n ? "; " : "", buf_cstr(&text));
+    findings_add(&q->in->found, q->check, code, first, second);
+}
+
+static void found(struct question *q, enum finding_code code, const char *value)
+{
+    found_two(q, code, value, "");
+}
+
+static bool has_failed(const struct question *q, enum check_id check)
+{
+    return q->in->found.failed.has[check];
 }
 
 /* ---- its state as a replica ---- */
 
 static void ask_reachable(struct question *q)
 {
-    (void)q; /* it is open; a caller that cannot open it reports this condition */
+    (void)q; /* it is open; a caller that cannot open it reports this check */
 }
 
-/* After a switchover the old source has everything, so it may take the role back at once. */
 static void ask_rejoined(struct question *q)
 {
-    const struct change *replaced = changes_that_replaced(&q->r->changes, q->s->server_id);
     if (q->known.unfinished & UNFINISHED_BUILD) {
-        found(q, "it is not built yet (holdfast replica add %s)", q->s->name);
-    } else if (q->known.replaced_by && !(replaced && replaced->kind == SOURCE_CHANGE_SWITCH)) {
-        found(
-            q,
-            "it was replaced as the source, and is not known to equal the source (holdfast replica rejoin %s)",
-            q->s->name);
-    } else if (q->known.refusal[0]) {
-        found(q, "it was refused: %s", q->known.refusal);
-    } else if (!q->known.replaced_by && read_only_is_closed(q->r, q->s)) {
-        found(q, "it is closed to clients (holdfast replica rejoin %s)", q->s->name);
+        found(q, FOUND_NOT_BUILT, "");
+    } else if (!q->known.status.replaced_by && q->known.status.state != STATE_REFUSED &&
+               read_only_is_closed(q->r, q->s)) {
+        found(q, FOUND_CLOSED, "");
     }
 }
 
@@ -82,40 +83,42 @@ static void ask_server_uuid(struct question *q)
 {
     const struct known_server *twin = known_server_with_same_uuid(q->r, q->s);
     if (twin) {
-        found(q, "it has the same server_uuid as %s", twin->address);
+        found(q, FOUND_SAME_UUID, twin->address);
     }
 }
 
 static void ask_waiting_commits(struct question *q)
 {
     if (semi_sync_count(q->r, q->s).waiting) {
-        found(
-            q, "commits there wait for an ACK that nobody sends%s",
-            q->s->applies && q->s->read_only
-                ? " (it is a replica: take the semi-sync lines out of its configuration file first)"
-                : "");
+        found(q, q->s->applies && q->s->read_only ? FOUND_APPLIER_WAITS : FOUND_COMMITS_WAIT, "");
     }
+}
+
+/* A failover repairs a relay log, and passes errant transactions that ask_errant allows. */
+static bool applier_is_repairable(const struct server *s)
+{
+    return channel_is_unreadable(s) || strict_gtids_have_stopped(s);
 }
 
 static void ask_replication(struct question *q)
 {
     const struct server *s = q->s;
     if (s->has_named_channel || s->delay || s->filters) {
-        found(q, "it replicates %s",
-              s->has_named_channel ? "over several channels, or a named channel"
-              : s->delay           ? "with a delay"
-                                   : "with filters");
+        found(q,
+              s->has_named_channel ? FOUND_NAMED_CHANNEL
+              : s->delay           ? FOUND_DELAYED
+                                   : FOUND_CHANNEL_FILTERS,
+              "");
     }
     /* Filters of the configuration would also apply to a channel that a failover makes. */
     if (!s->channels && missing_rows_has_global_filters(q->r, q->s)) {
-        found(q, "it has replication filters");
+        found(q, FOUND_GLOBAL_FILTERS, "");
     }
-    if (s->apply_failed && !channel_is_unreadable(s)) { /* a failover repairs a relay log */
-        found(q, "it does not replicate: %s", s->stop_error);
+    if (s->apply_failed && !applier_is_repairable(s)) {
+        found(q, FOUND_APPLIER_FAILED, s->stop_error);
     }
     if (own_id_find_gap(q->r, q->s) == OWN_ID_WOULD_SKIP) {
-        found(q, "it " OWN_ID_WOULD_SKIP_TEXT " (holdfast replica add %s --replace rebuilds it)",
-              s->name);
+        found(q, FOUND_WOULD_SKIP_OWN, "");
     }
 }
 
@@ -123,20 +126,17 @@ static void ask_replication(struct question *q)
 static void ask_skips(struct question *q)
 {
     LOCAL_BUF(settings, RUN_TEXT_MAX);
-    if (!q->in->found[CHECK_replication][0] && server_put_skipping(q->r, q->s, false, &settings)) {
-        found(q, "it may skip or alter changes without an error: %s", buf_cstr(&settings));
+    if (!has_failed(q, CHECK_replication) && server_put_skipping(q->r, q->s, false, &settings)) {
+        found(q, FOUND_SKIPS, buf_cstr(&settings));
     }
 }
 
 static void ask_filtered(struct question *q)
 {
     if (q->missed == MISSING_ROWS_MARKED) {
-        found(q, KNOWN_SERVER_FILTERED " (holdfast replica rejoin %s compares it)", q->s->name);
+        found(q, FOUND_SUSPECT, "");
     } else if (q->missed == MISSING_ROWS_UNKNOWN) {
-        found(
-            q,
-            "it replicates from %s, and that server or one above it cannot be checked for filters, because the cluster does not know it (prepare it too, or run holdfast replica rejoin %s)",
-            q->s->source, q->s->name);
+        found(q, FOUND_UNKNOWN_UPSTREAM, q->s->source);
     }
 }
 
@@ -144,9 +144,9 @@ static void ask_filtered(struct question *q)
 static void ask_replicates(struct question *q)
 {
     const struct server *s = q->s;
-    if ((!s->apply_failed || channel_is_unreadable(s)) &&
+    if ((!s->apply_failed || applier_is_repairable(s)) &&
         !(q->in->urgent ? s->applies : s->running)) {
-        found(q, "it does not replicate%s%s", s->stop_error[0] ? ": " : "", s->stop_error);
+        found(q, s->stop_error[0] ? FOUND_STOPPED_BY_ERROR : FOUND_STOPPED, s->stop_error);
     }
 }
 
@@ -161,7 +161,8 @@ static void ask_lag(struct question *q)
     while (q->in->measures_lag && q->s->running && !replica_has_caught_up(q->r, q->s, &c) &&
            run_ok(q->r)) {
         if (clock_seconds() > end) {
-            found(q, "it lags by more than %d s", LAG_S);
+            LOCAL_STR(seconds) = mem_printf("%d", LAG_S);
+            found(q, FOUND_LAGS, seconds);
             return;
         }
         clock_nap();
@@ -171,7 +172,7 @@ static void ask_lag(struct question *q)
     }
 }
 
-/* ---- transactions of its own ---- */
+/* ---- errant transactions ---- */
 
 /* A direct replica of the source may have read transactions that were never acknowledged. They do
  * no harm if it is promoted: then every server gets them. */
@@ -216,11 +217,14 @@ static bool own_would_spread(const struct server *s, const struct gtid_set *own)
 
 /* Reading the transactions may mean reading a whole binlog file. So it is not repeated for those
  * that are known to change data. */
-static bool finding_is_stored(struct question *q, const char *text)
+static bool finding_is_stored(struct question *q, enum finding_code code, const char *gtids)
 {
-    struct inspection stored = {.as = q->in->as};
-    return inspect_load(q->r, q->s->server_id, &stored) &&
-           !strcmp(stored.found[CHECK_errant], text);
+    struct findings one = {.n = 0};
+    struct check_report same, stored;
+    findings_add(&one, q->check, code, gtids, "");
+    findings_describe(&one, q->s->name, &same);
+    return check_report_load(q->r, q->s->server_id, &stored) &&
+           !strcmp(stored.text[q->check], same.text[q->check]);
 }
 
 static void ask_errant(struct question *q)
@@ -233,7 +237,7 @@ static void ask_errant(struct question *q)
     LOCAL_BUF(named, RUN_TEXT_MAX);
     cut = cut ? cut : changes_find_cut(&r->changes, s->received, r->held);
     if (cut) {
-        found(q, "it has transactions that were cut from an old source");
+        found(q, FOUND_HAS_CUT, "");
         return;
     }
     /* On MariaDB only a person can tell the load of a dump from a later local write. */
@@ -247,20 +251,19 @@ static void ask_errant(struct question *q)
         return;
     }
     gtid_lacking_print(own, r->held, NAMED_MAX, &named);
-    LOCAL_STR(changes_data) = mem_printf(
-        "it has transactions of its own (%s): holdfast check %.100s lists them%s", buf_cstr(&named),
-        s->name, spreads ? "" : ". Only if they are the load of a dump, give --allow-errant");
+    enum finding_code code = spreads ? FOUND_ERRANT : FOUND_OLD_ERRANT;
     struct errmsg why = {""};
-    enum errant_kind kind = finding_is_stored(q, changes_data)
+    enum errant_kind kind = finding_is_stored(q, code, buf_cstr(&named))
                                 ? ERRANT_CHANGES_DATA
                                 : errant_classify(r, s, own, accepted, &why);
     if (kind == ERRANT_HARMLESS) {
-        snprintf(q->in->found[CHECK_harmless_errant], FINDING_SIZE,
-                 "it has transactions of its own that change no data (%s)", buf_cstr(&named));
+        findings_add(&q->in->found, CHECK_harmless_errant, FOUND_HARMLESS_ERRANT, buf_cstr(&named),
+                     "");
     } else {
-        found(q, "%s%s%s", changes_data,
-              kind == ERRANT_UNKNOWN ? "; what they change is unknown: " : "",
-              kind == ERRANT_UNKNOWN ? why.text : "");
+        found(q, code, buf_cstr(&named));
+        if (kind == ERRANT_UNKNOWN) {
+            found(q, FOUND_ERRANT_UNREAD, why.text);
+        }
     }
 }
 
@@ -275,44 +278,20 @@ static void ask_harmless_errant(struct question *q)
 static void ask_durability(struct question *q)
 {
     if (q->s->flavour == FLAVOUR_MYSQL && server_is_relaxed(q->r, q->s)) {
-        found(
-            q,
-            "its innodb_flush_log_at_trx_commit is not 1, so after a crash it is not a candidate");
-    }
-}
-
-void inspect_note_start(struct run *r, struct server *s)
-{
-    struct known_server k = known_server_find(r, s->server_id);
-    if (k.replaced_by || k.refusal[0] || k.unfinished & UNFINISHED_BUILD) {
-        return; /* it will be compared */
-    }
-    if (!missing_rows_may_have_crashed(r, s)) {
-        known_server_checked(r, s);
-    } else if (!k.relaxed && server_is_relaxed(r, s)) {
-        known_server_alter(r, s->server_id, "SET relaxed = 1");
+        found(q, FOUND_RELAXED, "");
     }
 }
 
 static void ask_restart(struct question *q)
 {
-    bool is_unwatched = !q->known.checked_start && !q->known.gate;
+    bool is_unwatched = !q->known.checked_start && q->known.status.startup != STARTUP_GATE;
     if (missing_rows_may_lack_rows(q->r, q->s)) {
-        found(
-            q,
-            "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast replica rejoin %s compares it)",
-            q->s->name);
+        found(q, FOUND_RELAXED_RESTART, "");
     } else if (q->in->urgent && is_unwatched && q->s->flavour == FLAVOUR_MYSQL &&
                server_is_relaxed(q->r, q->s)) {
-        found(
-            q,
-            "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may lack rows if it has crashed (holdfast failover %s asks about that)",
-            q->s->name);
+        found(q, FOUND_RELAXED_UNWATCHED, "");
     } else if (missing_rows_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
-        found(
-            q,
-            "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast replica rejoin %s compares them)",
-            q->s->name);
+        found(q, FOUND_UNSAFE_RESTART, "");
     }
 }
 
@@ -321,7 +300,7 @@ static void ask_restart(struct question *q)
 static void ask_log_updates(struct question *q)
 {
     if (!server_logs_updates(q->r, q->s)) {
-        found(q, "log_bin and %s must be ON", server_log_updates_name(q->s));
+        found(q, FOUND_NO_LOG_UPDATES, server_log_updates_name(q->s));
     }
 }
 
@@ -333,46 +312,40 @@ static void ask_gtid_domain(struct question *q)
         return;
     }
     LOCAL_STR(own) = mem_str(server_value(q->r, q->s, "%s", sql));
-    const char *wanted = run_sql(q->r, "%s", sql) ? rows_cell(&q->r->rows, 0, "Domain") : own;
+    bool is_known = q->in->source ? server_ask(q->r, q->in->source, "%s", sql)
+                                  : run_sql(q->r, "%s", sql);
+    const char *wanted = is_known ? rows_cell(&q->r->rows, 0, "Domain") : own;
     if (strcmp(own, wanted) != 0) {
-        found(
-            q,
-            "its gtid_domain_id is %s, which is not the source's (run there: SET GLOBAL gtid_domain_id = %s)",
-            own, wanted);
+        found_two(q, FOUND_OTHER_DOMAIN, own, wanted);
     }
 }
 
 static void ask_gtid_order(struct question *q)
 {
     if (missing_rows_gtids_went_back(q->r, q->s)) {
-        found(
-            q,
-            MISSING_ROWS_GTIDS_WENT_BACK
-            " (the highest was %s). If the source is lost, wait until this server has applied all that it can read; holdfast failover %s then asks",
-            run_status(q->r, STATUS_gtid_peak), q->s->name);
+        found(q, FOUND_GTIDS_WENT_BACK, run_status(q->r, STATUS_gtid_peak));
     }
 }
 
 static void ask_imported(struct question *q)
 {
-    LOCAL_BUF(finding, RUN_TEXT_MAX);
-    if (missing_rows_put_imported(q->r, q->s, &finding)) {
-        found(q, "it %s; if it has that data, add them to its gtid_purged", buf_cstr(&finding));
+    LOCAL_BUF(gtids, RUN_TEXT_MAX);
+    if (missing_rows_put_imported(q->r, q->s, &gtids)) {
+        found(q, FOUND_LACKS_IMPORTED, buf_cstr(&gtids));
     }
 }
 
 static void ask_plugin(struct question *q)
 {
     if (!q->s->plugin) {
-        found(q, "it lacks the semi-sync plugin (holdfast source prepare %s)", q->s->name);
+        found(q, FOUND_NO_PLUGIN, "");
     }
 }
 
 static void ask_one_ack(struct question *q)
 {
     if (semi_sync_acks_wanted(q->r, q->s) > 1) {
-        found(q, "its commits would wait for more than one ACK (%s)",
-              rows_cell(&q->r->rows, 0, "Variable_name"));
+        found(q, FOUND_MANY_ACKS, rows_cell(&q->r->rows, 0, "Variable_name"));
     }
 }
 
@@ -391,7 +364,7 @@ static void ask_semi_sync_clients(struct question *q)
                          "SELECT SUM(USER <> %s) > 0 AND SUM(USER = %s) < %" PRIu64
                          " FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%'",
                          buf_cstr(&ours), buf_cstr(&ours), clients))) {
-        found(q, "it has a semi-sync replica");
+        found(q, FOUND_HAS_SEMI_SYNC_REPLICA, "");
     }
 }
 
@@ -399,8 +372,7 @@ static void ask_privileges(struct question *q)
 {
     struct run *r = q->r;
     struct server *s = q->s;
-    bool planned = q->in->planned, keeps = s->persists && (q->in->will_start_read_only ||
-                                                           run_setting_is_on(r, "start_read_only"));
+    bool planned = q->in->planned;
     /* Enabling a scheduled event whose definer is another account, maybe root, needs more
      * privileges. */
     bool events = s->persists && planned &&
@@ -414,7 +386,8 @@ static void ask_privileges(struct question *q)
         privileges_put_missing(s, &r->rows, planned ? NEEDED_TO_SWITCH : NEEDED_TO_PROMOTE, &lines);
         const char *first = buf_cstr(&lines);
         if (first[0]) {
-            found(q, "the account %s lacks %.*s there", user, (int)strcspn(first, "\n"), first);
+            LOCAL_STR(names) = mem_printf("%.*s", (int)strcspn(first, "\n"), first);
+            found_two(q, FOUND_NO_PRIVILEGE, user, names);
         }
         return;
     }
@@ -428,14 +401,13 @@ static void ask_privileges(struct question *q)
                       {"EVENT", planned},
                       {"SUPER", !s->persists || events},
                       {"SYSTEM_USER", events},
-                      {"SYSTEM_VARIABLES_ADMIN", s->persists && (!super || keeps)},
+                      {"SYSTEM_VARIABLES_ADMIN", s->persists && !super},
                       {"REPLICATION_SLAVE_ADMIN", s->persists && !super},
                       {"CONNECTION_ADMIN", s->persists && !super},
-                      {"XA_RECOVER_ADMIN", s->persists && planned},
-                      {"PERSIST_RO_VARIABLES_ADMIN", keeps}};
+                      {"XA_RECOVER_ADMIN", s->persists && planned}};
     for (size_t i = 0; i < sizeof privileges / sizeof *privileges; i++) {
         if (privileges[i].needed && !privileges_have(&r->rows, privileges[i].name)) {
-            found(q, "the account %s lacks %s there", user, privileges[i].name);
+            found_two(q, FOUND_NO_PRIVILEGE, user, privileges[i].name);
         }
     }
 }
@@ -444,7 +416,7 @@ static void ask_failover_account(struct question *q)
 {
     LOCAL_BUF(faults, RUN_TEXT_MAX);
     if (!q->in->urgent && failover_account_put_faults(q->r, q->s, &faults) && faults.len) {
-        found(q, "%s", buf_cstr(&faults));
+        found(q, FOUND_FAULTY_ACCOUNT, buf_cstr(&faults));
     }
 }
 
@@ -453,12 +425,14 @@ static void ask_cluster_account(struct question *q)
     struct run *r = q->r;
     struct env_addr node;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
+    if (q->in->source) {
+        return; /* the account does not exist yet */
+    }
     sql_literal(&sql, "CHECK LOGIN AT ", q->s->name);
     /* The statement changes nothing, so it is repeated if the lead has just moved. */
     if (run_ok(r) && !run_try(r, buf_cstr(&sql)) &&
         (r->node->error_number != ADMIN_OUTCOME_UNKNOWN || !run_try(r, buf_cstr(&sql)))) {
-        found(q, "the cluster cannot log in there: %s. Has its account been replicated yet?",
-              r->node->error);
+        found(q, FOUND_LOGIN_FAILS, r->node->error);
         return;
     }
     run_sql(r, "SHOW REPLICA STATUS");
@@ -466,11 +440,11 @@ static void ask_cluster_account(struct question *q)
     sql_literal(&sql, "", rows_either(&r->rows, "Source_User", "Master_User"));
     if (!server_value(r, q->s, "SELECT 1 FROM mysql.user WHERE Repl_slave_priv = 'Y' AND User = %s",
                       buf_cstr(&sql))[0]) {
-        found(q, "the cluster's account %s lacks REPLICATION SLAVE there", buf_cstr(&sql));
+        found(q, FOUND_MAY_NOT_REPLICATE, buf_cstr(&sql));
     }
     struct attempt attempt = run_attempt(r);
     if (run_ok(r) && !replica_find_node(r, q->s, NULL, &node)) {
-        found(q, "%s", r->failure.text);
+        found(q, FOUND_NO_NODE_ADDRESS, r->failure.text);
         run_recover(r, attempt, NULL);
     }
 }
@@ -478,13 +452,12 @@ static void ask_cluster_account(struct question *q)
 static void ask_closed_login(struct question *q)
 {
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
-    if (!q->known.gate || !run_sql(q->r, "SHOW REPLICA STATUS")) {
+    if (q->known.status.startup != STARTUP_GATE || !run_sql(q->r, "SHOW REPLICA STATUS")) {
         return;
     }
     const char *account = rows_either(&q->r->rows, "Source_User", "Master_User");
     if (read_only_check_cluster_login(q->r, q->s, account, " ", &remedy) && remedy.len) {
-        found(q, "the cluster's account could not log in while the server is closed. It needs:%s",
-              buf_cstr(&remedy));
+        found(q, FOUND_LOCKED_OUT, buf_cstr(&remedy));
     }
 }
 
@@ -496,7 +469,7 @@ static void ask_backup_lock(struct question *q)
             q->r, q->s,
             "SELECT 1 FROM performance_schema.metadata_locks WHERE OBJECT_TYPE = 'BACKUP LOCK' AND LOCK_TYPE = 'SHARED' AND LOCK_STATUS = 'GRANTED'")
             [0]) {
-        found(q, "a backup holds LOCK INSTANCE FOR BACKUP");
+        found(q, FOUND_BACKUP_LOCK, "");
     }
 }
 
@@ -512,19 +485,19 @@ static void ask_read_lock(struct question *q)
                    : "SET STATEMENT max_statement_time = 0.3 FOR SELECT");
     if (!run_ok(r) &&
         (r->failure.number == MYSQL_TIMEOUT || r->failure.number == MARIADB_TIMEOUT)) {
-        found(q, "a session holds FLUSH TABLES WITH READ LOCK");
+        found(q, FOUND_READ_LOCK, "");
     }
 }
 
 static void ask_version(struct question *q)
 {
     unsigned ours = q->s->version / 100;
-    for (size_t i = 0; i < q->r->n_servers && !q->finding[0]; i++) {
+    for (size_t i = 0; i < q->r->n_servers && !has_failed(q, q->check); i++) {
         const struct known_server *k = &q->r->servers[i];
         if (k->server_id != q->s->server_id && k->address[0] && k->version &&
             k->version / 100 < ours) {
-            found(q, "its version %u.%u is newer than that of %s", ours / 100, ours % 100,
-                  k->address);
+            LOCAL_STR(version) = mem_printf("%u.%u", ours / 100, ours % 100);
+            found_two(q, FOUND_NEWER, version, k->address);
         }
     }
 }
@@ -532,7 +505,70 @@ static void ask_version(struct question *q)
 static void ask_tls(struct question *q)
 {
     if (q->s->lacks_tls) {
-        found(q, "it cannot speak TLS 1.2");
+        found(q, FOUND_NO_TLS, "");
+    }
+}
+
+/* ---- the server profile ---- */
+
+static void ask_gate(struct question *q)
+{
+    if (q->known.status.startup != STARTUP_GATE) {
+        found(q, FOUND_NO_GATE, "");
+    }
+}
+
+static void ask_gtid_strict_mode(struct question *q)
+{
+    if (q->s->flavour == FLAVOUR_MARIADB &&
+        !value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.gtid_strict_mode"))) {
+        found_two(q, FOUND_WRONG_VALUE, "OFF", "ON");
+    }
+}
+
+static void ask_one_domain(struct question *q)
+{
+    const char *position = q->s->flavour == FLAVOUR_MARIADB
+                               ? server_value(q->r, q->s, "SELECT @@GLOBAL.gtid_binlog_pos")
+                               : "";
+    LOCAL_BUF(domains, RUN_TEXT_MAX);
+    for (const char *at = position; at; at = strchr(at, ',')) {
+        at += *at == ',';
+        buf_printf(&domains, "%s%lu", domains.len ? ", " : "", strtoul(at, NULL, 10));
+    }
+    if (strchr(position, ',')) {
+        found(q, FOUND_SEVERAL_DOMAINS, buf_cstr(&domains));
+    }
+}
+
+static void ask_binlog_checksum(struct question *q)
+{
+    const char *value = server_value(q->r, q->s, "SELECT @@GLOBAL.binlog_checksum");
+    if (strcmp(value, "CRC32") != 0) {
+        found_two(q, FOUND_WRONG_VALUE, value, "CRC32");
+    }
+}
+
+/* A replica that has not connected since its start does not know the server_id of its source. */
+static void ask_upstream(struct question *q)
+{
+    const struct server *s = q->s;
+    struct nodes nodes;
+    char account[32];
+    replica_account_name(s, account);
+    if (s->channels &&
+        !(s->source_id ? missing_rows_reads_from_node(q->r, s)
+                       : !strcmp(s->source_user, account) ||
+                             (nodes_read(q->r, s, &nodes) && nodes_find(&nodes, s->source)))) {
+        found(q, FOUND_NOT_FROM_NODE, s->source);
+    }
+}
+
+static void ask_large_non_innodb(struct question *q)
+{
+    const char *tables = compare_find_blocking_tables(q->r, q->s);
+    if (tables[0]) {
+        found(q, FOUND_LARGE_NON_INNODB, tables);
     }
 }
 
@@ -542,32 +578,12 @@ static void ask_tls(struct question *q)
 static void ask_semi_sync_replica(struct question *q)
 {
     const struct server *s = q->s;
-    for (size_t i = 0; s->acknowledges && s->channels && i < q->r->n_servers && !q->finding[0];
-         i++) {
+    for (size_t i = 0;
+         s->acknowledges && s->channels && i < q->r->n_servers && !has_failed(q, q->check); i++) {
         const struct known_server *k = &q->r->servers[i];
         if (k->server_id == s->source_id || !strcmp(k->address, s->source)) {
-            found(q, "it is a semi-sync replica of %s", k->address);
+            found(q, FOUND_ACKNOWLEDGES, k->address);
         }
-    }
-}
-
-static void ask_starts_read_only(struct question *q)
-{
-    if (!run_setting_is_on(q->r, "start_read_only") || q->in->will_start_read_only ||
-        q->known.gate) {
-        return;
-    }
-    if (!q->known.starts_read_only) {
-        found(q, "it has no gate, and is not known to start read-only");
-    } else if (
-        q->s->persists &&
-        !server_value(
-            q->r, q->s,
-            "SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME = 'super_read_only' AND VARIABLE_VALUE IN ('ON', '1')")
-            [0]) {
-        found(
-            q,
-            "it has no gate, and super_read_only = ON is not among its persisted variables any more");
     }
 }
 
@@ -593,19 +609,12 @@ static void put_administrators(const struct server *s, bool can_log_in, struct b
     }
 }
 
-/* MySQL's super_read_only stops every account, but MySQL 5.7 starts with it only through the gate.
- */
-static bool has_super_read_only(const struct question *q)
-{
-    return q->s->flavour == FLAVOUR_MYSQL && (q->s->persists || q->known.gate);
-}
-
 /* Accounts that can log in only on the server's own machine are not those of an application. */
 static void ask_administrators(struct question *q)
 {
     struct run *r = q->r;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    if (has_super_read_only(q)) {
+    if (q->s->flavour == FLAVOUR_MYSQL) {
         return;
     }
     run_sql(r, "SHOW REPLICA STATUS");
@@ -624,12 +633,10 @@ static void ask_administrators(struct question *q)
         allowed);
     const char *accounts = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
     if (accounts[0]) {
-        found(
-            q,
-            "read_only does not stop these accounts: %.150s. Revoke %s from applications; list people in the setting administrators",
-            accounts,
-            q->s->flavour == FLAVOUR_MARIADB && q->s->version >= 100500 ? "READ_ONLY ADMIN"
-                                                                        : "SUPER");
+        LOCAL_STR(some) = mem_printf("%.*s", NAMED_MAX, accounts);
+        found_two(q, FOUND_ADMINISTRATORS, some,
+                  q->s->flavour == FLAVOUR_MARIADB && q->s->version >= 100500 ? "READ_ONLY ADMIN"
+                                                                              : "SUPER");
     }
 }
 
@@ -638,7 +645,7 @@ static void ask_administrators(struct question *q)
 static void ask_definers(struct question *q)
 {
     LOCAL_BUF(accounts, RUN_TEXT_MAX);
-    if (has_super_read_only(q)) {
+    if (q->s->flavour == FLAVOUR_MYSQL) {
         return;
     }
     put_administrators(q->s, false, &accounts);
@@ -652,10 +659,7 @@ static void ask_definers(struct question *q)
         "(SELECT BINARY CONCAT_WS('@', User, NULLIF(Host, '')) FROM (%s) a)",
         buf_cstr(&accounts));
     if (routines[0]) {
-        found(
-            q,
-            "read_only does not stop these stored routines, because their definer is an administrator: %.150s",
-            routines);
+        found(q, FOUND_DEFINERS, routines);
     }
 }
 
@@ -663,28 +667,28 @@ static void ask_transaction_read_only(struct question *q)
 {
     const char *name = q->s->persists ? "transaction_read_only" : "tx_read_only";
     if (value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.%s", name))) {
-        found(q, "it runs with %s = ON", name);
+        found(q, FOUND_READ_ONLY_TRANSACTIONS, name);
     }
 }
 
 static void ask_released(struct question *q)
 {
     if (release_mark_is_on(q->r, q->s)) {
-        found(q, RELEASED_FINDING);
+        found(q, FOUND_RELEASED, "");
     }
 }
 
 static void ask_second_source(struct question *q)
 {
-    if (q->known.replaced_by && !q->s->read_only && !q->s->semi_sync_on) {
-        found(q, "it was replaced as the source, but is writable, and its commits wait for no ACK");
+    if (q->known.status.replaced_by && !q->s->read_only && !q->s->semi_sync_on) {
+        found(q, FOUND_SECOND_SOURCE, "");
     }
 }
 
 static void ask_writable(struct question *q)
 {
-    if (!q->s->read_only && !q->in->found[CHECK_second_source][0]) {
-        found(q, "it is writable beside the source");
+    if (!q->s->read_only && !has_failed(q, CHECK_second_source)) {
+        found(q, FOUND_WRITABLE, "");
     }
 }
 
@@ -699,22 +703,22 @@ static void ask_prepared_xa(struct question *q)
         clock_nap();
         server_ask(q->r, q->s, "XA RECOVER");
     }
-    for (size_t i = 0; first && i < q->r->rows.nrows && !q->finding[0]; i++) {
+    for (size_t i = 0; first && i < q->r->rows.nrows && !has_failed(q, q->check); i++) {
         if (!strcmp(first, rows_cell(&q->r->rows, i, "data"))) {
-            found(q, "it has prepared XA transactions, which prevent a switchover");
+            found(q, FOUND_PREPARED_XA, "");
         }
     }
 }
 
 static void ask_stays_read_only(struct question *q)
 {
-    if (q->s->persists && !q->in->will_start_read_only &&
+    if (q->s->persists && q->in->policy.mode != MODE_MANAGED &&
         !read_only_is_opened_by_cluster(q->r, q->s) &&
         server_value(
             q->r, q->s,
             "SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME IN ('read_only', 'super_read_only') AND VARIABLE_VALUE IN ('ON', '1')")
             [0]) {
-        found(q, "its persisted variables make it read-only at each start");
+        found(q, FOUND_PERSISTED_READ_ONLY, "");
     }
 }
 
@@ -725,8 +729,8 @@ static void ask_missing_events(struct question *q)
     bool is_filtered_above = q->missed == MISSING_ROWS_MARKED && !q->s->filters;
     unsigned missing = is_filtered_above || q->in->urgent ? 0 : events_count_missing(q->r, q->s);
     if (missing) {
-        found(q, "it lacks %u of the source's scheduled events, as after a dump without --events",
-              missing);
+        LOCAL_STR(count) = mem_printf("%u", missing);
+        found(q, FOUND_MISSING_EVENTS, count);
     }
 }
 
@@ -736,11 +740,11 @@ static void ask_events(struct question *q)
         q->r, q->s,
         "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED'");
     if (event[0]) {
-        found(q, "the event %s has not run since this server became the source", event);
+        found(q, FOUND_IDLE_EVENT, event);
     }
 }
 
-/* ---- all conditions ---- */
+/* ---- all checks ---- */
 
 static void (*const ASK[CHECK_COUNT])(struct question *q) = {
 #define ASK_SETTING(name)
@@ -751,19 +755,19 @@ static void (*const ASK[CHECK_COUNT])(struct question *q) = {
 };
 
 /* The leader checks all settings of the source. Here only those count that every server needs. */
-static void inspect_settings(struct question *q)
+bool inspect_settings(struct run *r, struct server *s, struct inspection *in)
 {
-    struct run *r = q->r;
     struct setting_checks checks;
     char version[32];
-    snprintf(version, sizeof version, "%u.%u.%u", q->s->version / 10000, q->s->version / 100 % 100,
-             q->s->version % 100);
-    setting_checks_begin(&checks, q->s->flavour == FLAVOUR_MARIADB, version, false, false);
-    checks.has_gate = q->known.gate;
+    snprintf(version, sizeof version, "%u.%u.%u", s->version / 10000, s->version / 100 % 100,
+             s->version % 100);
+    setting_checks_begin(&checks, s->flavour == FLAVOUR_MARIADB, version, false, false);
+    checks.has_gate = in->policy.mode == MODE_MANAGED ||
+                      known_server_find(r, s->server_id).status.startup == STARTUP_GATE;
     checks.only = OF_CANDIDATE;
     for (const char *sql; run_ok(r) && (sql = setting_checks_query(&checks));) {
         struct attempt attempt = run_attempt(r);
-        bool refused = !server_ask(r, q->s, "%s", sql) && q->s->conn && r->failure.number;
+        bool refused = !server_ask(r, s, "%s", sql) && s->conn && r->failure.number;
         if (refused) {
             run_recover(r, attempt, NULL);
         }
@@ -771,98 +775,78 @@ static void inspect_settings(struct question *q)
     }
     for (size_t i = 0; i < checks.n; i++) {
         const struct check_result *c = &checks.results[i];
-        q->finding = q->in->found[c->id];
         if (c->state > GRADE_OK) {
-            found(q, "its %s is %s, not %s", c->name, c->value, c->wanted);
+            findings_add(&in->found, c->id, FOUND_WRONG_VALUE, c->value, c->wanted);
         } else if (check_is_missing(c, ~0u)) {
-            found(q, "its %s is unknown: %s", c->name, c->value);
+            findings_add(&in->found, c->id, FOUND_UNKNOWN_VALUE, c->value, "");
         }
     }
+    return run_ok(r);
+}
+
+/* A waived check is still made, so that `holdfast check` can show what the waiver hides. */
+static bool inspect_includes(const struct question *q, const struct check_row *row)
+{
+    const struct inspection *in = q->in;
+    enum check_effect effect = policy_effect(&(struct policy){.mode = in->policy.mode}, row->id);
+    if (!ASK[row->id] || !(row->servers & in->as) ||
+        effect < (in->advises ? CHECK_ADVISES : CHECK_WARNS)) {
+        return false;
+    }
+    if (in->rows_only) {
+        return row->dangers & DANGER_ROWS || row->id == CHECK_rejoined;
+    }
+    /* Until a server has rejoined, only the harm that it could do matters. */
+    bool awaits_rejoin = has_failed(q, CHECK_rejoined) ||
+                         (!in->urgent && !in->planned &&
+                          (q->known.status.replaced_by || q->known.status.state == STATE_REFUSED));
+    return !awaits_rejoin || row->servers & OF_OTHER;
+}
+
+static enum missing_rows inspect_missing_rows(const struct question *q)
+{
+    struct run *r = q->r;
+    struct server *s = q->s;
+    struct inspection *in = q->in;
+    if (in->as == OF_SOURCE) {
+        return MISSING_ROWS_NOTHING;
+    }
+    if (!in->rows_only && !(in->source && in->source->server_id == s->source_id)) {
+        return missing_rows_observe(r, s, &in->suspects);
+    }
+    /* A server that is not known may never have been a replica. */
+    if (q->known.status.data != DATA_SUSPECT && (q->known.address[0] || s->channels) &&
+        (missing_rows_has_cause(r, s) || missing_rows_has_global_filters(r, s))) {
+        in->suspects = (struct suspects){{s->server_id}, 1};
+    }
+    return q->known.status.data == DATA_SUSPECT || in->suspects.n ? MISSING_ROWS_MARKED
+                                                                  : MISSING_ROWS_NOTHING;
 }
 
 bool inspect_server(struct run *r, struct server *s, struct inspection *in)
 {
     struct question q = {.r = r, .s = s, .in = in, .known = known_server_find(r, s->server_id)};
-    memset(in->found, 0, sizeof in->found);
-    /* Read the cluster's GTIDs after the server's. Otherwise the server would seem to be ahead. */
-    run_read_status_and_gtids(r);
-    /* Also for a replica that is no candidate: it may become one when the cause is gone. */
-    q.missed = in->as == OF_SOURCE ? MISSING_ROWS_NOTHING : missing_rows_check(r, s);
-    for (size_t id = 0; id < CHECK_COUNT && run_ok(r); id++) {
-        const struct check_row *row = &CHECK_ROWS[id];
-        /* Nothing else matters for an old source until it has rejoined, unless it is a danger. */
-        bool pointless = in->found[CHECK_rejoined][0] && !(row->servers & OF_OTHER);
-        if (!ASK[id] || !(row->servers & in->as) || pointless) {
+    CHECK(!in->found.n && !in->suspects.n);
+    /* Read the source's GTIDs after the server's. Otherwise the server would seem to be ahead. */
+    if (in->source && server_look(r, in->source)) {
+        gtid_set_free(r->held);
+        r->held = gtid_set_copy(in->source->has);
+        server_check_flavour(r, s);
+    } else if (!in->rows_only) {
+        run_read_status_and_gtids(r);
+    }
+    /* Also for a replica that is not a candidate: it may become one when the cause is gone. */
+    q.missed = run_ok(r) ? inspect_missing_rows(&q) : MISSING_ROWS_NOTHING;
+    for (q.check = 0; q.check < CHECK_COUNT && run_ok(r); q.check++) {
+        if (!inspect_includes(&q, &CHECK_ROWS[q.check])) {
             continue;
         }
-        q.finding = in->found[id];
         struct attempt attempt = run_attempt(r);
-        ASK[id](&q);
-        if (!run_ok(r) && r->failure.number && s->conn && row->effect != CHECK_BLOCKS) {
+        ASK[q.check](&q);
+        if (!run_ok(r) && r->failure.number && s->conn &&
+            policy_effect(&in->policy, q.check) != CHECK_BLOCKS) {
             run_recover(r, attempt, NULL);
         }
     }
-    if (run_ok(r) && in->as != OF_OTHER) {
-        inspect_settings(&q);
-    }
-    return run_ok(r);
-}
-
-bool inspect_objects(const struct inspection *in, unsigned dangers, enum check_effect least,
-                     struct buf *against)
-{
-    size_t before = against->len;
-    for (size_t id = 0; id < CHECK_COUNT; id++) {
-        if (in->found[id][0] && check_has(&CHECK_ROWS[id], dangers, least)) {
-            buf_printf(against, "%s%s", against->len ? "; " : "", in->found[id]);
-        }
-    }
-    return against->len > before;
-}
-
-void inspect_warn(const struct server *s, const struct inspection *in)
-{
-    for (size_t id = 0; id < CHECK_COUNT; id++) {
-        if (in->found[id][0]) {
-            report_warn("%s: %s (%s)", s->name, in->found[id], CHECK_ROWS[id].why);
-        }
-    }
-}
-
-/* ---- what the cluster has stored ---- */
-
-bool inspect_load(struct run *r, uint32_t server_id, struct inspection *in)
-{
-    memset(in->found, 0, sizeof in->found);
-    run_sql(r, "SHOW SERVER CONDITIONS");
-    for (struct row_reader row = {.rows = &r->rows}; run_ok(r) && row.row < r->rows.nrows;
-         row.row++) {
-        const struct check_row *condition = check_find(row_text(&row, "Name"));
-        if (row_number(&row, "Server_id") == server_id && condition) {
-            snprintf(in->found[condition - CHECK_ROWS], FINDING_SIZE, "%s", row_text(&row, "Text"));
-        }
-        if (row.bad) {
-            run_fail_version(r, row.bad);
-        }
-    }
-    return run_ok(r);
-}
-
-bool inspect_store(struct run *r, uint32_t server_id, const struct inspection *in)
-{
-    struct inspection stored = {.as = in->as};
-    inspect_load(r, server_id, &stored);
-    for (size_t id = 0; id < CHECK_COUNT && run_ok(r); id++) {
-        /* The leader has newer answers about the settings of the source. */
-        bool monitored = in->as == OF_SOURCE && CHECK_ROWS[id].asked == ASKED_SETTING;
-        const char *text = monitored ? "" : in->found[id];
-        /* An unreachable server cannot show whether it was released. So keep the stored condition
-         * `released`, which the leader may have set meanwhile. */
-        bool unknown = id == CHECK_released && in->found[CHECK_reachable][0];
-        if (!unknown && strcmp(text, stored.found[id]) != 0) {
-            LOCAL_STR(words) = mem_printf("CONDITION '%s'", CHECK_ROWS[id].name);
-            known_server_alter_text(r, server_id, words, text);
-        }
-    }
-    return run_ok(r);
+    return run_ok(r) && (in->as == OF_OTHER || in->rows_only || inspect_settings(r, s, in));
 }

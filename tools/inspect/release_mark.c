@@ -46,7 +46,7 @@ static void mark_candidate(struct run *r, const char *address)
 /* `failover HOST` also takes a replica that was never prepared. */
 static bool may_be_promoted(const struct known_server *k, const struct server *source)
 {
-    return !k->filtered && k->address[0] && k->server_id != source->server_id;
+    return k->status.data != DATA_SUSPECT && k->address[0] && k->server_id != source->server_id;
 }
 
 /* A failover stops the candidate's replication and switches its semi-sync on before it looks for
@@ -57,7 +57,7 @@ static bool seems_promoted(struct run *r, const struct known_server *k)
     struct attempt attempt = run_attempt(r);
     bool seems = server_connect(r, &s, k->address) && server_find_plugin(r, &s) &&
                  server_look(r, &s) && !s.applies &&
-                 ((s.semi_sync_on && !k->replaced_by) ||
+                 ((s.semi_sync_on && !k->status.replaced_by) ||
                   (k->candidate && !s.channels && !s.read_only));
     run_recover(r, attempt,
                 NULL); /* a server that is out of reach gets no mark either, which is reported */
@@ -126,8 +126,9 @@ void release_mark_remove(struct run *r, struct server *source)
 {
     bool marked = release_mark_is_on(r, source);
     for (size_t i = 0; i < r->n_servers; i++) {
-        struct inspection stored = {.as = OF_CANDIDATE};
-        if (inspect_load(r, r->servers[i].server_id, &stored) && stored.found[CHECK_released][0]) {
+        struct check_report stored;
+        if (check_report_load(r, r->servers[i].server_id, &stored) &&
+            stored.text[CHECK_released][0]) {
             marked = true;
             /* The check would not clear it for a server that is down. */
             known_server_alter(r, r->servers[i].server_id, "CONDITION 'released' ''");

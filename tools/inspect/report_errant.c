@@ -10,9 +10,9 @@
 #include "tools/inspect/procedures.h"
 
 #include "protocol/base/mem.h"
+#include "tools/inspect/promotion.h"
 #include "tools/run/advice.h"
 #include "tools/db/gtid_difference.h"
-#include "tools/db/missing_rows.h"
 #include "tools/run/node_addresses.h"
 #include "tools/db/own_server_id.h"
 #include "tools/db/errant.h"
@@ -251,7 +251,7 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
     if (!needs_rejoin) {
         run_say(r, "It replicates from the node %s already, so it need not rejoin.",
                 d->server->source);
-    } else if (d->n_errant || d->doubt) {
+    } else if (d->n_errant || d->doubt[0]) {
         run_say(r, "It can rejoin as a replica; the nodes serve it.");
     } else if (d->n_lacking) {
         run_say(r, "It can rejoin as a replica: it has nothing that the others lack.");
@@ -304,7 +304,7 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     } else if (s->flavour == FLAVOUR_MYSQL && d->n_errant && d->n_errant <= EMPTY_MAX) {
         examine_say_empty_transactions(r, d);
     }
-    if (d->doubt) {
+    if (d->doubt[0]) {
         run_say(r, "It must not become the source: %s.", d->doubt);
     }
     if (!s->read_only) {
@@ -349,7 +349,7 @@ void examine_server(struct run *r, char *address)
         return;
     }
     LOCAL_DIFFERENCE(d) = difference_of(r, &s);
-    d.doubt = missing_rows_find_doubt_or_warn(r, &s);
+    promotion_find_doubt(r, &s, d.doubt, sizeof d.doubt);
     difference_say(r, &d);
     difference_put_json(r, &d);
     json_open(&r->json, "events", '[');

@@ -17,11 +17,11 @@
  *   of the member. */
 #include "tools/replica/procedures.h"
 
+#include "tools/inspect/promotion.h"
 #include "tools/run/advice.h"
 #include "tools/db/channel_repair.h"
 #include "tools/run/consent.h"
 #include "tools/db/gtid_difference.h"
-#include "tools/db/missing_rows.h"
 #include "tools/db/own_server_id.h"
 #include "tools/db/replication.h"
 #include "tools/db/semi_sync.h"
@@ -43,8 +43,8 @@ enum {
 static int compensate_compare_rank(const void *a, const void *b)
 {
     const struct difference *x = a, *y = b;
-    if (!x->doubt != !y->doubt) {
-        return x->doubt ? 1 : -1;
+    if (!x->doubt[0] != !y->doubt[0]) {
+        return x->doubt[0] ? 1 : -1;
     }
     if (x->diverges != y->diverges) {
         return x->diverges - y->diverges;
@@ -73,7 +73,7 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
         buf_str(b, "\n");
     }
     const char *best = d[0].server->name;
-    if (d[0].doubt) {
+    if (d[0].doubt[0]) {
         buf_str(b, "\n");
     } else if (d[0].n_lacking) {
         buf_printf(b, "\n%s lacks the least. To bring it what it lacks: holdfast compensate %s\n",
@@ -82,7 +82,7 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
         buf_printf(b, "\n%s lacks nothing.\n", best);
     }
     for (size_t i = 0; i < n; i++) {
-        if (d[i].doubt) {
+        if (d[i].doubt[0]) {
             buf_printf(b, "%s must not become the source: %s.\n", d[i].server->name, d[i].doubt);
         }
         if (d[i].diverges) {
@@ -100,7 +100,7 @@ static void compensate_rank(struct run *r, struct server *servers, size_t n)
     struct difference d[SERVERS_MAX];
     for (size_t i = 0; i < n; i++) {
         d[i] = difference_of(r, &servers[i]);
-        d[i].doubt = missing_rows_find_doubt_or_warn(r, &servers[i]);
+        promotion_find_doubt(r, &servers[i], d[i].doubt, sizeof d[i].doubt);
     }
     qsort(d, n, sizeof *d, compensate_compare_rank);
     compensate_print_ranking(&text, d, n);
@@ -255,7 +255,10 @@ static void compensate_say_next_steps(struct run *r, struct server *s)
     }
     replica_put_detach(s, &sql);
     run_say(r, "%s", "");
-    run_say(r, "To make it the source, on %s:", s->name);
+    if (phase != SOURCE_STREAMING) {
+        run_say(r, "To promote it with one command: holdfast failover %s%s", s->name, account);
+    }
+    run_say(r, "To make it the source manually, on %s:", s->name);
     advice_say(r, &sql);
     run_say(r, "then:");
     if (phase == SOURCE_STREAMING) { /* the source answers, so no commit shall wait there */
@@ -273,7 +276,7 @@ static void compensate_say_next_steps(struct run *r, struct server *s)
 static void compensate_one(struct run *r, struct server *s)
 {
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
-    d.doubt = missing_rows_find_doubt_or_warn(r, s);
+    promotion_find_doubt(r, s, d.doubt, sizeof d.doubt);
     bool complete = !d.n_lacking || !r->options.dry_run;
     compensate_check_unlogged(r, s);
     difference_say(r, &d);
@@ -296,7 +299,7 @@ static void compensate_one(struct run *r, struct server *s)
     if (d.n_lacking) {
         compensate_catch_up(r, &d);
     }
-    if (d.doubt) {
+    if (d.doubt[0]) {
         report_warn("%s must not become the source: %s", s->name, d.doubt);
     } else if (complete) {
         compensate_say_next_steps(r, s);

@@ -153,10 +153,10 @@ static void moving_check_server(struct moving *m)
     bool is_marked = missing_rows_check_before_move(r, s);
     if (m->known.unfinished & UNFINISHED_BUILD) {
         run_fail(r, "%s is not built yet. Finish that: holdfast replica add %s", s->name, s->name);
-    } else if (m->known.replaced_by || m->known.refusal[0]) {
+    } else if (m->known.status.replaced_by || m->known.refusal[0]) {
         run_fail(r, "%s may differ from the source. Check it: holdfast replica rejoin %s", s->name,
                  s->name);
-    } else if (s->channels && known_server_find(r, s->source_id).filtered) {
+    } else if (s->channels && known_server_find(r, s->source_id).status.data == DATA_SUSPECT) {
         run_fail(r, "%s replicates from a server that may lack tables; point it by hand", s->name);
     } else if (moving_account_is_limited(m, is_marked)) {
         run_fail(r, "%s reads through an account that is limited to tables; point it by hand",
@@ -608,7 +608,7 @@ static void moving_change(struct moving *m)
         run_change(r, "DROP USER IF EXISTS '%s'", user);
     } else if (!m->known.address[0]) {
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
-        inspect_note_start(r, s);
+        missing_rows_note_start(r, s);
     }
     revert_if_failed(r);
     struct cleanup cleanup = run_cleanup_begin(r);

@@ -71,6 +71,7 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
     bool unservable = s->flavour == FLAVOUR_MARIADB && d.diverges && !s->channels;
     enum errant_kind kind = cut || unservable ? ERRANT_CHANGES_DATA
                                               : errant_classify(r, s, suspects, NULL, NULL);
+    s->errant_is_accepted = kind == ERRANT_HARMLESS;
     if (kind != ERRANT_HARMLESS) {
         *differs = kind == ERRANT_CHANGES_DATA;
         gtid_lacking_print(d.n_errant ? d.errant : cut, r->held, NAMED_MAX, &named);
@@ -145,7 +146,8 @@ static void rejoin_check_cluster(struct run *r, const struct server *s)
  * still have commits that wait. */
 static void rejoin_check_unattended(struct rejoining *j)
 {
-    if (strcmp(j->known.address, j->s->name) != 0 || j->known.must_end) {
+    if (strcmp(j->known.address, j->s->name) != 0 || j->known.status.state == STATE_DEPOSED ||
+        j->known.status.state == STATE_DETACHED) {
         run_fail(j->r, "%s is not the server that waits for a rejoin", j->s->name);
     }
 }
@@ -171,7 +173,7 @@ static void rejoin_choose_scope(struct rejoining *j)
     j->is_filtered = r->options.unattended ? missing_rows_check(r, j->s) == MISSING_ROWS_MARKED
                                            : missing_rows_check_before_move(r, j->s);
     j->may_be_restored = !j->options->no_checksum && !r->options.unattended &&
-                         j->known.replaced_by && rejoin_position_looks_restored(j->s);
+                         j->known.status.replaced_by && rejoin_position_looks_restored(j->s);
     j->is_filtered = j->is_filtered || j->may_be_restored;
     /* It may be meant to differ, and a comparison would stop its replication. */
     if (j->is_filtered && missing_rows_has_cause(r, j->s)) {
@@ -187,12 +189,12 @@ static void rejoin_choose_scope(struct rejoining *j)
     } else if (j->is_filtered || j->known.unfinished & UNFINISHED_BUILD ||
                missing_rows_may_lack_rows(r, j->s)) {
         j->scope = COMPARE_ALL;
-    } else if (j->known.replaced_by) { /* the cluster may have forgotten so old a change */
+    } else if (j->known.status.replaced_by) { /* the cluster may have forgotten so old a change */
         j->scope = change ? compare_scope_after(change) : COMPARE_ALL;
     }
     /* Without a gate, a crash may be older than the cluster's first check of the server. */
     bool may_have_crashed = missing_rows_may_have_crashed(r, j->s) ||
-                            (!j->known.gate && !r->options.unattended);
+                            (j->known.status.startup != STARTUP_GATE && !r->options.unattended);
     if (!j->options->no_checksum && j->scope == COMPARE_NOTHING &&
         (may_have_crashed || j->known.refusal[0]) && compare_has_unsafe_tables(r, j->s)) {
         j->scope = COMPARE_AFTER_CRASH;
@@ -220,7 +222,7 @@ static void rejoin_replicate(struct rejoining *j)
     }
     /* Mark the server first. The next steps erase the evidence of a restored backup, so if one of
      * them fails, a second rejoin could not detect it. */
-    if (j->may_be_restored && known_server_alter(r, s->server_id, "SET filtered = 1")) {
+    if (j->may_be_restored && known_server_suspect(r, s->server_id)) {
         run_say(r, "%s may have been restored from a backup, so all tables have to be compared.",
                 s->name);
     }
@@ -240,10 +242,11 @@ static void rejoin_replicate(struct rejoining *j)
 /* Takes back what a source change did to a candidate, if that change could not. */
 static void rejoin_restore_replica(struct rejoining *j)
 {
-    if (j->known.interrupted) {
+    if (j->known.status.state == STATE_INTERRUPTED) {
         semi_sync_switch_off(j->r, j->s);
     }
-    if ((j->known.interrupted || j->scope != COMPARE_NOTHING) && !j->s->running) {
+    if ((j->known.status.state == STATE_INTERRUPTED || j->scope != COMPARE_NOTHING) &&
+        !j->s->running) {
         replica_start(j->r, j->s);
     }
     /* Fail early if it cannot connect: nobody can repair the server while this run holds it. */
@@ -261,7 +264,7 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
         replica_catch_up(r, s, &w, false);
         j->differs = j->differs || (s->apply_failed && !channel_is_unreadable(s));
     }
-    const struct change *change = j->known.replaced_by
+    const struct change *change = j->known.status.replaced_by
                                       ? changes_that_replaced(&r->changes, s->server_id)
                                       : NULL;
     bool rewound = change && change->cut[0];
@@ -309,7 +312,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     if (r->options.unattended) {
         (void)channel_repair(r, s);
     }
-    bool keeps_source = r->options.unattended && !j.known.replaced_by && s->channels;
+    bool keeps_source = r->options.unattended && !j.known.status.replaced_by && s->channels;
     if (keeps_source) {
         rejoin_restore_replica(&j);
     } else {
@@ -328,9 +331,10 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     known_server_alter(r, s->server_id, "REJOINED");
     if (j.is_filtered) {
         own_id_accept(r, s);
-        known_server_alter(r, s->server_id, "SET filtered = 0");
+        known_server_compared(r, s->server_id);
     }
-    if (j.known.replaced_by && s->flavour == FLAVOUR_MYSQL && !s->persists && !j.known.gate) {
+    if (j.known.status.replaced_by && s->flavour == FLAVOUR_MYSQL && !s->persists &&
+        j.known.status.startup != STARTUP_GATE) {
         report_warn(
             "take the semi-sync lines out of the configuration file of %s. Otherwise its replication waits for ACKs after its next start",
             s->name);

@@ -117,7 +117,7 @@ static bool cluster_has_all_commits(struct run *r)
     if (phase == SOURCE_STREAMING) {
         return !strcmp(run_status(r, STATUS_source_lag), "0");
     }
-    return phase != SOURCE_REFUSED && run_read_settings(r) && run_setting_is_on(r, "protect");
+    return phase != SOURCE_REFUSED && run_read_settings(r) && run_mode(r) != MODE_COPY;
 }
 
 static void watched_report(struct watched *w, struct attempt attempt, enum replication_state state)

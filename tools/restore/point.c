@@ -240,7 +240,8 @@ static bool point_check_backup(struct restore *x)
     (void)gtid_set_subtract(imported, x->point.gtids);
     (void)gtid_set_subtract(related, imported);
     if (missing_rows_put_imported(x->r, &x->server, &text)) {
-        report_warn("%s %s. If the point is after that import, its data will be missing",
+        report_warn("%s " MISSING_ROWS_IMPORTED
+                    " (%s). If the point is after that import, its data will be missing",
                     x->server.name, buf_cstr(&text));
         buf_reset(&text);
     }

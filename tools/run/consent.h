@@ -12,12 +12,10 @@
 bool consent_continue(struct run *r, const char *warning, ...) PRINTF_LIKE(2);
 
 /* Facts that Holdfast cannot check. */
-#define FACT_READ_ONLY_CONFIG "read-only-config"
 #define FACT_TAKES_WRITES "takes-writes"
 #define FACT_SAFE_INIT_FILE "safe-init-file"
 #define FACT_TRUSTED_HOST "trusted-host"
-#define ALL_FACTS \
-    FACT_READ_ONLY_CONFIG " " FACT_TAKES_WRITES " " FACT_SAFE_INIT_FILE " " FACT_TRUSTED_HOST
+#define ALL_FACTS FACT_TAKES_WRITES " " FACT_SAFE_INIT_FILE " " FACT_TRUSTED_HOST
 /* Asks `question` at the terminal, unless --assume names the fact. */
 bool consent_fact(struct run *r, const char *fact, const char *question, const char *warning, ...)
     PRINTF_LIKE(4);

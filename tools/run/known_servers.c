@@ -12,26 +12,36 @@
 #include <stdlib.h>
 #include <string.h>
 
+static struct server_status known_server_parse_status(struct row_reader *in)
+{
+    struct server_flags flags = {.gate = row_is_yes(in, "Gate"),
+                                 .must_end = row_is_yes(in, "Must_end"),
+                                 .interrupted = row_is_yes(in, "Interrupted"),
+                                 .crashed = row_is_yes(in, "Crashed"),
+                                 .starts_read_only = row_is_yes(in, "Starts_read_only"),
+                                 .filtered = row_is_yes(in, "Filtered"),
+                                 .replaced_by = row_number(in, "Replaced_by")};
+    struct server_status status = server_status_decode(&flags, row_text(in, "Refusal")[0]);
+    if (rows_cell(in->rows, in->row, "State")[0]) { /* version 0.2 sends only the flags */
+        status.state = (enum server_state)row_state(in, "State", SERVER_STATE_NAMES, SERVER_STATES);
+    }
+    return status;
+}
+
 static bool known_server_parse(struct run *r, size_t row, struct known_server *k)
 {
     struct row_reader in = {.rows = &r->rows, .row = row};
     *k = (struct known_server){
         .server_id = (uint32_t)row_number(&in, "Server_id"),
         .role = (enum server_role)row_state(&in, "Role", SERVER_ROLE_NAMES, SERVER_ROLES),
+        .status = known_server_parse_status(&in),
         .candidate = row_is_yes(&in, "Candidate"),
-        .gate = row_is_yes(&in, "Gate"),
-        .must_end = row_is_yes(&in, "Must_end"),
-        .interrupted = row_is_yes(&in, "Interrupted"),
-        .crashed = row_is_yes(&in, "Crashed"),
         .relaxed = row_is_yes(&in, "Relaxed"),
-        .starts_read_only = row_is_yes(&in, "Starts_read_only"),
-        .filtered = row_is_yes(&in, "Filtered"),
         .leaving = (enum leave_state)row_state(&in, "Leaving", LEAVE_STATE_NAMES, LEAVE_STATES),
         .priority = (uint32_t)row_number(&in, "Priority"),
         .version = (uint32_t)row_number(&in, "Version"),
         .max_user_connections = (uint32_t)row_number(&in, "Max_user_connections"),
         .unfinished = (uint32_t)row_number(&in, "Unfinished"),
-        .replaced_by = row_number(&in, "Replaced_by"),
         .starts = row_number(&in, "Starts"),
         .checked_start = row_number(&in, "Checked_start")};
     snprintf(k->address, sizeof k->address, "%s", row_text(&in, "Address"));
@@ -151,7 +161,8 @@ void known_server_check_gate(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     /* A gate may have been installed on the running server. Only a later start has to pass it. */
-    if (k.gate && (k.checked_start ? server_start_time(r, s) != k.checked_start : k.starts) &&
+    if (k.status.startup == STARTUP_GATE &&
+        (k.checked_start ? server_start_time(r, s) != k.checked_start : k.starts) &&
         !server_has_passed_gate(r, s)) {
         known_server_alter(r, s->server_id, "GATE OFF");
     }
@@ -172,7 +183,7 @@ bool known_server_checked(struct run *r, struct server *s)
     if (k.relaxed != relaxed || k.version != s->version) {
         known_server_alter(r, s->server_id, "SET relaxed = %d, version = %u", relaxed, s->version);
     }
-    if (k.checked_start != started || k.crashed) {
+    if (k.checked_start != started || k.status.data == DATA_CRASHED) {
         known_server_check_gate(r, s);
         known_server_alter(r, s->server_id, "CHECKED %" PRIu64 " AFTER %" PRIu64, started,
                            k.starts);
@@ -192,4 +203,24 @@ void known_candidates_each(struct run *r, struct server_list named,
             visit(r, k.address, arg);
         }
     }
+}
+
+bool known_server_suspect(struct run *r, uint32_t server_id)
+{
+    return known_server_alter(r, server_id, "SET filtered = 1");
+}
+
+bool known_server_compared(struct run *r, uint32_t server_id)
+{
+    return known_server_alter(r, server_id, "SET filtered = 0");
+}
+
+enum mode known_servers_protected_mode(struct run *r, uint32_t source_id)
+{
+    bool was_managed = !strcmp(run_setting(r, "failover"), "auto") &&
+                       !strcmp(run_setting(r, "give_up_after"), "0") &&
+                       run_status_is_yes(r, STATUS_failover_account);
+    return was_managed && known_server_find(r, source_id).status.startup == STARTUP_GATE
+               ? MODE_MANAGED
+               : MODE_PROTECTED;
 }

@@ -9,13 +9,19 @@ struct known_server {
     uint32_t server_id;
     char address[SERVER_NAME_SIZE];
     enum server_role role;
-    bool candidate, gate, must_end, interrupted, crashed, relaxed, starts_read_only, filtered;
+    struct server_status status;
+    bool candidate, relaxed;
     enum leave_state leaving;
     uint32_t priority, version, max_user_connections;
     uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */
-    uint64_t replaced_by, starts, checked_start;
+    uint64_t starts, checked_start;
     char refusal[400], accepted[256], compared[256], uuid[UUID_TEXT_SIZE];
 };
+
+static inline bool known_server_has_gate(const struct known_server *k)
+{
+    return k->status.startup == STARTUP_GATE;
+}
 
 /* Reads all servers into r->servers. run_read_cluster does that, too. */
 bool known_servers_read(struct run *r);
@@ -39,6 +45,9 @@ bool known_server_is_source(struct run *r, const struct known_server *k);
 bool known_server_alter(struct run *r, uint32_t server_id, const char *fmt, ...) PRINTF_LIKE(3);
 bool known_server_alter_text(struct run *r, uint32_t server_id, const char *words,
                              const char *text);
+/* Stores that the server may lack rows, or that a comparison has found all of them. */
+bool known_server_suspect(struct run *r, uint32_t server_id);
+bool known_server_compared(struct run *r, uint32_t server_id);
 /* Asks which bits of enum unfinished_work a server has; sets and clears some of them. */
 uint32_t known_server_unfinished(struct run *r, uint32_t server_id);
 bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear);
@@ -51,5 +60,8 @@ bool known_server_checked(struct run *r, struct server *s);
 /* Calls visit() for each named server; if there is none, for each known candidate. */
 void known_candidates_each(struct run *r, struct server_list named,
                            void (*visit)(struct run *r, const char *address, void *arg), void *arg);
+
+/* The mode in which this source is protected again after a release. Needs the settings. */
+enum mode known_servers_protected_mode(struct run *r, uint32_t source_id);
 
 #endif

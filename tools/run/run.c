@@ -421,7 +421,7 @@ bool run_read_cluster(struct run *r)
     /* Ask this first: it waits until the node is up to date, so the next answers are current
      * too. */
     run_read_changes(r);
-    /* The settings before the servers: `source prepare` stores them in the opposite order. */
+    /* The settings before the servers: `source manage` stores them in the opposite order. */
     run_read_settings(r);
     known_servers_read(r);
     return run_read_status_and_gtids(r);
@@ -475,9 +475,56 @@ const char *run_setting(struct run *r, const char *name)
     return value ? value : "";
 }
 
-bool run_setting_is_on(struct run *r, const char *name)
+/* A node of version 0.2 runs this program between the upgrade of its package and its restart. */
+static struct policy run_policy_of_old_node(struct run *r)
 {
-    return value_is_yes(run_setting(r, name));
+    struct policy policy = {.mode = value_is_yes(run_setting(r, "protect")) ? MODE_PROTECTED
+                                                                            : MODE_COPY};
+    size_t gates = 0, candidates = 0;
+    for (size_t i = 0; i < r->n_servers; i++) {
+        candidates += r->servers[i].candidate;
+        gates += r->servers[i].candidate && known_server_has_gate(&r->servers[i]);
+    }
+    if (policy.mode == MODE_PROTECTED && gates > 1 && gates == candidates) {
+        policy.mode = MODE_MANAGED;
+        (void)policy_waive(&policy, UPGRADE_WAIVERS, NULL);
+    }
+    return policy;
+}
+
+struct policy run_policy(struct run *r)
+{
+    const char *name = rows_find(&r->settings, "", "mode");
+    int mode = state_name_find(MODE_NAMES, MODES, name);
+    struct policy policy = {.mode = MODE_COPY};
+    struct errmsg em;
+    if (mode >= 0) {
+        policy.mode = (enum mode)mode;
+        (void)policy_waive(&policy, run_setting(r, "waive"), NULL);
+    } else {
+        policy = run_policy_of_old_node(r);
+    }
+    if (r->options.waive && policy_waive(&policy, r->options.waive, &em)) {
+        run_fail_usage(r, "--waive: %s", em.text);
+    }
+    return policy;
+}
+
+enum mode run_mode(struct run *r)
+{
+    return run_policy(r).mode;
+}
+
+bool run_is_upgraded(const struct run *r)
+{
+    const char *level = rows_find(&r->status, "", STATUS_NAMES[STATUS_feature_level]);
+    return !level || strcmp(level, "1") != 0;
+}
+
+bool run_set_mode(struct run *r, enum mode mode)
+{
+    return run_is_upgraded(r) ? run_set(r, "mode", MODE_NAMES[mode])
+                              : run_set(r, "protect", mode == MODE_COPY ? "off" : "on");
 }
 
 struct dialect run_dialect(const struct run *r)

@@ -18,6 +18,7 @@
 
 #include "protocol/admin/status_variables.h"
 #include "protocol/dialect/dialect.h"
+#include "protocol/policy/decisions.h"
 #include "protocol/wire/seal.h"
 #include "tools/client/clock.h"
 #include "tools/client/node.h"
@@ -182,6 +183,7 @@ bool run_try(struct run *r, const char *sql);
 bool run_change(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 bool run_change_secret(struct run *r, const char *sql, const char *shown);
 bool run_set(struct run *r, const char *setting, const char *value); /* with run_change */
+bool run_set_mode(struct run *r, enum mode mode);
 /* Records a step of r->change in the cluster. */
 bool run_record(struct run *r, enum source_change_step step);
 
@@ -209,6 +211,10 @@ int run_status_state(struct run *r, enum status_variable variable, const char *c
                      size_t n);
 enum source_phase run_source_phase(struct run *r);
 const char *run_setting(struct run *r, const char *name);
-bool run_setting_is_on(struct run *r, const char *name);
+/* The mode, and the waivers of the cluster and of --waive. Needs the settings. */
+struct policy run_policy(struct run *r);
+enum mode run_mode(struct run *r);
+/* Do all members run version 0.3 or later? Needs the status. */
+bool run_is_upgraded(const struct run *r);
 
 #endif

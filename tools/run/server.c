@@ -460,7 +460,7 @@ bool server_put_long_statements(struct run *r, struct server *s, unsigned second
 
 bool server_check_flavour(struct run *r, const struct server *s)
 {
-    if (run_ok(r) && s->flavour != gtid_set_flavour(r->held)) {
+    if (run_ok(r) && r->held && s->flavour != gtid_set_flavour(r->held)) {
         run_fail(r, "%s is a %s server, but the source is not", s->name, flavour_name(s->flavour));
     }
     return run_ok(r);

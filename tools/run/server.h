@@ -80,9 +80,10 @@ struct server {
     uint64_t read_position;    /* of its receiver, in its source's binlog file */
     unsigned sql_errno;        /* the number of its applier's last error */
 
-    /* see channel_repair.h */
-    bool channel_opens;    /* the server has been able to open its replication files */
-    bool has_lost_channel; /* it is a replica without a channel, so its position is valid */
+    bool errant_is_accepted; /* set by a procedure: see strict_gtids_pass_errant */
+                             /* see channel_repair.h */
+    bool channel_opens;      /* the server has been able to open its replication files */
+    bool has_lost_channel;   /* it is a replica without a channel, so its position is valid */
 };
 
 #define LOCAL_SERVER(name) \

@@ -73,7 +73,7 @@ static bool login_has_alarm(struct run *r, const char *name)
     return false;
 }
 
-/* Has an administrator named this server before, for example with `source prepare`? */
+/* Has an administrator named this server before, for example with `source manage`? */
 static bool login_is_known(struct run *r, const char *name)
 {
     run_try(r, "SHOW SERVERS");

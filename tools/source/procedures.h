@@ -9,6 +9,7 @@ struct protect_options {
     char *address;
     unsigned long give_up_after; /* seconds after which commits return without an ACK; 0: never */
     bool has_give_up_after;      /* false: the cluster's setting stays as it is */
+    bool for_managed; /* a step of `source manage`, which logs in, moves the replicas and reports */
 };
 
 struct prepare_options {
@@ -16,7 +17,7 @@ struct prepare_options {
     bool allow_errant;
     bool manual; /* source manage: without failover=auto */
     bool candidate, no_candidate, has_priority;
-    bool start_read_only, automatic;
+
     unsigned long priority;
 };
 

@@ -19,6 +19,7 @@
 #include "protocol/base/units.h"
 #include "tools/client/progress.h"
 #include "tools/account/cluster_account.h"
+#include "tools/inspect/promotion.h"
 #include "tools/run/consent.h"
 #include "tools/source/direct_replicas.h"
 #include "tools/run/known_servers.h"
@@ -55,11 +56,12 @@ struct protection {
     struct run *r;
     struct server *s;
     unsigned long give_up_after;
+    bool for_managed;
     struct cluster_account account;
     struct result variables; /* SHOW GLOBAL VARIABLES, before semi-sync is switched on */
     bool durable;            /* set the variables of DURABILITY to 1 */
     bool follows;            /* the cluster follows this server already, */
-    bool cluster_protects;   /* and its setting `protect` is on */
+    bool cluster_protects;   /* and is not in copy mode */
     bool was_replica;        /* the cluster knows this server, and not as its source */
     bool replaces_source;    /* the cluster has followed another server so far */
     bool was_on;             /* semi-sync was on before this run came to it */
@@ -136,7 +138,7 @@ static void protect_check_cluster(struct protection *p)
                *io = rows_either(&r->rows, "Replica_IO_Running", "Slave_IO_Running");
     LOCAL_STR(user) = mem_str(rows_either(&r->rows, "Source_User", "Master_User"));
     p->follows = r->rows.nrows && strcasecmp(io, "No") != 0;
-    p->cluster_protects = p->follows && run_setting_is_on(r, "protect");
+    p->cluster_protects = p->follows && run_mode(r) != MODE_COPY;
     if (p->follows && (strcmp(host, addr->host) != 0 || strtoul(port, NULL, 10) != addr->port)) {
         run_fail(
             r,
@@ -146,41 +148,42 @@ static void protect_check_cluster(struct protection *p)
     cluster_account_choose(r, p->s, user, &p->account);
 }
 
-/* In a failover by hand, this is the only command that sees the new source. */
+/* After a promotion by another tool, this is the only command that sees the new source. */
 static void protect_check_is_complete(struct protection *p)
 {
     struct run *r = p->r;
     struct server *s = p->s;
-    const char *doubt = run_read_status(r) && run_status(r, STATUS_source)[0]
-                            ? missing_rows_find_doubt(r, s)
-                            : NULL;
+    char doubt[1024] = "";
+    if (run_read_status(r) && run_status(r, STATUS_source)[0]) {
+        promotion_find_doubt(r, s, doubt, sizeof doubt);
+    }
     p->replaces_source = run_status(r, STATUS_source)[0] && !server_is_source(r, s);
     p->was_replica = known_server_find(r, s->server_id).address[0] && !server_is_source(r, s);
-    if (p->replaces_source && s->channels &&
-        strtoul(run_status(r, STATUS_source_server_id), NULL, 10)) {
+    if ((p->replaces_source || p->give_up_after) && run_mode(r) == MODE_MANAGED) {
+        run_fail(
+            r, "%s. To leave that mode: holdfast source unmanage",
+            p->replaces_source
+                ? "in managed mode, only holdfast switchover and holdfast failover change the source"
+                : "managed mode allows no semi-sync timeout");
+    } else if (p->replaces_source && s->channels &&
+               strtoul(run_status(r, STATUS_source_server_id), NULL, 10)) {
         LOCAL_BUF(sql, RUN_TEXT_MAX);
         replica_put_detach(s, &sql);
         run_fail(
             r,
             "%s still has its channel to %s. A restart would start it, and old transactions could overwrite new ones. Run there first:\n%s",
             s->name, s->source, buf_cstr(&sql));
-    } else if (doubt) {
+    } else if (doubt[0]) {
         consent_loss(r,
                      "%s must not become the source: %s.\nChoose another server, if there is one",
                      s->name, doubt);
-        known_server_alter(r, s->server_id, "SET filtered = 0, candidate = 0, address = ''");
-    } else if (missing_rows_gtids_went_back(r, s) && !server_is_source(r, s)) {
-        consent_loss(r,
-                     MISSING_ROWS_GTIDS_WENT_BACK
-                     ". Make sure that %s has applied all that it could read",
-                     s->name);
     }
 }
 
 static void protect_warn_of_other_replicas(struct protection *p)
 {
     uint64_t clients = semi_sync_count(p->r, p->s).clients;
-    if (!p->follows && clients) {
+    if (!p->follows && !p->for_managed && clients) {
         report_warn(
             "%s has %" PRIu64
             " semi-sync replica%s. Commits are not protected until semi-sync is off on them, because their ACKs replace the cluster's",
@@ -207,6 +210,11 @@ static void protect_confirm_init_file(struct protection *p)
     }
 }
 
+static bool protect_is_waived(const struct protection *p, size_t i)
+{
+    return run_policy(p->r).waived.has[check_find(DURABILITY[i])->id];
+}
+
 /* These settings make the server slower, so ask first. */
 static void protect_ask_durable(struct protection *p)
 {
@@ -214,7 +222,7 @@ static void protect_ask_durable(struct protection *p)
     const char *them = "it";
     for (size_t i = 0; i < N_DURABILITY; i++) {
         const char *value = protect_variable(p, DURABILITY[i]);
-        if (value[0] && strcmp(value, "1") != 0) {
+        if (value[0] && strcmp(value, "1") != 0 && !protect_is_waived(p, i)) {
             them = relaxed.len ? "both" : "it";
             buf_printf(&relaxed, "%s%s is %s", relaxed.len ? " and " : "", DURABILITY[i], value);
         }
@@ -223,10 +231,12 @@ static void protect_ask_durable(struct protection *p)
         return;
     }
     struct attempt attempt = run_attempt(p->r);
-    p->durable = consent_continue(
-        p->r,
-        "%s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\nThis command sets %s to 1, which costs a sync to disk for each group of commits",
-        buf_cstr(&relaxed), p->s->name, them);
+    p->durable =
+        p->for_managed ||
+        consent_continue(
+            p->r,
+            "%s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\nThis command sets %s to 1, which costs a sync to disk for each group of commits",
+            buf_cstr(&relaxed), p->s->name, them);
     run_recover(p->r, attempt, NULL);
     if (!p->durable) {
         report_warn(
@@ -336,8 +346,10 @@ static void protect_switch_on(struct protection *p)
     }
     memcpy(trial.variables[SEMI_SYNC_TIMEOUT].value, timeout, sizeof timeout);
     for (size_t i = 0; p->durable && i < N_DURABILITY; i++) {
-        server_change(r, p->s, "SET GLOBAL %s = 1", DURABILITY[i]);
-        protect_revert_variable(p, DURABILITY[i]);
+        if (!protect_is_waived(p, i)) {
+            server_change(r, p->s, "SET GLOBAL %s = 1", DURABILITY[i]);
+            protect_revert_variable(p, DURABILITY[i]);
+        }
     }
     semi_sync_apply(r, p->s, &trial, false);
     for (size_t i = 0; !p->stays_protected && i < SEMI_SYNC_VARIABLES; i++) {
@@ -390,20 +402,6 @@ static void protect_watch_acks(struct protection *p)
 
 /* ---- making it permanent ---- */
 
-/* A release tells the operator to remove read_only from the configuration file, and nobody can see
- * that in a running server. So `source prepare` has to ask again. Persisted variables are checked.
- */
-static void protect_forget_read_only(struct protection *p)
-{
-    struct run *r = p->r;
-    for (size_t i = 0; i < r->n_servers && !p->cluster_protects; i++) {
-        const struct known_server *k = &r->servers[i];
-        if (k->starts_read_only && (!p->s->persists || k->version < 80000)) {
-            known_server_alter(r, k->server_id, "SET starts_read_only = 0");
-        }
-    }
-}
-
 static void protect_raise_timeout(struct protection *p, const struct semi_sync_settings *final)
 {
     struct run *r = p->r;
@@ -425,26 +423,33 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     if (before != p->give_up_after) {
         revert_add(r, NULL, "SET GLOBAL holdfast_give_up_after = %lu", before);
     }
-    /* Before `protect` is on: otherwise the leader would take this start of the server for a new
+    /* Before the mode changes: otherwise the leader would take this start of the server for a new
      * one. */
     known_servers_read(r);
     server_identify(r, p->s);
-    protect_forget_read_only(p);
-    bool awaits_opening = value_is_yes(protect_variable(p, "read_only")) &&
-                          (server_has_passed_gate(r, p->s) ||
-                           (p->cluster_protects && run_setting_is_on(r, "start_read_only")));
+
+    bool awaits_opening =
+        value_is_yes(protect_variable(p, "read_only")) &&
+        (server_has_passed_gate(r, p->s) ||
+         (p->cluster_protects &&
+          known_server_find(r, p->s->server_id).status.startup == STARTUP_READ_ONLY));
     if (!awaits_opening) {
         known_server_checked(r, p->s);
     }
-    run_set(r, "protect", "on");
-    if (!p->was_on && !p->cluster_protects) {
-        revert_add(r, NULL, "SET GLOBAL holdfast_protect = 'off'");
+    if (run_mode(r) == MODE_COPY) {
+        run_set_mode(r, p->give_up_after ? MODE_PROTECTED
+                                         : known_servers_protected_mode(r, p->s->server_id));
+        if (!p->was_on) {
+            revert_add(r, NULL, "SET GLOBAL holdfast_%s",
+                       run_is_upgraded(r) ? "mode = 'copy'" : "protect = 'off'");
+        }
     }
 }
 
 static bool protect_is_durable(const struct protection *p, size_t i)
 {
-    return p->durable || !strcmp(protect_variable(p, DURABILITY[i]), "1");
+    return (p->durable && !protect_is_waived(p, i)) ||
+           !strcmp(protect_variable(p, DURABILITY[i]), "1");
 }
 
 static void protect_revert_persist(struct protection *p, const char *name)
@@ -509,11 +514,12 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
         run_say(r, "The cluster switches semi-sync on when it follows again.");
         run_say(
             r,
-            "To let no commit through before that: holdfast gate install, or holdfast source manage --manual");
+            "To let no commit through before that: add read_only = ON, and run holdfast source reopen after each start. Managed mode does both automatically.");
     }
 }
 
-static void protect_say_verdict(struct run *r, const struct direct_replicas *replicas)
+static void protect_say_verdict(struct run *r, const struct direct_replicas *replicas,
+                                uint64_t semi_sync_clients)
 {
     LOCAL_BUF(command, RUN_TEXT_MAX);
     run_say(r, "%s", "");
@@ -522,9 +528,9 @@ static void protect_say_verdict(struct run *r, const struct direct_replicas *rep
             r,
             "commits are not protected yet. The set-up stays; commits are protected once the cause is removed.\n"
             "holdfast check shows the statements for that");
-        if (replicas->n) {
+        if (replicas->n && semi_sync_clients > 1) {
             direct_replicas_put_command(r, replicas, &command);
-            run_explain(r, "If the reason is a semi-sync replica: %s", buf_cstr(&command));
+            run_explain(r, "To move the semi-sync replicas: %s", buf_cstr(&command));
         }
     }
     run_done(
@@ -565,7 +571,7 @@ static void protect_run_steps(struct protection *p)
     json_open(&r->json, "configuration", '{');
     if (s->persists) {
         protect_persist(p, &final);
-    } else {
+    } else if (!p->for_managed) {
         protect_say_configuration(p, &final);
     }
     json_close(&r->json, '}');
@@ -575,9 +581,14 @@ void protect_source(struct run *r, const struct protect_options *options)
 {
     LOCAL_SERVER(s);
     struct direct_replicas replicas = {.n = 0};
-    struct protection p = {
-        .r = r, .s = &s, .give_up_after = options->give_up_after, .variables = rows_new()};
-    server_prepare_login(r, (struct server_list){&options->address, 1});
+    struct protection p = {.r = r,
+                           .s = &s,
+                           .give_up_after = options->give_up_after,
+                           .for_managed = options->for_managed,
+                           .variables = rows_new()};
+    if (!p.for_managed) {
+        server_prepare_login(r, (struct server_list){&options->address, 1});
+    }
     server_connect(r, &s, options->address);
     json_str(&r->json, "source", s.name);
     protect_check_server(&p);
@@ -595,10 +606,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         protect_run_steps(&p);
         revert_if_failed(r);
     }
-    if (run_ok(r) && r->options.dry_run) {
-        direct_replicas_offer_move(r, &s, p.account.user, &replicas);
-        json_str(&r->json, "protected", NULL);
-    } else if (run_ok(r)) {
+    if (run_ok(r) && !r->options.dry_run) {
         /* On MariaDB the cluster's account now needs one more privilege. */
         r->must_finish = true;
         struct attempt attempt = run_attempt(r);
@@ -609,8 +617,14 @@ void protect_source(struct run *r, const struct protect_options *options)
         release_mark_remove(r, &s);
         run_recover(r, attempt,
                     "the mark of a release may remain, and prevent an automatic failover");
+    }
+    if (run_ok(r) && !p.for_managed) {
         direct_replicas_offer_move(r, &s, p.account.user, &replicas);
-        protect_say_verdict(r, &replicas);
+        if (r->options.dry_run) {
+            json_str(&r->json, "protected", NULL);
+        } else {
+            protect_say_verdict(r, &replicas, semi_sync_count(r, &s).clients);
+        }
     }
     explicit_bzero(p.account.password, sizeof p.account.password);
     result_free(&p.variables);

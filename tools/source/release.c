@@ -54,20 +54,19 @@ static void release_open_source(struct run *r, struct server *s)
 {
     run_read_status(r);
     known_servers_read(r);
-    bool starts_read_only = run_read_settings(r) && run_setting_is_on(r, "start_read_only");
+
     struct known_server k =
         known_server_find(r, (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10));
-    if (s && (starts_read_only || k.gate) && server_identify(r, s)) {
-        if (s->persists && k.starts_read_only) {
+    if (s && k.status.startup != STARTUP_PLAIN && server_identify(r, s)) {
+        if (s->persists) {
             server_change(r, s, "SET PERSIST_ONLY super_read_only = OFF, read_only = OFF");
-            known_server_alter(r, k.server_id, "SET starts_read_only = 0");
         }
         if (server_start_time(r, s) != k.checked_start) { /* it still waits to be opened */
             read_only_admit_clients(r, s);
             server_change(r, s, "SET GLOBAL read_only = OFF");
         }
     }
-    if (run_ok(r) && (k.starts_read_only || (starts_read_only && !k.gate)) && !(s && s->persists)) {
+    if (run_ok(r) && k.status.startup == STARTUP_READ_ONLY && !(s && s->persists)) {
         report_warn(
             "the source starts read-only, and the cluster no longer makes it writable.\nRemove read_only from its configuration; on MySQL run there: SET PERSIST super_read_only = OFF, read_only = OFF");
     }
@@ -79,7 +78,7 @@ static void release_name_gates(struct run *r)
     LOCAL_BUF(names, RUN_TEXT_MAX);
     for (size_t i = 0; i < r->n_servers; i++) {
         const struct known_server *k = &r->servers[i];
-        if (k->gate) {
+        if (k->status.startup == STARTUP_GATE) {
             buf_printf(&names, "%s%s%sserver_id %" PRIu32, names.len ? ", " : "", k->address,
                        k->address[0] ? " with " : "", k->server_id);
         }
@@ -197,8 +196,8 @@ static void release_without_majority(struct run *r, struct server *s)
 static void release_with_majority(struct run *r, struct server *s)
 {
     uint64_t last_change = r->changes.n ? changes_newest(&r->changes)->number : 0;
-    bool was_protected = run_read_settings(r) && run_setting_is_on(r, "protect");
-    if (!run_set(r, "protect", "off")) {
+    enum mode before = run_read_settings(r) ? run_mode(r) : MODE_COPY;
+    if (!run_set_mode(r, MODE_COPY)) {
         return;
     }
     if (run_read_changes(r) && r->changes.n && changes_newest(&r->changes)->number != last_change) {
@@ -214,9 +213,9 @@ static void release_with_majority(struct run *r, struct server *s)
             r,
             "Semi-sync on %s may be off or on, so the cluster no longer fails over by itself.\nRun this command again, or protect the source: holdfast source protect HOST",
             s->name);
-    } else if (was_protected) {
+    } else if (before != MODE_COPY) {
         struct cleanup cleanup = run_cleanup_begin(r);
-        run_set(r, "protect", "on");
+        run_set_mode(r, before);
         run_cleanup_end(r, &cleanup);
     }
 }
@@ -252,9 +251,10 @@ static void release_by_cluster(struct run *r)
         run_explain(r, "Use an account that may do it: holdfast source release --db-user USER");
         run_explain(
             r,
-            "If no login works there, first prevent a failover: holdfast setting set protect=off\nThen make sure that holdfast history shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
+            "If no login works there, first prevent a failover: holdfast setting set mode=copy\nThen make sure that holdfast history shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
     }
-    run_set(r, "protect", "off");
+    run_read_status(r);
+    run_set_mode(r, MODE_COPY);
     release_open_source(r, NULL);
     release_stop_following(r);
 }

@@ -1,0 +1,42 @@
+/* strict_gtids.c: restarts a MariaDB replica that a harmless errant transaction has stopped. */
+#include "tools/db/strict_gtids.h"
+
+#include "tools/db/replication.h"
+
+enum { ER_GTID_STRICT_OUT_OF_ORDER = 1950, PASS_S = 5 };
+
+bool strict_gtids_have_stopped(const struct server *s)
+{
+    return s->apply_failed && s->sql_errno == ER_GTID_STRICT_OUT_OF_ORDER;
+}
+
+/* Otherwise the source's own GTIDs have gone back, which strict mode exists to catch. */
+static bool binlog_ends_with_errant(const struct run *r, const struct server *s)
+{
+    struct gtid gtid;
+    bool newest;
+    for (size_t at = 0; gtid_set_next(s->has, &at, &gtid, &newest);) {
+        if (newest && gtid.server == s->server_id && !gtid_set_contains(r->held, &gtid)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool strict_gtids_pass_errant(struct run *r, struct server *s)
+{
+    struct waiting w = run_begin_wait(r, PASS_S);
+    if (!run_ok(r) || !strict_gtids_have_stopped(s) || !binlog_ends_with_errant(r, s)) {
+        return run_ok(r);
+    }
+    server_change(r, s, "SET GLOBAL gtid_strict_mode = OFF");
+    replica_start(r, s);
+    while (!r->options.dry_run && server_look(r, s) && s->applies &&
+           binlog_ends_with_errant(r, s)) {
+        run_wait(r, &w, "%s has not applied its next transaction", s->name);
+    }
+    struct cleanup cleanup = run_cleanup_begin(r);
+    server_change(r, s, "SET GLOBAL gtid_strict_mode = ON");
+    run_cleanup_end(r, &cleanup);
+    return run_ok(r);
+}

@@ -1,0 +1,17 @@
+/* strict_gtids.h: MariaDB's gtid_strict_mode, which the server profile requires.
+ *
+ * In that mode any errant transaction stops a replica, even FLUSH PRIVILEGES: it takes the sequence
+ * number that the source's next transaction has, too. The profile must not make a harmless
+ * statement cost a candidate. */
+#ifndef HOLDFAST_TOOLS_DB_STRICT_GTIDS_H
+#define HOLDFAST_TOOLS_DB_STRICT_GTIDS_H
+
+#include "tools/run/server.h"
+
+/* Has the applier stopped at a GTID that is out of order? Needs server_look. */
+bool strict_gtids_have_stopped(const struct server *s);
+/* If so, lets the replica apply that one transaction, after which its binlog is in order again. The
+ * caller must have found its errant transactions acceptable. */
+bool strict_gtids_pass_errant(struct run *r, struct server *s);
+
+#endif

@@ -1,0 +1,60 @@
+/* promotion.c: says why a server may not become the source. */
+#include "tools/inspect/promotion.h"
+
+#include <stdio.h>
+
+struct promotion promotion_of(const struct run *r, const struct server *s,
+                              const struct inspection *in)
+{
+    return decide_promotion(&in->policy, known_server_find(r, s->server_id).status,
+                            &in->found.failed);
+}
+
+void promotion_put_reasons(const struct run *r, const struct server *s, const struct inspection *in,
+                           enum fitness needed, struct buf *reasons)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    struct promotion p = promotion_of(r, s, in);
+    struct check_report report;
+    findings_describe(&in->found, s->name, &report);
+    if (p.by_state < needed && k.refusal[0]) {
+        buf_printf(reasons, "it was refused: %s", k.refusal);
+    } else if (p.by_state < needed) {
+        buf_printf(reasons, "%s (holdfast replica rejoin %s)",
+                   SERVER_STATE_MEANINGS[k.status.state], s->name);
+    }
+    for (enum check_id id = 0; id < CHECK_COUNT; id++) {
+        if (p.by_check[id] < needed && report.text[id][0]) {
+            buf_printf(reasons, "%s%s [%s]", reasons->len ? "; " : "", report.text[id],
+                       CHECK_ROWS[id].name);
+        }
+    }
+}
+
+void promotion_warn(const struct server *s, const struct inspection *in)
+{
+    struct check_report report;
+    findings_describe(&in->found, s->name, &report);
+    for (enum check_id id = 0; id < CHECK_COUNT; id++) {
+        if (in->found.failed.has[id] && policy_effect(&in->policy, id) != CHECK_IGNORED) {
+            report_warn("%s: %s (%s) [%s]", s->name, report.text[id], CHECK_ROWS[id].why,
+                        CHECK_ROWS[id].name);
+        }
+    }
+}
+
+void promotion_find_doubt(struct run *r, struct server *s, char *doubt, size_t size)
+{
+    struct inspection in = {.as = OF_CANDIDATE, .policy.mode = MODE_PROTECTED, .rows_only = true};
+    LOCAL_BUF(reasons, RUN_TEXT_MAX);
+    struct attempt attempt = run_attempt(r);
+    if (known_servers_read_local(r) && server_identify(r, s) && !server_is_source(r, s)) {
+        inspect_server(r, s, &in);
+        promotion_put_reasons(r, s, &in, promotion_needs(SOURCE_CHANGE_PROMOTE), &reasons);
+        missing_rows_store(r, &in.suspects);
+    }
+    if (run_recover(r, attempt, "cannot finish the check for missing rows") && !reasons.len) {
+        buf_str(&reasons, "it could not be checked for missing rows");
+    }
+    snprintf(doubt, size, "%s", buf_cstr(&reasons));
+}
