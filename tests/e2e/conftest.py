@@ -67,7 +67,13 @@ def world(request):
 
 @pytest.fixture
 def topology(world):
-    """Three nodes, a protected source, and two replicas that are prepared to take its place."""
+    """Managed mode with manual failover: three nodes, a source and two candidates, all with the gate."""
+    return Topology(world, gates=True).prepare()
+
+
+@pytest.fixture
+def protected(world):
+    """The same in protected mode, without gates."""
     return Topology(world).prepare()
 
 

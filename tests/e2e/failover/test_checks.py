@@ -194,7 +194,7 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     source.add_user("web", "ALL ON *.*")
     source.add_user("shop", "USAGE ON *.*")
     source.sql("GRANT inherits TO shop; CREATE USER locked ACCOUNT LOCK; GRANT ALL ON *.* TO locked")
-    topology.refused(r"accounts: shop@%, web@%\.", "manage", "--assume=read-only-config")
+    topology.refused(r"accounts: shop@%, web@%\.", "manage")
     topology.refused("web@%", "switchover", topology.heir, "--yes")
 
     source.sql("REVOKE READ_ONLY ADMIN ON *.* FROM web")
@@ -211,7 +211,7 @@ def test_a_server_that_ignores_its_persisted_variables_is_refused(topology):
     topology.heir.options.append("--persisted-globals-load=OFF")
     topology.heir.restart()
     wait_until(topology.heir.replicates)
-    topology.refused("persisted_globals_load", "manage", "--assume=read-only-config")
+    topology.refused("persisted_globals_load", "manage")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -418,7 +418,7 @@ def test_reset_persist_is_noticed(world):
     topology.enable_failover()
     topology.source.sql("RESET PERSIST super_read_only")
     wait_no_failover(topology, "persisted variables")
-    topology.ops("prepare", "--start-read-only", topology.heir, "--assume=read-only-config")
+    topology.ops("prepare", "--start-read-only", topology.heir)
     topology.wait_failover_ready()
 
 

@@ -25,4 +25,4 @@ def test_yes_confirms_no_fact(world):
     words = "manage", topology.heir
     topology.refused("--assume read-only-config", *words, "--yes")
     topology.refused("--assume read-only-config", *words, "--assume=trusted-host", "--assume=takes-writes")
-    assert "has to start read-only" in topology.ops(*words, "--assume=read-only-config").err
+    assert "has to start read-only" in topology.ops(*words).err

@@ -233,7 +233,7 @@ def uninstall(site):
 def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(site):
     install(site)
     replicas = [site.add_replica(name) for name in ("db2", "db3")]
-    site.ops("manage", *(replica.address for replica in replicas), "--assume=read-only-config")
+    site.ops("manage", *(replica.address for replica in replicas))
     site.holdfast("setting", "set", "failover_pause=0")
     wait_for(lambda: site.variable("failover"), "ready")
     wait_for(lambda: site.variable("source_rewindable"), "yes")

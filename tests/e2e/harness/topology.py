@@ -5,7 +5,6 @@ old source `third`. All servers start read-only, by their files or by the gate.
 Commands log in as `ops`. The nodes have the account that `source account` creates, and a hook.
 """
 import re
-import shlex
 
 from .network import LOOPBACK
 from .pages import printed
@@ -28,7 +27,7 @@ class Topology:
             return [world.server(f"db{n}", flavour, wait=False, place=place(), options=options, **more)
                     for n, flavour in enumerate(flavours, 1)]
 
-        self.world, self.ledger = world, world.ledger
+        self.world, self.ledger, self.has_gates = world, world.ledger, gates
         if not gates:
             self.servers = start_servers(config=f"read_only = ON\n{config}")
         self.hook = world.hook("announce")
@@ -98,16 +97,15 @@ class Topology:
     # ---- source changes
 
     def prepare(self):
-        """MariaDB and MySQL 5.7 would forget their protection in a restart, so `promote` would ask."""
-        read_only = ["--start-read-only", "--assume=read-only-config"] if self.source.has_old_words else []
-        self.ops("prepare", self.heir, self.third, *read_only)
+        """Makes the replicas candidates. With gates that is managed mode, with manual failover."""
+        self.ops(*["manage", "--manual"] if self.has_gates else ["set", "--candidate"], self.heir, self.third)
         # The leader stores the settings that protect has made a moment after that command has ended.
         not_stored = re.compile("not endless|not been checked")
         wait_until(lambda: not not_stored.search(self.cluster.variable("source_fenced_reason")))
         return self
 
     def enable_failover(self):
-        self.ops("manage", self.heir, self.third, "--assume=read-only-config")
+        self.ops("manage", self.heir, self.third)
         self.wait_failover_ready()
 
     def wait_failover_ready(self):
@@ -158,13 +156,19 @@ class Topology:
 
     # ---- servers that come back
 
-    def start_closed(self, server, rewound):
-        """Starts a server with the options that `gate rewind` has printed."""
-        server.start(*shlex.split(re.search(r".*--event-scheduler.*", rewound.text)[0]))
+    def state(self, server):
+        return self.cluster.any().rows(f"SHOW SERVERS {server.port}")[0]["State"]
+
+    def wait_state(self, server, state):
+        __tracebackhide__ = True
+        wait_for(lambda: self.state(server), state, 60)
 
     def bring_back(self, server):
-        self.start_closed(server, self.rewind(server))
-        return self.ops("rejoin", server)
+        """In managed mode the gate and the leader do the work."""
+        server.start()
+        if not self.has_gates:
+            self.ops("rejoin", server)
+        self.wait_state(server, "replica")
 
     def rebuild(self, server, replica):
         """Replaces a server's data by a copy of a replica's."""

@@ -198,7 +198,7 @@ def test_a_failover_does_not_wait_for_room(world):
     heir.replicate_from(source, user="ops", tls=False)
     heir.catch_up(source)
     fleet.holdfast("busy", "replica", "rejoin", heir.address, "--db-user", "ops")
-    fleet.holdfast("busy", "source", "manage", heir.address, "--assume=read-only-config", "--db-user", "ops")
+    fleet.holdfast("busy", "source", "manage", heir.address, "--db-user", "ops")
     fleet.holdfast("busy", "setting", "set", "disk_budget=1")
     for host in fleet.hosts:
         leave_free(host, 9)

@@ -422,7 +422,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     cluster = outputs.new_cluster()
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
-    ops(cluster, "manage", "--assume=read-only-config", candidate.address)
+    ops(cluster, "manage", candidate.address)
     cluster.wait_variable("failover", "^ready$")
 
     candidate.sql("CREATE DATABASE only_here")
@@ -473,7 +473,7 @@ def test_replicas_that_get_or_apply_nothing(world, outputs):
 @raises("procedure_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     cluster = outputs.new_cluster()
-    ops(cluster, "manage", "--assume=read-only-config", candidate_of(world, cluster, protect(world, cluster)).address)
+    ops(cluster, "manage", candidate_of(world, cluster, protect(world, cluster)).address)
     certificates = cluster.holdfast("member", "certificates").out
     ca = world.file("ca.pem", certificates)
     cluster.holdfast("source", "set", "ssl_mode=preferred", f"ssl_ca={ca}")

@@ -152,7 +152,8 @@ static void the_documents_have_the_problem_kinds(void)
 
 static void the_documents_have_the_conditions(void)
 {
-    static const char *const dangers[] = {"commits", "one source", "failover", "rewind", "undo"};
+    static const char *const dangers[] = {"commits", "one source", "failover",
+                                          "rewind",  "undo",       "rows"};
     LOCAL_BUF(table, PAGE_MAX);
     buf_str(
         &table,

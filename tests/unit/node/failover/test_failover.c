@@ -109,10 +109,11 @@ static void begin(void)
     world_run(&w, 20 * ENV_S);
     ask("ALTER FAILOVER ACCOUNT '" SOURCE_SIM_USER "' IDENTIFIED BY '" SOURCE_SIM_PASSWORD "'",
         "OK");
-    ask("SET GLOBAL holdfast_failover = auto", "start read-only");
-    ask("SET GLOBAL holdfast_protect = on", "OK");
+    ask("SET GLOBAL holdfast_failover = auto", "needs managed mode");
+    ask("SET GLOBAL holdfast_mode = managed", "OK");
     ask("ALTER SERVER 2 SET address = 'db2:3306', candidate = 1", "OK");
-    ask("SET GLOBAL holdfast_start_read_only = on", "OK");
+    ask("ALTER SERVER 2 GATE ON", "OK");
+    tell_of_source("GATE ON", "OK");
     ask("SET GLOBAL holdfast_failover = auto", "OK");
     world_run(&w, 2 * ENV_S);
     status_says("ready");
@@ -135,12 +136,12 @@ static void end_connections_to_master(void)
 
 static void a_master_that_is_gone_is_replaced_after_five_seconds(void)
 {
-    for (int how = 0; how < 3; how++) {
+    for (int is_cut = 0; is_cut < 2; is_cut++) {
         begin();
-        if (how < 2) {
-            sim_crash(w.db, how ? SIM_POWER : SIM_KILL);
+        if (!is_cut) {
+            sim_crash(w.db, SIM_POWER);
         }
-        for (size_t i = 0; how == 2 && i < 3; i++) {
+        for (size_t i = 0; is_cut && i < 3; i++) {
             cut(w.node_hosts[i], w.db);
         }
         UNIT_TRUE(!world_until(&w, is_due, 4400 * ENV_MS));
@@ -180,7 +181,7 @@ static void a_master_that_one_node_reaches_is_not_replaced(void)
 static void a_new_leader_counts_anew(void)
 {
     begin();
-    sim_crash(w.db, SIM_KILL);
+    sim_crash(w.db, SIM_POWER);
     world_run(&w, 4 * ENV_S);
     sim_crash(world_leader(&w)->host, SIM_KILL);
     UNIT_TRUE(!world_until(&w, is_due, 5 * ENV_S));
@@ -207,7 +208,6 @@ static void a_source_with_the_gate_is_replaced_as_soon_as_its_process_ends(void)
 {
     for (int how = 0; how < 3; how++) {
         begin();
-        tell_of_source("GATE ON", "OK");
         if (how < 2) {
             sim_crash(w.db, how ? SIM_POWER : SIM_KILL);
         } else {
@@ -221,7 +221,6 @@ static void a_source_with_the_gate_is_replaced_as_soon_as_its_process_ends(void)
 static void a_crashed_source_is_replaced_first_or_waited_for(void)
 {
     begin();
-    tell_of_source("GATE ON", "OK");
     sim_crash(w.db, SIM_KILL);
     UNIT_TRUE(world_until(&w, is_due, ENV_S));
     tell_of_source("STARTS AFTER CRASH", "ask again");

@@ -1,0 +1,181 @@
+"""What each mode does and refuses, the preflight before managed mode, and waivers."""
+import re
+
+import pytest
+
+from harness import BOTH, MARIADB, OLDER, Unattended, flavours, holds_for, wait_for, wait_until
+
+AS_OPS = ("--db-user", "ops")
+
+
+class Shop:
+    """Three nodes that follow nothing yet, and a source with two direct replicas."""
+
+    def __init__(self, world, config=""):
+        self.world = world
+        self.servers = [world.server(f"db{n}", wait=False, config=config) for n in (1, 2, 3)]
+        self.source, *self.replicas = self.servers
+        self.cluster = world.cluster()
+        for server in self.servers:
+            server.wait_up()
+        world.ledger.prepare(self.source)
+        self.source.add_user("repl", "REPLICATION SLAVE ON *.*")
+        self.source.add_admin("ops")
+        for replica in self.replicas:
+            replica.replicate_from(self.source, tls=False)
+            replica.catch_up(self.source)
+
+    def ops(self, *words, **options):
+        return self.cluster.holdfast(*(getattr(word, "address", word) for word in words), *AS_OPS, **options)
+
+    def protect(self):
+        self.ops("source", "protect", self.source, "--yes")
+        self.ops("replica", "move", *self.replicas)
+        self.cluster.wait_variable("source_fence", "until restart")
+        return self
+
+    def obey(self, kind, **options):
+        """Runs the command that status prints for a problem."""
+        command = wait_until(lambda: problems(self.cluster).get(kind))["command"]
+        return self.cluster.holdfast(*command.replace("USER", "ops").split()[1:], **options)
+
+    def settings(self):
+        return [(server.rows("SHOW GLOBAL VARIABLES"), server.rows("SELECT User, Host FROM mysql.user"))
+                for server in self.servers]
+
+
+def problems(cluster):
+    return {problem["kind"]: problem for problem in cluster.json("status")["problems"]}
+
+
+# ---- protected mode
+
+@flavours(default=BOTH, full=OLDER)
+@pytest.mark.parametrize("config", ["", pytest.param("log_slave_updates = OFF\nbinlog_format = MIXED", id="no profile",
+                                                     marks=pytest.mark.full)])
+def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world, config):
+    shop = Shop(world, config).protect()
+    cluster, old = shop.cluster, shop.source
+    assert (cluster.variable("mode"), cluster.variable("failover_account")) == ("protected", "no")
+    cluster.refused("needs managed mode", "switchover", shop.replicas[0].address, *AS_OPS)
+    cluster.refused("needs managed mode", "setting", "set", "failover=auto")
+    with world.load(old):
+        world.ledger.wait_commits()
+    old.kill()
+
+    assert "is your job" in shop.obey("source_unreachable").text
+    new, other = sorted(shop.replicas, key=lambda server: server.address != cluster.variable("source"))
+    with world.load(new):
+        world.ledger.wait_commits()
+    world.ledger.check(new)
+    wait_for(other.content, new.content())
+    assert list(problems(cluster).keys() - {"risky_setting"}) == ["server_detached"]
+
+    cluster.refused("has no gate", "gate", "rewind", "--data-dir", old.dir / "data", "--server-config", old.config)
+    old.start()
+    shop.obey("server_detached")
+    wait_for(old.content, new.content())
+    assert cluster.variable("protected") == "yes" and "server_detached" not in problems(cluster)
+
+
+@flavours(full=MARIADB)
+def test_a_source_that_commits_where_the_nodes_cannot_see_it_is_not_replaced_silently(world):
+    shop = Shop(world).protect()
+    for row in shop.source.rows("SELECT Host FROM mysql.user WHERE User = 'holdfast'"):
+        shop.source.sql(f"SET sql_log_bin = 0; ALTER USER holdfast@'{row['Host']}' ACCOUNT LOCK")
+    shop.source.kill()
+    shop.source.start()
+    shop.source.sql("CREATE DATABASE only_here")
+    shop.cluster.refused("--accept-data-loss", "failover", shop.replicas[0].address, *AS_OPS)
+
+
+# ---- entering managed mode
+
+@flavours(default=MARIADB, full=BOTH)
+def test_the_preflight_lists_every_obstacle_before_anything_changes(world):
+    shop = Shop(world)
+    source, (first, second) = shop.source, shop.replicas
+    source.sql("CREATE DATABASE app; CREATE TABLE app.searchindex (id INT) ENGINE=MyISAM; INSERT INTO app.searchindex VALUES (1);"
+               + "INSERT INTO app.searchindex SELECT * FROM app.searchindex;" * 17 + "CREATE TABLE app.t (id INT);"
+               "CREATE PROCEDURE app.p() INSERT INTO app.t VALUES (1);"
+               "CREATE TRIGGER app.g BEFORE INSERT ON app.t FOR EACH ROW SET NEW.id = 2;"
+               "CREATE EVENT app.e ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 DAY DO CALL app.p();"
+               "SET GLOBAL binlog_format = MIXED")
+    for replica in shop.replicas:
+        replica.catch_up(source)
+    first.sql("SET GLOBAL binlog_checksum = NONE")
+    second.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 60; START REPLICA")
+    wait_until(second.replicates)
+    before = shop.settings()
+
+    refused = shop.ops("source", "manage", *shop.servers, check=False)
+    assert refused.status == 1 and "app.searchindex" in refused.text
+    assert re.findall(r"(\S+:\d+): .*\[(\w+)\]\n *Fix: \w", refused.text) == [
+        (source.address, "binlog_format"), (first.address, "binlog_checksum"), (second.address, "replication")]
+    source.sql("SET GLOBAL binlog_format = ROW")
+    shop.ops("source", "manage", source, first, "--waive", "binlog_checksum", "--dry-run")
+    source.sql("SET GLOBAL binlog_format = MIXED")
+    assert shop.settings() == before and shop.cluster.variable("mode") == "copy"
+
+    source.sql("SET GLOBAL binlog_format = ROW")
+    assert "holdfast gate install" in shop.ops("source", "manage", source, first, "--waive", "binlog_checksum").text
+    shop.cluster.wait_variable("failover_reason", "no gate")
+    shop.cluster.refused("no gate", "switchover", first.address, *AS_OPS)
+    for server in (first, source):
+        server.stop()
+        server.use_gate(shop.cluster)
+        server.start()
+    shop.cluster.wait_variable("failover", "^ready$")
+    status = shop.cluster.json("status")
+    assert (status["mode"], status["waivers"]) == ("managed", ["binlog_checksum"])
+    wait_until(lambda: not source.read_only)
+    shop.ops("switchover")  # the delayed replica is outside the profile, which does not bind it
+
+
+# ---- managed mode
+
+@flavours(default=MARIADB, full=BOTH)
+def test_leaving_the_profile_ends_failovers_but_not_commits_until_the_check_is_waived(world):
+    topology = Unattended(world)
+    cluster = topology.cluster
+    topology.load()
+    topology.source.sql("SET GLOBAL binlog_format = MIXED")
+    cluster.wait_variable("failover_reason", "outside the server profile")
+    assert list(problems(cluster)) == ["server_condition"]
+    topology.refused("binlog_format", "switchover", topology.heir)
+    topology.wait_writes()
+
+    for name in ("semi_sync", "timeout", "gate"):
+        cluster.refused("cannot be waived", "setting", "set", f"waive={name}")
+    cluster.refused("unknown check", "setting", "set", "waive=binlog_fromat")
+    topology.set("waive=binlog_format")
+    topology.wait_failover_ready()
+    wait_for(lambda: problems(cluster), {})
+    assert "binlog_format" in cluster.holdfast("status").out
+
+    topology.refused("source unmanage", "protect", topology.source, "--semi-sync-timeout", "5s")
+    cluster.holdfast("source", "unmanage")
+    topology.switch_off(topology.source)
+    holds_for(lambda: not topology.change_number(), 3)
+    topology.promote(topology.heir)
+
+
+@flavours(full=MARIADB)
+def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
+    topology = Unattended(world)
+    heir, third = topology.heir, topology.third
+    topology.load()
+    heir.restart()
+    assert [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers] == [1, 1, 1]
+    heir.sql("FLUSH PRIVILEGES")
+    third.sql("CREATE DATABASE errant")
+    wait_until(lambda: "errant" in topology.conditions(third))
+    wait_for(lambda: world.ledger.lost(heir), [])
+    wait_for(lambda: int(heir.value("SELECT @@gtid_strict_mode")), 1)
+    assert not third.replicates()
+
+    heir.sql("FLUSH PRIVILEGES")  # now the failover itself has to get past it
+    topology.wait_writes()
+    topology.source.kill()
+    topology.wait_failover()
+    assert topology.source is heir
