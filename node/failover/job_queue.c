@@ -5,6 +5,7 @@
  *
  * Failure modes: a job that fails is tried again, after a pause that grows. */
 #include "node/failover/failover_impl.h"
+#include "protocol/dialect/dialect.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -58,8 +59,9 @@ static enum reopening choose_reopening(const struct failover *f, const struct so
     if (!era || !link->registered || (link->since_wall == f->link_seen && !has_passed_gate)) {
         return REOPEN_NOTHING;
     }
+    struct dialect dialect = dialect_parse(era->origin.flavour, era->origin.version);
     return decide_reopening(failover_mode(f), failover_source_status(f).startup,
-                            failover_has_account(f), era->origin.flavour == FLAVOUR_MARIADB);
+                            failover_has_account(f), dialect.starts_without_semi_sync);
 }
 
 static enum failover_job choose_source_job(struct failover *f, const struct source_status *link)

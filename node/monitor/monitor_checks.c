@@ -84,11 +84,10 @@ static void first_variables_answered(void *owner, int status, const struct resul
 
 void monitor_begin_check(struct monitor *m)
 {
-    const struct client_auth_result *server = client_server(m->client);
     const struct state *state = cluster_state(m->cluster);
     struct source_status link = monitor_link(m);
     uint64_t give_up_ms = setting_number(state, SETTING_ID_give_up_after) * 1000;
-    setting_checks_begin(&m->running, server->is_mariadb, server->version,
+    setting_checks_begin(&m->running, client_dialect(m->client),
                          link.phase == SOURCE_STREAMING && !link.catching_up ? 1 + m->old_dumps : 0,
                          source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT));
     m->running.has_gate = servers_has_gate(state, servers_source_id(state));

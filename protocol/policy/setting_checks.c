@@ -23,8 +23,8 @@ enum { UNKNOWN_VARIABLE = 1193, PARSE_ERROR = 1064, HOUR_MS = 3600000, DAY_S = 8
 
 struct setting_row {
     enum check_id id;
-    const char *variable[DIALECTS]; /* queried with SELECT @@GLOBAL; NULL: this dialect has none */
-    const char *query[DIALECTS];    /* a statement instead of a variable */
+    const char *variable[NAME_SETS]; /* queried with SELECT @@GLOBAL; NULL: this server has none */
+    const char *query[NAME_SETS];    /* a statement instead of a variable */
     const char *wanted;
     bool (*right)(const char *value); /* NULL: the value has to be `wanted` */
     const char *set;                  /* the value for the SET statement; NULL: `wanted` */
@@ -63,11 +63,6 @@ static bool is_a_day_in_days(const char *v)
     return days == 0.0 || days >= 1.0;
 }
 
-static const char *set_verb(const struct setting_checks *c)
-{
-    return c->persists ? "PERSIST" : "GLOBAL";
-}
-
 /* ---- judges ---- */
 
 static enum check_grade state_if_wrong(const struct setting_row *row)
@@ -103,8 +98,8 @@ static void judge_value(struct setting_checks *c, const struct setting_row *row,
 {
     out->state = right ? GRADE_OK : state_if_wrong(row);
     if (!right) {
-        snprintf(out->statement, sizeof out->statement, "SET %s %s = %s", set_verb(c),
-                 row->variable[c->dialect], set);
+        snprintf(out->statement, sizeof out->statement, "SET %s %s = %s", c->scope,
+                 row->variable[c->names], set);
     }
 }
 
@@ -142,9 +137,8 @@ static void judge_missing_acks(struct setting_checks *c, uint64_t senders)
         if (count->id == CHECK_acks_wanted) {
             count->state = GRADE_WARN;
             snprintf(count->statement, sizeof count->statement,
-                     "SET %s rpl_semi_sync_%s_count = %" PRIu64, set_verb(c),
-                     c->dialect == DIALECT_SOURCE ? "source_wait_for_replica"
-                                                  : "master_wait_for_slave",
+                     "SET %s rpl_semi_sync_%s_count = %" PRIu64, c->scope,
+                     c->names == NAMES_SOURCE ? "source_wait_for_replica" : "master_wait_for_slave",
                      senders);
         }
     }
@@ -168,11 +162,11 @@ static void judge_clients(struct setting_checks *c, const struct setting_row *ro
         return;
     }
     out->where = ON_REPLICA;
-    bool source = c->dialect == DIALECT_SOURCE;
+    bool source = c->names == NAMES_SOURCE;
     const char *role = source ? "REPLICA" : "SLAVE";
     snprintf(out->statement, sizeof out->statement,
              "STOP %s IO_THREAD; SET %s rpl_semi_sync_%s_enabled = OFF; START %s IO_THREAD", role,
-             set_verb(c), source ? "replica" : "slave", role);
+             c->scope, source ? "replica" : "slave", role);
 }
 
 static void judge_gtid_mode(struct setting_checks *c, const struct setting_row *row,
@@ -189,11 +183,11 @@ static void judge_gtid_mode(struct setting_checks *c, const struct setting_row *
         return;
     }
     snprintf(out->statement, sizeof out->statement, "SET %s enforce_gtid_consistency = ON",
-             set_verb(c));
+             c->scope);
     while (++at <= 3) {
         len = strlen(out->statement);
         snprintf(out->statement + len, sizeof out->statement - len, "; SET %s gtid_mode = %s",
-                 set_verb(c), steps[at]);
+                 c->scope, steps[at]);
     }
 }
 
@@ -235,7 +229,7 @@ static void account_after(const char *statement, const char *before, char *accou
 static void judge_grants(struct setting_checks *c, const struct setting_row *row,
                          const struct result *r, struct check_result *out)
 {
-    bool slave = false, client = false, admin = c->dialect != DIALECT_MARIADB || !c->has_admin;
+    bool slave = false, client = false, admin = c->names != NAMES_MARIADB || !c->has_admin;
     char account[256] = "";
     for (size_t i = 0; i < r->nrows; i++) {
         const char *grant = result_value(r, i, 0, NULL);
@@ -327,7 +321,7 @@ static void judge_default_lifetime(struct setting_checks *c, const struct settin
 
 /* ---- the table ---- */
 
-#define ALL_DIALECTS(text) \
+#define ALL_NAMES(text) \
     { \
         text, text, text \
     }
@@ -341,7 +335,7 @@ static const struct setting_row setting_rows[] = {
     /* The first row. A procedure switches semi-sync on before it switches read_only off. So in this
      * order a check never sees a writable source without semi-sync that did not exist. */
     {.id = CHECK_read_only,
-     .variable = ALL_DIALECTS("read_only"),
+     .variable = ALL_NAMES("read_only"),
      .judge = judge_read_only,
      .wanted = "any",
      .optional = true},
@@ -371,13 +365,13 @@ static const struct setting_row setting_rows[] = {
      .optional = true,
      .semi_sync = true},
     {.id = CHECK_other_clients,
-     .query = ALL_DIALECTS(COUNTERS_QUERY),
+     .query = ALL_NAMES(COUNTERS_QUERY),
      .judge = judge_clients,
      .wanted = "0, or acks_wanted is higher",
      .semi_sync = true},
-    {.id = CHECK_sync_binlog, .variable = ALL_DIALECTS("sync_binlog"), .wanted = "1"},
+    {.id = CHECK_sync_binlog, .variable = ALL_NAMES("sync_binlog"), .wanted = "1"},
     {.id = CHECK_innodb_flush_log_at_trx_commit,
-     .variable = ALL_DIALECTS("innodb_flush_log_at_trx_commit"),
+     .variable = ALL_NAMES("innodb_flush_log_at_trx_commit"),
      .wanted = "1"},
     {.id = CHECK_binlog_error_action,
      .variable = {"binlog_error_action", "binlog_error_action", NULL},
@@ -389,11 +383,11 @@ static const struct setting_row setting_rows[] = {
      .wanted = "ON",
      .optional = true},
     {.id = CHECK_binlog_format,
-     .variable = ALL_DIALECTS("binlog_format"),
+     .variable = ALL_NAMES("binlog_format"),
      .wanted = "ROW",
      .optional = true},
     {.id = CHECK_binlog_row_image,
-     .variable = ALL_DIALECTS("binlog_row_image"),
+     .variable = ALL_NAMES("binlog_row_image"),
      .wanted = "FULL",
      .optional = true},
     {.id = CHECK_binlog_row_value_options,
@@ -403,7 +397,7 @@ static const struct setting_row setting_rows[] = {
      .set = "''",
      .optional = true},
     {.id = CHECK_binlog_row_metadata,
-     .variable = ALL_DIALECTS("binlog_row_metadata"),
+     .variable = ALL_NAMES("binlog_row_metadata"),
      .wanted = "FULL",
      .optional = true},
     {.id = CHECK_statements_logged,
@@ -418,29 +412,29 @@ static const struct setting_row setting_rows[] = {
      .wanted = "ON",
      .optional = true},
     {.id = CHECK_retention,
-     .variable = ALL_DIALECTS("binlog_expire_logs_seconds"),
+     .variable = ALL_NAMES("binlog_expire_logs_seconds"),
      .right = is_a_day_in_seconds,
      .wanted = "a day or more (86400), or 0 (never)",
      .set = "604800",
      .optional = true},
     {.id = CHECK_retention,
-     .variable = ALL_DIALECTS("expire_logs_days"),
+     .variable = ALL_NAMES("expire_logs_days"),
      .right = is_a_day_in_days,
      .wanted = "a day or more, or 0 (never)",
      .set = "7",
      .optional = true,
      .instead = true},
     {.id = CHECK_grants,
-     .query = ALL_DIALECTS("SHOW GRANTS FOR CURRENT_USER"),
+     .query = ALL_NAMES("SHOW GRANTS FOR CURRENT_USER"),
      .judge = judge_grants,
      .wanted = "REPLICATION SLAVE, REPLICATION CLIENT; MariaDB: REPLICATION MASTER ADMIN"},
     {.id = CHECK_password_expiry,
-     .query = ALL_DIALECTS("SHOW CREATE USER CURRENT_USER"),
+     .query = ALL_NAMES("SHOW CREATE USER CURRENT_USER"),
      .judge = judge_own_lifetime,
      .wanted = "never",
      .optional = true},
     {.id = CHECK_password_expiry,
-     .variable = ALL_DIALECTS("default_password_lifetime"),
+     .variable = ALL_NAMES("default_password_lifetime"),
      .judge = judge_default_lifetime,
      .wanted = "never",
      .optional = true,
@@ -452,7 +446,7 @@ static const struct setting_row setting_rows[] = {
      .optional = true},
     /* The last row, because MariaDB answers it only when no commit waits for an ACK. */
     {.id = CHECK_filters,
-     .query = ALL_DIALECTS("SHOW MASTER STATUS"),
+     .query = ALL_NAMES("SHOW MASTER STATUS"),
      .judge = judge_filters,
      .wanted = "none",
      .instead = true},
@@ -468,30 +462,24 @@ const char *check_grade_text(enum check_grade state)
     return texts[state];
 }
 
-void setting_checks_begin(struct setting_checks *c, bool mariadb, const char *version,
-                          uint64_t ours, bool settling)
+void setting_checks_begin(struct setting_checks *c, struct dialect dialect, uint64_t ours,
+                          bool settling)
 {
-    char *end;
-    unsigned long major = strtoul(version, &end, 10),
-                  minor = *end == '.' ? strtoul(end + 1, &end, 10) : 0;
-    unsigned long patch = *end == '.' ? strtoul(end + 1, &end, 10) : 0;
-    bool has_admin = mariadb && (major > 10 || (major == 10 && minor >= 5));
-    bool newer = major > 8 || (major == 8 && (minor > 0 || patch >= 26));
-    *c = (struct setting_checks){.dialect = mariadb ? DIALECT_MARIADB
-                                            : newer ? DIALECT_SOURCE
-                                                    : DIALECT_MASTER,
-                                 .persists = !mariadb && major >= 8,
+    *c = (struct setting_checks){.names = dialect.has_builtin_semi_sync  ? NAMES_MARIADB
+                                          : dialect.has_semi_sync_source ? NAMES_SOURCE
+                                                                         : NAMES_MASTER,
+                                 .scope = dialect.lasting_scope,
                                  .only = OF_SOURCE,
                                  .acks_wanted = 1,
                                  .least_ms = HOUR_MS,
-                                 .has_admin = has_admin,
+                                 .has_admin = dialect.has_admin_privileges,
                                  .ours = ours,
                                  .settling = settling};
 }
 
 static const char *check_query_text(const struct setting_checks *c, const struct setting_row *row)
 {
-    return row->query[c->dialect] ? row->query[c->dialect] : row->variable[c->dialect];
+    return row->query[c->names] ? row->query[c->names] : row->variable[c->names];
 }
 
 const char *setting_checks_query(struct setting_checks *c)
@@ -510,7 +498,7 @@ const char *setting_checks_query(struct setting_checks *c)
         return NULL;
     }
     const char *text = check_query_text(c, &setting_rows[c->at]);
-    bool variable = !setting_rows[c->at].query[c->dialect];
+    bool variable = !setting_rows[c->at].query[c->names];
     snprintf(c->query, sizeof c->query, "%s%s", variable ? "SELECT @@GLOBAL." : "", text);
     return c->query;
 }
@@ -522,25 +510,24 @@ static void judge_no_plugin(struct setting_checks *c, const struct setting_row *
     c->no_plugin = true;
     out->state = state_if_wrong(row);
     snprintf(out->value, sizeof out->value, "not installed");
-    if (c->dialect == DIALECT_MARIADB) {
+    if (c->names == NAMES_MARIADB) {
         out->where = "semi-sync is built in since MariaDB 10.3: use a newer server";
     } else {
-        const char *role = c->dialect == DIALECT_SOURCE ? "source" : "master";
+        const char *role = c->names == NAMES_SOURCE ? "source" : "master";
         snprintf(out->statement, sizeof out->statement,
                  "INSTALL PLUGIN rpl_semi_sync_%s SONAME 'semisync_%s.so'", role, role);
     }
 }
 
-/* Switches between the two MySQL dialects if the server does not know the semi-sync variable. True:
- * send the query again. */
-static bool try_other_dialect(struct setting_checks *c)
+/* Switches between the two sets of MySQL names if the server does not know the semi-sync variable.
+ * True: send the query again. */
+static bool try_other_names(struct setting_checks *c)
 {
-    if (setting_rows[c->at].id != CHECK_semi_sync || c->dialect == DIALECT_MARIADB ||
-        c->tried_both) {
+    if (setting_rows[c->at].id != CHECK_semi_sync || c->names == NAMES_MARIADB || c->tried_both) {
         return false;
     }
     c->tried_both = true;
-    c->dialect = c->dialect == DIALECT_SOURCE ? DIALECT_MASTER : DIALECT_SOURCE;
+    c->names = c->names == NAMES_SOURCE ? NAMES_MASTER : NAMES_SOURCE;
     return true;
 }
 
@@ -551,10 +538,10 @@ void setting_checks_answer(struct setting_checks *c, int status, const struct re
     struct check_result *out = &c->results[c->n];
     bool missing = status && r &&
                    (r->code == UNKNOWN_VARIABLE ||
-                    (row->query[c->dialect] && r->code == PARSE_ERROR));
+                    (row->query[c->names] && r->code == PARSE_ERROR));
     *out = (struct check_result){
         .id = row->id, .name = CHECK_ROWS[row->id].name, .wanted = row->wanted, .where = ""};
-    if (missing && try_other_dialect(c)) {
+    if (missing && try_other_names(c)) {
         return;
     }
     c->at++;
@@ -565,8 +552,8 @@ void setting_checks_answer(struct setting_checks *c, int status, const struct re
     c->n++;
     if (missing && row->id == CHECK_semi_sync) {
         if (c->tried_both) {
-            /* go back to the dialect that fits the server's version */
-            c->dialect = c->dialect == DIALECT_SOURCE ? DIALECT_MASTER : DIALECT_SOURCE;
+            /* go back to the names that fit the server's version */
+            c->names = c->names == NAMES_SOURCE ? NAMES_MASTER : NAMES_SOURCE;
         }
         judge_no_plugin(c, row, out);
     } else if (status || !r->nrows) {

@@ -9,6 +9,7 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_SETTING_CHECKS_H
 #define HOLDFAST_PROTOCOL_POLICY_SETTING_CHECKS_H
 
+#include "protocol/dialect/dialect.h"
 #include "protocol/policy/checks.h"
 #include "protocol/wire/result.h"
 
@@ -37,7 +38,7 @@ struct check_result {
 
 /* The names of the semi-sync variables differ: MySQL 8.0.26 and later (SOURCE), older MySQL
  * (MASTER), MariaDB. */
-enum check_dialect { DIALECT_SOURCE, DIALECT_MASTER, DIALECT_MARIADB, DIALECTS };
+enum variable_names { NAMES_SOURCE, NAMES_MASTER, NAMES_MARIADB, NAME_SETS };
 
 /* The source's own counters, of semi-sync and of its redo log: the answer to COUNTERS_QUERY. */
 struct source_counters {
@@ -54,8 +55,8 @@ struct source_counters {
 enum { SETTING_CHECKS_MAX = 28 };
 
 struct setting_checks {
-    enum check_dialect dialect;
-    bool persists; /* the server knows SET PERSIST */
+    enum variable_names names;
+    const char *scope; /* of the SET statements: PERSIST or GLOBAL */
     /* MariaDB: the server knows the privilege REPLICATION MASTER ADMIN, and the account should have
      * it */
     bool has_admin;
@@ -86,8 +87,8 @@ struct setting_checks {
     char query[256];
 };
 
-void setting_checks_begin(struct setting_checks *c, bool mariadb, const char *version,
-                          uint64_t ours, bool settling);
+void setting_checks_begin(struct setting_checks *c, struct dialect dialect, uint64_t ours,
+                          bool settling);
 const char *setting_checks_query(struct setting_checks *c); /* NULL: all checks are done */
 /* `status` is 0, or E_PEER or E_DENIED: the result has the server's error. Any other code: there
  * was no answer, and `result` is NULL. */

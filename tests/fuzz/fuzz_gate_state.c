@@ -28,7 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const char *dir = scratch_dir_fill(NAMES, data, size);
     struct run r = {0};
     struct local_server s = {.user = {geteuid(), getegid()},
-                             .kind = (enum local_kind)(size % 3),
+
                              .dialect = dialect_of_data_directory(size % 3 == 2, size % 3 == 0)};
     snprintf(s.dir, sizeof s.dir, "%s", dir);
     check_node_list(dir);

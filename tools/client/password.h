@@ -21,12 +21,4 @@ int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg 
  * and needs no escaping. E_IO: no random numbers are available. */
 int password_make(char password[64]);
 
-/* The last option of CREATE USER for each account that Holdfast makes on a database server. Nobody
- * knows such a password, so nobody could renew it. Passwords do not expire before MariaDB 10.4.3.
- */
-static inline const char *password_never_expires(bool mariadb)
-{
-    return mariadb ? " /*M!100403 PASSWORD EXPIRE NEVER */" : " PASSWORD EXPIRE NEVER";
-}
-
 #endif

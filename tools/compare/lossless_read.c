@@ -79,7 +79,7 @@ void lossless_put_json_test(const struct exact_column *column, struct buf *sql)
 
 struct gtid_set *lossless_begin_unlocked_snapshot(struct run *r, struct server *source)
 {
-    struct gtid_set *gtids = gtid_set_new(source->flavour);
+    struct gtid_set *gtids = gtid_set_new(source->dialect.flavour);
     struct waiting w = {.began = clock_seconds(), .timeout = QUIET_MOMENT_S};
     LOCAL_STR(text) = NULL;
     while (run_ok(r) && !source->dialect.has_binlog_snapshot) {

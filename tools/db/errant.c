@@ -105,7 +105,7 @@ static int own_ask_dump(struct reading *g, struct conn *conn, const char *file, 
         &answer, em);
     rv = rv ? rv : conn_query(conn, "SELECT @master_binlog_checksum", &answer, em);
     const char *checksum = rv ? NULL : result_value(&answer, 0, 0, NULL);
-    event_format_init(&g->format, g->s->flavour,
+    event_format_init(&g->format, g->s->dialect.flavour,
                       checksum && !strcasecmp(checksum, "CRC32") ? CHECKSUM_CRC32 : CHECKSUM_NONE);
     if (!file[0]) {
         LOCAL_GTIDS(without) = gtid_set_copy(g->s->has);
@@ -215,7 +215,7 @@ int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
         return err_set(em, E_IO, "%s", r->failure.text);
     }
     LOCAL_GTIDS(wanted) = gtid_set_copy(own);
-    LOCAL_GTIDS(seen) = gtid_set_new(s->flavour);
+    LOCAL_GTIDS(seen) = gtid_set_new(s->dialect.flavour);
     struct reading g = {.r = r,
                         .s = s,
                         .wanted = wanted,

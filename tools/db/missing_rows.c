@@ -30,17 +30,8 @@ bool missing_rows_is_marked(struct run *r, const struct server *s)
 
 bool missing_rows_has_global_filters(struct run *r, struct server *s)
 {
-    if (s->flavour == FLAVOUR_MARIADB) {
-        return server_value(
-            r, s,
-            "SELECT CONCAT(@@replicate_do_db, @@replicate_ignore_db, @@replicate_do_table, @@replicate_ignore_table, @@replicate_wild_do_table, @@replicate_wild_ignore_table)")
-            [0];
-    }
-    return s->persists &&
-           server_value(
-               r, s,
-               "SELECT 1 FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> ''")
-               [0];
+    const char *sql = s->dialect.select_global_filters;
+    return sql && server_value(r, s, "%s", sql)[0];
 }
 
 bool missing_rows_may_have_crashed(struct run *r, struct server *s)
@@ -53,7 +44,7 @@ bool missing_rows_may_have_crashed(struct run *r, struct server *s)
 bool missing_rows_may_lack_rows(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
-    return s->flavour == FLAVOUR_MYSQL && (k.relaxed || server_is_relaxed(r, s)) &&
+    return s->dialect.gtids_can_outlive_rows && (k.relaxed || server_is_relaxed(r, s)) &&
            missing_rows_may_have_crashed(r, s);
 }
 
@@ -65,7 +56,7 @@ bool missing_rows_has_cause(struct run *r, struct server *s)
 
 bool missing_rows_gtids_went_back(struct run *r, const struct server *s)
 {
-    return s->flavour == FLAVOUR_MARIADB && run_status(r, STATUS_gtid_peak)[0];
+    return s->dialect.has_gtid_domains && run_status(r, STATUS_gtid_peak)[0];
 }
 
 struct gtid_set *missing_rows_imported(struct run *r)
@@ -98,8 +89,7 @@ static bool missing_rows_binlog_has_gaps(struct run *r, struct server *s)
     if (s->channels && !server_logs_updates(r, s)) {
         return run_ok(r);
     }
-    bool newer = s->flavour == FLAVOUR_MYSQL && s->version >= 80200;
-    return server_ask(r, s, "SHOW %s STATUS", newer ? "BINARY LOG" : "MASTER") &&
+    return server_ask(r, s, "%s", s->dialect.show_binlog_status) &&
            (rows_cell(&r->rows, 0, "Binlog_Do_DB")[0] ||
             rows_cell(&r->rows, 0, "Binlog_Ignore_DB")[0]);
 }
@@ -231,7 +221,7 @@ bool missing_rows_check_before_move(struct run *r, struct server *s)
 /* A MySQL replica needs no mark: its GTID set shows the gap. */
 void missing_rows_mark_replicas_of(struct run *r, struct server *old)
 {
-    if (old->flavour != FLAVOUR_MARIADB || server_logs_updates(r, old) || !run_ok(r)) {
+    if (!old->dialect.has_gtid_domains || server_logs_updates(r, old) || !run_ok(r)) {
         return;
     }
     report_warn(

@@ -22,7 +22,7 @@ enum {
 
 bool read_only_set(struct run *r, struct server *s)
 {
-    const char *name = s->flavour == FLAVOUR_MYSQL ? "super_read_only" : "read_only";
+    const char *name = s->dialect.strictest_read_only;
     char sql[64];
     snprintf(sql, sizeof sql, "SET GLOBAL %s = ON", name);
     return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.%s", name)) ||
@@ -34,7 +34,7 @@ bool read_only_stop_all_writes(struct run *r, struct server *s)
     events_stop_scheduler(r, s);
     read_only_set(r, s);
     /* MariaDB's read_only does not stop administrators. This lock does, until UNLOCK TABLES. */
-    if (s->flavour == FLAVOUR_MARIADB && !s->locked) {
+    if (!s->dialect.has_super_read_only && !s->locked) {
         s->locked = server_lock_quickly(r, s, "FLUSH TABLES WITH READ LOCK");
     }
     return run_ok(r);
@@ -136,15 +136,15 @@ bool read_only_allow_writes(struct run *r, struct server *s)
     bool only_now = known_server_find(r, s->server_id).status.startup == STARTUP_READ_ONLY;
     read_only_unlock(r, s);
     return server_change(r, s, "SET %s %sread_only = OFF",
-                         only_now ? "GLOBAL" : server_lasting_scope(s),
-                         s->flavour == FLAVOUR_MYSQL ? "super_read_only = OFF, " : "");
+                         only_now ? "GLOBAL" : s->dialect.lasting_scope,
+                         s->dialect.has_super_read_only ? "super_read_only = OFF, " : "");
 }
 
 /* ---- for a moment, only for administrators ---- */
 
 bool read_only_admit_administrators(struct run *r, struct server *s)
 {
-    if (s->flavour == FLAVOUR_MYSQL &&
+    if (s->dialect.has_super_read_only &&
         value_is_yes(server_value(r, s, "SELECT @@GLOBAL.super_read_only"))) {
         known_server_mark(r, s->server_id, UNFINISHED_WRITES, 0);
         server_change(r, s, "SET GLOBAL super_read_only = OFF");
@@ -169,9 +169,7 @@ bool read_only_stop_administrators(struct run *r, struct server *s)
 
 bool read_only_is_closed(struct run *r, struct server *s)
 {
-    return value_is_yes(
-        server_value(r, s, "SELECT @@GLOBAL.%s",
-                     s->flavour == FLAVOUR_MYSQL ? "offline_mode" : "max_user_connections = -1"));
+    return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.%s", s->dialect.offline_test));
 }
 
 bool read_only_admit_clients(struct run *r, struct server *s)
@@ -179,7 +177,7 @@ bool read_only_admit_clients(struct run *r, struct server *s)
     if (!read_only_is_closed(r, s)) {
         return run_ok(r);
     }
-    if (s->flavour == FLAVOUR_MYSQL) {
+    if (s->dialect.has_offline_mode) {
         return server_change(r, s, "SET GLOBAL offline_mode = OFF");
     }
     return server_change(r, s, "SET GLOBAL max_user_connections = %" PRIu32,
@@ -189,24 +187,14 @@ bool read_only_admit_clients(struct run *r, struct server *s)
 bool read_only_check_cluster_login(struct run *r, struct server *s, const char *account,
                                    const char *separator, struct buf *remedy)
 {
-    bool mariadb = s->flavour == FLAVOUR_MARIADB, old = s->version < 80000;
-    const char *gets_in =
-        mariadb ? "max_user_connections > 0"
-        : old
-            ? "Super_priv = 'Y'"
-            : "Super_priv = 'Y' OR (User, Host) IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'CONNECTION_ADMIN')";
     LOCAL_BUF(user, RUN_TEXT_MAX);
     sql_literal(&user, "", account);
     server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = %s AND User != '' AND NOT (%s)",
-               buf_cstr(&user), gets_in);
+               buf_cstr(&user), s->dialect.offline_login_test);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        buf_printf(remedy, "%s%s %s", separator,
-                   mariadb ? "ALTER USER"
-                   : old   ? "GRANT SUPER ON *.* TO"
-                           : "GRANT CONNECTION_ADMIN ON *.* TO",
-                   buf_cstr(&user));
+        buf_printf(remedy, "%s%s %s", separator, s->dialect.offline_login_grant, buf_cstr(&user));
         sql_literal(remedy, "@", rows_cell(&r->rows, i, "Host"));
-        buf_str(remedy, mariadb ? " WITH MAX_USER_CONNECTIONS 1000;" : ";");
+        buf_printf(remedy, "%s;", s->dialect.offline_login_option);
     }
     return run_ok(r);
 }

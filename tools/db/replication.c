@@ -48,7 +48,8 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
 
 struct gtid_set *replica_unapplied(const struct server *s)
 {
-    return s->received ? gtid_lacking(s->received, s->has, s->applied) : gtid_set_new(s->flavour);
+    return s->received ? gtid_lacking(s->received, s->has, s->applied)
+                       : gtid_set_new(s->dialect.flavour);
 }
 
 struct gtid_set *replica_purged_on_nodes(struct run *r)

@@ -180,7 +180,7 @@ static void change_skip_cut_numbers(struct run *r, struct server *s)
 {
     struct gtid first;
     uint64_t last;
-    for (size_t i = 0; s->flavour == FLAVOUR_MARIADB && i < r->changes.n; i++) {
+    for (size_t i = 0; s->dialect.has_gtid_domains && i < r->changes.n; i++) {
         const char *cut = r->changes.list[i].cut;
         while (gtid_next_cut(&cut, &first, &last) && first.server == s->server_id &&
                server_look(r, s)) {
@@ -198,7 +198,7 @@ bool change_runner_open(struct run *r, struct server *s)
         const char *name = CHECK_ROWS[durability[i]].name;
         if (!run_policy(r).waived.has[durability[i]] &&
             !value_is_yes(server_value(r, s, "SELECT @@%s = 1", name))) {
-            server_change(r, s, "SET %s %s = 1", server_lasting_scope(s), name);
+            server_change(r, s, "SET %s %s = 1", s->dialect.lasting_scope, name);
         }
     }
     semi_sync_switch_on(r, s, true);
@@ -216,7 +216,7 @@ static void change_open_replica(struct run *r, struct server *s)
 {
     if (server_look(r, s) && s->channels) {
         replica_stop(r, s);
-        server_change(r, s, "RESET %s ALL", server_replica_word(s));
+        server_change(r, s, "RESET %s ALL", s->dialect.replica);
     }
     change_runner_open(r, s);
     known_server_checked(r, s);
@@ -286,7 +286,8 @@ static void change_say_result(struct change_runner *c)
     }
     run_say(r, "%s", "");
     struct known_server old = known_server_find(r, change_record(r)->from_id);
-    if (!c->new.persists && known_server_find(r, c->new.server_id).status.startup != STARTUP_GATE) {
+    if (!c->new.dialect.has_set_persist &&
+        known_server_find(r, c->new.server_id).status.startup != STARTUP_GATE) {
         run_say(
             r,
             "%s loses these settings at its next start. This prints the lines for its configuration file: holdfast source protect %s",

@@ -96,7 +96,7 @@ static void reopen_await_current_file(struct run *r, struct server *s)
 {
     enum { CATCH_UP_S = 10 };
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
-    while (s->flavour == FLAVOUR_MARIADB && !r->options.dry_run &&
+    while (s->dialect.has_binlog_snapshot && !r->options.dry_run &&
            server_ask(r, s, "SHOW STATUS LIKE 'Binlog_snapshot_file'")) {
         LOCAL_STR(file) = mem_str(rows_cell(&r->rows, 0, "Value"));
         run_read_status(r);
@@ -123,7 +123,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     enum reopening reopening = !r->options.unattended && reopen_is_read_only(r, s)
                                    ? REOPEN_WRITES
                                    : decide_reopening(run_mode(r), startup, may_open,
-                                                      s->flavour == FLAVOUR_MARIADB);
+                                                      s->dialect.starts_without_semi_sync);
     known_server_check_gate(r, s);
     if (reopening == REOPEN_WRITES) {
         run_read_status_and_gtids(r);
@@ -163,9 +163,9 @@ void reopen_source(struct run *r)
     json_bool(&r->json, "reopened", needed);
     if (needed) {
         run_done(r, "%s was restarted. It is still the source%s.", s.name,
-                 opened                         ? ", and takes writes again"
-                 : s.flavour == FLAVOUR_MARIADB ? "; switched semi-sync on"
-                                                : "");
+                 opened                               ? ", and takes writes again"
+                 : s.dialect.starts_without_semi_sync ? "; switched semi-sync on"
+                                                      : "");
     } else if (!r->options.unattended) {
         run_done(r, "Nothing was changed: the source has not been restarted, or is not protected.");
     }

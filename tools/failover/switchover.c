@@ -98,9 +98,7 @@ static void switch_confirm_direct_replicas(struct run *r, struct change_runner *
     }
     unsigned long cluster_id = strtoul(run_setting(r, "cluster_server_id"), NULL, 10);
     bool has_others = false;
-    server_ask(r, &c->old, "SHOW %s",
-               c->old.flavour == FLAVOUR_MYSQL && c->old.replica_words ? "REPLICAS"
-                                                                       : "SLAVE HOSTS");
+    server_ask(r, &c->old, "%s", c->old.dialect.show_replicas);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
         const char *text = result_value(&r->rows, i, 0, NULL);
         unsigned long id = text ? strtoul(text, NULL, 10) : 0;
@@ -112,7 +110,7 @@ static void switch_confirm_direct_replicas(struct run *r, struct change_runner *
     consent_continue(
         r,
         "%s runs with %s = OFF, so its direct replicas would miss all transactions of the new source. Move them below the nodes first: holdfast replica move HOST",
-        c->from, server_log_updates_name(&c->old));
+        c->from, c->old.dialect.log_replica_updates);
 }
 
 /* Waits until the new source has nearly caught up. During the switchover, clients cannot write
@@ -148,8 +146,8 @@ static void switch_check_disk(struct run *r, struct server *s)
  * The inspection has shown that these transactions change no data. */
 static void switch_fill_harmless(struct run *r, struct change_runner *c)
 {
-    LOCAL_GTIDS(own) = run_ok(r) && c->new.flavour == FLAVOUR_MYSQL ? inspect_errant(r, &c->new)
-                                                                    : NULL;
+    LOCAL_GTIDS(own) = run_ok(r) && c->new.dialect.has_gtid_sets ? inspect_errant(r, &c->new)
+                                                                 : NULL;
     if (own && !gtid_set_is_empty(own)) {
         switch_await_caught_up(r, &c->new); /* if it lags, nothing may be changed */
         errant_fill(r, &c->old, own);

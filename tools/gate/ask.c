@@ -143,7 +143,7 @@ bool ask_tell_start(struct asker *a, const char *verb, const struct local_server
 {
     LOCAL_BUF(words, RUN_TEXT_MAX);
     local_news_put(news, &words);
-    if (s->kind == LOCAL_MARIADB && start_user_limit(s)) {
+    if (!s->dialect.has_offline_mode && start_user_limit(s)) {
         buf_printf(&words, " MAX_USER_CONNECTIONS %lu", start_user_limit(s));
     }
     return ask_alter(a, "%s%s", verb, buf_cstr(&words));

@@ -104,7 +104,7 @@ bool local_strict_set(struct run *r, const struct local_server *s, bool is_stric
 {
     LOCAL_BUF(content, TEXT_MAX);
     buf_str(&content, "gtid_strict_mode\n");
-    if (s->kind != LOCAL_MARIADB || is_strict == local_strict_read(s)) {
+    if (!s->dialect.has_gtid_domains || is_strict == local_strict_read(s)) {
         return run_ok(r);
     }
     return is_strict ? local_server_write(r, s, GATE_STRICT_FILE, &content)
@@ -257,16 +257,14 @@ static bool local_find_directory(struct run *r, struct local_server *s)
     snprintf(s->config.datadir, sizeof s->config.datadir, "%s", s->dir);
     s->dialect = dialect_of_data_directory(local_has(s, "mysql.ibd"),
                                            local_has(s, "aria_log_control"));
-    /* mysql.ibd comes first: Aria's file may be left over from a migration */
-    s->kind = local_has(s, "mysql.ibd")          ? LOCAL_MYSQL_8
-              : local_has(s, "aria_log_control") ? LOCAL_MARIADB
-                                                 : LOCAL_MYSQL_5;
     return true;
 }
 
 bool local_server_find(struct run *r, const struct local_options *options, struct local_server *s)
 {
-    *s = (struct local_server){.options = *options, .config.skips_unreadable = true};
+    *s = (struct local_server){.options = *options,
+                               .config.skips_unreadable = true,
+                               .dialect = dialect_of(FLAVOUR_NONE, 0)};
     return local_read_config(r, s) && local_find_directory(r, s);
 }
 

@@ -33,15 +33,12 @@ struct local_options {
     const char *credentials; /* the option file with the gate's account on the nodes */
 };
 
-enum local_kind { LOCAL_MARIADB, LOCAL_MYSQL_5, LOCAL_MYSQL_8 /* and later */ };
-
 struct local_server {
     struct local_options options;
     struct server_config config; /* what the user has configured, without the gate's options */
     char dir[PATH_MAX];          /* the data directory; absolute */
     struct owner user;           /* as whom the files are read and written */
-    enum local_kind kind;
-    struct dialect dialect; /* as far as the data directory shows it */
+    struct dialect dialect;      /* as far as the data directory shows it */
     uint32_t server_id;
     char password[64];          /* of the local account; "": unknown */
     char credentials[PATH_MAX]; /* absolute; "": unknown */

@@ -142,7 +142,7 @@ static void rewind_lock(struct rewind *w)
     LOCAL_STR(aria) = rewind_path(w, "aria_log_control", "");
     const char *paths[] = {innodb, aria};
     double deadline = clock_seconds() + LOCK_WAIT_S;
-    for (size_t i = 0; i < (gtid_set_flavour(w->r->held) == FLAVOUR_MARIADB ? 2u : 1u); i++) {
+    for (size_t i = 0; i < (run_dialect(w->r).locks_aria_log ? 2u : 1u); i++) {
         struct flock lock = {.l_type = F_WRLCK};
         int fd = w->locks[i] = open(paths[i], O_RDWR | O_CLOEXEC);
         while (rewind_io(w, fd >= 0, "open", paths[i]) && !w->running &&

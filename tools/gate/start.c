@@ -32,38 +32,23 @@ unsigned long start_user_limit(const struct local_server *s)
 
 bool start_user_wants_events(const struct local_server *s)
 {
-    return server_config_is_on(s->config.event_scheduler, s->kind == LOCAL_MYSQL_8);
+    return server_config_is_on(s->config.event_scheduler, s->dialect.runs_events_by_default);
 }
 
 void start_put_options(const struct local_server *s, struct buf *lines)
 {
     buf_printf(lines, "init-file=%s/" GATE_INIT_FILE "\nread-only=ON\nevent-scheduler=OFF\n",
                s->dir);
-    if (s->kind != LOCAL_MARIADB) {
-        buf_str(lines, "super-read-only=ON\noffline-mode=ON\n");
-        return;
-    }
-    /* A server that has started with max_user_connections=0 could not be closed later. */
-    buf_str(lines, "max-user-connections=-1\n");
-    /* After a crash in DDL, the recovery writes to the binlog, and would wait for an ACK forever.
-     */
-    buf_str(lines, "rpl-semi-sync-master-enabled=OFF\n");
-    /* Otherwise MariaDB cuts its binlog by itself, and cuts acknowledged transactions too. */
-    buf_str(lines, "init-rpl-role=MASTER\nrpl-semi-sync-slave-enabled=OFF\n");
+    buf_str(lines, s->dialect.closed_start_options);
 }
 
 /* The account is dropped first, because a password history may forbid ALTER USER. */
 void start_put_account(const struct local_server *s, const char *password, struct buf *lines)
 {
-    static const char *const rights[] = {
-        [LOCAL_MARIADB] =
-            "SUPER, PROCESS /*M!100502 , CONNECTION ADMIN, READ_ONLY ADMIN, REPLICATION MASTER ADMIN */",
-        [LOCAL_MYSQL_5] = "SUPER, PROCESS",
-        [LOCAL_MYSQL_8] = "PROCESS, CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN"};
     buf_printf(lines,
                "DROP USER IF EXISTS " ACCOUNT "\nCREATE USER " ACCOUNT " IDENTIFIED BY '%s'%s\n"
                "GRANT %s ON *.* TO " ACCOUNT "\n",
-               password, password_never_expires(s->kind == LOCAL_MARIADB), rights[s->kind]);
+               password, s->dialect.password_never_expires, s->dialect.gate_privileges);
 }
 
 /* ---- the init file ---- */
@@ -83,7 +68,7 @@ static void start_put_access(const struct local_server *s, enum start_mode mode,
     start_put_switch(sql, "read_only",
                      configured ? server_config_is_on(c->read_only, false)
                                 : mode != START_WRITABLE);
-    if (s->kind != LOCAL_MARIADB) {
+    if (s->dialect.has_offline_mode) {
         start_put_switch(sql, "offline_mode", closed);
     } else {
         buf_printf(sql, "SET GLOBAL max_user_connections = %ld;\n",
@@ -138,20 +123,20 @@ static void start_put_users_file(struct run *r, const struct local_server *s, st
 static void start_put_semi_sync(const struct local_server *s, struct start start, struct buf *sql)
 {
     const struct server_config *c = &s->config;
-    bool mariadb = s->kind == LOCAL_MARIADB;
-    if (mariadb && start.fenced) {
+    bool is_builtin = s->dialect.has_builtin_semi_sync;
+    if (is_builtin && start.fenced) {
         buf_printf(sql,
                    "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, "
                    "GLOBAL rpl_semi_sync_master_wait_no_slave = ON, "
                    "GLOBAL rpl_semi_sync_master_timeout = %" PRIu64 ";\n",
                    UINT64_MAX);
         start_put_switch(sql, "rpl_semi_sync_master_enabled", true);
-    } else if (mariadb && start.mode == START_CONFIGURED) {
+    } else if (is_builtin && start.mode == START_CONFIGURED) {
         start_put_switch(sql, "rpl_semi_sync_master_enabled",
                          server_config_is_on(c->semi_sync_master, false));
         start_put_switch(sql, "rpl_semi_sync_slave_enabled",
                          server_config_is_on(c->semi_sync_slave, false));
-    } else if (!mariadb && start.mode == START_WRITABLE) {
+    } else if (!is_builtin && start.mode == START_WRITABLE) {
         /* Only the variable of the plugin that is installed exists. */
         if (server_config_is_on(c->semi_sync_source, false)) {
             start_put_switch(sql, "rpl_semi_sync_source_enabled", false);
@@ -165,12 +150,11 @@ static void start_put_semi_sync(const struct local_server *s, struct start start
 bool start_write(struct run *r, const struct local_server *s, struct start start)
 {
     LOCAL_SECRET(sql, 2 * INIT_FILE_MAX);
-    bool mysql = s->kind != LOCAL_MARIADB;
     buf_printf(&sql, "-- holdfast gate run writes this file before each start. This start: %s\n",
                START_MODE_NAMES[start.mode]);
     start_put_switch(&sql, "event_scheduler", false);
     start_put_access(s, start.mode, &sql);
-    if (mysql) { /* the next statements write */
+    if (s->dialect.has_super_read_only) { /* the next statements write */
         start_put_switch(&sql, "super_read_only", false);
     }
     /* Also for the user's statements. On a replica they would be errant. On a MySQL source they
@@ -182,7 +166,7 @@ bool start_write(struct run *r, const struct local_server *s, struct start start
     start_put_local_account(s, &sql);
     start_put_users_file(r, s, &sql);
     start_put_access(s, start.mode, &sql); /* the user's statements may have changed it */
-    if (mysql) {
+    if (s->dialect.has_super_read_only) {
         start_put_switch(&sql, "super_read_only",
                          start.mode == START_CONFIGURED
                              ? server_config_is_on(s->config.super_read_only, false)

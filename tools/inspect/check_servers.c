@@ -53,7 +53,7 @@ static void check_settle_harmless(struct run *r, struct server *s, struct check_
     struct attempt attempt = run_attempt(r);
     LOCAL_GTIDS(own) = inspect_errant(r, s);
     LOCAL_BUF(text, RUN_TEXT_MAX);
-    if (s->flavour == FLAVOUR_MARIADB) { /* its replicas never ask for them */
+    if (s->dialect.has_gtid_domains) { /* its replicas never ask for them */
         gtid_set_print(own, &text);
         if (strcmp(buf_cstr(&text), known_server_find(r, s->server_id).accepted) != 0) {
             known_server_alter_text(r, s->server_id, "SET accepted =", buf_cstr(&text));
@@ -79,7 +79,7 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
         bool awaits_reopen = server_start_time(r, s) != k.checked_start &&
                              decide_reopening(in->policy.mode, k.status.startup,
                                               run_status_is_yes(r, STATUS_failover_account),
-                                              s->flavour == FLAVOUR_MARIADB);
+                                              s->dialect.starts_without_semi_sync);
         if (!awaits_reopen && !s->read_only) {
             events_remember(r, s);
         }

@@ -180,10 +180,9 @@ struct gtid_set *inspect_errant(struct run *r, const struct server *s)
 {
     struct gtid_set *own = gtid_lacking(s->has, r->held, NULL);
     uint64_t source_id = strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
-    LOCAL_GTIDS(of_source) = gtid_set_new(s->flavour);
+    LOCAL_GTIDS(of_source) = gtid_set_new(s->dialect.flavour);
     struct gtid gtid;
-    if (s->flavour == FLAVOUR_MYSQL && !gtid_set_is_empty(own) &&
-        run_sql(r, "SHOW REPLICA STATUS")) {
+    if (s->dialect.has_gtid_sets && !gtid_set_is_empty(own) && run_sql(r, "SHOW REPLICA STATUS")) {
         char all[GTID_TEXT_SIZE];
         snprintf(all, sizeof all, "%.36s:1-%" PRIu64,
                  s->channels && s->source_id == source_id ? s->source_uuid
@@ -191,7 +190,7 @@ struct gtid_set *inspect_errant(struct run *r, const struct server *s)
                  GTID_GNO_MAX);
         (void)gtid_set_parse(of_source, all, strlen(all), NULL);
     }
-    for (size_t at = 0; s->flavour == FLAVOUR_MARIADB && gtid_set_next(own, &at, &gtid, NULL);) {
+    for (size_t at = 0; s->dialect.has_gtid_domains && gtid_set_next(own, &at, &gtid, NULL);) {
         if (gtid.server == source_id) {
             (void)gtid_set_add(of_source, &gtid);
         }
@@ -207,12 +206,12 @@ static bool own_would_spread(const struct server *s, const struct gtid_set *own)
     struct gtid gtid;
     bool newest;
     for (size_t at = 0;
-         s->flavour == FLAVOUR_MARIADB && gtid_set_next(s->has, &at, &gtid, &newest);) {
+         s->dialect.has_gtid_domains && gtid_set_next(s->has, &at, &gtid, &newest);) {
         if (newest && gtid_set_contains(own, &gtid)) {
             return true;
         }
     }
-    return s->flavour == FLAVOUR_MYSQL;
+    return s->dialect.has_gtid_sets;
 }
 
 /* Reading the transactions may mean reading a whole binlog file. So it is not repeated for those
@@ -232,7 +231,7 @@ static void ask_errant(struct question *q)
     struct run *r = q->r;
     struct server *s = q->s;
     LOCAL_GTIDS(own) = inspect_errant(r, s);
-    LOCAL_GTIDS(accepted) = gtid_set_new(s->flavour);
+    LOCAL_GTIDS(accepted) = gtid_set_new(s->dialect.flavour);
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
     LOCAL_BUF(named, RUN_TEXT_MAX);
     cut = cut ? cut : changes_find_cut(&r->changes, s->received, r->held);
@@ -277,7 +276,7 @@ static void ask_harmless_errant(struct question *q)
 /* A MariaDB replica repairs such a loss by replication: see gtid_difference.c. */
 static void ask_durability(struct question *q)
 {
-    if (q->s->flavour == FLAVOUR_MYSQL && server_is_relaxed(q->r, q->s)) {
+    if (q->s->dialect.gtids_can_outlive_rows && server_is_relaxed(q->r, q->s)) {
         found(q, FOUND_RELAXED, "");
     }
 }
@@ -287,7 +286,7 @@ static void ask_restart(struct question *q)
     bool is_unwatched = !q->known.checked_start && q->known.status.startup != STARTUP_GATE;
     if (missing_rows_may_lack_rows(q->r, q->s)) {
         found(q, FOUND_RELAXED_RESTART, "");
-    } else if (q->in->urgent && is_unwatched && q->s->flavour == FLAVOUR_MYSQL &&
+    } else if (q->in->urgent && is_unwatched && q->s->dialect.gtids_can_outlive_rows &&
                server_is_relaxed(q->r, q->s)) {
         found(q, FOUND_RELAXED_UNWATCHED, "");
     } else if (missing_rows_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
@@ -300,7 +299,7 @@ static void ask_restart(struct question *q)
 static void ask_log_updates(struct question *q)
 {
     if (!server_logs_updates(q->r, q->s)) {
-        found(q, FOUND_NO_LOG_UPDATES, server_log_updates_name(q->s));
+        found(q, FOUND_NO_LOG_UPDATES, q->s->dialect.log_replica_updates);
     }
 }
 
@@ -308,7 +307,7 @@ static void ask_log_updates(struct question *q)
 static void ask_gtid_domain(struct question *q)
 {
     static const char sql[] = "SELECT @@GLOBAL.gtid_domain_id AS Domain";
-    if (q->s->flavour != FLAVOUR_MARIADB) {
+    if (!q->s->dialect.has_gtid_domains) {
         return;
     }
     LOCAL_STR(own) = mem_str(server_value(q->r, q->s, "%s", sql));
@@ -375,13 +374,13 @@ static void ask_privileges(struct question *q)
     bool planned = q->in->planned;
     /* Enabling a scheduled event whose definer is another account, maybe root, needs more
      * privileges. */
-    bool events = s->persists && planned &&
+    bool events = s->dialect.has_dynamic_privileges && planned &&
                   server_value(r, s, "SELECT 1 FROM information_schema.EVENTS")[0];
     const char *user = r->options.user ? r->options.user : "root";
     if (!server_ask(r, s, "SHOW GRANTS")) {
         return;
     }
-    if (s->flavour == FLAVOUR_MARIADB) {
+    if (!s->dialect.has_alternative_privileges) {
         LOCAL_BUF(lines, RUN_TEXT_MAX);
         privileges_put_missing(s, &r->rows, planned ? NEEDED_TO_SWITCH : NEEDED_TO_PROMOTE, &lines);
         const char *first = buf_cstr(&lines);
@@ -399,12 +398,12 @@ static void ask_privileges(struct question *q)
     } privileges[] = {{"RELOAD", true},
                       {"PROCESS", planned},
                       {"EVENT", planned},
-                      {"SUPER", !s->persists || events},
+                      {"SUPER", !s->dialect.has_dynamic_privileges || events},
                       {"SYSTEM_USER", events},
-                      {"SYSTEM_VARIABLES_ADMIN", s->persists && !super},
-                      {"REPLICATION_SLAVE_ADMIN", s->persists && !super},
-                      {"CONNECTION_ADMIN", s->persists && !super},
-                      {"XA_RECOVER_ADMIN", s->persists && planned}};
+                      {"SYSTEM_VARIABLES_ADMIN", s->dialect.has_dynamic_privileges && !super},
+                      {"REPLICATION_SLAVE_ADMIN", s->dialect.has_dynamic_privileges && !super},
+                      {"CONNECTION_ADMIN", s->dialect.has_dynamic_privileges && !super},
+                      {"XA_RECOVER_ADMIN", s->dialect.has_dynamic_privileges && planned}};
     for (size_t i = 0; i < sizeof privileges / sizeof *privileges; i++) {
         if (privileges[i].needed && !privileges_have(&r->rows, privileges[i].name)) {
             found_two(q, FOUND_NO_PRIVILEGE, user, privileges[i].name);
@@ -464,7 +463,7 @@ static void ask_closed_login(struct question *q)
 /* Without the performance schema the lock cannot be seen. A failover then finds out by trying. */
 static void ask_backup_lock(struct question *q)
 {
-    if (q->s->persists &&
+    if (q->s->dialect.has_backup_lock &&
         server_value(
             q->r, q->s,
             "SELECT 1 FROM performance_schema.metadata_locks WHERE OBJECT_TYPE = 'BACKUP LOCK' AND LOCK_TYPE = 'SHARED' AND LOCK_STATUS = 'GRANTED'")
@@ -480,7 +479,7 @@ static void ask_read_lock(struct question *q)
     enum { MYSQL_TIMEOUT = 3024, MARIADB_TIMEOUT = 1969 }; /* error numbers */
     struct run *r = q->r;
     server_ask(r, q->s, "%s 1 FROM mysql.innodb_table_stats WHERE 0 FOR UPDATE",
-               q->s->flavour == FLAVOUR_MYSQL
+               q->s->dialect.has_timeout_hint
                    ? "SELECT /*+ MAX_EXECUTION_TIME(300) */"
                    : "SET STATEMENT max_statement_time = 0.3 FOR SELECT");
     if (!run_ok(r) &&
@@ -491,11 +490,12 @@ static void ask_read_lock(struct question *q)
 
 static void ask_version(struct question *q)
 {
-    unsigned ours = q->s->version / 100;
+    unsigned ours = q->s->dialect.version / 100;
     for (size_t i = 0; i < q->r->n_servers && !has_failed(q, q->check); i++) {
         const struct known_server *k = &q->r->servers[i];
+        struct dialect other = dialect_of(q->s->dialect.flavour, k->version);
         if (k->server_id != q->s->server_id && k->address[0] && k->version &&
-            k->version / 100 < ours) {
+            dialect_is_older_series(&other, &q->s->dialect)) {
             LOCAL_STR(version) = mem_printf("%u.%u", ours / 100, ours % 100);
             found_two(q, FOUND_NEWER, version, k->address);
         }
@@ -520,7 +520,7 @@ static void ask_gate(struct question *q)
 
 static void ask_gtid_strict_mode(struct question *q)
 {
-    if (q->s->flavour == FLAVOUR_MARIADB &&
+    if (q->s->dialect.has_gtid_domains &&
         !value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.gtid_strict_mode"))) {
         found_two(q, FOUND_WRONG_VALUE, "OFF", "ON");
     }
@@ -528,7 +528,7 @@ static void ask_gtid_strict_mode(struct question *q)
 
 static void ask_one_domain(struct question *q)
 {
-    const char *position = q->s->flavour == FLAVOUR_MARIADB
+    const char *position = q->s->dialect.has_gtid_domains
                                ? server_value(q->r, q->s, "SELECT @@GLOBAL.gtid_binlog_pos")
                                : "";
     LOCAL_BUF(domains, RUN_TEXT_MAX);
@@ -591,7 +591,7 @@ static void ask_semi_sync_replica(struct question *q)
  * `can_log_in` leaves out locked accounts and roles. */
 static void put_administrators(const struct server *s, bool can_log_in, struct buf *sql)
 {
-    if (s->flavour == FLAVOUR_MYSQL || s->version < 100500) {
+    if (!s->dialect.has_admin_privileges) {
         buf_str(sql, "SELECT User, Host FROM mysql.user WHERE Super_priv = 'Y'");
         return;
     }
@@ -614,7 +614,7 @@ static void ask_administrators(struct question *q)
 {
     struct run *r = q->r;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    if (q->s->flavour == FLAVOUR_MYSQL) {
+    if (q->s->dialect.has_super_read_only) {
         return;
     }
     run_sql(r, "SHOW REPLICA STATUS");
@@ -634,9 +634,7 @@ static void ask_administrators(struct question *q)
     const char *accounts = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
     if (accounts[0]) {
         LOCAL_STR(some) = mem_printf("%.*s", NAMED_MAX, accounts);
-        found_two(q, FOUND_ADMINISTRATORS, some,
-                  q->s->flavour == FLAVOUR_MARIADB && q->s->version >= 100500 ? "READ_ONLY ADMIN"
-                                                                              : "SUPER");
+        found_two(q, FOUND_ADMINISTRATORS, some, q->s->dialect.read_only_privilege);
     }
 }
 
@@ -645,7 +643,7 @@ static void ask_administrators(struct question *q)
 static void ask_definers(struct question *q)
 {
     LOCAL_BUF(accounts, RUN_TEXT_MAX);
-    if (q->s->flavour == FLAVOUR_MYSQL) {
+    if (q->s->dialect.has_super_read_only) {
         return;
     }
     put_administrators(q->s, false, &accounts);
@@ -665,7 +663,7 @@ static void ask_definers(struct question *q)
 
 static void ask_transaction_read_only(struct question *q)
 {
-    const char *name = q->s->persists ? "transaction_read_only" : "tx_read_only";
+    const char *name = q->s->dialect.oldest_transaction_read_only;
     if (value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.%s", name))) {
         found(q, FOUND_READ_ONLY_TRANSACTIONS, name);
     }
@@ -712,7 +710,7 @@ static void ask_prepared_xa(struct question *q)
 
 static void ask_stays_read_only(struct question *q)
 {
-    if (q->s->persists && q->in->policy.mode != MODE_MANAGED &&
+    if (q->s->dialect.has_set_persist && q->in->policy.mode != MODE_MANAGED &&
         !read_only_is_opened_by_cluster(q->r, q->s) &&
         server_value(
             q->r, q->s,
@@ -758,10 +756,7 @@ static void (*const ASK[CHECK_COUNT])(struct question *q) = {
 bool inspect_settings(struct run *r, struct server *s, struct inspection *in)
 {
     struct setting_checks checks;
-    char version[32];
-    snprintf(version, sizeof version, "%u.%u.%u", s->version / 10000, s->version / 100 % 100,
-             s->version % 100);
-    setting_checks_begin(&checks, s->flavour == FLAVOUR_MARIADB, version, false, false);
+    setting_checks_begin(&checks, s->dialect, false, false);
     checks.has_gate = in->policy.mode == MODE_MANAGED ||
                       known_server_find(r, s->server_id).status.startup == STARTUP_GATE;
     checks.only = OF_CANDIDATE;

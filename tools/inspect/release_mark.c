@@ -29,7 +29,7 @@ static void mark_candidate(struct run *r, const char *address)
     LOCAL_SERVER(s);
     server_connect(r, &s, address);
     server_limit_lock_waits(r, &s, LOCK_WAIT_S);
-    bool super = s.flavour == FLAVOUR_MYSQL &&
+    bool super = s.dialect.has_super_read_only &&
                  value_is_yes(server_value(r, &s, "SELECT @@GLOBAL.super_read_only"));
     if (super) { /* read_only stays on */
         server_change(r, &s, "SET GLOBAL super_read_only = OFF");

@@ -90,7 +90,7 @@ static bool examine_read_gtid(const struct server *s, const struct result *r, si
                               struct gtid *gtid)
 {
     const char *type = rows_cell(r, row, "Event_type");
-    const char *before = s->flavour == FLAVOUR_MARIADB ? "GTID " : "'";
+    const char *before = s->dialect.gtid_info_prefix;
     const char *at = strstr(rows_cell(r, row, "Info"), before);
     char text[GTID_TEXT_SIZE];
     if (!at || strncasecmp(type, "Gtid", 4) != 0 || strcasecmp(type, "Gtid_list") == 0) {
@@ -98,7 +98,7 @@ static bool examine_read_gtid(const struct server *s, const struct result *r, si
     }
     at += strlen(before);
     snprintf(text, sizeof text, "%.*s", (int)strcspn(at, "' "), at);
-    return gtid_parse(gtid, s->flavour, text, NULL) == 0;
+    return gtid_parse(gtid, s->dialect.flavour, text, NULL) == 0;
 }
 
 /* Lists the events in one file that belong to errant transactions. */
@@ -181,7 +181,7 @@ static bool examine_is_refused(struct run *r, const struct difference *d)
     const struct server *s = d->server;
     struct gtid pair, applied;
     size_t at = 0;
-    if (s->flavour == FLAVOUR_MYSQL) {
+    if (s->dialect.has_gtid_sets) {
         LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
         return cut || examine_has_source_uuid(r, d);
     }
@@ -218,7 +218,7 @@ static bool examine_has_tail(const struct run *r, const struct difference *d)
 {
     LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
     struct gtid pair;
-    if (d->server->flavour == FLAVOUR_MYSQL) {
+    if (d->server->dialect.has_gtid_sets) {
         return gtid_set_keep_related(related, r->held) || !gtid_set_is_empty(related);
     }
     for (size_t at = 0; gtid_set_next(d->errant, &at, &pair, NULL);) {
@@ -267,7 +267,7 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
     if (harmless) {
         return;
     }
-    if (d->server->flavour == FLAVOUR_MARIADB) {
+    if (d->server->dialect.has_gtid_domains) {
         run_say(
             r,
             "The errant transactions were made on this server itself. If it was built from a dump, they are the load of that dump, and harmless. If it became the source, the others would not get them.");
@@ -294,14 +294,14 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
         needs_rejoin = !s->running || s->semi_sync_on || !nodes_find(&nodes, s->source);
         examine_say_may_rejoin(r, d, harmless, needs_rejoin);
     }
-    if (d->n_errant && harmless && s->flavour == FLAVOUR_MYSQL) {
+    if (d->n_errant && harmless && s->dialect.has_gtid_sets) {
         run_say(
             r,
             "The errant transactions change no data. This command gives their GTIDs to all servers: holdfast replica fill %s",
             s->name);
     } else if (d->n_errant && harmless) {
         run_say(r, "The errant transactions change no data.");
-    } else if (s->flavour == FLAVOUR_MYSQL && d->n_errant && d->n_errant <= EMPTY_MAX) {
+    } else if (s->dialect.has_gtid_sets && d->n_errant && d->n_errant <= EMPTY_MAX) {
         examine_say_empty_transactions(r, d);
     }
     if (d->doubt[0]) {

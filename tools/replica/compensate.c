@@ -125,7 +125,7 @@ static void compensate_check_purged(struct run *r, const struct difference *d)
 {
     struct server *s = d->server;
     LOCAL_BUF(text, RUN_TEXT_MAX);
-    LOCAL_GTIDS(gone) = gtid_set_new(s->flavour);
+    LOCAL_GTIDS(gone) = gtid_set_new(s->dialect.flavour);
     const char *purged = server_value(r, s, "SELECT @@GLOBAL.gtid_purged");
     if (gtid_set_parse(gone, purged, strlen(purged), NULL) || gtid_set_intersect(gone, d->errant) ||
         gtid_set_is_empty(gone)) {
@@ -140,8 +140,7 @@ static void compensate_check_purged(struct run *r, const struct difference *d)
         "  SET @keep = GTID_SUBTRACT(@@GLOBAL.gtid_executed, '%s');\n"
         "  %s;\n"
         "  SET GLOBAL gtid_purged = @keep;",
-        s->name, buf_cstr(&text), server_replica_word(s), buf_cstr(&text),
-        s->version >= 80200 ? "RESET BINARY LOGS AND GTIDS" : "RESET MASTER");
+        s->name, buf_cstr(&text), s->dialect.replica, buf_cstr(&text), s->dialect.reset_binlog);
 }
 
 /* Warns about a MariaDB replica that does not log the transactions that it receives. Refuses it if
@@ -149,7 +148,7 @@ static void compensate_check_purged(struct run *r, const struct difference *d)
 static void compensate_check_unlogged(struct run *r, struct server *s)
 {
     struct gtid applied, end;
-    if (s->flavour != FLAVOUR_MARIADB || !s->channels || server_logs_updates(r, s)) {
+    if (!s->dialect.has_gtid_domains || !s->channels || server_logs_updates(r, s)) {
         return;
     }
     for (size_t at = 0; run_ok(r) && gtid_set_next(s->applied, &at, &applied, NULL);) {
@@ -175,7 +174,7 @@ static void compensate_check_replica(struct run *r, const struct server *s)
         run_fail(
             r,
             "%s is not a replica, so it has no replication account. Set an account, and a node of the cluster as its source, with %s",
-            s->name, s->replica_words ? "CHANGE REPLICATION SOURCE TO" : "CHANGE MASTER TO");
+            s->name, s->dialect.change_source);
     } else if (s->has_named_channel) {
         run_fail(
             r,
@@ -293,7 +292,7 @@ static void compensate_one(struct run *r, struct server *s)
             ". If it was restored from a backup that is older than these, it lacks their rows: choose another server",
             s->name);
     }
-    if (s->flavour == FLAVOUR_MYSQL && d.n_errant) {
+    if (s->dialect.has_gtid_sets && d.n_errant) {
         compensate_check_purged(r, &d);
     }
     if (d.n_lacking) {

@@ -81,7 +81,7 @@ static bool moving_is_direct(const struct moving *m)
 
 static struct gtid_set *moving_parse_gtids(struct moving *m, const char *text)
 {
-    struct gtid_set *set = gtid_set_new(m->s->flavour);
+    struct gtid_set *set = gtid_set_new(m->s->dialect.flavour);
     if (gtid_set_parse(set, text, strlen(text), NULL)) {
         run_fail(m->r, "%s: its GTIDs cannot be read", m->source->name);
     }
@@ -270,7 +270,7 @@ static struct gtid_set *moving_purged_needs(struct moving *m, bool on_source)
     /* MariaDB's binlog may not have what it has applied, but its position tells. */
     for (size_t at = 0; s->applied && gtid_set_next(purged, &at, &gone, NULL);) {
         if (gtid_set_newest(s->applied, gone.domain, &applied) && applied.gno >= gone.gno) {
-            LOCAL_GTIDS(passed) = gtid_set_new(s->flavour);
+            LOCAL_GTIDS(passed) = gtid_set_new(s->dialect.flavour);
             (void)gtid_set_add(passed, &gone);
             (void)gtid_set_subtract(needed, passed);
         }

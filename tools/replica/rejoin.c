@@ -44,7 +44,7 @@ static struct gtid_set *rejoin_find_suspects(struct run *r, const struct differe
 {
     struct gtid pair;
     bool newest;
-    if (d->server->flavour == FLAVOUR_MYSQL) {
+    if (d->server->dialect.has_gtid_sets) {
         return gtid_set_copy(d->errant);
     }
     struct gtid_set *suspects = gtid_set_new(FLAVOUR_MARIADB);
@@ -68,7 +68,7 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
     LOCAL_GTIDS(suspects) = rejoin_find_suspects(r, &d);
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
     /* A MariaDB server that is not a replica yet would ask for what follows its newest GTID. */
-    bool unservable = s->flavour == FLAVOUR_MARIADB && d.diverges && !s->channels;
+    bool unservable = s->dialect.has_gtid_domains && d.diverges && !s->channels;
     enum errant_kind kind = cut || unservable ? ERRANT_CHANGES_DATA
                                               : errant_classify(r, s, suspects, NULL, NULL);
     s->errant_is_accepted = kind == ERRANT_HARMLESS;
@@ -333,7 +333,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         own_id_accept(r, s);
         known_server_compared(r, s->server_id);
     }
-    if (j.known.status.replaced_by && s->flavour == FLAVOUR_MYSQL && !s->persists &&
+    if (j.known.status.replaced_by && s->dialect.needs_semi_sync_in_file &&
         j.known.status.startup != STARTUP_GATE) {
         report_warn(
             "take the semi-sync lines out of the configuration file of %s. Otherwise its replication waits for ACKs after its next start",

@@ -134,7 +134,7 @@ static void watched_report(struct watched *w, struct attempt attempt, enum repli
         lag.is_exact &= w->complete_at > 0 && clock_seconds() - w->complete_at < COMPLETE_S;
         buf_printf(&sql, " LAG %s%" PRIu64 " DELAY %lu VERSION %u", lag.is_exact ? "" : "AT LEAST ",
                    !lag.is_exact && s->behind > lag.seconds ? (uint64_t)s->behind : lag.seconds,
-                   s->delay, s->version);
+                   s->delay, s->dialect.version);
         sql_literal(&sql, " FROM ", s->source);
         sql_literal(&sql, " ERROR ",
                     state == REPLICATION_DISCONNECTED        ? s->io_error

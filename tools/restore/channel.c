@@ -171,7 +171,7 @@ bool channel_close_leftover(struct restore *x)
     char *rest;
     uint64_t started = strtoull(note_of(user) + 1, &rest, 10);
     uint64_t file = rest[0] == '_' ? strtoull(rest + 1, NULL, 10) : 0;
-    bool may_accept = s->dialect.gtids_can_outlive_rows; /* see tuning.c */
+    bool may_accept = s->dialect.gtids_can_outlive_rows; /* see also fast_log_flush */
     if (!(may_accept && x->options->accept_crash) && has_crashed_since(r, s, started, file)) {
         return run_fail(
             r,

@@ -47,7 +47,7 @@ static bool walk_read_named(struct walk *w)
     const struct restore_options *o = w->x->options;
     const char *text = o->until_gtid ? o->until_gtid : o->before_gtid;
     struct errmsg em;
-    if (text && gtid_parse(&w->named, w->x->server.flavour, text, &em)) {
+    if (text && gtid_parse(&w->named, w->x->server.dialect.flavour, text, &em)) {
         return run_fail_usage(r, "--%s-gtid: %s", o->until_gtid ? "until" : "before", em.text);
     }
     return !text || gtid_set_contains(r->held, &w->named) ||
@@ -95,7 +95,7 @@ static bool walk_open(struct walk *w)
     if (lost[0]) {
         snprintf(x->gap, sizeof x->gap, "%s", lost);
     }
-    x->point.gtids = gtid_set_new(x->server.flavour);
+    x->point.gtids = gtid_set_new(x->server.dialect.flavour);
     if (in.bad || gtid_set_parse(x->point.gtids, before, strlen(before), NULL)) {
         return run_fail_version(r, in.bad ? in.bad : "Gtids_before");
     }

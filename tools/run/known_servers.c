@@ -180,8 +180,9 @@ bool known_server_checked(struct run *r, struct server *s)
     if (strcmp(k.uuid, s->uuid) != 0 && !known_server_with_same_uuid(r, s)) {
         known_server_alter_text(r, s->server_id, "SET uuid =", s->uuid);
     }
-    if (k.relaxed != relaxed || k.version != s->version) {
-        known_server_alter(r, s->server_id, "SET relaxed = %d, version = %u", relaxed, s->version);
+    if (k.relaxed != relaxed || k.version != s->dialect.version) {
+        known_server_alter(r, s->server_id, "SET relaxed = %d, version = %u", relaxed,
+                           s->dialect.version);
     }
     if (k.checked_start != started || k.status.data == DATA_CRASHED) {
         known_server_check_gate(r, s);

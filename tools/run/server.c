@@ -22,16 +22,6 @@ enum {
     HALF_TRANSACTION_S = 65 /* STOP REPLICA waits a minute for the rest of a transaction */
 };
 
-const char *server_replica_word(const struct server *s)
-{
-    return s->replica_words ? "REPLICA" : "SLAVE";
-}
-
-const char *server_lasting_scope(const struct server *s)
-{
-    return s->persists ? "PERSIST" : "GLOBAL";
-}
-
 /* ---- statements ---- */
 
 static bool server_failed(struct run *r, struct server *s, int rv, const struct result *answer,
@@ -182,7 +172,7 @@ static int server_read_gtids(const struct server *s, const char *text, struct gt
                              struct errmsg *em)
 {
     gtid_set_free(*set);
-    *set = gtid_set_new(s->flavour);
+    *set = gtid_set_new(s->dialect.flavour);
     return gtid_set_parse(*set, text ? text : "", text ? strlen(text) : 0, em);
 }
 
@@ -274,8 +264,7 @@ static void server_read_replica(struct server *s, const struct result *r)
 bool server_look_at_replication(struct run *r, struct server *s)
 {
     LOCAL_RESULT(answer);
-    if (server_query(r, s, s->replica_words ? "SHOW REPLICA STATUS" : "SHOW SLAVE STATUS",
-                     &answer)) {
+    if (server_query(r, s, s->dialect.show_replica_status, &answer)) {
         server_read_replica(s, &answer);
     }
     return run_ok(r);
@@ -361,12 +350,6 @@ bool server_has_passed_gate(struct run *r, struct server *s)
 bool server_is_source(struct run *r, const struct server *s)
 {
     return s->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
-}
-
-const char *server_log_updates_name(const struct server *s)
-{
-    return s->flavour == FLAVOUR_MYSQL && s->version >= 80026 ? "log_replica_updates"
-                                                              : "log_slave_updates";
 }
 
 bool server_logs_updates(struct run *r, struct server *s)
@@ -460,8 +443,9 @@ bool server_put_long_statements(struct run *r, struct server *s, unsigned second
 
 bool server_check_flavour(struct run *r, const struct server *s)
 {
-    if (run_ok(r) && r->held && s->flavour != gtid_set_flavour(r->held)) {
-        run_fail(r, "%s is a %s server, but the source is not", s->name, flavour_name(s->flavour));
+    if (run_ok(r) && r->held && s->dialect.flavour != gtid_set_flavour(r->held)) {
+        run_fail(r, "%s is a %s server, but the source is not", s->name,
+                 flavour_name(s->dialect.flavour));
     }
     return run_ok(r);
 }
@@ -490,13 +474,7 @@ static bool server_log_in(struct run *r, struct server *s)
     if (!server_authenticate(r, s)) {
         return false;
     }
-    bool mysql = !strcasestr(conn_version(s->conn), "mariadb");
-    s->flavour = mysql ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
     s->dialect = dialect_of_greeting(conn_version(s->conn));
-    s->version = s->dialect.version;
-    /* MySQL knows both SHOW REPLICA STATUS and CHANGE REPLICATION SOURCE TO since 8.0.23 */
-    s->replica_words = mysql && s->version >= 80023;
-    s->persists = mysql && s->version >= 80000;
     return server_is_node(s) || server_set_up_session(r, s);
 }
 
@@ -506,7 +484,7 @@ bool server_connect(struct run *r, struct server *s, const char *address)
     struct errmsg em;
     int rv = env_addr_parse(address, SERVER_PORT, &addr, &em);
     server_close(s);
-    *s = (struct server){.flavour = FLAVOUR_MYSQL, .dialect = dialect_of(FLAVOUR_MYSQL, 0)};
+    *s = (struct server){.dialect = dialect_of(FLAVOUR_MYSQL, 0)};
     if (rv) {
         return run_fail(r, "%s", em.text);
     }

@@ -30,10 +30,6 @@ struct server {
     bool stops_at_signal;
     enum tls_mode tls_mode; /* TLS_REQUIRED also if a pin requires it */
     struct dialect dialect;
-    enum flavour flavour;
-    unsigned version;          /* the server's version as a number: 80023 is 8.0.23 */
-    bool replica_words;        /* uses the words REPLICA and SOURCE, not SLAVE and MASTER */
-    bool persists;             /* knows SET PERSIST (MySQL since 8.0) */
     uint32_t server_id;        /* set by server_open and server_identify */
     char uuid[UUID_TEXT_SIZE]; /* set with server_id; MariaDB: "" */
     bool lacks_tls; /* set by server_open: it cannot speak a version of TLS that nodes accept */
@@ -105,7 +101,7 @@ bool server_check_identity(struct run *r, struct server *s); /* a part of server
 
 /* ---- server.c: the connection ---- */
 
-/* Connects, and finds out the flavour (MySQL or MariaDB) and the version. The session gets fixed
+/* Connects, and finds out the dialect. The session gets fixed
  * settings, such as an empty sql_mode and UTC, whatever the global ones are. */
 bool server_connect(struct run *r, struct server *s, const char *address);
 /* Connects to a server whose role may change: it must be of the cluster's flavour, so r->held must
@@ -209,9 +205,5 @@ bool server_check_flavour(struct run *r, const struct server *s);
 
 /* Does the server write the transactions that it replicates to its own binlog? */
 bool server_logs_updates(struct run *r, struct server *s);
-const char *server_log_updates_name(const struct server *s); /* the variable for that */
-
-const char *server_replica_word(const struct server *s);  /* REPLICA or SLAVE */
-const char *server_lasting_scope(const struct server *s); /* PERSIST if it has that, else GLOBAL */
 
 #endif

@@ -42,8 +42,7 @@ static void direct_find(struct run *r, struct server *source, const char *cluste
     LOCAL_BUF(ours, RUN_TEXT_MAX);
     const struct result *hosts = &r->rows;
     sql_literal(&ours, "", cluster_user);
-    server_query(r, source, source->replica_words ? "SHOW REPLICAS" : "SHOW SLAVE HOSTS",
-                 &registered);
+    server_query(r, source, source->dialect.show_replicas, &registered);
     server_ask(
         r, source,
         "SELECT DISTINCT LEFT(HOST, CHAR_LENGTH(HOST) - LOCATE(':', REVERSE(HOST))) AS Host "

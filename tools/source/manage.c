@@ -124,7 +124,7 @@ static void manage_add_candidate(struct run *r, const struct preflight *p,
     if (e->is_named || !k.address[0]) {
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
     }
-    if (e->is_named && options->allow_errant && s->flavour == FLAVOUR_MARIADB && e != p->source &&
+    if (e->is_named && options->allow_errant && s->dialect.has_gtid_domains && e != p->source &&
         run_ok(r)) {
         LOCAL_GTIDS(errant) = inspect_errant(r, s);
         LOCAL_BUF(text, RUN_TEXT_MAX);
@@ -135,7 +135,7 @@ static void manage_add_candidate(struct run *r, const struct preflight *p,
         known_server_checked(r, s);
     }
     known_server_alter(
-        r, s->server_id, "SET candidate = 1, version = %u, priority = %lu", s->version,
+        r, s->server_id, "SET candidate = 1, version = %u, priority = %lu", s->dialect.version,
         e->is_named && options->has_priority ? options->priority : (unsigned long)k.priority);
 }
 

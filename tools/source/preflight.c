@@ -148,7 +148,7 @@ static void preflight_check_source(struct run *r, struct preflight *p, struct se
         preflight_list(p, s->name, CHECK_log_updates, "it writes no binlog");
     } else if (!server_logs_updates(r, s) && run_ok(r)) {
         report_warn("%s: %s is OFF, so after a source change it cannot become the source again",
-                    s->name, server_log_updates_name(s));
+                    s->name, s->dialect.log_replica_updates);
     }
 }
 

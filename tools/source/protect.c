@@ -107,7 +107,7 @@ static void protect_check_server(struct protection *p)
             "%s keeps its binlog inside a storage engine, so it cannot wait for ACKs.\nRemove binlog_storage_engine from its configuration, and restart it",
             s->name);
     }
-    if (s->flavour == FLAVOUR_MARIADB && !s->plugin) {
+    if (s->dialect.has_builtin_semi_sync && !s->plugin) {
         run_fail(r, "%s has no semi-sync; MariaDB 10.3 or later is needed", s->name);
     }
 }
@@ -196,7 +196,8 @@ static void protect_confirm_init_file(struct protection *p)
 {
     struct run *r = p->r;
     struct server *s = p->s;
-    if (s->flavour != FLAVOUR_MYSQL || p->cluster_protects || server_has_passed_gate(r, s)) {
+    if (s->dialect.starts_without_semi_sync || p->cluster_protects ||
+        server_has_passed_gate(r, s)) {
         return;
     }
     LOCAL_STR(file) = mem_str(server_value(r, s, "SELECT @@GLOBAL.init_file"));
@@ -489,7 +490,7 @@ static void protect_say_option(struct run *r, const char *name, const char *valu
 static void protect_say_configuration(struct protection *p, const struct semi_sync_settings *final)
 {
     struct run *r = p->r;
-    bool mariadb = p->s->flavour == FLAVOUR_MARIADB;
+    bool starts_off = p->s->dialect.starts_without_semi_sync;
     run_say(r, "%s", "");
     run_say(r, "To keep these settings after a restart, add this to the configuration file of %s:",
             p->s->name);
@@ -504,9 +505,10 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
     }
     for (size_t i = 0; i < SEMI_SYNC_VARIABLES; i++) {
         protect_say_option(r, final->variables[i].name,
-                           mariadb && i == SEMI_SYNC_ENABLED ? "OFF" : final->variables[i].value);
+                           starts_off && i == SEMI_SYNC_ENABLED ? "OFF"
+                                                                : final->variables[i].value);
     }
-    if (mariadb) {
+    if (starts_off) {
         run_say(r, "%s", "");
         run_say(
             r,
@@ -569,7 +571,7 @@ static void protect_run_steps(struct protection *p)
     struct semi_sync_settings final = semi_sync_protecting(s, p->give_up_after);
     protect_raise_timeout(p, &final);
     json_open(&r->json, "configuration", '{');
-    if (s->persists) {
+    if (s->dialect.has_set_persist) {
         protect_persist(p, &final);
     } else if (!p->for_managed) {
         protect_say_configuration(p, &final);

@@ -168,12 +168,12 @@ static void a_good_mysql_is_ok(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct setting_checks c;
-    setting_checks_begin(&c, false, "9.7.4", true, false);
+    setting_checks_begin(&c, dialect_of_greeting("9.7.4"), true, false);
     ask_all(&c, &source);
     UNIT_UINT(c.n, 14);
     UNIT_UINT(setting_checks_count(&c, GRADE_OK), 14);
     /* our link is not connected, so the one semi-sync client is another replica */
-    setting_checks_begin(&c, false, "9.7.4", false, false);
+    setting_checks_begin(&c, dialect_of_greeting("9.7.4"), false, false);
     ask_all(&c, &source);
     expect_check(
         &c, "other_clients", GRADE_CRITICAL,
@@ -203,7 +203,7 @@ static void everything_wrong_is_seen(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct setting_checks c;
-    setting_checks_begin(&c, false, "8.0.26", true, false);
+    setting_checks_begin(&c, dialect_of_greeting("8.0.26"), true, false);
     ask_all(&c, &source);
     expect_check(&c, "semi_sync", GRADE_CRITICAL, "SET PERSIST rpl_semi_sync_source_enabled = ON");
     expect_check(&c, "wait_point", GRADE_CRITICAL,
@@ -242,7 +242,7 @@ static void two_clusters_are_fine_with_two_acks(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct setting_checks c;
-    setting_checks_begin(&c, false, "9.7.4", true, false);
+    setting_checks_begin(&c, dialect_of_greeting("9.7.4"), true, false);
     ask_all(&c, &source);
     expect_check(&c, "other_clients", GRADE_OK, "");
 }
@@ -260,15 +260,15 @@ static void own_connections_are_nobody_else(void)
         {COUNTERS_QUERY, COUNTERS("source", "1")}};
     struct canned_source crowd = CANNED_SOURCE(many), alone = CANNED_SOURCE(one);
     struct setting_checks c, before;
-    setting_checks_begin(&before, false, "9.7.4", true, true);
+    setting_checks_begin(&before, dialect_of_greeting("9.7.4"), true, true);
     ask_all(&before, &alone);
     expect_check(&before, "other_clients", GRADE_OK, ""); /* the only client is ours */
-    setting_checks_begin(&c, false, "9.7.4", true, true);
+    setting_checks_begin(&c, dialect_of_greeting("9.7.4"), true, true);
     ask_all(&c, &crowd);
     expect_check(&c, "other_clients", GRADE_UNKNOWN, "");
     setting_checks_keep(&c, &before);
     expect_check(&c, "other_clients", GRADE_OK, "");
-    setting_checks_begin(&c, false, "9.7.4", true, false);
+    setting_checks_begin(&c, dialect_of_greeting("9.7.4"), true, false);
     ask_all(&c, &crowd);
     UNIT_STR(check_grade_text(find_check(&c, "other_clients")->state), "critical");
     UNIT_STR(find_check(&c, "other_clients")->value, "11");
@@ -286,14 +286,15 @@ static void an_old_plugin_has_other_names(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct setting_checks c;
-    setting_checks_begin(&c, false, "5.7.44", true, false);
+    setting_checks_begin(&c, dialect_of_greeting("5.7.44"), true, false);
     ask_all(&c, &source);
     expect_check(&c, "semi_sync", GRADE_OK, "");
     expect_check(&c, "wait_without_replica", GRADE_CRITICAL,
                  "SET GLOBAL rpl_semi_sync_master_wait_no_slave = ON");
     expect_check(&c, "retention", GRADE_WARN, "SET GLOBAL expire_logs_days = 7");
     expect_check(&c, "filters", GRADE_OK, "");
-    setting_checks_begin(&c, false, "8.0.35", true, false); /* a newer server with the old plugin */
+    setting_checks_begin(&c, dialect_of_greeting("8.0.35"), true,
+                         false); /* a newer server with the old plugin */
     ask_all(&c, &source);
     expect_check(&c, "wait_without_replica", GRADE_CRITICAL,
                  "SET PERSIST rpl_semi_sync_master_wait_no_slave = ON");
@@ -304,13 +305,13 @@ static void no_plugin_has_to_be_installed(void)
     static const struct canned_answer answers[] = {{"SELECT @@GLOBAL.sync_binlog", "1"}};
     struct canned_source source = CANNED_SOURCE(answers);
     struct setting_checks c;
-    setting_checks_begin(&c, false, "9.7.4", false, false);
+    setting_checks_begin(&c, dialect_of_greeting("9.7.4"), false, false);
     ask_all(&c, &source);
     expect_check(&c, "semi_sync", GRADE_CRITICAL,
                  "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'");
     UNIT_STR(find_check(&c, "wait_point")->name, "");
     expect_check(&c, "sync_binlog", GRADE_OK, "");
-    setting_checks_begin(&c, false, "5.7.44", false, false);
+    setting_checks_begin(&c, dialect_of_greeting("5.7.44"), false, false);
     ask_all(&c, &source);
     expect_check(&c, "semi_sync", GRADE_CRITICAL,
                  "INSTALL PLUGIN rpl_semi_sync_master SONAME 'semisync_master.so'");
@@ -329,7 +330,7 @@ static void mariadb_is_asked_in_its_own_words(void)
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct setting_checks c, before;
-    setting_checks_begin(&c, true, "10.11.19-MariaDB", true, false);
+    setting_checks_begin(&c, dialect_of_greeting("10.11.19-MariaDB"), true, false);
     ask_all(&c, &source);
     expect_check(&c, "wait_point", GRADE_CRITICAL,
                  "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC");
@@ -342,7 +343,7 @@ static void mariadb_is_asked_in_its_own_words(void)
     UNIT_STR(find_check(&c, "gtid_mode")->name, "");
     UNIT_STR(find_check(&c, "binlog_error_action")->name, "");
     before = c;
-    setting_checks_begin(&c, true, "10.11.19-MariaDB", true, false);
+    setting_checks_begin(&c, dialect_of_greeting("10.11.19-MariaDB"), true, false);
     while (setting_checks_query(&c)) {
         setting_checks_answer(&c, E_TIMEOUT, NULL);
     }
