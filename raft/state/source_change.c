@@ -27,6 +27,11 @@ static const unsigned next_steps[SOURCE_CHANGE_STEPS] = {
     [SOURCE_CHANGE_WRITABLE] = 1u << SOURCE_CHANGE_DONE,
     [SOURCE_CHANGE_UNDOING] = 1u << SOURCE_CHANGE_UNDONE};
 
+bool source_change_step_may_follow(enum source_change_step step, enum source_change_step next)
+{
+    return next_steps[step] >> next & 1;
+}
+
 /* ---- bytes ---- */
 
 /* clang-format off */
@@ -217,7 +222,7 @@ const char *source_change_obstacle(const struct state *s, const struct entry_sou
     if (e->verb == SOURCE_CHANGE_TAKE) {
         return NULL;
     }
-    if (!(next_steps[h->step] >> e->with.step & 1) ||
+    if (!source_change_step_may_follow(h->step, e->with.step) ||
         (h->step < SOURCE_CHANGE_FINAL && !state_era(s))) {
         return "this step is not possible now";
     }

@@ -78,6 +78,7 @@ int entry_read_source_change(struct cur *body, struct entry_source_change *e);
 void source_changes_encode(const struct state *s, struct buf *b);
 void source_changes_decode(struct cur *c, struct state *s);
 
+bool source_change_step_may_follow(enum source_change_step step, enum source_change_step next);
 /* Returns the reason why the entry cannot be applied to this state; NULL: it can be applied. */
 const char *source_change_obstacle(const struct state *s, const struct entry_source_change *e);
 /* Applies an entry for which source_change_obstacle has returned NULL. */
