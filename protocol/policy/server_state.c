@@ -112,11 +112,13 @@ bool server_transition(struct server_status *s, enum server_event event, uint64_
         CHECK(change);
         s->replaced_by = change;
     }
-    /* Two targets of the table have a variant. */
+    /* Three targets of the table have a variant. */
     if (s->state == STATE_DEPOSED && s->startup != STARTUP_GATE) {
         s->state = STATE_DETACHED;
     } else if (s->state == STATE_REPLICA && s->replaced_by) {
         s->state = STATE_REJOINING;
+    } else if (s->state == STATE_BLOCKED && !s->replaced_by) {
+        s->state = STATE_REFUSED; /* the next start must not clear it */
     }
     return true;
 }

@@ -266,6 +266,10 @@ static void put_record_entry(struct cur *in, struct buf *b)
     case RECORD_SERVER:
         r.server.server_id = cur_u8(in);
         fuzz_text(in, r.server.address, sizeof r.server.address);
+        if (r.server.server_id & 1) {
+            entry_put_server(b, &(struct entry_server){cur_u16(in) % (1u << ON_CHOSEN), r.server});
+            return;
+        }
         break;
     case RECORD_CHECK:
         r.check.server_id = cur_u8(in);

@@ -2,20 +2,68 @@
 
 HOLDFAST_PREVIOUS is the directory with the programs of that release.
 """
+import contextlib
 import os
 from pathlib import Path
 
 import pytest
 
-from harness import BOTH, Unattended, check_times, flavours, now, programs, wait_until
+from harness import BOTH, Topology, Unattended, check_times, flavours, holds_for, now, programs, wait_for, wait_until
 from harness.impostor import Impostor
 
 
+# The harness speaks the present command line.
+OLD_WORDS = r"""#!/bin/bash
+export HOLDFAST_TARGET_PASSWORD=$HOLDFAST_DB_PASSWORD
+mapfile -t words < <(printf '%s\n' "$@" | sed -z 's/--db-/--target-/g; s/gate\nrun/server\ngate/;
+    s/replica\nrejoin/source\nrejoin/; s/source\nmanage/source\nprepare\n--auto\n--yes/')
+exec {}/holdfast "${{words[@]}}"
+"""
+
+
+@pytest.fixture
+def previous():
+    return Path(os.environ.get("HOLDFAST_PREVIOUS") or pytest.skip("HOLDFAST_PREVIOUS is not set"))
+
+
+@contextlib.contextmanager
+def programs_of(world, previous):
+    world.file("holdfast", OLD_WORDS.format(previous)).chmod(0o755)
+    (world.dir / "holdfastd").symlink_to(previous / "holdfastd")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(programs, "BUILD", world.dir)
+        yield
+
+
 @flavours(full=BOTH)
-def test_nodes_and_gates_are_upgraded_while_clients_write(world, monkeypatch):
-    previous = Path(os.environ.get("HOLDFAST_PREVIOUS") or pytest.skip("HOLDFAST_PREVIOUS is not set"))
-    with monkeypatch.context() as patch:
-        patch.setattr(programs, "BUILD", previous)
+def test_without_gates_the_automatic_failover_ends_loudly_and_commits_stay_protected(world, previous):
+    with programs_of(world, previous):
+        topology = Topology(world)
+        topology.enable_failover()
+    cluster = topology.cluster
+    topology.load()
+    for node in (*cluster.followers(), cluster.leader()):
+        node.stop()
+        node.start()
+        world.ledger.wait_commits()
+    cluster.wait_variable("feature_level", "^2$")
+    cluster.wait_variable("protected", "^yes")
+    assert cluster.variable("mode") == "protected"
+    status = cluster.holdfast("status", "--check", check=False)
+    assert status.status and "automatic failover has ended" in status.out
+
+    topology.source.kill()
+    holds_for(lambda: not topology.change()["number"], 7)
+    topology.source.start()  # read-only, as version 0.2 has configured it
+    world.ledger.wait_commits()
+    topology.check_all_equal()
+    cluster.holdfast("source", "unmanage")
+    wait_for(lambda: cluster.json("status")["problems"], [])
+
+
+@flavours(full=BOTH)
+def test_nodes_and_gates_are_upgraded_while_clients_write(world, previous):
+    with programs_of(world, previous):
         topology = Unattended(world)
     cluster = topology.cluster
     for machine in (*cluster, *topology.servers):
@@ -31,6 +79,7 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world, monkeypatch):
         topology.wait_writes()
         topology.wait_whole()
     cluster.wait_variable("feature_level", "^2$")
+    assert cluster.variable("mode") == "managed"
     check_times("the longest pause while the nodes are upgraded", [world.ledger.longest_pause(began)], 3)
     if not topology.source.is_mariadb:
         for server in topology.servers:
@@ -40,6 +89,8 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world, monkeypatch):
         server.restart()
         topology.wait_whole()
         topology.wait_writes()
+    topology.ops("manage", "--waive", "none")
+    wait_for(lambda: cluster.json("status")["waivers"], [])
     topology.source.kill()
     topology.wait_failover()
     topology.wait_whole()

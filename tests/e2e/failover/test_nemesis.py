@@ -210,7 +210,7 @@ class Faults:
         if victim:
             yield from self.alone(victim, self.crash(victim, self.seconds(dice)))
         else:
-            self.topology.kill_runners("promote", "resume")
+            self.topology.kill_runners("failover", "resume")
         yield from down
 
     def server_loses_power(self, dice):
@@ -338,7 +338,7 @@ class Nemesis:
         topology.switch_on(server)
         server.wait_up()
         wait_until(lambda: topology.ops("rejoin", server, "--no-checksum"), limit(30))
-        topology.ops("prepare", server, "--yes")
+        topology.ops("set", server, "--candidate")
         self.rebuilds += 1
 
     def check_replicas(self, refused):

@@ -118,7 +118,7 @@ class Release(Protect):
 
 class Switch(Sweep):
     def start(self):
-        self.start_command("switch", self.topology.heir, "--wait", "30")
+        self.start_command("switchover", self.topology.heir, "--wait", "30")
 
 
 class Promote(Sweep):
@@ -133,7 +133,7 @@ class Promote(Sweep):
         return change["step"] == "done" and int(change["number"]) > self.topology.number
 
     def kill_procedure(self):
-        self.topology.kill_runners("promote", "resume", "rejoin", "reopen")
+        self.topology.kill_runners("failover", "resume", "rejoin", "reopen")
 
     def after(self):
         self.topology.switch_on(self.old)
