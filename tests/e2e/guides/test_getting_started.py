@@ -90,7 +90,7 @@ def start_servers(machines):
     db1.sql(f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO repl; "
             "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); "
             f"CREATE USER app@localhost IDENTIFIED BY '{PASSWORD}'; GRANT SELECT, INSERT ON shop.* TO app@localhost")
-    db2.machine.run("mariadb", "-e", f"SET GLOBAL read_only = ON; CHANGE MASTER TO MASTER_HOST = 'db1', MASTER_USER = 'repl', "
+    db2.machine.run("mariadb", "-e", f"CHANGE MASTER TO MASTER_HOST = 'db1', MASTER_USER = 'repl', "
                     f"MASTER_PASSWORD = '{PASSWORD}', MASTER_USE_GTID = slave_pos; START SLAVE")
     return db1, db2
 
@@ -115,7 +115,7 @@ def watch(person):
         machine.write("/usr/local/bin/page-me", f'#!/bin/sh\necho "$# $1 $2 $9" >>{PAGED}\n', 0o755)
         machine.write("/etc/holdfast/watch.ini", printed_file("problems.md", "[alarm]"))
         person.follow(printed("problems.md", "## The alarm hook"), name)
-    person.follow(printed("conditions.md", "# Conditions for the database servers", "## Accounts that ignore read_only"))
+    person.follow(printed("checks.md", "# Checks of the database servers", "## Accounts that ignore read_only"))
     assert "db2:3306" in person.follow(printed("replicas.md", "## The tree"))
     wait_until(lambda: person.follow(printed("replicas.md", "## A health check for readers")).startswith("yes"))
     throttle = re.search(r"'http:.*'", printed_line("tools.md", "gh-ost"))[0]
@@ -144,17 +144,17 @@ def switch_and_switch_back(person):
 
 def fail_over_without_the_gate(person, db1, db2):
     """db2 is the source by now, so the names of the page change places."""
-    names = {"db1": "db2", "db2 db3": "db1", "gate_7": "gate_2", "gate-7": "gate-2"}
-    person.type("node1", "holdfast setting set failover=off")
+    names = {"db1": "db2", "db2": "db1", "gate_7": "gate_2", "gate-7": "gate-2"}
+    person.type("node1", "holdfast source unmanage")
     person.follow(printed("gate.md", "## Remove it"), "db2")
     person.follow(printed("gate.md", "### A new machine, or a new password"), values=names)
-    promote, rewind, rejoin, add_admin = printed("failover.md", "# Failover: the source is lost")
+    person.follow(printed("getting-started.md", "### Without anything on the database hosts"), values=names)
+    promote, rejoin = printed("failover.md", "# Failover: the source is lost")
     person.type("db2", "systemctl mask mariadb; systemctl kill --signal KILL mariadb")
     person.wait_status("source_unreachable")
-    options = person.follow([add_admin, promote, rewind], values=names)
-    start = printed("failover.md", "## 2. Rewind")
-    assert set(re.findall(r"--[\w-]+=[\w-]+", start[1].line)) == set(re.findall(r"--[\w-]+=[\w-]+", options))
-    person.follow([*start, rejoin], values=names)
+    person.follow([promote], values=names)
+    person.type("db2", "systemctl unmask mariadb; systemctl start mariadb")
+    person.follow([rejoin], values=names)
     db1.sql("INSERT INTO shop.orders VALUES (3)", **APP)
     wait_for(lambda: db2.value("SELECT COUNT(*) FROM shop.orders", **APP), 3)
 
