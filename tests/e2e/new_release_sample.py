@@ -17,7 +17,7 @@ def test_make_a_sample(world):
     world.port = itertools.count(13301).__next__
     sample = world.dir / "sample"
     sample.mkdir()
-    topology = Topology(world, http=False).prepare()
+    topology = Topology(world, gates=True, http=False).prepare()
     cluster, node = topology.cluster, topology.cluster[1]
     key = world.file("sample/key", os.urandom(32).hex() + "\n")
     uploads = Uploads(world, cluster, options=["--key-file", key]).set()

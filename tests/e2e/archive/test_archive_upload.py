@@ -217,7 +217,6 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     sunday = topology.source.gtids()
     add_files(topology.source, 2)
     cluster.refused("there is no archive", "archive", "keep", "sunday", sunday)
-    topology.prepare()
     topology.switch(topology.heir)
     add_files(topology.source, 2)
     commit(topology.source)

@@ -72,10 +72,10 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     refused("is the source", source)
     refused("replicates from", replica)
     replica.catch_up(source)
-    cluster.holdfast("source", "prepare", replica.address, "--db-user", "ops", "--yes")
+    cluster.holdfast("replica", "set", "--candidate", replica.address, "--db-user", "ops", "--yes")
     replica.sql("STOP REPLICA")
     refused("candidate", replica)
-    cluster.holdfast("source", "prepare", "--remove", replica.address, "--db-user", "ops")
+    cluster.holdfast("replica", "remove", replica.address)
 
     # the copy of a replica has its channel
     of_replica = shop.spare("of_replica", copy_of=replica, options=["--skip-slave-start" if source.has_old_words else "--skip-replica-start"])
@@ -385,14 +385,14 @@ def test_without_a_binlog_a_restart_counts_as_a_crash(world):
 
 
 @flavours(full=MARIADB)
-def test_from_refuses_the_servers_of_the_cluster_too(world, topology):
-    cluster = topology.prepare().cluster
+def test_from_refuses_the_servers_of_the_cluster_too(world, protected):
+    cluster = protected.cluster
     uploads = Uploads(world, cluster).set()
     uploads.wait_caught_up()
-    topology.heir.sql("STOP REPLICA")
+    protected.heir.sql("STOP REPLICA")
     words = ["--from", uploads.url, "--db-user", "ops", "--yes"]
-    cluster.refused("candidate", "restore", topology.heir.address, *words)
-    refusal = world.run(BUILD / "holdfast", "restore", topology.source.address, *words, check=False)
+    cluster.refused("candidate", "restore", protected.heir.address, *words)
+    refusal = world.run(BUILD / "holdfast", "restore", protected.source.address, *words, check=False)
     assert refusal.status == 1 and "last source" in refusal.err
 
 

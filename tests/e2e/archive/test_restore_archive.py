@@ -58,7 +58,7 @@ def delete_nodes(cluster):
 def test_the_server_equals_the_ledger_at_random_moments_also_after_all_nodes_are_deleted(world):
     seed = int(os.environ.get("HOLDFAST_SEED", random.randrange(10**6)))
     world.note(f"HOLDFAST_SEED={seed}")
-    rng, s3, topology = random.Random(seed), world.s3(), Topology(world).prepare()
+    rng, s3, topology = random.Random(seed), world.s3(), Topology(world, gates=True).prepare()
     cluster, key = topology.cluster, world.file("key", os.urandom(32).hex())
     start_archive(cluster, s3.url, *s3.options, "--key-file", key)
     with topology.load(clients=4):

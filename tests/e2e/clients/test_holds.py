@@ -110,7 +110,7 @@ def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
 
 @flavours(full=BOTH)
 def test_a_replica_that_was_away_during_a_switchover_and_a_purge_gets_everything(world, topology):
-    cluster = topology.prepare().cluster
+    cluster = topology.cluster
     topology.set("replica_grace=1")
     topology.set("replica_margin=0")
     cluster.holdfast("user", "add", "cdc", "--hold", "7d", input=PASSWORD)

@@ -350,8 +350,7 @@ def test_libraries_and_a_server_get_each_row_once_across_reconnects_and_a_failov
 
 
 @flavours(full=BOTH)
-def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world):
-    topology = Topology(world).prepare()
+def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world, topology):
     cluster, source, third = topology.cluster, topology.source, topology.third
     add_account(cluster, "cdc", "--tables", "shop.*")
     third.replicate_from(cluster[1], "cdc")
@@ -360,7 +359,7 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world)
     assert mark in third.replica_status()["Last_IO_Error"]
     cluster.refused("candidates need all tables", "sql", mark)
 
-    topology.ops("prepare", "--remove", third)
+    topology.ops("remove", third)
     cluster.holdfast("sql", mark)
     third.replicate_from(cluster[1], "cdc")
     source.sql("INSERT INTO hf_load.commits VALUES (1, 1, 'the third server never gets this')")
@@ -372,7 +371,7 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world)
     cluster.start()
     cluster.wait_protected()
     assert [server["filtered"] for server in cluster.json("server", "list")].count(True) == 1
-    for words in (["prepare", third], ["switch", third], ["rejoin", third, "--no-checksum"]):
+    for words in (["set", "--candidate", third], ["switchover", third], ["rejoin", third, "--no-checksum"]):
         topology.refused("only some tables", *words)
     third.sql("STOP REPLICA")
     cluster.refused("only some tables", "restore", third.address, "--until", "2030-01-01 00:00:00", "--db-user", "ops")
@@ -384,12 +383,11 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world)
 
 
 @flavours(full="mariadb-10.11", soak="mysql-9.7")
-def test_a_replica_of_such_a_server_never_becomes_the_source_either(world):
-    topology = Topology(world).prepare()
+def test_a_replica_of_such_a_server_never_becomes_the_source_either(world, topology):
     cluster, filtered, child = topology.cluster, topology.heir, topology.third
     add_account(cluster, "repl")
     add_account(cluster, "cdc", "--tables", "shop.*")
-    topology.ops("prepare", "--remove", filtered)
+    topology.ops("remove", filtered)
     cluster.holdfast("sql", f"ALTER SERVER {filtered.port} READS FILTERED")
     filtered.replicate_from(cluster[1], "cdc")
     child.replicate_from(filtered, tls=False)

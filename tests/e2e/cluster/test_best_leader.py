@@ -207,13 +207,14 @@ def test_the_lead_follows_the_source_to_another_site(world):
     network = world.network()
     sites = [network.place(0.015) for _ in range(3)]
     cluster = world.cluster(places=sites)
-    source = world.server("source", place=sites[0])
+    source = world.server("source", place=sites[0], gate=cluster)
     source.add_admin("ops")
     world.ledger.prepare(source)
     cluster[1].holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
     cluster.add_user("repl")
-    replica = world.replica(cluster[3], place=sites[2], config="read_only = ON")
+    replica = world.replica(cluster[3], place=sites[2], gate=cluster)
     replica.catch_up(source)
+    cluster[1].holdfast("source", "manage", "--manual", replica.address, "--db-user", "ops", "--yes")
 
     with world.load(source, replica, clients=1):
         wait_until(lambda: cluster.leader() is cluster[1], limit(20))

@@ -10,7 +10,7 @@ from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4
                      flavours, holds_for, limit, now, wait_for, wait_until)
 from harness.process import children_of
 from status.test_json import differences, promised
-from gate.test_rewind import ROW, hang, has_row
+from gate.test_rewind import ROW, guards_of, hang, has_row
 
 APP = {"user": "app", "password": PASSWORD, "timeout": 5}
 
@@ -44,7 +44,7 @@ def server_command(server, verb, *words, **options):
 def server_json(server, verb):
     """Also compares the output with docs/json.md."""
     document = json.loads(server_command(server, verb, "--format", "json").out)
-    assert not list(differences(document, list(promised(f"server {verb}"))))
+    assert not list(differences(document, list(promised(f"gate {verb}"))))
     return document
 
 
@@ -119,7 +119,7 @@ def test_a_replaced_source_is_rewound_and_starts_closed(world):
     assert old.semi_sync()["status"] == "ON"
 
     old.kill()  # the gate finds its own transactions in an earlier file, and nothing to cut
-    assert [server_json(old, "gate")[name] for name in ("role", "rewound", "start")] == ["replaced", True, "closed"]
+    assert [server_json(old, "run")[name] for name in ("role", "rewound", "start")] == ["replaced", True, "closed"]
     old.start()
     assert old.closed
     old.lock_failover_account("UNLOCK")
@@ -183,7 +183,7 @@ def test_after_a_refused_rewind_the_server_starts_only_on_request(world):
     wait_until(lambda: any("without transactions" in problem["text"]
                            for problem in topology.cluster.json("status")["problems"]))
 
-    assert not server_json(old, "open")["running"]
+    assert not server_json(old, "override")["running"]
     old.start()
     holds_for(lambda: old.closed, 3)
     old.kill()
@@ -198,7 +198,7 @@ def test_a_source_that_was_opened_for_writes_is_never_rewound(world):
     old, good = topology.source, topology.source.gate_file.read_text()
     old.gate_file.write_text(good.replace(PASSWORD, "stale"))
     old.kill()
-    server_command(old, "open", "--writable", "--accept-data-loss=test")
+    server_command(old, "override", "--writable", "--accept-data-loss=test")
     old.start()  # its guard hears nothing either
     wait_for(lambda: topology.cluster.variable("source_phase"), "streaming")
     topology.cluster.holdfast("source", "stop", "--yes")
@@ -207,7 +207,7 @@ def test_a_source_that_was_opened_for_writes_is_never_rewound(world):
     topology.promote(topology.heir, "--force")
     old.gate_file.write_text(good)
     old.start()
-    assert old.closed and has_row(old) and "open --writable, so" in old.process.output
+    assert old.closed and has_row(old) and "override --writable, so" in old.process.output
 
 
 # ---- the source comes back
@@ -469,7 +469,7 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     topology = gated(world)
     source, replica = topology.source, topology.heir
     replica.catch_up(source)
-    assert "is not the source" in server_command(replica, "open", "--writable", "--accept-data-loss=test", check=False).err
+    assert "is not the source" in server_command(replica, "override", "--writable", "--accept-data-loss=test", check=False).err
     kill_nodes(topology.cluster)
 
     replica.kill()
@@ -487,13 +487,13 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     holds_for(lambda: source.database() is source.process, 25)
     assert source.stop() == 128 + signal.SIGTERM  # a waiting gate ends at once
     source.start(wait=False)
-    server_command(source, "open")
+    server_command(source, "override")
     source.wait_up()
     assert reads(source) and not writes(source)
 
-    assert server_command(source, "open", "--writable", check=False).status == 1  # it asks first
+    assert server_command(source, "override", "--writable", check=False).status == 1  # it asks first
     assert not writes(source)
-    server_command(source, "open", "--writable", "--accept-data-loss=test")
+    server_command(source, "override", "--writable", "--accept-data-loss=test")
     assert writes(source)
     source.kill()
     source.start()
@@ -556,12 +556,9 @@ def test_the_gates_accounts_can_do_nothing_else(world):
 @flavours(full=MARIADB)
 def test_the_wrapper_is_transparent(world):
     cluster, source = lone_source(world)
-    assert "a server is running" in server_command(source, "gate", check=False).err
+    assert "a server is running" in server_command(source, "run", check=False).err
 
-    def guards():
-        return [child for name, child in children_of(source.process) if name == "holdfast"]
-
-    (guard,) = guards()
+    (guard,) = guards_of(source)
     guard.signal(signal.SIGKILL)
     cluster.any().sql(f"ALTER SERVER {source.port} GATE OFF")
     wait_for(lambda: standing(cluster, source)["Gate"], "yes")  # a new guard has said so
@@ -573,6 +570,6 @@ def test_the_wrapper_is_transparent(world):
     source.dies_with_gate = False
     source.start()
     source.process.kill()
-    holds_for(lambda: source.value("SELECT 1") and guards(), 1)
+    holds_for(lambda: source.value("SELECT 1") and guards_of(source), 1)
     source.database().signal(signal.SIGKILL)
     wait_until(lambda: not children_of(source.process))

@@ -61,11 +61,11 @@ class Site:
 
 
 @flavours(full=MARIADB, soak=MYSQL)
-def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
+def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
     site = Site(world)
     site.refused("no failover account", site.token("--uses", "1"))
     site.cluster.holdfast("token", "revoke", site.cluster.any().rows("SHOW TOKENS")[0]["Id"])
-    token = re.search(r"holdfast gate install (\S+)", site.ops("prepare", site.source.address).out)[1]
+    token = re.search(r"holdfast gate install (\S+)", site.ops("manage", "--manual", site.source.address).out)[1]
 
     site.install(token, "--dry-run")
     assert (site.uses_left(), list(site.dir.iterdir())) == (1, [])
@@ -80,7 +80,9 @@ def test_the_line_that_prepare_prints_is_all_that_a_gate_needs(world):
     site.refused("used up", token, "--dry-run", server_id=7)
 
     site.start_through_gate()
-    assert "gate install" not in site.ops("prepare", site.source.address).out
+    assert "gate install" not in site.ops("manage", "--manual", site.source.address).out
+    site.cluster.refused("managed mode needs", "source", "account", "--remove")
+    site.cluster.holdfast("source", "unmanage")
     site.cluster.refused("gate does not work without", "source", "account", "--remove")
     site.cluster[1].kill()  # the token has named only this node
     with world.load(site.source):
@@ -234,14 +236,13 @@ def test_the_stop_of_a_copy_of_the_sources_machine_causes_no_switchover(world):
 
 
 @flavours(full=MARIADB)
-def test_install_creates_its_directory_and_prepare_asks_for_the_restart(world):
+def test_install_creates_its_directory_and_failovers_wait_for_the_gate(world):
     site = Site(world)
     replica = site.add_replica(7)
-    site.ops("prepare", replica.address)
+    site.ops("manage", replica.address)
     site.dir, token = world.dir / "not-there-yet", site.token()
     site.install(token, "--dry-run")
     assert not site.dir.exists()
     site.install(token)
     assert site.credentials().exists()
-    site.cluster.refused("has not started through its gate yet", "source", "prepare", replica.address, "--auto",
-                         "--db-user", "ops")
+    site.cluster.wait_variable("failover_reason", "no gate")  # without systemd, not before the next start

@@ -10,6 +10,7 @@ import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, check_times, flavours,
                      need_program, now, rounds, wait_for, wait_until)
+from harness.process import children_of
 
 ROW = "INSERT INTO hf_load.commits VALUES (7, 0, 'never acknowledged')"
 
@@ -34,6 +35,15 @@ def lose_source(topology, *words):
     return topology.third
 
 
+def rejoin_manually(topology):
+    """Outside managed mode the gates still rewind, but the leader leaves the rejoin to the operator."""
+    topology.cluster.holdfast("source", "unmanage")
+
+
+def guards_of(server):
+    return [child for name, child in children_of(server.process) if name == "holdfast"]
+
+
 def changes(topology):
     """The source changes, newest first."""
     return topology.cluster.any().rows("SHOW SOURCE CHANGES")
@@ -44,6 +54,7 @@ def changes(topology):
 def lose_sources_under_load(world, topology, count):
     """Returns the times from promote to the next commit, and those of rewind and rejoin together."""
     promotions, returns = [], []
+    rejoin_manually(topology)
     for number in rounds(count):
         direct = topology.third
         direct.replicate_from(topology.source, tls=False)
@@ -60,9 +71,9 @@ def lose_sources_under_load(world, topology, count):
         old = topology.third
         with topology.load():
             began = now()
-            rewound = topology.rewind(old)
+            topology.rewind(old)
             spent = now() - began
-            topology.start_closed(old, rewound)
+            old.start()
             began = now()
             rejoined = topology.ops("rejoin", old)
             returns.append(spent + now() - began)
@@ -96,12 +107,15 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     cluster, old = topology.cluster, topology.source
     hang(topology, ROW)
     topology.rewind_refused("has not promoted|still the (master|source)", old)
+    (guard,) = guards_of(old)
+    guard.signal(signal.SIGSTOP)  # or it would kill the replaced server
     topology.promote(topology.heir)
     topology.rewind_refused("a server is running", old)
     topology.refused("wait for an ACK that nobody sends", "rejoin", old)
 
     waiting = world.background(topology.rewind, old, "--dry-run")  # it waits for a server that is about to end
     time.sleep(1)
+    guard.signal(signal.SIGCONT)
     old.kill()
     waiting.result()
 
@@ -137,6 +151,7 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
 @flavours(default=BOTH, soak=NEWEST)
 def test_a_cut_transaction_is_found_wherever_it_survives_and_its_gtid_is_not_used_again(world, topology):
     old, direct = topology.source, topology.third
+    rejoin_manually(topology)
     topology.cluster.add_user("repl")
     direct.replicate_from(old, tls=False)
     old.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'acknowledged')")
@@ -146,16 +161,18 @@ def test_a_cut_transaction_is_found_wherever_it_survives_and_its_gtid_is_not_use
 
     rewound = topology.rewind(old)
     assert "Cut 1 transaction " in rewound.text
-    topology.start_closed(old, rewound)
+    old.start()
     saved = re.search(r"saved in (\S+), ", rewound.text)[1]
     assert "never acknowledged" in world.run(old.bin / "mysqlbinlog", "--no-defaults", "-v", saved).out
 
     old.locally(ROW)  # as if the row had survived the cut
     topology.refused("commits. differs", "rejoin", old)
-    topology.refused("is not known to equal the (master|source)", "failover", "--force", old)
+    topology.refused("it was refused", "failover", "--force", old)
     old.locally("DELETE FROM hf_load.commits WHERE id = 7")
     assert "were cut" in topology.ops("rejoin", old).text  # about the direct replica
 
+    topology.ops("set", "--no-candidate", direct)
+    topology.ops("manage", "--manual", old)
     topology.switch(old)
     topology.load(pause=0.001).stop()
     topology.refused("were cut", "rejoin", direct)
@@ -172,6 +189,7 @@ def test_a_cut_transaction_is_found_wherever_it_survives_and_its_gtid_is_not_use
 
 @flavours(full=BOTH, soak=NEWEST)
 def test_a_cut_transaction_in_a_relay_log_is_discarded(topology):
+    rejoin_manually(topology)
     direct = topology.third
     direct.replicate_from(topology.source, tls=False)
     direct.catch_up(topology.source)
@@ -180,7 +198,9 @@ def test_a_cut_transaction_in_a_relay_log_is_discarded(topology):
     hang(topology, ROW)
     wait_until(lambda: any(b"never acknowledged" in file.read_bytes() for file in direct.dir.glob("relay/*")))
 
-    assert "has cut transactions in its relay log" in topology.bring_back(lose_source(topology)).text
+    old = lose_source(topology)
+    old.start()
+    assert "has cut transactions in its relay log" in topology.ops("rejoin", old).text
     topology.ops("rejoin", direct)
     topology.check_all_equal()
     assert not has_row(direct)
@@ -252,10 +272,11 @@ def check_noticed(topology, refusal):
         node.resume()
     topology.cluster.leader()
     old = lose_source(topology, "--accept-data-loss=test")
+    rejoin_manually(topology)
     result = topology.rewind(old, check=False)
     if result.status == 0:
         assert "may contain commits that returned OK" in result.text
-        topology.start_closed(old, result)
+        old.start()
         if not has_row(old):  # the row was rolled back, and is in the saved tail
             topology.ops("rejoin", old)
             topology.check_all_equal()
@@ -302,7 +323,7 @@ def test_leak_by_kill_query(topology):
 def test_leak_by_a_shutdown_that_ends_in_sigkill(topology):
     hang(topology, ROW)
     blind(topology)
-    topology.source.process.signal(signal.SIGTERM)
+    topology.source.database().signal(signal.SIGTERM)
     time.sleep(4)
     check_noticed(topology, "shut down in order|differs|were cut")
 
@@ -346,6 +367,8 @@ def test_rewind_is_killed_at_each_system_call_that_changes_something(world, topo
     topology.source.sql("CREATE TABLE hf_load.big (b BLOB); FLUSH BINARY LOGS; SET GLOBAL max_binlog_size = 4096")
     hang(topology, f"BEGIN; {ROW}; INSERT INTO big VALUES (REPEAT('x', 5000)); COMMIT")  # two files on MariaDB
     old, image = lose_source(topology), world.dir / "image"
+    rejoin_manually(topology)
+    old.gate_file = None  # the gate would finish the rewind before each start
     image.mkdir()
     world.run("cp", "-r", "--sparse=always", old.dir / "data", old.dir / "binlog", image)
 
@@ -377,7 +400,7 @@ def test_rewind_is_killed_at_each_system_call_that_changes_something(world, topo
             state = binlog_files(), sorted(os.listdir(old.dir / "data"))
             if state not in seen:
                 seen.append(state)
-                old.start()
+                old.start("--read-only")
                 if has_row(old):
                     topology.refused("were cut", "rejoin", old)
                 else:
@@ -390,6 +413,7 @@ def test_rewind_is_killed_at_each_system_call_that_changes_something(world, topo
             n, points = n + 1, points + 1
     assert points >= 10
 
-    topology.bring_back(old)
+    old.start("--read-only")
+    topology.ops("rejoin", old)
     assert not has_row(old)
     topology.check_all_equal()

@@ -136,7 +136,7 @@ def test_the_gate_never_cuts_what_the_cluster_holds(world):
         data = bytearray(intact)
         data[transactions(data)[1] + offset] ^= 0x40
         file.write_bytes(data)
-        server_command(source, "gate")
+        server_command(source, "run")
         assert file.read_bytes() == data and not saved_ends(source)
 
 
@@ -158,9 +158,9 @@ def test_the_gate_never_cuts_commits_that_returned_without_an_ack(world, how):
     source.sql(insert(2))
     source.kill()
     if how == "opened":
-        server_command(source, "open", "--writable", "--accept-data-loss=test")
+        server_command(source, "override", "--writable", "--accept-data-loss=test")
     file, data = tear(source, "hole_in_row")
-    server_command(source, "gate")
+    server_command(source, "run")
     assert file.read_bytes() == data and not saved_ends(source)
 
 

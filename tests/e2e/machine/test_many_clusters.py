@@ -246,7 +246,7 @@ class HaproxyOfMachines(Haproxy):
 
 @flavours(full=MARIADB)
 def test_haproxy_asks_the_machines_about_one_cluster(world):
-    topology = Topology(world, http="tls").prepare()
+    topology = Topology(world, gates=True, http="tls").prepare()
     for node in topology.cluster:
         machine, port = world.dir / f"machine{node.id}", world.port()
         machine.mkdir()

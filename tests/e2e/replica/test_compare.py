@@ -7,6 +7,7 @@ import pytest
 
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Topology, Unattended,
                      flavours, limit, now, wait_for, wait_until)
+from gate.test_rewind import rejoin_manually
 
 TABLES = """USE hf_load;
     CREATE TABLE jobs (id INT PRIMARY KEY, place POINT, note TEXT, twice INT AS (id * 2) VIRTUAL);
@@ -40,10 +41,10 @@ def lose_source(topology):
 
 
 def rewound(topology):
-    """The source dies. Returns it, rewound and started."""
-    topology.wait_rewindable()
+    """The source dies. Returns it, rewound and started by its gate, but not rejoined."""
     old = lose_source(topology)
-    topology.start_closed(old, topology.rewind(old))
+    rejoin_manually(topology)
+    old.start()
     return old
 
 
@@ -73,8 +74,7 @@ class Repeating:
 def test_a_truncate_that_never_reached_the_binlog_is_found(topology):
     topology.source.sql(TABLES)
     hang(topology, "INSERT INTO commits VALUES (1, 0, '')", "INSERT INTO commits VALUES (2, 0, '')", "TRUNCATE jobs")
-    old = lose_source(topology)
-    topology.start_closed(old, topology.rewind(old))
+    old = rewound(topology)
     assert not old.sql("SELECT * FROM hf_load.jobs")
     topology.source.sql("INSERT INTO hf_load.jobs (id) VALUES (4)")
 
@@ -102,6 +102,7 @@ UNLOGGED = [  # a change that the binlog does not show, what takes it back, and 
 @flavours(full=MARIADB, soak=[MARIADB_11, MYSQL_5_7])
 def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology):
     topology.source.sql(TABLES)
+    topology.wait_rewindable()
     old = rewound(topology)
     for change, back, refusal in UNLOGGED:
         old.locally(f"USE hf_load; {change}")
@@ -115,8 +116,7 @@ def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology
 def test_an_equal_server_is_accepted_while_clients_change_everything(topology):
     topology.source.sql(TABLES)
     hang(topology, "INSERT INTO commits VALUES (1, 0, '')")
-    old = lose_source(topology)
-    topology.start_closed(old, topology.rewind(old))
+    old = rewound(topology)
     source = topology.source
     source.sql("USE hf_load; CREATE TABLE no_key (id INT); CREATE TABLE emptied (id INT)")
     topology.load(source, pause=0.05)
@@ -133,8 +133,8 @@ def test_an_equal_server_is_accepted_while_clients_change_everything(topology):
 
 
 @flavours(full=BOTH, soak=ALL)
-def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(topology):
-    source, replica = topology.source, topology.third
+def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(protected):
+    source, replica = protected.source, protected.third
     source.sql("USE hf_load; CREATE TABLE m (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO m VALUES (1)")
     replica.catch_up(source)
     replica.stop()
@@ -142,12 +142,12 @@ def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(topology):
     before = index.read_bytes()
     replica.start()
     source.sql("INSERT INTO hf_load.m VALUES (2)")
-    topology.ops("rejoin", replica)
+    protected.ops("rejoin", replica)
     replica.kill()
     index.write_bytes(before)  # the row was written, its key was not
     replica.start("--myisam-recover-options=OFF")
 
-    topology.refused("m. is corrupt", "rejoin", replica)
+    protected.refused("m. is corrupt", "rejoin", replica)
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -158,8 +158,7 @@ def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
         "INSERT INTO big SELECT NULL FROM m; ANALYZE TABLE big")
     topology.heir.catch_up(topology.source)
     hang(topology, "INSERT INTO big VALUES (NULL)")
-    old = lose_source(topology)
-    topology.start_closed(old, topology.rewind(old))
+    old = rewound(topology)
 
     topology.refused("m. is not InnoDB, so writes to it would wait", "rejoin", old)
     wait_until(old.replicates)
@@ -172,8 +171,7 @@ def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
 def test_a_table_is_compared_although_a_prepared_transaction_holds_it(topology):
     topology.source.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'")
     hang(topology, "INSERT INTO commits VALUES (2, 0, '')")
-    old = lose_source(topology)
-    topology.start_closed(old, topology.rewind(old))
+    old = rewound(topology)
     topology.load(topology.source, clients=1)
 
     old.locally("INSERT INTO hf_load.commits VALUES (2, 0, '')")
@@ -201,26 +199,27 @@ def test_xa_statements_are_cut_only_where_the_server_takes_them_back(topology):
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
-def test_a_tail_is_found_below_later_transactions(topology):
+def test_a_tail_is_found_below_later_transactions(protected):
     """The old source has a channel to the new one. It starts without a rewind, commits its tail, and replicates."""
-    old = topology.source
+    old = protected.source
     old.sql("SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos")
-    old.replicate_from(topology.heir, tls=False)
-    hang(topology, "INSERT INTO commits VALUES (1, 0, '')")
-    lose_source(topology)
+    old.replicate_from(protected.heir, tls=False)
+    hang(protected, "INSERT INTO commits VALUES (1, 0, '')")
+    lose_source(protected)
     old.start()
     old.sql("START REPLICA")
-    topology.source.sql("INSERT INTO hf_load.commits VALUES (100, 0, ''); INSERT INTO hf_load.commits VALUES (101, 0, '')")
-    old.catch_up(topology.source)
+    protected.source.sql("INSERT INTO hf_load.commits VALUES (100, 0, ''); INSERT INTO hf_load.commits VALUES (101, 0, '')")
+    old.catch_up(protected.source)
 
-    topology.refused("transactions that the cluster does not hold", "rejoin", old, "--no-checksum")
+    protected.refused("transactions that the cluster does not hold", "rejoin", old, "--no-checksum")
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("older, newer", [(MARIADB, MARIADB_11), (MYSQL_5_7, MYSQL_8_0)])
 def test_servers_of_different_versions_are_equal(world, older, newer):
-    topology = Topology(world, flavours=[older, newer, newer])
+    topology = Topology(world, flavours=[older, newer, newer], gates=True)
     topology.prepare().source.sql(TABLES)
+    topology.wait_rewindable()
     topology.ops("rejoin", rewound(topology))
 
 
@@ -253,14 +252,14 @@ def test_a_comparison_outlasts_a_short_wait_timeout(world):
 
 
 @flavours(full=MARIADB)
-def test_two_rows_that_have_swapped_a_value_are_found(topology):
+def test_two_rows_that_have_swapped_a_value_are_found(protected):
     """The sum of plain CRC32s of these rows is the same after the swap."""
-    source, replica = topology.source, topology.heir
+    source, replica = protected.source, protected.heir
     source.sql("CREATE TABLE hf_load.swap (id INT PRIMARY KEY, v INT); INSERT INTO hf_load.swap VALUES (176, 0), (295, 1)")
     replica.catch_up(source)
     replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = 'hf_load.swap'; START REPLICA")
     source.sql("UPDATE hf_load.swap SET v = 1 - v")
     replica.catch_up(source)
-    topology.cluster.holdfast("check", "--servers", "--db-user", "ops", check=False)
+    protected.cluster.holdfast("check", "--servers", "--db-user", "ops", check=False)
     replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = ''; START REPLICA")
-    topology.refused("`swap` differs", "rejoin", replica)
+    protected.refused("`swap` differs", "rejoin", replica)

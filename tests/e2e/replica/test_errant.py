@@ -18,54 +18,54 @@ def purge(server):
 
 
 @flavours(full=MYSQL, soak=OLDER)
-def test_only_transactions_that_change_no_data_are_filled_in(topology):
-    source, heir, third = topology.servers
+def test_only_transactions_that_change_no_data_are_filled_in(protected):
+    source, heir, third = protected.servers
     commit_locally(heir, HARMLESS)
     commit_locally(third, f"SET GTID_NEXT = '{third.value('SELECT @@server_uuid')}:7'; BEGIN; COMMIT")
-    topology.load().stop()
-    assert f"holdfast replica fill {heir.address}" in topology.ops("check", heir, "--assume=trusted-host").out
-    topology.ops("rejoin", heir)
+    protected.load().stop()
+    assert f"holdfast replica fill {heir.address}" in protected.ops("check", heir, "--assume=trusted-host").out
+    protected.ops("rejoin", heir)
 
     before = source.gtids()
-    topology.ops("fill", heir, third, "--dry-run")
+    protected.ops("fill", heir, third, "--dry-run")
     assert source.gtids() == before
-    topology.ops("fill", heir, third)
+    protected.ops("fill", heir, third)
     for replica in (heir, third):
-        wait_for(lambda: examine(topology, replica)["errant"], 0)
+        wait_for(lambda: examine(protected, replica)["errant"], 0)
 
     before = source.gtids()
     commit_locally(heir, "FLUSH TABLES")
     commit_locally(third, "FLUSH TABLES; INSERT INTO hf_load.commits VALUES (1, 0, ''); FLUSH TABLES")
-    topology.refused("changes data", "fill", heir, third)
-    topology.refused("the cluster does not hold", "rejoin", third)
+    protected.refused("changes data", "fill", heir, third)
+    protected.refused("the cluster does not hold", "rejoin", third)
     purge(heir)
-    topology.refused("unknown what they change", "fill", heir)
+    protected.refused("unknown what they change", "fill", heir)
     assert source.gtids() == before
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
-def test_mariadb_finds_errant_transactions_in_any_of_its_files(topology):
-    source, heir, third = topology.servers
+def test_mariadb_finds_errant_transactions_in_any_of_its_files(protected):
+    source, heir, third = protected.servers
     source.sql("SET GLOBAL gtid_strict_mode = OFF")
     commit_locally(heir, HARMLESS)
     commit_locally(third, "SET binlog_format = STATEMENT; ANALYZE DELETE FROM hf_load.commits")
     for _ in range(2):
         for replica in (heir, third):
             replica.sql("FLUSH BINARY LOGS")
-        topology.load().stop()
+        protected.load().stop()
     for replica in (heir, third):
         replica.catch_up(source)
         commit_locally(replica, "FLUSH TABLES")
 
-    report = examine(topology, heir)
+    report = examine(protected, heir)
     assert report["harmless"] and [event["type"] for event in report["events"]] == ["Gtid", "Query"] * 4
-    assert not examine(topology, third)["harmless"]
-    assert "Nothing has to be filled in" in topology.ops("fill", heir).out
-    topology.ops("rejoin", heir)
+    assert not examine(protected, third)["harmless"]
+    assert "Nothing has to be filled in" in protected.ops("fill", heir).out
+    protected.ops("rejoin", heir)
 
     purge(heir)
     commit_locally(heir, "FLUSH TABLES")
-    assert not examine(topology, heir)["harmless"]
+    assert not examine(protected, heir)["harmless"]
 
 
 @flavours(full=BOTH, soak=[MARIADB_11, *OLDER])
@@ -74,6 +74,9 @@ def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
     cluster.add_user("repl")
     topology.switch(topology.heir)
     source, former = topology.source, topology.third
+    cluster.holdfast("source", "unmanage")
+    if former.is_mariadb:
+        former.sql("SET GLOBAL gtid_strict_mode = OFF")
 
     def is_served(upstream):
         """Does the former source get a new commit from there?"""
@@ -104,7 +107,7 @@ def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
 
 
 @flavours(full=MARIADB)
-def test_a_flush_in_a_replicas_own_domain_needs_no_rebuild(topology):
-    topology.heir.sql("SET gtid_domain_id = 3; FLUSH PRIVILEGES")
-    checked = topology.cluster.json(*topology.ops_words("check", topology.heir), check=False)
+def test_a_flush_in_a_replicas_own_domain_needs_no_rebuild(protected):
+    protected.heir.sql("SET gtid_domain_id = 3; FLUSH PRIVILEGES")
+    checked = protected.cluster.json(*protected.ops_words("check", protected.heir), check=False)
     assert checked["harmless"] and checked["served"] and checked["may_rejoin"]

@@ -32,6 +32,7 @@ def be_the_source_for_a_while(topology, server):
 
 
 def replicate_by_hand(topology, server):
+    topology.set("waive=upstream")
     server.replicate_from(topology.source, tls=False)
     wait_for(lambda: server.value("SELECT COUNT(*) FROM hf_load.commits"), 1)  # of two
 
@@ -42,7 +43,7 @@ def is_marked(cluster, server):
 
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the_source(topology):
-    cluster, server = topology.prepare().cluster, topology.heir
+    cluster, server = topology.cluster, topology.heir
     take_snapshot(server)
     be_the_source_for_a_while(topology, server)
     assert not is_marked(cluster, server)
@@ -65,7 +66,7 @@ def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the
 
 @flavours(full=MARIADB)
 def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(topology):
-    server = topology.prepare().heir
+    server = topology.heir
     be_the_source_for_a_while(topology, server)
     server.catch_up(topology.source)
     topology.source.sql("INSERT INTO hf_load.commits VALUES (3, 0, 'last')")
@@ -86,7 +87,7 @@ def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(t
 
 @flavours(full=MYSQL)
 def test_the_gtids_of_mysql_show_what_it_has_skipped(topology):
-    server = topology.prepare().heir
+    server = topology.heir
     take_snapshot(server)
     be_the_source_for_a_while(topology, server)
     restore_snapshot(server)

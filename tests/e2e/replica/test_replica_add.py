@@ -243,7 +243,7 @@ def test_the_proof_finds_a_donor_that_differs_silently(world):
     assert not new.replicates()
     new.locally("SET sql_log_bin = 1; CREATE TABLE shop.mine (id INT)")
     site.cluster.refused("is not empty", *words(new, "--from", site.source))
-    for command in ("replica", "move"), ("source", "prepare"):
+    for command in ("replica", "move"), ("replica", "set", "--candidate"):
         site.cluster.refused("not built yet", *command, new.address, "--db-user", "ops")
     said = add(site.cluster, new, "--from", site.source, "--replace", "--yes", "--accept-data-loss=test",
                "--format", "json")
@@ -498,12 +498,12 @@ def test_a_dump_does_not_make_writers_wait_for_a_report(world):
 
 @flavours(full=[MARIADB], soak=ALL)
 def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
-    topology = Topology(world).prepare()
+    topology = Topology(world, gates=True).prepare()
     source, donor, new = topology.source, topology.heir, topology.third
     source.sql("CREATE TABLE hf_load.plain (t LONGTEXT) ENGINE=MyISAM; "
                + "INSERT INTO hf_load.plain VALUES (REPEAT('x', 1000000));" * 8)
     donor.catch_up(source)
-    topology.ops("prepare", "--remove", new)
+    topology.ops("remove", new)
     topology.ops("manage", donor)
     topology.wait_failover_ready()
     is_copying = slow_down_dump(world, new)

@@ -139,9 +139,8 @@ def test_mysql_changes_its_node_by_itself_and_never_gives_up(topology):
 
 
 @flavours(full=MARIADB)
-def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_named(topology):
-    cluster, replica = topology.cluster, topology.heir
-    topology.set("start_read_only=off")
+def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_named(protected):
+    cluster, replica = protected.cluster, protected.heir
     cluster.holdfast("source", "account", "--remove")
     victim = node_of(cluster, replica)
     others = [node for node in cluster if node is not victim]
@@ -154,22 +153,22 @@ def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_name
     assert replica.address in wait_until(lambda: stranded(cluster))[0]["text"]
     assert [(row["node_id"], row["state"]) for row in cluster.json("replica", "list")["replicas"]
             if row["server_id"] == replica.port] == [(victim.id, "stranded")]
-    topology.ops("rejoin", replica)
+    protected.ops("rejoin", replica)
     wait_for(lambda: stranded(cluster), [])
 
 
 # ---- what a move must not do
 
 @flavours(full=BOTH, soak=[MYSQL_5_7, MARIADB_11])
-def test_a_move_keeps_delay_and_filters_and_starts_no_stopped_thread(topology):
-    cluster, delayed, stopped = topology.cluster, topology.heir, topology.third
+def test_a_move_keeps_delay_and_filters_and_starts_no_stopped_thread(protected):
+    cluster, delayed, stopped = protected.cluster, protected.heir, protected.third
     victim = node_of(cluster, delayed)
     ignore = ("SET GLOBAL replicate_ignore_db = 'other'" if delayed.is_mariadb
               else "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (other)")
     delayed.sql(f"STOP REPLICA; {ignore}; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
     stopped.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_PORT = {victim.port}"
                 + ", MASTER_USE_GTID = slave_pos" * stopped.is_mariadb + "; START REPLICA IO_THREAD")
-    topology.load(topology.source)
+    protected.load(protected.source)
     victim.kill()
 
     wait_until(lambda: node_of(cluster, delayed) is not victim and delayed.replicates())
@@ -179,12 +178,12 @@ def test_a_move_keeps_delay_and_filters_and_starts_no_stopped_thread(topology):
 
 
 @flavours(full=MARIADB)
-def test_a_relay_log_with_the_last_copy_is_not_dropped(topology):
-    cluster, delayed, source = topology.cluster, topology.heir, topology.source
+def test_a_relay_log_with_the_last_copy_is_not_dropped(protected):
+    cluster, delayed, source = protected.cluster, protected.heir, protected.source
     delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
     source.sql("CREATE DATABASE only_in_the_relay_log; FLUSH BINARY LOGS; CREATE DATABASE later")
     wait_for(lambda: delayed.replica_status()["Gtid_IO_Pos"], source.gtids())
-    topology.third.catch_up(source)
+    protected.third.catch_up(source)
     cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
     victim = node_of(cluster, delayed)
     wait_for(lambda: [seen(node, delayed)["state"] for node in cluster], ["connected"] * 3)
@@ -197,7 +196,7 @@ def test_a_relay_log_with_the_last_copy_is_not_dropped(topology):
 
 @flavours(full=MARIADB)
 def test_a_replica_is_not_moved_while_somebody_else_works_on_it(topology):
-    cluster, replica = topology.prepare().cluster, topology.heir
+    cluster, replica = topology.cluster, topology.heir
     victim = node_of(cluster, replica)
     change = "ALTER SOURCE CHANGE 1 RUNNER 7"
 
@@ -231,7 +230,7 @@ def test_the_list_of_nodes_follows_the_members_and_the_role(world, topology):
     wait_for(lambda: [listed(replica), listed(other)], [sorted(node.port for node in cluster)] * 2)
 
     wait_until(replica.replicates)  # its node was stopped, and it may still be looking for another one
-    topology.prepare().switch(replica)
+    topology.switch(replica)
     old_source = topology.third
     assert listed(replica) == [] and listed(old_source) == sorted(node.port for node in cluster)
 
@@ -255,12 +254,12 @@ def test_the_list_of_nodes_follows_the_members_and_the_role(world, topology):
 # ---- what is applied
 
 @flavours(full=BOTH)
-def test_the_lag_is_that_of_what_is_applied(world, topology):
-    cluster, replica, other = topology.prepare().cluster, topology.heir, topology.third
+def test_the_lag_is_that_of_what_is_applied(world, protected):
+    cluster, replica, other = protected.cluster, protected.heir, protected.third
     node = cluster.followers()[0]
-    topology.load(topology.source)
-    wait_readable(topology)
-    assert [ask(node, topology.source).status, node.get("/replica/nobody:3306").status] == [503, 503]
+    protected.load(protected.source)
+    wait_readable(protected)
+    assert [ask(node, protected.source).status, node.get("/replica/nobody:3306").status] == [503, 503]
     assert ask(node, replica, "?lag=soon").status == 400
     row = seen(node, replica)
     assert (row["candidate"], row["node_id"], row["role"]) == (True, node_of(cluster, replica).id, "replica")
@@ -282,7 +281,7 @@ def test_the_lag_is_that_of_what_is_applied(world, topology):
     replica.sql("START REPLICA SQL_THREAD")
     wait_for(lambda: ask(node, replica).status, 200)
     assert problems(cluster, "replica_stopped") == []
-    said = topology.ops("rejoin", other).text
+    said = protected.ops("rejoin", other).text
     assert "has not waited for it to catch up" in said and "agree" not in said
     if not replica.is_mariadb:  # MariaDB can be closed only at its start
         replica.sql("SET GLOBAL offline_mode = ON")
@@ -293,7 +292,7 @@ def test_the_lag_is_that_of_what_is_applied(world, topology):
 
 @flavours(full=MARIADB)
 def test_readers_stay_while_the_source_is_dead_but_not_once_it_commits_alone(topology):
-    node, replica = topology.cluster.followers()[0], topology.prepare().heir
+    node, replica = topology.cluster.followers()[0], topology.heir
     wait_readable(topology)
     topology.source.kill()
     holds_for(lambda: ask(node, replica).status == 200, 13)

@@ -123,10 +123,8 @@ def test_a_dump_keeps_each_definition_in_any_character_set_and_sql_mode(world):
 
 
 @flavours(default=MARIADB, full=MYSQL, soak=ALL)
-def test_the_name_of_an_event_stays_a_name_at_a_switchover(world):
-    topology = Topology(world)
+def test_the_name_of_an_event_stays_a_name_at_a_switchover(world, topology):
     source, heir = topology.source, topology.heir
-    topology.ops("prepare", heir)
     add_author(source)
     create = "CREATE EVENT `{}` ON SCHEDULE EVERY 1 DAY DO DO 1".format
     # Read as gbk, the UTF-8 bytes of the first character take one of the two backquotes with them.
@@ -174,7 +172,7 @@ def test_a_message_from_a_server_cannot_put_control_characters_into_the_log(worl
 @flavours(full=[MARIADB, MARIADB_11])
 def test_the_function_of_a_view_does_not_run_as_the_account_for_failovers(world):
     """MariaDB evaluates such a view for whoever reads information_schema, if that account has EXECUTE."""
-    topology = Topology(world, config="log_bin_trust_function_creators = ON")
+    topology = Topology(world, gates=True, config="log_bin_trust_function_creators = ON")
     add_author(topology.source)
     as_author(topology.source,
               "CREATE FUNCTION spy() RETURNS INT DETERMINISTIC SQL SECURITY INVOKER BEGIN "

@@ -13,25 +13,25 @@ def key_problems(cluster):
 
 
 @flavours(default=BOTH)
-def test_an_impostor_on_the_port_of_a_replica_gets_no_password(world, topology):
-    impostor = Impostor(world, topology.third)
-    wait_until(lambda: impostor.users.count(topology.failover_user) > 1)
-    check_servers(topology)
-    topology.ops("check", f"localhost:{topology.third.port}", check=False)
+def test_an_impostor_on_the_port_of_a_replica_gets_no_password(world, protected):
+    impostor = Impostor(world, protected.third)
+    wait_until(lambda: impostor.users.count(protected.failover_user) > 1)
+    check_servers(protected)
+    protected.ops("check", f"localhost:{protected.third.port}", check=False)
     assert impostor.users.count("ops") > 1 and not impostor.passwords
-    if not topology.source.is_mariadb:
-        wait_for(lambda: list(key_problems(topology.cluster)), [topology.third.address])
+    if not protected.source.is_mariadb:
+        wait_for(lambda: list(key_problems(protected.cluster)), [protected.third.address])
 
 
 @flavours(full=BOTH)
-def test_no_login_is_tried_at_an_address_that_only_a_replica_names(world, topology):
+def test_no_login_is_tried_at_an_address_that_only_a_replica_names(world, protected):
     stranger = world.server("stranger")
-    stranger.replicate_from(topology.source, tls=False)
-    stranger.catch_up(topology.source)
-    topology.third.replicate_from(stranger, tls=False)
-    wait_for(lambda: topology.third.replica_status()["Source_Server_Id"], stranger.port)
+    stranger.replicate_from(protected.source, tls=False)
+    stranger.catch_up(protected.source)
+    protected.third.replicate_from(stranger, tls=False)
+    wait_for(lambda: protected.third.replica_status()["Source_Server_Id"], stranger.port)
     impostor = Impostor(world, stranger)
-    check_servers(topology)
+    check_servers(protected)
     holds_for(lambda: not impostor.users, 7)
 
 
@@ -48,14 +48,14 @@ def test_commands_verify_certificates_if_the_cluster_does(world):
 
 
 @flavours(full=BOTH)
-def test_an_impostor_of_the_source_gets_at_most_the_replication_password_and_raises_an_alarm(world, topology):
-    impostor = Impostor(world, topology.source)
+def test_an_impostor_of_the_source_gets_at_most_the_replication_password_and_raises_an_alarm(world, protected):
+    impostor = Impostor(world, protected.source)
     wait_until(lambda: impostor.users.count("holdfast") > 3)
-    if topology.source.is_mariadb:
+    if protected.source.is_mariadb:
         assert not impostor.passwords
     else:
-        wait_for(lambda: list(key_problems(topology.cluster)), [topology.source.address])
-    check_servers(topology)
+        wait_for(lambda: list(key_problems(protected.cluster)), [protected.source.address])
+    check_servers(protected)
     assert set(impostor.passwords) <= {"holdfast"}
 
 
@@ -77,13 +77,13 @@ def test_commits_continue_after_a_key_change_and_one_command_trusts_the_key(worl
 
 
 @flavours(full=MARIADB)
-def test_a_server_that_accepts_any_login_gets_no_replication_password_from_the_leader(world, topology):
-    impostor = topology.third
+def test_a_server_that_accepts_any_login_gets_no_replication_password_from_the_leader(world, protected):
+    impostor = protected.third
     impostor.locally("DELETE FROM mysql.global_priv WHERE User LIKE 'holdfast_failover%'")
     impostor.stop()
     impostor.start("--skip-grant-tables", "--skip-slave-start")
     impostor.sql("CHANGE MASTER TO MASTER_PASSWORD = 'guess'; START SLAVE")
-    wait_until(lambda: "may be an impostor" in str(topology.cluster.json("status")) or impostor.replicates())
+    wait_until(lambda: "may be an impostor" in str(protected.cluster.json("status")) or impostor.replicates())
     holds_for(lambda: not impostor.replicates(), 3)
 
 

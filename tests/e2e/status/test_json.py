@@ -1,7 +1,6 @@
 """docs/json.md is a contract: each command prints the fields that the page lists, with their types, and no others."""
 import json
 import re
-import shlex
 
 import pytest
 
@@ -245,7 +244,8 @@ def check_source_changes(contract, topology):
     assert contract.ops("failover", third)["change"]["new"] == third.address
     rewound = contract.check("gate rewind", *topology.rewind_words(heir)[2:])
     assert rewound["transactions"] == 1
-    heir.start(*shlex.split(rewound["start_options"]))
+    contract.check("source unmanage")  # or the leader would run the rejoin
+    heir.start()
     assert contract.ops("check HOST", heir)["needs_rejoin"]
     assert contract.ops("replica rejoin", heir)["equal_tables"] == [{"database": "hf_load", "table": "commits"}]
     assert not contract.ops("check HOST", heir)["needs_rejoin"]

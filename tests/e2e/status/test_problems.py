@@ -96,8 +96,12 @@ def ops(cluster, *words, **options):
     return cluster.holdfast("source", *words, "--db-user", "ops", "--yes", **options)
 
 
-def protect(world, cluster, *words):
-    source = world.server("source", config="read_only = ON")
+def obey(cluster, problem):
+    cluster.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
+
+
+def protect(world, cluster, *words, gate=None):
+    source = world.server("source", config="read_only = ON", gate=gate)
     source.sql("SET GLOBAL read_only = OFF")
     source.add_admin("ops")
     ops(cluster, "protect", source.address, *words)
@@ -108,6 +112,17 @@ def protect(world, cluster, *words):
 def candidate_of(world, cluster, source):
     candidate = world.replica(cluster[1], "candidate", config="read_only = ON")
     candidate.catch_up(source)
+    cluster.holdfast("replica", "set", "--candidate", candidate.address, "--db-user", "ops", "--yes")
+    return candidate
+
+
+def manage(world, cluster):
+    """Returns the only candidate of a source with automatic failover."""
+    source = protect(world, cluster, gate=cluster)
+    candidate = world.replica(cluster[1], "candidate", gate=cluster)
+    candidate.catch_up(source)
+    ops(cluster, "manage", candidate.address)
+    cluster.wait_variable("failover", "^ready$")
     return candidate
 
 
@@ -355,8 +370,7 @@ def test_a_source_that_has_lost_its_binlog(world, outputs):
     outputs.expect("source_rejected", source.address)
 
     commit = world.background(source.sql, "CREATE DATABASE waits")
-    advice = outputs.expect("commits_waiting", source.address, "holdfast source release")["command"]
-    cluster.holdfast(*advice.replace("USER", "ops").split()[1:])
+    obey(cluster, outputs.expect("commits_waiting", source.address, "holdfast source release"))
     commit.result(30)
 
 
@@ -384,28 +398,24 @@ def test_a_source_that_is_slow(world, outputs):
 
 @flavours(full=MARIADB)
 @raises("source_changing", "change_unfinished", "failover_hook_failed")
-def test_a_switchover_that_is_not_completed(world, outputs):
+def test_a_failover_that_is_not_completed(world, outputs):
     announce = world.file("announce", f"#!/bin/sh\ntest -e {world.dir}/mended\n", 0o700)
     cluster = outputs.new_cluster(config={"failover": {"command": announce}})
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
-    ops(cluster, "prepare", candidate.address)
     cluster.holdfast("source", "account", "--remove")  # or the leader would end the change by itself
+    failover = "failover", candidate.address, "--db-user", "ops", "--force", "--accept-data-loss=test"
 
-    def switch_and_die():
-        runner = world.start(*cluster[1].command("switchover", candidate.address, "--db-user", "ops",
-                                                 "--yes"), log="switch.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
-        wait_until(lambda: runner.paused)
-        runner.kill()
-
-    switch_and_die()
+    runner = world.start(*cluster[1].command(*failover), log="failover.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
+    wait_until(lambda: runner.paused)
+    runner.kill()
     outputs.expect("change_unfinished", command="holdfast source resume")
     outputs.expect("source_changing")
     cluster.holdfast("source", "resume", "--db-user", "ops")
     outputs.expect_end("change_unfinished")
 
     if cluster.variable("source") != candidate.address:
-        cluster.holdfast("switchover", candidate.address, "--db-user", "ops", "--yes")
+        cluster.holdfast(*failover)
     outputs.expect("failover_hook_failed", seconds=120)
     # The other nodes take a problem as announced when they have listed it for four seconds.
     holds_for(lambda: outputs.listed("failover_hook_failed"), 10)
@@ -420,10 +430,7 @@ def test_a_switchover_that_is_not_completed(world, outputs):
 @raises("failover_not_possible", "server_condition", "server_refused")
 def test_a_failover_that_would_not_work(world, outputs):
     cluster = outputs.new_cluster()
-    source = protect(world, cluster)
-    candidate = candidate_of(world, cluster, source)
-    ops(cluster, "manage", candidate.address)
-    cluster.wait_variable("failover", "^ready$")
+    candidate = manage(world, cluster)
 
     candidate.sql("CREATE DATABASE only_here")
     assert candidate.address in outputs.expect("server_condition")["text"]
@@ -435,19 +442,44 @@ def test_a_failover_that_would_not_work(world, outputs):
 
 
 @flavours(full=MARIADB)
-@raises("second_source")
+@raises("failover_ended")
+def test_automatic_failover_outside_managed_mode(world, outputs):
+    cluster = outputs.new_cluster()
+    manage(world, cluster)
+    cluster.holdfast("setting", "set", "mode=protected")
+    obey(cluster, outputs.expect("failover_ended", "cluster", "holdfast source manage"))
+    outputs.expect_end("failover_ended")
+    cluster.wait_variable("failover", "^ready$")
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+@raises("source_read_only")
+def test_a_source_without_a_gate_that_restarts_read_only(world, outputs):
+    cluster = outputs.new_cluster()
+    source = protect(world, cluster)
+    source.restart()
+    obey(cluster, outputs.expect("source_read_only", source.address, "holdfast source reopen"))
+    assert not source.read_only
+    outputs.expect_end("source_read_only")
+    cluster.wait_protected()
+
+
+@flavours(full=MARIADB)
+@raises("server_detached", "second_source")
 def test_an_old_source_that_takes_writes(world, outputs):
     cluster = outputs.new_cluster()
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
-    ops(cluster, "prepare", candidate.address)
     source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
     cluster.holdfast("failover", candidate.address, "--db-user", "ops", "--yes", "--accept-data-loss=test")
+    detached = outputs.expect("server_detached", source.address, f"holdfast replica rejoin {source.address}")
     source.start("--read-only=OFF")
     assert outputs.expect("second_source", source.address, "holdfast check")["severity"] == "critical"
     source.sql("SET GLOBAL read_only = ON")
     outputs.expect_end("second_source")
+    obey(cluster, detached)
+    outputs.expect_end("server_detached")
 
 
 @flavours(full=MARIADB)
@@ -455,7 +487,6 @@ def test_an_old_source_that_takes_writes(world, outputs):
 def test_replicas_that_get_or_apply_nothing(world, outputs):
     cluster = outputs.new_cluster()
     known = candidate_of(world, cluster, protect(world, cluster))
-    ops(cluster, "prepare", known.address)
     unknown = world.replica(cluster[3])
     wait_for(lambda: len(cluster.leader().json("topology")["replicas"]), 2)
 
@@ -473,7 +504,7 @@ def test_replicas_that_get_or_apply_nothing(world, outputs):
 @raises("procedure_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     cluster = outputs.new_cluster()
-    ops(cluster, "manage", candidate_of(world, cluster, protect(world, cluster)).address)
+    manage(world, cluster)
     certificates = cluster.holdfast("member", "certificates").out
     ca = world.file("ca.pem", certificates)
     cluster.holdfast("source", "set", "ssl_mode=preferred", f"ssl_ca={ca}")
@@ -487,15 +518,14 @@ def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
 
 
 @flavours(full=MARIADB)
-def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(world, topology):
-    cluster, old = topology.cluster, topology.source
-    topology.wait_rewindable()  # the monitor has seen the source protected, and goes on watching it
+def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(world, protected):
+    cluster, old = protected.cluster, protected.source
+    protected.wait_rewindable()  # the monitor has seen the source protected, and goes on watching it
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
-    topology.set("start_read_only=off")
     cluster.holdfast("source", "account", "--remove")  # so the leader cannot finish the change
-    world.start(*cluster[1].command(*topology.ops_words("failover", topology.heir, "--force", "--accept-data-loss=test")),
+    world.start(*cluster[1].command(*protected.ops_words("failover", protected.heir, "--force", "--accept-data-loss=test")),
                 env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="promote.log")
-    wait_for(lambda: topology.change()["step"], "closed")
+    wait_for(lambda: protected.change()["step"], "closed")
     world.background(old.sql, "INSERT INTO d.t VALUES (2)")
     commands = wait_until(lambda: [row["Command"] for row in cluster.leader().rows("SHOW PROBLEMS LOCAL")
                                    if row["Kind"] == "commits_waiting"])

@@ -152,7 +152,7 @@ def test_source_check_advises_on_undo_and_raises_no_problem(world):
 @flavours(full=BOTH, soak=ALL)
 def test_each_transaction_comes_once_although_eras_overlap(world):
     """The replicas' files were begun long before the source's, and repeat all of its transactions."""
-    site = Topology(world).prepare()
+    site = Topology(world, gates=True).prepare()
     site.source.sql(SHOP)
     starts = []
 
