@@ -180,8 +180,8 @@ class Topology:
         server.start(wait=False)
         replica.start()
         server.wait_up()
-        for each in (replica, server):
-            self.ops("rejoin", each, "--no-checksum")
+        self.ops("rejoin", replica, "--no-checksum")
+        self.ops("rejoin", server, *["--no-checksum"] * (not self.has_gates))  # a gate reports the new data directory
 
     # ---- clients
 
