@@ -7,9 +7,17 @@ import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, Unattended,
                      check_times, flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
+from harness.process import children_of
 
 # How long a living source is in trouble: three times failover_after.
 TROUBLE_SECONDS = 15 * len(rounds(1))
+
+
+def pause_guard(server):
+    """Keeps the gate from killing a replaced source, as if it could not reach the nodes."""
+    for name, child in children_of(server.process):
+        if name == "holdfast":
+            child.pause()
 
 
 def kill_sources(world, topology, count):
@@ -65,12 +73,13 @@ def test_with_the_gate_writes_are_back_within_a_second(world):
 
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_a_source_that_is_cut_off_with_its_clients_never_commits_again(world):
-    topology = Topology(world, cables=True).prepare()
+    topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()
     for _ in rounds(1):
         old = topology.source
         topology.wait_failover_ready()
         topology.load(clients=4, pause=0.01)
+        pause_guard(old)
         topology.cables[old].cut()
         topology.wait_failover()
         topology.cables[old].mend()
@@ -151,7 +160,7 @@ def test_no_failover_while_the_disk_of_the_source_is_full(world, topology):
     need_program("strace", "-o", os.devnull, "true")
     topology.enable_failover()
     topology.load()
-    tracer = world.start("strace", "-f", "-p", topology.source.process.pid, "-P", topology.source.binlogs()[-1],
+    tracer = world.start("strace", "-f", "-p", topology.source.database().pid, "-P", topology.source.binlogs()[-1],
                          "-e", "trace=write,pwrite64", "-e", "inject=write,pwrite64:error=ENOSPC", log="strace.log")
     wait_until(lambda: "ENOSPC" in tracer.output, 20)
     began = now()
@@ -166,8 +175,6 @@ def test_no_failover_while_the_disk_of_the_source_is_full(world, topology):
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_the_leader_makes_a_restarted_source_writable_once(world, topology):
     cluster, source = topology.cluster, topology.source
-    topology.enable_failover()
-    topology.set("failover_after=60")
     topology.load()
     source.kill()
     source.start()

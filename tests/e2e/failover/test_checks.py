@@ -57,20 +57,18 @@ def test_a_candidate_that_has_lost_rows_in_a_crash_is_repaired_or_left_out(world
 
 
 @flavours(full=MYSQL, soak=MYSQL_8_4)
-def test_a_relaxed_candidate_is_one_again_when_it_was_compared(topology):
-    heir = topology.heir
+def test_a_relaxed_candidate_is_one_again_when_it_was_compared(protected):
+    heir = protected.heir
     heir.options.append("--innodb-flush-log-at-trx-commit=2")
     heir.restart()
-    wait_for(lambda: topology.conditions(heir), ["durability", "restart"])
-    topology.ops("rejoin", heir)
-    wait_for(lambda: topology.conditions(heir), ["durability"])
+    wait_for(lambda: protected.conditions(heir), ["durability", "restart"])
+    protected.ops("rejoin", heir)
+    wait_for(lambda: protected.conditions(heir), ["durability"])
 
 
 @flavours(full=BOTH, soak=NEWEST)
 def test_a_source_whose_file_relaxes_durability_syncs_after_each_start(world, topology):
     source = topology.source
-    topology.enable_failover()
-    topology.set("failover=off")
     source.options.append("--innodb-flush-log-at-trx-commit=0")
     source.restart()
     wait_until(lambda: not source.read_only)
@@ -104,7 +102,7 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
     topology.ops("rejoin", heir)
 
     topology.third.sql(f"SET GLOBAL {word}_type_conversions = 'ALL_NON_LOSSY'")
-    topology.ops("prepare", heir, "--priority", "10")
+    topology.ops("set", heir, "--priority", "10")
     heir.options.append(f"--{word}-skip-errors=all")
     heir.restart()
     wait_until(lambda: {"filtered", "skips"} <= set(topology.conditions(heir)))
@@ -115,8 +113,8 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
 
 
 @flavours(full=MYSQL_8_4, soak=MARIADB)
-def test_a_filter_counts_after_its_removal_and_for_the_servers_below(topology):
-    source, middle, leaf = topology.source, topology.heir, topology.third
+def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
+    source, middle, leaf = protected.source, protected.heir, protected.third
 
     def set_filter(tables):
         middle.sql("STOP REPLICA; " + (f"SET GLOBAL replicate_ignore_table = '{tables}'" if middle.is_mariadb else
@@ -124,67 +122,35 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(topology):
 
     leaf.replicate_from(middle, tls=False)
     wait_until(leaf.replicates)
-    topology.cluster.holdfast("source", "prepare", "--remove", middle.address)
-    topology.refused("cannot be checked for filters", "prepare", leaf)  # no login at an unknown server
-    topology.ops("prepare", middle, leaf)
+    protected.cluster.holdfast("replica", "remove", middle.address)
+    protected.refused("cannot be checked for filters", "set", "--candidate", leaf)  # no login at an unknown server
+    protected.ops("set", "--candidate", middle, leaf)
 
     set_filter("hf_load.commits")
     insert(source, 1)
     source.sql("CREATE DATABASE later")  # on MariaDB only a later GTID hides the gap
     leaf.catch_up(source)
-    wait_until(lambda: "filtered" in topology.conditions(leaf), 30)
-    topology.ops("rejoin", middle)  # it is meant to differ, so it is neither compared nor stopped
-    topology.cluster.holdfast("replica", "move", middle.address, "--db-user", "ops")
+    wait_until(lambda: "filtered" in protected.conditions(leaf), 30)
+    protected.ops("rejoin", middle)  # it is meant to differ, so it is neither compared nor stopped
+    protected.cluster.holdfast("replica", "move", middle.address, "--db-user", "ops")
     middle.catch_up(source)
     set_filter("")
     for server in leaf, middle:
-        topology.refused("may lack changes", "prepare", server)
-        topology.refused("commits. differs", "rejoin", server)
+        protected.refused("may lack changes", "set", "--candidate", server)
+        protected.refused("commits. differs", "rejoin", server)
     leaf.locally("INSERT INTO hf_load.commits VALUES (1, 0, '')")
-    topology.ops("rejoin", leaf)
-    topology.ops("prepare", leaf)
+    protected.ops("rejoin", leaf)
+    protected.ops("set", "--candidate", leaf)
 
 
 # ---- an old source that could commit
 
 @flavours(full=[MARIADB, MYSQL_5_7], soak=MARIADB_11)
-def test_promote_asks_if_the_old_source_would_start_writable(world):
-    topology = Topology(world)
-    topology.ops("prepare", topology.heir, topology.third)
-    topology.wait_rewindable()
-    topology.source.kill()
-    topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-    topology.refused("takes writes again if it restarts", "failover")
-
-    topology.promote("--accept-data-loss=test")
-    topology.third.start("--read-only=OFF")
-    wait_until(lambda: "second_source" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]], 20)
-
-
-def remove_read_only(server):
-    server.config.write_text(server.config.read_text().replace("read_only = ON", ""))
-
-
-@flavours(full=MARIADB)
-def test_a_source_that_has_started_writable_is_not_believed_to_start_read_only(topology):
-    topology.enable_failover()
-    remove_read_only(topology.source)
-    topology.set("failover=off")
-    topology.source.restart()
-    wait_until(lambda: "starts_read_only" in topology.conditions(topology.source))
-
-
-@flavours(full=MARIADB)
-def test_prepare_asks_again_about_a_configuration_that_may_have_changed(topology):
-    topology.enable_failover()
-    topology.third.sql("SET GLOBAL read_only = ON")  # now the server cannot tell where that comes from
-    topology.ops("prepare", "--remove", topology.third)
-    topology.refused("has to start read-only", "prepare", topology.third)
-
-    topology.set("failover=off")
-    topology.set("start_read_only=off")
-    assert "set read_only = OFF in the configuration file" in topology.switch(topology.heir).text
-    topology.refused(f"{topology.source.address} has to start read-only", "manage")
+def test_an_old_source_without_a_gate_that_starts_writable_is_reported(protected):
+    protected.source.kill()
+    protected.promote()
+    protected.third.start("--read-only=OFF")
+    wait_until(lambda: "second_source" in [problem["kind"] for problem in protected.cluster.json("status")["problems"]], 20)
 
 
 @flavours(default=MARIADB, soak=MARIADB_11)
@@ -194,7 +160,7 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     source.add_user("web", "ALL ON *.*")
     source.add_user("shop", "USAGE ON *.*")
     source.sql("GRANT inherits TO shop; CREATE USER locked ACCOUNT LOCK; GRANT ALL ON *.* TO locked")
-    topology.refused(r"accounts: shop@%, web@%\.", "manage")
+    topology.refused(r"accounts: shop@%, web@%[. ]", "manage")
     topology.refused("web@%", "switchover", topology.heir, "--yes")
 
     source.sql("REVOKE READ_ONLY ADMIN ON *.* FROM web")
@@ -207,11 +173,11 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
 
 
 @flavours(full=MYSQL, soak=MYSQL_8_4)
-def test_a_server_that_ignores_its_persisted_variables_is_refused(topology):
-    topology.heir.options.append("--persisted-globals-load=OFF")
-    topology.heir.restart()
-    wait_until(topology.heir.replicates)
-    topology.refused("persisted_globals_load", "manage")
+def test_a_server_that_ignores_its_persisted_variables_is_reported(protected):
+    protected.heir.options.append("--persisted-globals-load=OFF")
+    protected.heir.restart()
+    wait_until(protected.heir.replicates)
+    assert "[persisted_globals_load]" in protected.ops("set", "--candidate", protected.heir).err
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -232,7 +198,7 @@ def test_a_candidate_with_a_semi_sync_replica_is_refused(topology):
 
 @flavours(full=BOTH, soak=NEWEST)
 def test_a_paused_semi_sync_replica_prevents_a_failover(world):
-    topology = Topology(world, cables=True).prepare()
+    topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()
     acknowledge_commits_of(topology.third, topology.source)
     topology.third.sql("STOP REPLICA")
@@ -263,20 +229,26 @@ def test_protect_does_not_claim_success_beside_another_semi_sync_replica(world):
 
 
 @flavours(full=[MARIADB, MARIADB_11])
-def test_a_routine_that_ignores_read_only_prevents_a_source_change(topology):
+def test_a_routine_that_ignores_read_only_is_reported(topology):
+    def is_reported():
+        return "definer is an administrator: hf_load.put" in topology.ops("check", "--servers", check=False).out
+
     old = topology.source
     old.sql("CREATE FUNCTION hf_load.tidy(updated TEXT) RETURNS TEXT DETERMINISTIC RETURN REPLACE(updated, ' ', ''); "
             "CREATE USER locked ACCOUNT LOCK; CREATE ROLE strong; GRANT ALL ON *.* TO locked, strong")
     topology.enable_failover()
+    assert "definers" not in topology.conditions(old)
     old.sql("CREATE SEQUENCE hf_load.ids; CREATE PROCEDURE hf_load.put() SELECT NEXTVAL(hf_load.ids)")
-    topology.refused("definer is an administrator: hf_load.put", "switchover", topology.heir, "--yes")
+    assert is_reported()
     for definer in ("locked", "strong", "CURRENT_USER"):
         old.sql(f"CREATE OR REPLACE DEFINER = {definer} PROCEDURE hf_load.put() "
                 "insert into hf_load.commits values (1, 0, '')")
-        topology.refused("definer is an administrator: hf_load.put", "switchover", topology.heir, "--yes")
-    wait_until(lambda: "definers" in topology.conditions(old) and topology.cluster.variable("failover") != "ready")
+        assert is_reported()
+    wait_until(lambda: "definers" in topology.conditions(old))
+    topology.wait_failover_ready()
 
     old.sql("ALTER PROCEDURE hf_load.put SQL SECURITY INVOKER; GRANT EXECUTE ON hf_load.* TO app")
+    assert not is_reported()
     topology.switch(topology.heir)
     with pytest.raises(SqlError, match="read-only"):
         old.sql("CALL hf_load.put()", user="app", password=PASSWORD)
@@ -295,7 +267,7 @@ def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
 
 @flavours(full=BOTH, soak=[*NEWEST, MYSQL_5_7])
 def test_a_prepared_xa_transaction_prevents_a_switchover(world):
-    topology = Topology(world, cables=True).prepare()
+    topology = Topology(world, gates=True, cables=True).prepare()
     source = topology.source
     prepare = "XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'"
     with source.connect(user="app", password=PASSWORD) as client:
@@ -305,7 +277,7 @@ def test_a_prepared_xa_transaction_prevents_a_switchover(world):
 
         # This time it is prepared after the checks.
         held = topology.cables[source].hold(matching="read_only = ON", user="ops")
-        switch = world.background(topology.refused, "(?s)prepared XA.*was undone", "switch", topology.heir, "--yes")
+        switch = world.background(topology.refused, "(?s)prepared XA.*was undone", "switchover", topology.heir, "--yes")
         wait_until(lambda: held.statement)
         client.sql(prepare)
         held.release()
@@ -325,12 +297,12 @@ def test_an_open_xa_transaction_cannot_commit_after_a_switchover(topology):
 
 
 @flavours(full=BOTH)
-def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(topology):
-    old = topology.source
+def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(protected):
+    old = protected.source
     with old.connect(user="app", password=PASSWORD) as client:
         client.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, '')")
-        topology.ops("failover", topology.heir, "--force", "--accept-data-loss=test")
-        topology.ops("rejoin", old)
+        protected.ops("failover", protected.heir, "--force", "--accept-data-loss=test")
+        protected.ops("rejoin", old)
         with pytest.raises(SqlError):
             client.sql("XA END 'x'; XA PREPARE 'x'")
     assert not old.sql("XA RECOVER")
@@ -339,18 +311,18 @@ def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(topology):
 # ---- the list of candidates
 
 @flavours(full=MARIADB)
-def test_prepare_adds_candidates_and_the_highest_priority_wins(world):
-    topology = Topology(world)
+def test_candidates_are_added_and_removed_and_the_highest_priority_wins(world):
+    topology = Topology(world, gates=True)
     source, heir, third = topology.servers
 
     def candidates():
         return {row["address"]: row["priority"] for row in topology.cluster.json("server", "list") if row["candidate"]}
 
-    topology.ops("prepare", heir)
-    topology.ops("prepare", third, "--priority", "5")
+    topology.ops("set", "--candidate", heir)
+    topology.ops("set", "--candidate", third, "--priority", "5")
     assert candidates() == {source.address: 0, heir.address: 0, third.address: 5}
-    topology.cluster.refused("unknown server", "source", "prepare", "--remove", heir.address, "nowhere")
-    topology.cluster.holdfast("source", "prepare", "--remove", heir.address)
+    topology.cluster.refused("unknown server", "replica", "remove", heir.address, "nowhere")
+    topology.cluster.holdfast("replica", "remove", heir.address)
     assert candidates() == {source.address: 0, third.address: 5}
 
     topology.enable_failover()
@@ -360,12 +332,12 @@ def test_prepare_adds_candidates_and_the_highest_priority_wins(world):
 
 @flavours(full=MYSQL_8_4)
 def test_a_newer_version_is_named_and_promoted_last(world):
-    topology = Topology(world)
-    newer = world.server("newer", MYSQL)
+    topology = Topology(world, gates=True)
+    newer = world.server("newer", MYSQL, gate=topology.cluster)
     newer.replicate_from(topology.source, tls=False)
     newer.catch_up(topology.source)
     topology.ops("rejoin", newer)
-    assert "is newer than" in topology.ops("prepare", newer, "--priority", "9").err
+    assert "is newer than" in topology.ops("set", "--candidate", newer, "--priority", "9").err
     topology.enable_failover()
     topology.source.kill()
     wait_for(lambda: topology.change()["step"], "done")
@@ -373,17 +345,17 @@ def test_a_newer_version_is_named_and_promoted_last(world):
 
 
 @flavours(full=MYSQL_5_7)
-def test_a_server_without_tls_1_2_replicates_from_a_node(topology):
-    heir = topology.heir
+def test_a_server_without_tls_1_2_replicates_from_a_node(protected):
+    heir = protected.heir
     if "TLSv1.2" in heir.value("SELECT @@tls_version"):
         heir.options.append("--tls-version=TLSv1,TLSv1.1")
         heir.restart()
-    heir.replicate_from(topology.source, tls=False)
-    wait_until(lambda: "tls" in topology.conditions(heir), 20)
+    heir.replicate_from(protected.source, tls=False)
+    wait_until(lambda: "tls" in protected.conditions(heir), 20)
     heir.sql("STOP REPLICA")
-    insert(topology.source, 1)
-    topology.source.kill()
-    topology.promote(heir, "--wait", "10")
+    insert(protected.source, 1)
+    protected.source.kill()
+    protected.promote(heir, "--wait", "10")
     assert count(heir) == 1
 
 
@@ -392,9 +364,8 @@ def test_a_server_without_tls_1_2_replicates_from_a_node(topology):
 @flavours(full=BOTH, soak=NEWEST)
 def test_only_mariadb_commits_after_kill_query_on_a_source_that_is_cut_off(world):
     """The source has every setting that Holdfast asks for. max_statement_time is safe."""
-    topology = Topology(world, cables=True).prepare()
+    topology = Topology(world, gates=True, cables=True).prepare()
     old = topology.source
-    topology.enable_failover()
     topology.cables[old].cut()
     if old.is_mariadb:
         old.sql("SET GLOBAL max_statement_time = 1")
@@ -412,25 +383,13 @@ def test_only_mariadb_commits_after_kill_query_on_a_source_that_is_cut_off(world
 
 # ---- what is true at first, and then no more
 
-@flavours(full=MYSQL, soak=MYSQL_8_4)
-def test_reset_persist_is_noticed(world):
-    topology = Topology(world)
-    topology.enable_failover()
-    topology.source.sql("RESET PERSIST super_read_only")
-    wait_no_failover(topology, "persisted variables")
-    topology.ops("prepare", "--start-read-only", topology.heir)
-    topology.wait_failover_ready()
-
-
 @flavours(full=MYSQL)
-def test_a_copy_with_the_same_server_uuid_is_no_candidate(world):
-    topology = Topology(world)
-    topology.enable_failover()
+def test_a_copy_with_the_same_server_uuid_is_no_candidate(topology):
     heir, copy = topology.heir, topology.third
     copy.stop()
     shutil.copy(heir.dir / "data/auto.cnf", copy.dir / "data/auto.cnf")
     copy.start()
-    for words in (["rejoin", copy], ["switch", copy], ["prepare", copy, "--yes"]):
+    for words in (["rejoin", copy], ["switchover", copy], ["set", "--candidate", copy]):
         assert f"same server_uuid as {heir.address}" in topology.ops(*words, check=False).err
     copy.stop()
     (copy.dir / "data/auto.cnf").unlink()
@@ -440,11 +399,10 @@ def test_a_copy_with_the_same_server_uuid_is_no_candidate(world):
 
 
 @flavours(full=BOTH, soak=ALL)
-def test_a_candidate_under_a_global_read_lock_is_promoted_last(world):
-    topology = Topology(world)
+def test_a_candidate_under_a_global_read_lock_is_promoted_last(topology):
     topology.enable_failover()
     source, locked, free = topology.source, topology.heir, topology.third
-    topology.ops("prepare", locked, "--priority", "10", "--yes")
+    topology.ops("set", locked, "--priority", "10")
     locked.catch_up(source)
     with locked.connect() as dump:
         dump.sql("FLUSH LOCAL TABLES WITH READ LOCK")
@@ -461,9 +419,10 @@ def test_a_restarted_candidate_with_myisam_tables_has_to_be_compared(world):
     topology.heir.catch_up(topology.source)
     topology.heir.restart()
     wait_until(topology.heir.replicates)
-    assert "not InnoDB" in topology.ops("switchover", topology.heir, check=False).err
+    failover = "failover", topology.heir, "--force", "--dry-run"
+    topology.refused("not InnoDB", *failover)
     topology.ops("rejoin", topology.heir)
-    topology.switch(topology.heir)
+    topology.ops(*failover)
 
 
 @flavours(full="mariadb-10.11")
@@ -482,6 +441,7 @@ def test_a_setting_that_is_wrong_only_during_a_check_is_soon_right_again(world):
 @pytest.mark.parametrize("change", ["switchover", "failover"])
 def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topology, change):
     old, new, direct = topology.servers
+    topology.set("waive=upstream")
     old.options.append("--log-slave-updates=0")  # MariaDB's default
     old.restart()
     wait_until(lambda: not old.read_only)
@@ -519,7 +479,7 @@ def test_the_cluster_knows_the_gtid_domain_as_soon_as_the_source_is_protected(wo
 
 @flavours(full=MARIADB)
 def test_a_replica_with_another_gtid_domain_does_not_become_the_source(world):
-    topology = Topology(world, options=["--gtid-domain-id=5"]).prepare()
+    topology = Topology(world, gates=True, options=["--gtid-domain-id=5"]).prepare()
     heir = topology.heir
     heir.sql("SET GLOBAL gtid_domain_id = 2")
     topology.refused("gtid_domain_id = 5", "switchover", heir)
@@ -547,13 +507,13 @@ def test_a_replica_that_lacks_an_event_is_named_before_a_source_change_stops_it(
 
 
 @flavours(full=MARIADB)
-def test_a_replica_below_a_replica_that_logs_no_updates_is_no_candidate(topology):
-    _, middle, leaf = topology.servers
-    middle.catch_up(topology.source)
+def test_a_replica_below_a_replica_that_logs_no_updates_is_no_candidate(protected):
+    _, middle, leaf = protected.servers
+    middle.catch_up(protected.source)
     middle.stop()
     middle.start("--log-slave-updates=0")
     leaf.replicate_from(middle, tls=False)
-    wait_until(lambda: "filtered" in topology.conditions(leaf))
+    wait_until(lambda: "filtered" in protected.conditions(leaf))
 
 
 @flavours(full=MARIADB)
@@ -580,6 +540,9 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
         world.mysql(source, input=script)
 
     cluster, first, second, third = topology.cluster, *topology.servers
+    topology.set("waive=gtid_strict_mode")
+    for server in topology.servers:
+        server.sql("SET GLOBAL gtid_strict_mode = OFF")
     replay_a_row(first, 1)
     topology.refused("have gone back", "switchover", second, "--yes")
     insert(first, 2)  # the remedy
@@ -614,7 +577,7 @@ def test_a_source_that_waits_for_more_acks_than_it_can_get_is_told_the_remedy(wo
 
 @flavours(full=MYSQL)
 def test_a_replica_with_a_named_channel_is_no_candidate(world, topology):
-    replica = topology.prepare().heir
+    replica = topology.heir
     replica.sql(f"STOP REPLICA; RESET REPLICA ALL; CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', "
                 f"SOURCE_PORT={topology.source.port}, SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, "
                 "SOURCE_AUTO_POSITION=1 FOR CHANNEL 'main'; START REPLICA")

@@ -1,5 +1,5 @@
-"""--yes only skips the question whether to continue. Facts and possible data loss have their own options."""
-from harness import BOTH, MARIADB, Topology, flavours
+"""--yes only skips the question whether to continue. Possible data loss has its own option."""
+from harness import BOTH, MARIADB, flavours
 
 
 @flavours(default=MARIADB, full=BOTH)
@@ -17,12 +17,3 @@ def test_a_possible_loss_needs_its_own_option_and_is_recorded(topology):
     assert "commits that the cluster lacks" in topology.ops("failover", heir, "--accept-data-loss", "db1 burnt").err
     [text] = [alarm["text"] for alarm in cluster.json("alarm", "list") if alarm["kind"] == "loss_accepted"]
     assert "db1 burnt" in text and "commits that the cluster lacks" in text and not heir.read_only
-
-
-@flavours(full=MARIADB)
-def test_yes_confirms_no_fact(world):
-    topology = Topology(world)
-    words = "manage", topology.heir
-    topology.refused("--assume read-only-config", *words, "--yes")
-    topology.refused("--assume read-only-config", *words, "--assume=trusted-host", "--assume=takes-writes")
-    assert "has to start read-only" in topology.ops(*words).err

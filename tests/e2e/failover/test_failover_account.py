@@ -1,4 +1,4 @@
-"""The failover account: `source prepare` creates it, and the cluster keeps it.
+"""The failover account: it is created with the first candidate, and the cluster keeps it.
 
 The other tests of failovers and of the gate run with that account, too (harness/topology.py).
 """
@@ -50,7 +50,7 @@ def drill(topology):
 
 
 @flavours(full=[MYSQL_8_4, MARIADB_11], soak=ALL)
-def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
+def test_the_account_is_created_and_nobody_sees_its_password(world):
     cluster = world.cluster(config={"log": {"level": "debug"}})
     source, replica = world.server("db1"), world.server("db2")
     source.add_admin()
@@ -61,7 +61,7 @@ def test_prepare_creates_the_account_and_nobody_sees_its_password(world):
     replica.validate_passwords()
     ops = ["--db-user", "ops"]
     cluster.holdfast("source", "protect", source.address, *ops)
-    prepare = ["source", "prepare", replica.address, *ops]
+    prepare = ["replica", "set", "--candidate", replica.address, *ops]
 
     name = first_name(cluster)
     assert f"CREATE USER '{name}'" in cluster.holdfast(*prepare, "--dry-run").out
@@ -121,7 +121,7 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
 
 @flavours(full=BOTH, soak=ALL)
 def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
-    topology = Topology(world, cables=True).prepare()
+    topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()
     cluster, name = topology.cluster, topology.failover_user
     old_password = password_of(cluster[1], name)
@@ -156,7 +156,7 @@ def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(wo
     assert "lacks TRIGGER" in cluster.holdfast("check", "--servers", "--db-user", "ops", check=False).out
     heir.locally(f"REVOKE RELOAD ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account", "privileges"])
-    topology.ops("prepare", heir)
+    topology.ops("set", "--candidate", heir)
     wait_for(lambda: topology.conditions(heir), [])
 
     node = Node(world, 4, Place("127.0.0.4", ()))
@@ -186,8 +186,10 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
     assert "Drop it on the source" in topology.ops("account", "--existing").out
     topology.enable_failover()
     assert password_of(cluster[1], "ops") == PASSWORD
-    cluster.refused("no node could open it", "source", "account", "--remove")
+    cluster.refused("managed mode needs this account", "source", "account", "--remove")
     drill(topology)
+    cluster.holdfast("source", "unmanage")
+    cluster.refused("no node could open it", "source", "account", "--remove")
 
 
 @flavours(full=MARIADB)
@@ -199,7 +201,7 @@ def test_the_account_of_a_dba_is_kept_although_its_name_begins_like_ours(world):
     for name in names:
         source.add_admin(name)
         cluster.holdfast("source", "account", "--existing", "--db-user", name)
-        cluster.holdfast("source", "prepare", source.address, "--db-user", "ops")
+        cluster.holdfast("replica", "set", "--candidate", source.address, "--db-user", "ops")
         assert cluster.variable("failover_user") == name
     cluster.holdfast("source", "account", "--renew", "--db-user", "ops")
     assert {account.split("@")[0] for account in accounts(source)} == {*names, first_name(cluster)}
@@ -260,7 +262,7 @@ def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
     cluster.start()
     source.add_admin()
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
-    assert "There is no token" in cluster.holdfast("source", "prepare", source.address, "--db-user", "ops").out
+    assert "There is no token" in cluster.holdfast("source", "manage", "--manual", source.address, "--db-user", "ops").out
 
     def restart_with(secret_file):
         node.stop()
@@ -283,7 +285,7 @@ def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
 def test_a_candidate_with_a_newer_version_gets_the_privileges_of_that_version(world):
     topology = Topology(world, flavours=(MYSQL_5_7, MYSQL_8_0, MYSQL_5_7))
     topology.heir.locally("GRANT ALL ON *.* TO ops WITH GRANT OPTION; SET GLOBAL super_read_only = ON")
-    topology.ops("prepare", topology.heir)
+    topology.ops("set", "--candidate", topology.heir)
     assert "XA_RECOVER_ADMIN" in str(topology.heir.sql(f"SHOW GRANTS FOR {topology.failover_user}@'127.0.0.1'"))
     assert topology.heir.value("SELECT @@super_read_only") == 1
     assert not {"errant", "failover_account", "privileges"} & set(topology.conditions(topology.heir))

@@ -278,8 +278,8 @@ def test_a_replica_with_a_transaction_of_its_own_is_named_and_served(world):
 
 @flavours(full=MARIADB)
 @pytest.mark.parametrize("doubt", ["a removed filter", "a setting", "a refusal"])
-def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(topology, doubt):
-    cluster, source, whole, damaged = topology.cluster, *topology.servers
+def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(protected, doubt):
+    cluster, source, whole, damaged = protected.cluster, *protected.servers
     ops = ["--db-user", "ops"]
     if doubt == "a removed filter":
         damaged.sql("STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = 'hf_load.%'; START REPLICA")
@@ -299,15 +299,15 @@ def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(topology, d
         assert "must not become the source" in cluster.holdfast(*words, damaged.address, *ops).text
     damaged.sql("RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")
-    said = topology.ops("protect", damaged, "--yes", check=False)
+    said = protected.ops("protect", damaged, "--yes", check=False)
     assert said.status and "must not become the source" in said.err
 
-    topology.ops("protect", damaged, "--yes", "--accept-data-loss=test")
+    protected.ops("protect", damaged, "--yes", "--accept-data-loss=test")
 
 
 @flavours(full=MYSQL)
-def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(topology):
-    cluster, source, replica, _ = topology.cluster, *topology.servers
+def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(protected):
+    cluster, source, replica, _ = protected.cluster, *protected.servers
     source.sql("REVOKE SELECT ON *.* FROM ops")  # the filters are in performance_schema
     replica.catch_up(source)
     source.kill()
@@ -316,28 +316,28 @@ def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(topolog
         assert cluster.json(*words, replica.address, "--db-user", "ops")["doubt"]
     replica.sql("STOP REPLICA; RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")
-    topology.refused("replication_applier_global_filters", "protect", replica, "--yes")
+    protected.refused("replication_applier_global_filters", "protect", replica, "--yes")
 
     replica.locally("GRANT SELECT ON *.* TO ops")
     assert not cluster.json("compensate", replica.address, "--db-user", "ops")["doubt"]
-    topology.ops("protect", replica, "--yes")
+    protected.ops("protect", replica, "--yes")
 
 
 @flavours(full=MYSQL)
-def test_a_source_that_was_promoted_by_hand_takes_writes_after_a_restart(topology):
-    old, new, _ = topology.servers
+def test_a_source_that_was_promoted_by_hand_takes_writes_after_a_restart(protected):
+    old, new, _ = protected.servers
     new.catch_up(old)
     old.kill()
     new.sql("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL super_read_only = OFF")
-    topology.cluster.holdfast("source", "stop", "--yes")
-    topology.ops("protect", new, "--yes")
+    protected.cluster.holdfast("source", "stop", "--yes")
+    protected.ops("protect", new, "--yes")
     assert new.read_only
     new.config.write_text(new.config.read_text().replace("read_only = ON", ""))
     new.restart()
     assert not new.read_only
 
     new.sql("SET PERSIST_ONLY read_only = ON")  # as if another tool had promoted it
-    wait_until(lambda: "stays_read_only" in topology.conditions(new))
+    wait_until(lambda: "stays_read_only" in protected.conditions(new))
 
 
 @flavours(full=MARIADB)

@@ -6,6 +6,7 @@ import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, SqlError, Topology, flavours,
                      holds_for, limit, now, wait_for, wait_until)
+from failover.test_auto_failover import pause_guard
 from failover.test_checks import acknowledge_commits_of, count, insert
 
 
@@ -18,7 +19,7 @@ def start_until(world, topology, step, *words):
 
 
 def stop_following(topology):
-    topology.wait_rewindable()
+    topology.cluster.wait_variable("source_fence", "until restart|holds")
     topology.cluster.holdfast("source", "stop", "--yes")
 
 
@@ -42,7 +43,7 @@ def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(wo
 
         # The second time, the candidate that is free first takes over.
         source.kill()
-        time.sleep(6)
+        wait_until(lambda: "lacks 2 transactions" in topology.cluster.log_text(), 20)
         other_dump.sql("UNLOCK TABLES")
         wait_for(lambda: [topology.change()[part] for part in ("to", "step")], [topology.third.address, "done"], 15)
     assert count(topology.third) == 2
@@ -56,7 +57,7 @@ def test_a_backup_on_the_best_candidate_does_not_delay_a_failover(world, topolog
         heir.options.append("--performance-schema=ON")
         heir.restart()
         wait_until(heir.replicates)
-    topology.ops("prepare", heir, "--priority", "1")
+    topology.ops("set", heir, "--priority", "1")
     topology.enable_failover()
     with heir.connect() as backup:
         backup.sql("LOCK INSTANCE FOR BACKUP")
@@ -74,7 +75,7 @@ def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
     topology = Topology(world, cables=True).prepare()
     source, direct = topology.source, topology.third
     acknowledge_commits_of(direct, source)
-    topology.cluster.wait_variable("source_fenced", "^no$")
+    topology.cluster.wait_variable("source_fence", "^none$")
     with direct.connect() as dump:
         dump.sql("LOCK TABLES hf_load.commits READ")
         topology.cables[source].cut()
@@ -84,7 +85,7 @@ def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
         topology.cables[source].disconnect()
         topology.cables[source].mend()
         topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-        promotion = world.background(topology.ops, "promote", "--accept-data-loss=test")
+        promotion = world.background(topology.ops, "failover", "--accept-data-loss=test")
         holds_for(lambda: not promotion.done(), 3)
     promotion.result(60)
     assert topology.change()["to"] == direct.address
@@ -99,7 +100,7 @@ def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
 def test_a_server_dies_for_good_during_a_switchover(world, topology, victim, step):
     topology.enable_failover()
     topology.load()
-    command, began = start_until(world, topology, step, "switch", topology.heir), now()
+    command, began = start_until(world, topology, step, "switchover", topology.heir), now()
     getattr(topology, victim).kill()
     command.resume()
     command.wait(60)
@@ -113,7 +114,7 @@ def test_a_server_dies_for_good_during_a_switchover(world, topology, victim, ste
 @flavours(full=BOTH, soak=NEWEST)
 def test_a_new_source_that_dies_at_once_is_replaced_although_failover_pause_runs(world, topology):
     first, second, third = topology.servers
-    topology.ops("prepare", second, "--priority", "1")
+    topology.ops("set", second, "--priority", "1")
     topology.enable_failover()
     topology.load()
     first.kill()
@@ -143,7 +144,6 @@ def test_during_failover_pause_a_stall_has_to_last_longer(world, topology):
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_restart_raises_no_alarm_and_a_second_crash_is_survived(world, topology):
     source = topology.source
-    topology.enable_failover()
     topology.load(clients=4, pause=0.005)
     source.kill()
     source.start()
@@ -161,6 +161,7 @@ def test_a_restart_raises_no_alarm_and_a_second_crash_is_survived(world, topolog
     source.kill()
     source.start()
     wait_until(lambda: not source.read_only)
+    topology.set("failover=auto")
     source.kill()
     topology.wait_failover()
     topology.bring_back(source)
@@ -168,31 +169,31 @@ def test_a_restart_raises_no_alarm_and_a_second_crash_is_survived(world, topolog
 
 
 @flavours(full=MYSQL, soak=NEWEST)
-def test_an_undone_promotion_gives_the_source_back_its_waiting_commit(world, topology):
-    source, direct = topology.source, topology.heir
+def test_an_undone_promotion_gives_the_source_back_its_waiting_commit(world, protected):
+    source, direct = protected.source, protected.heir
     direct.replicate_from(source, tls=False)
     direct.catch_up(source)
-    stop_following(topology)
+    stop_following(protected)
     waiting = world.background(insert, source, 1)
     wait_for(lambda: count(direct), 1)
 
-    command = start_until(world, topology, "following", "promote", direct)
-    topology.cluster.wait_variable("era_server_id", f"^{direct.port}$")
-    wait_until(lambda: "ON" == direct.semi_sync()["status"] and topology.cluster.variable("source_lag") == "0")
+    command = start_until(world, protected, "following", "failover", direct)
+    protected.cluster.wait_variable("era_server_id", f"^{direct.port}$")
+    wait_until(lambda: "ON" == direct.semi_sync()["status"] and protected.cluster.variable("source_lag") == "0")
     command.signal(signal.SIGTERM)
     command.resume()
     command.wait()
 
-    assert topology.change()["step"] == "undone"
+    assert protected.change()["step"] == "undone"
     waiting.result(20)
     insert(source, 2, timeout=20)
 
 
 @flavours(full=BOTH, soak=NEWEST)
 def test_an_address_that_moves_with_the_role_does_not_demote_the_new_source(world):
-    topology = Topology(world, cables=True).prepare()
+    topology = Topology(world, gates=True, cables=True).prepare()
     old, new = topology.source, topology.heir
-    command = start_until(world, topology, "writable", "switch", new, "--yes")
+    command = start_until(world, topology, "writable", "switchover", new, "--yes")
     command.kill()
     topology.cables[old].server = new  # as the failover hook would
     topology.cables[old].disconnect()
@@ -264,9 +265,11 @@ def test_the_list_of_events_is_kept_after_a_restart_of_the_source(topology):
 def test_a_frozen_source_with_direct_replicas_is_replaced_and_does_not_commit_again(world, topology):
     old = topology.source
     topology.enable_failover()
+    topology.set("waive=upstream")
     for replica in (topology.heir, topology.third):
         replica.replicate_from(old, tls=False)
     insert(old, 1)
+    pause_guard(old)
     old.pause()
     wait_for(lambda: topology.change()["step"], "done")
     old.resume()
@@ -277,8 +280,6 @@ def test_a_frozen_source_with_direct_replicas_is_replaced_and_does_not_commit_ag
 @flavours(full=MYSQL, soak=MYSQL_8_4)
 def test_a_source_that_is_set_back_to_an_old_disk_image_does_not_commit(world, topology):
     source, image = topology.source, world.dir / "image"
-    topology.enable_failover()
-    topology.set("failover=off")
     image.mkdir()
     source.pause()
     world.run("cp", "-r", "--sparse=always", source.dir / "data", source.dir / "binlog", image)
@@ -302,7 +303,7 @@ def test_a_promote_that_wakes_after_the_next_switchover_changes_nothing(world, t
         topology.wait_rewindable()
         old.kill()
         topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-        command = start_until(world, topology, step, "promote", topology.heir)
+        command = start_until(world, topology, step, "failover", topology.heir)
         topology.cluster.wait_variable("change_step", "^done$")
         topology.update_roles()
         topology.bring_back(old)
@@ -320,15 +321,15 @@ def test_of_two_operators_who_promote_at_once_one_wins(world, topology):
     topology.wait_rewindable()
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-    promotions = [world.background(topology.ops, "promote", replica, check=False) for replica in replicas]
+    promotions = [world.background(topology.ops, "failover", replica, check=False) for replica in replicas]
     assert sorted(promotion.result(60).status for promotion in promotions) == [0, 1]
     assert sorted(replica.read_only for replica in replicas) == [False, True]
 
 
 @flavours(full=MYSQL)
 @pytest.mark.parametrize("relaxed", ["from its start", "later", "and unknown"])
-def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(topology, relaxed):
-    world, cluster, source = topology.world, topology.cluster, topology.source
+def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(protected, relaxed):
+    world, cluster, source = protected.world, protected.cluster, protected.source
     replica = world.server("db4", config="read_only = ON",
                            options=[f"--innodb-flush-log-at-trx-commit={int(relaxed == 'later')}"])
     replica.replicate_from(source, tls=False)
@@ -343,26 +344,25 @@ def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(topol
     source.kill()
     replica.start()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("may lack rows", "failover", replica)
+    protected.refused("may lack rows", "failover", replica)
 
 
 @flavours(full=MYSQL_8_4)
-def test_a_direct_replica_with_half_a_transaction_is_promoted(topology):
+def test_a_direct_replica_with_half_a_transaction_is_promoted(protected):
     """Its STOP REPLICA waits a minute for the rest."""
-    source, heir = topology.prepare().source, topology.heir
+    source, heir = protected.source, protected.heir
     source.sql("CREATE TABLE hf_load.large (id INT PRIMARY KEY AUTO_INCREMENT, b LONGBLOB)")
     heir.catch_up(source)
     heir.replicate_from(source, tls=False)
     wait_until(heir.replicates)
-    topology.wait_rewindable()
-    topology.world.background(
+    protected.world.background(
         source.sql, "BEGIN;" + "INSERT INTO hf_load.large (b) VALUES (REPEAT('x', 1000000));" * 100 + "COMMIT")
     with heir.connect() as session:
         while int(session.rows("SHOW REPLICA STATUS")[0]["Read_Source_Log_Pos"]) < 2000000:
             pass
     source.kill()
-    topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.ops("failover", heir, timeout=150)
+    protected.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    protected.ops("failover", heir, timeout=150)
 
 
 @flavours(full=BOTH)
@@ -377,7 +377,6 @@ def test_a_candidate_that_cannot_reach_its_node_catches_up_from_another(world):
         topology.cluster.holdfast("member", "lead", str(other.id))
     network.cut(heir, next(node for node in topology.cluster if node.host == host))
     topology.source.sql("CREATE DATABASE last")
-    topology.wait_rewindable()
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
     other.holdfast(*topology.ops_words("failover", heir, "--wait", "30"))

@@ -3,7 +3,7 @@ from harness import BOTH, MARIADB_11, MYSQL_5_7, Topology, flavours, wait_until
 
 
 @flavours(full=[*BOTH, MYSQL_5_7, MARIADB_11])
-def test_a_source_is_protected_and_prepared_whatever_the_global_settings_are(world):
+def test_a_source_is_protected_and_managed_whatever_the_global_settings_are(world):
     cluster = world.cluster(size=1)
     source, replica = world.server("db1"), world.server("db2", config="read_only = ON")
     source.add_admin()
@@ -18,9 +18,9 @@ def test_a_source_is_protected_and_prepared_whatever_the_global_settings_are(wor
     replica.sql("SET GLOBAL max_join_size = 1, GLOBAL sql_select_limit = 1")
 
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
-    prepare = ["source", "prepare", replica.address, "--db-user", "ops", "--wait", "20"]
-    assert "CREATE USER" in cluster.holdfast(*prepare).out
-    assert "CREATE USER" not in cluster.holdfast(*prepare).out
+    manage = ["source", "manage", replica.address, "--db-user", "ops", "--wait", "20"]
+    assert "CREATE USER" in cluster.holdfast(*manage).out
+    assert "CREATE USER" not in cluster.holdfast(*manage).out
 
 
 @flavours(full=MARIADB_11)

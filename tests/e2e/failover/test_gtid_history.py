@@ -15,6 +15,7 @@ ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_an_old_source_does_not_get_the_transactions_of_an_imported_binlog_again(world, topology):
     old = topology.source
+    topology.set("waive=one_domain")
     old.sql(f"{ACCOUNTS}; INSERT INTO bank.accounts VALUES (1, 100)")
     old.sql("SET gtid_domain_id = 7, server_id = 99; UPDATE bank.accounts SET balance = 110")
     old.sql("UPDATE bank.accounts SET balance = 5000")
@@ -24,8 +25,8 @@ def test_an_old_source_does_not_get_the_transactions_of_an_imported_binlog_again
     assert old.value("SELECT MAX(balance) FROM bank.accounts") == 5000
 
 
-def reset_a_candidate(world):
-    topology = Topology(world, config="gtid_strict_mode = ON")
+def reset_a_candidate(world, gates=False):
+    topology = Topology(world, gates=gates, config="gtid_strict_mode = ON").prepare()
     topology.source.sql(ACCOUNTS)
     topology.heir.catch_up(topology.source)
     topology.heir.sql("RESET MASTER")
@@ -39,11 +40,11 @@ def detach_by_hand(topology, new):
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
-@pytest.mark.parametrize("way", ["switch", "protect"])
+@pytest.mark.parametrize("way", ["switchover", "protect"])
 def test_a_new_source_continues_the_sequence_numbers_after_reset_master(world, way):
-    topology, new = reset_a_candidate(world)
+    topology, new = reset_a_candidate(world, gates=way == "switchover")
     replica = topology.third
-    if way == "switch":
+    if way == "switchover":
         with new.connect() as dump, new.connect() as backup:
             dump.sql("BEGIN; SELECT * FROM mysql.gtid_slave_pos")
             backup.sql("BACKUP STAGE START; BACKUP STAGE BLOCK_DDL")
@@ -90,6 +91,7 @@ def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_l
     topology.check_all_equal()
 
     of_a_dump = new.value("SELECT @@gtid_binlog_pos")
+    topology.ops("manage", "--manual", "--waive", "one_domain")
     topology.switch(old)  # its files do show the domain
     copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{of_a_dump}'; START REPLICA")
     wait_until(lambda: "add that GTID" in copy.replica_status()["Last_IO_Error"], 20)
@@ -118,7 +120,7 @@ def test_an_old_source_ignores_its_position_from_another_history(world):
             self.source.sql("SET GLOBAL gtid_slave_pos = '0-99-5000'; RESET MASTER")
             super().add_accounts()
 
-    topology = Migrated(world)
+    topology = Migrated(world, gates=True).prepare()
     topology.switch(topology.heir)
     topology.source.sql(ACCOUNTS)
     topology.check_all_equal()
@@ -147,8 +149,8 @@ def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_othe
     def ops(*words):
         cluster.holdfast("source", *words, "--db-user", "ops", "--yes")
 
-    source, complete, older = (world.server(f"db{n}", wait=False) for n in (1, 2, 3))
     cluster = world.cluster()
+    source, complete, older = (world.server(f"db{n}", wait=False, gate=cluster) for n in (1, 2, 3))
     for server in world.servers:
         server.wait_up()
     source.add_admin()
@@ -169,7 +171,7 @@ def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_othe
     older.replicate_from(cluster.any())
     wait_until(lambda: "purged" in older.replica_status()["Last_IO_Error"])
     cluster.holdfast("replica", "rejoin", complete.address, "--db-user", "ops", "--yes")
-    ops("prepare", complete.address)
+    ops("manage", "--manual", complete.address)
     for row, new, old in ((2, complete, source), (3, source, complete)):
         cluster.holdfast("switchover", new.address, "--db-user", "ops", "--yes")
         new.sql(f"INSERT INTO bank.accounts VALUES ({row}, 0)")
@@ -198,15 +200,15 @@ def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dum
 
 
 @flavours(full=BOTH)
-def test_a_source_that_is_promoted_by_hand_must_drop_its_old_channel(world, topology):
-    old, new, _ = topology.servers
+def test_a_source_that_is_promoted_by_hand_must_drop_its_old_channel(world, protected):
+    old, new, _ = protected.servers
     new.catch_up(old)
     old.kill()
-    topology.cluster.holdfast("source", "stop", "--yes")
+    protected.cluster.holdfast("source", "stop", "--yes")
     new.sql("STOP REPLICA; SET GLOBAL read_only = OFF")
-    topology.refused("still has its channel", "protect", new, "--assume=takes-writes")
+    protected.refused("still has its channel", "protect", new, "--assume=takes-writes")
     new.sql("RESET REPLICA ALL")
-    topology.ops("protect", new, "--yes")
+    protected.ops("protect", new, "--yes")
 
 
 # ---- a cluster that follows another one
@@ -261,7 +263,7 @@ def check_restored_server_is_compared(topology, old, backup, reset):
         topology.refused("accounts. differs", "rejoin", old)
     old.locally("INSERT INTO bank.accounts VALUES (200, 0)")
     topology.ops("rejoin", old)
-    topology.ops("prepare", old, "--yes")
+    topology.ops("set", "--candidate", old)
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
@@ -269,7 +271,6 @@ def check_restored_server_is_compared(topology, old, backup, reset):
 def test_the_position_of_a_restored_old_source_has_it_compared_in_full(world, reset):
     topology = Topology(world).prepare()
     old, backup = topology.source, copy_a_replica_and_commit(topology)
-    topology.wait_rewindable()
     old.kill()
     topology.promote(topology.heir)
     check_restored_server_is_compared(topology, old, backup, reset)

@@ -10,7 +10,7 @@ from harness.process import children_of
 
 @pytest.fixture
 def topology(world):
-    return Topology(world, http="tls").prepare()
+    return Topology(world, gates=True, http="tls").prepare()
 
 
 def writing(world, port):
@@ -173,7 +173,7 @@ def test_between_two_sources_there_is_no_last_source_to_keep(world, topology):
 @flavours(full=MARIADB, soak=MYSQL)
 def test_a_node_that_is_cut_off_does_not_keep_clients_at_the_old_source(world):
     network = world.network()
-    topology, place = Topology(world, network=network, http="tls").prepare(), network.place()
+    topology, place = Topology(world, gates=True, network=network, http="tls").prepare(), network.place()
     cluster, old, new = topology.cluster, topology.source, topology.heir
     haproxy = Haproxy(world, topology, place)
 

@@ -7,7 +7,7 @@ from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEW
 
 def switch_under_load(world, count):
     """Returns the longest pause of a client in each switchover."""
-    pauses, topology = [], Topology(world, http="tls").prepare()
+    pauses, topology = [], Topology(world, gates=True, http="tls").prepare()
     topology.load(Haproxy(world, topology).writers.target, clients=4)
     for _ in rounds(count):
         began = now()
@@ -34,8 +34,7 @@ def test_a_switchover_stops_clients_for_a_fraction_of_a_second(world):
 
 
 @flavours(full=MARIADB)
-def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world):
-    topology = Topology(world).prepare()
+def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world, topology):
     topology.cluster.holdfast("source", "stop", "--yes")
     topology.refused("does not get the binlog", "switchover", topology.heir)
     switchover = world.background(topology.switch, topology.heir)
@@ -46,8 +45,9 @@ def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world):
 
 @flavours(default=MYSQL, full=MARIADB, soak=NEWEST)
 def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
-    topology = Topology(world)
+    topology = Topology(world, gates=True)
     source, heir, account = topology.source, topology.heir, "holdfast@'127.0.0.1'"
+    topology.ops("manage", "--manual", topology.third)
     if not source.is_mariadb:
         topology.refused("lacks the semi-sync plugin", "switchover", heir)
     topology.prepare()
@@ -58,8 +58,6 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology.refused("is the (master|source) already", "switchover", source)
     topology.refused("is the (master|source)", "rejoin", source)
     topology.refused("still answers", "failover", heir)
-    if not source.is_mariadb:  # prepare() has arranged that there
-        topology.cluster.refused("start read-only", "setting", "set", "failover=auto")
 
     heir.sql("STOP REPLICA")
     topology.refused("does not replicate", "switchover", heir)
@@ -132,9 +130,12 @@ def test_an_event_that_the_new_source_lacks_is_named_and_does_not_run_on_the_old
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
     heir = topology.heir
+    if heir.is_mariadb:  # in strict mode its replication would stop
+        topology.set("waive=gtid_strict_mode")
+        heir.sql("SET GLOBAL gtid_strict_mode = OFF")
     heir.catch_up(topology.source)
     heir.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (1, 0, 'local')")
-    topology.refused("transactions of its own", "switchover", heir, "--allow-errant")
+    topology.refused("has errant transactions", "switchover", heir, "--allow-errant")
     topology.refused("that the cluster does not hold", "rejoin", heir)
 
     topology.load(topology.source, clients=1, pause=0.001).stop()
@@ -142,8 +143,8 @@ def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
     topology.refused("it was refused", "failover", heir, "--force", "--dry-run")
     if heir.is_mariadb:  # now it looks like the load of a dump
         topology.ops("rejoin", heir)
-        topology.refused("transactions of its own", "failover", heir, "--force", "--dry-run")
-        topology.ops("prepare", heir, topology.third, "--allow-errant")
+        topology.refused("has errant transactions", "failover", heir, "--force", "--dry-run")
+        topology.ops("set", "--candidate", heir, topology.third, "--allow-errant")
         topology.ops("switchover", heir, "--dry-run")
     topology.rebuild(heir, topology.third)
     topology.check_all_equal()
@@ -188,21 +189,14 @@ def interrupt_switchover(world, topology, step, victim):
         dead.start()
 
     wait_settled(world, topology)
-    if victim == "old":  # a rejoin is refused while the leader is running its own
-        wait_until(lambda: topology.third.replicates() or topology.ops("rejoin", topology.third))
+    topology.wait_state(topology.heir, "replica")
+    topology.wait_state(topology.third, "replica")
     check_replicas(topology)
     assert world.ledger.committed_at_once(began) == []
 
 
-def allow_restarts(topology):
-    """The leader makes a restarted source writable again, but promotes no server."""
-    topology.enable_failover()
-    topology.set("failover=off")
-
-
 @flavours(default=BOTH)
 def test_the_leader_undoes_or_finishes_the_switchover_of_a_killed_command(world, topology):
-    allow_restarts(topology)
     old, new = topology.source, topology.heir
     interrupt_switchover(world, topology, "closed", "command")
     assert (topology.change()["step"], topology.source) == ("undone", old)
@@ -213,7 +207,6 @@ def test_the_leader_undoes_or_finishes_the_switchover_of_a_killed_command(world,
 @pytest.mark.parametrize("victim", ["command", "leader", "both", "asleep"])
 @flavours(full=MARIADB, soak=NEWEST)
 def test_the_command_or_the_leader_is_interrupted_after_each_step(world, topology, victim):
-    allow_restarts(topology)
     for step in STEPS:
         interrupt_switchover(world, topology, step, victim)
 
@@ -221,7 +214,6 @@ def test_the_command_or_the_leader_is_interrupted_after_each_step(world, topolog
 @pytest.mark.parametrize("victim", ["old", "new"])
 @flavours(full=BOTH, soak=NEWEST)
 def test_a_server_is_killed_after_each_step(world, topology, victim):
-    allow_restarts(topology)
     for step in STEPS:
         interrupt_switchover(world, topology, step, victim)
 
@@ -232,7 +224,7 @@ def test_a_server_is_killed_after_each_step(world, topology, victim):
 ])
 @flavours(default=MARIADB, full=MYSQL)
 def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, role, statement, outcome):
-    topology = Topology(world, cables=True).prepare()
+    topology = Topology(world, gates=True, cables=True).prepare()
     topology.load()
     cable = topology.cables[getattr(topology, role)]
     trouble = getattr(cable, fault)(matching=f"(?i)^SET (GLOBAL|PERSIST) .*{statement}", user="ops")
@@ -261,7 +253,7 @@ def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, top
 @flavours(full=BOTH)
 @pytest.mark.parametrize("when", ["before", "during"])
 def test_a_target_whose_disk_hangs_leaves_the_source_writable(world, when):
-    topology = Topology(world, cables=True)
+    topology = Topology(world, gates=True, cables=True)
     source, target = topology.source, topology.heir
     target.stop()
     disk = SickDisk(world, target)

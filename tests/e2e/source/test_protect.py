@@ -522,7 +522,7 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
     site = Site(world)
     source = site.source
     site.protect()
-    site.node.holdfast("source", "prepare", source.address, "--db-user", "ops")
+    site.node.holdfast("source", "manage", "--manual", source.address, "--db-user", "ops")
     source.use_gate(site.cluster)
     source.restart()
     wait_until(lambda: not source.read_only)

@@ -1,6 +1,4 @@
 """The nodes have lost the source, but an operator reaches it. A release and a failover must not both happen."""
-import pytest
-
 from harness import MARIADB, Topology, flavours, holds_for, wait_until
 from harness.cable import Cable
 
@@ -15,7 +13,7 @@ def cut_off_while_the_candidates_lag(world, topology):
         locks.append(world.cleanup.enter_context(server.connect()))
         locks[-1].sql("LOCK TABLES kept.t READ")
     source.sql("INSERT INTO kept.t VALUES (1)")
-    topology.cluster.wait_variable("source_fenced", "yes")
+    topology.cluster.wait_variable("source_fence", "until restart|holds")
     topology.cables[source].cut()
     topology.cables[source].disconnect()
     topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
@@ -43,7 +41,7 @@ def test_a_promotion_that_waits_for_its_candidate_notices_a_release(world):
 
 @flavours(full=MARIADB)
 def test_a_release_whose_answer_is_lost_prevents_the_failover(world):
-    topology = Topology(world, cables=True)
+    topology = Topology(world, gates=True, cables=True)
     topology.enable_failover()
     own = Cable(world, topology.source)
     world.cleanup.callback(own.close)
@@ -55,19 +53,16 @@ def test_a_release_whose_answer_is_lost_prevents_the_failover(world):
 
 
 @flavours(full=MARIADB)
-@pytest.mark.parametrize("gates", [False, True])
-def test_a_new_protection_does_not_rely_on_what_the_release_says_to_remove(world, gates):
-    topology = Topology(world, gates=gates)
+def test_a_new_protection_does_not_rely_on_what_the_release_says_to_remove(topology):
     topology.enable_failover()
     source = topology.source
-    assert ("through the gate" if gates else "Remove read_only") in topology.ops("release").text
-    source.config.write_text(source.config.read_text().replace("read_only = ON", ""))
-    if gates:
-        source.stop()
-        source.gate_file = None
-        source.start()
+    assert "through the gate" in topology.ops("release").text
+    source.stop()
+    source.gate_file = None
+    source.start()
     topology.ops("protect", source, "--yes")
-    wait_until(lambda: "starts_read_only" in topology.conditions(source))
+    topology.ops("manage")
+    wait_until(lambda: "gate" in topology.conditions(source))
     assert topology.cluster.variable("failover") != "ready"
 
 

@@ -52,19 +52,19 @@ def test_the_candidates_tell_nodes_that_have_missed_the_release(world):
 
 
 @flavours(full=MYSQL)
-def test_a_replica_that_was_never_prepared_is_marked_too(topology):
-    cluster = topology.cluster
-    cluster.wait_variable("source_fenced", "yes")
+def test_a_replica_that_was_never_prepared_is_marked_too(protected):
+    cluster = protected.cluster
+    cluster.wait_variable("source_fence", "until restart")
     cluster[2].kill()
     cluster[3].kill()
     wait_until(lambda: dict(cluster[1].sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
-    cluster[1].holdfast(*topology.ops_words("release", "--accept-data-loss=test"))
-    topology.source.kill()
+    cluster[1].holdfast(*protected.ops_words("release", "--accept-data-loss=test"))
+    protected.source.kill()
     cluster[1].kill()
     cluster[2].start()
     cluster[3].start()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused(RELEASED, "failover", topology.heir)
+    protected.refused(RELEASED, "failover", protected.heir)
 
 
 @flavours(full=MARIADB)
@@ -89,8 +89,7 @@ def test_a_node_does_not_start_with_an_unreadable_mark(world):
 
 
 @flavours(full=MARIADB)
-def test_a_node_that_starts_alone_knows_the_present_source_and_accounts(world):
-    topology = Topology(world).prepare()
+def test_a_node_that_starts_alone_knows_the_present_source_and_accounts(topology):
     cluster, source = topology.cluster, topology.heir
     topology.ops("switchover", source)
     cluster.add_user("late")
@@ -127,7 +126,7 @@ def test_a_node_that_has_missed_a_failover_does_not_release_the_old_source(world
 def test_a_failover_notices_a_mark_that_comes_while_it_runs(world):
     topology = Topology(world).prepare()
     cluster = topology.cluster
-    cluster.wait_variable("source_fenced", "yes")
+    cluster.wait_variable("source_fence", "until restart")
     topology.source.kill()
     cluster.wait_variable("source_phase", "wait|connecting")
     promote = world.start(*cluster.any().command(*topology.ops_words("failover", topology.heir)), log="promote.log",
