@@ -44,8 +44,8 @@ bool missing_rows_may_have_crashed(struct run *r, struct server *s)
 bool missing_rows_may_lack_rows(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
-    return s->dialect.gtids_can_outlive_rows && (k.relaxed || server_is_relaxed(r, s)) &&
-           missing_rows_may_have_crashed(r, s);
+    return s->dialect.gtids_can_outlive_rows && missing_rows_may_have_crashed(r, s) &&
+           (k.relaxed || server_is_relaxed(r, s));
 }
 
 bool missing_rows_has_cause(struct run *r, struct server *s)

@@ -789,7 +789,8 @@ static bool inspect_includes(const struct question *q, const struct check_row *r
         return false;
     }
     if (in->rows_only) {
-        return row->dangers & DANGER_ROWS || row->id == CHECK_rejoined;
+        return row->dangers & DANGER_ROWS ||
+               (row->id == CHECK_rejoined && q->known.unfinished & UNFINISHED_BUILD);
     }
     /* Until a server has rejoined, only the harm that it could do matters. */
     bool awaits_rejoin = has_failed(q, CHECK_rejoined) ||
