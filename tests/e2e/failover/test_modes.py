@@ -11,9 +11,9 @@ AS_OPS = ("--db-user", "ops")
 class Shop:
     """Three nodes that follow nothing yet, and a source with two direct replicas."""
 
-    def __init__(self, world, config=""):
+    def __init__(self, world, options=()):
         self.world = world
-        self.servers = [world.server(f"db{n}", wait=False, config=config) for n in (1, 2, 3)]
+        self.servers = [world.server(f"db{n}", wait=False, options=options) for n in (1, 2, 3)]
         self.source, *self.replicas = self.servers
         self.cluster = world.cluster()
         for server in self.servers:
@@ -51,11 +51,14 @@ def problems(cluster):
 # ---- protected mode
 
 @flavours(default=BOTH, full=OLDER)
-@pytest.mark.parametrize("config", ["", pytest.param("log_slave_updates = OFF\nbinlog_format = MIXED", id="no profile",
-                                                     marks=pytest.mark.full)])
-def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world, config):
-    shop = Shop(world, config).protect()
+@pytest.mark.parametrize("options", [
+    pytest.param([], id="usual"),
+    pytest.param(["--log-slave-updates=OFF", "--binlog-format=MIXED", "--binlog-checksum=NONE"], id="no_profile",
+                 marks=pytest.mark.full)])
+def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world, options):
+    shop = Shop(world, options).protect()
     cluster, old = shop.cluster, shop.source
+    assert old.value("SELECT @@log_slave_updates") == (not options)
     assert (cluster.variable("mode"), cluster.variable("failover_account")) == ("protected", "no")
     cluster.refused("needs managed mode", "switchover", shop.replicas[0].address, *AS_OPS)
     cluster.refused("needs managed mode", "setting", "set", "failover=auto")

@@ -32,13 +32,28 @@ WantedBy=multi-user.target
 """
 
 
+def install_mysql(machine, server_id):
+    """Debian has no MySQL, so a server of the harness moves in. Its file has no !includedir, as in the RPM."""
+    server = Server(machine.world, f"mysql{server_id}", machine.world.flavour)
+    options = [word[2:].replace(str(server.dir), "/var/lib/db") for word in server.command[2:]
+               if not word.startswith(("--user", "--log-error", "--bind-address", "--relay-log-recovery", "--performance-schema"))]
+    machine.write("/etc/my.cnf", "\n".join(
+        ["[mysqld]", *options, "port=3306", f"server-id={server_id}", "socket=/run/mysqld/mysqld.sock"]))
+    machine.write("/lib/systemd/system/mysqld.service", MYSQL_UNIT.format(program=server.command[0]))
+    shutil.copytree(server.dir, machine.root / "var/lib/db")
+    machine.world.run(*machine.in_new_namespaces("sh", "-ec", (
+        "rm -rf /etc/mysql; id mysql || useradd --system mysql; chown -R mysql: /var/lib/db; "
+        f"chmod o+x {' '.join(map(str, server.bin.parents))}")), quiet=True)
+    return "mysqld"
+
+
 class Site(SqlEndpoint):
     """The machine, with the nodes and db1; and two gated replicas beside it. SQL goes to db1."""
 
     def __init__(self, world):
         self.world, self.machine = world, Machine(world)
         self.address, self.host, self.port = DB1, "127.0.0.1", 3306
-        self.unit = self.install_mysql() if world.flavour else self.install_mariadb()
+        self.unit = install_mysql(self.machine, 1) if world.flavour else self.install_mariadb()
         self.machine.install_holdfast()
         self.configure_nodes()
         self.machine.boot()
@@ -56,20 +71,6 @@ class Site(SqlEndpoint):
             "[mysqld]\nserver-id = 1\nlog-bin\nlog-slave-updates\nbinlog-format = ROW\nsync-binlog = 1\n"
             "skip-name-resolve\ninnodb-buffer-pool-size = 32M\n"))
         return "mariadb"
-
-    def install_mysql(self):
-        """Debian has no MySQL, so a server of the harness moves in. Its file has no !includedir, as in the RPM."""
-        server = Server(self.world, "db1", self.world.flavour)
-        options = [word[2:].replace(str(server.dir), "/var/lib/db") for word in server.command[2:]
-                   if not word.startswith(("--user", "--log-error"))]
-        self.machine.write("/etc/my.cnf", "\n".join(
-            ["[mysqld]", *options, "port=3306", "server-id=1", "socket=/run/mysqld/mysqld.sock"]))
-        self.machine.write("/lib/systemd/system/mysqld.service", MYSQL_UNIT.format(program=server.command[0]))
-        shutil.copytree(server.dir, self.machine.root / "var/lib/db")
-        self.world.run(*self.machine.in_new_namespaces("sh", "-ec", (
-            "rm -rf /etc/mysql; id mysql || useradd --system mysql; chown -R mysql: /var/lib/db; "
-            f"chmod o+x {' '.join(map(str, server.bin.parents))}")), quiet=True)
-        return "mysqld"
 
     def configure_nodes(self):
         self.machine.write("/etc/holdfast/secret", "s" * 40, 0o600)

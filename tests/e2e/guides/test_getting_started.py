@@ -8,7 +8,9 @@ import subprocess
 
 import pytest
 
-from harness import PASSWORD, SOURCES, printed, printed_file, printed_line, substitute, wait_for, wait_until
+from gate.test_gate_systemd import install_mysql
+from harness import (MYSQL_8_4, PASSWORD, SOURCES, flavours, printed, printed_file, printed_line, substitute, wait_for,
+                     wait_until)
 from harness.machine import PATH, Machine
 from harness.pages import type_at_terminal
 from harness.sql import SqlEndpoint
@@ -219,6 +221,35 @@ def test_from_the_package_to_automatic_failover_without_an_editor(world):
 
     fail_over_without_the_gate(person, db1, db2)
     lose_the_nodes(person, db1)
+
+
+@flavours(full=MYSQL_8_4)
+@pytest.mark.timeout(900)
+def test_a_mysql_pair_needs_one_command_on_a_node_and_one_on_each_host(world):
+    machines = {name: Machine(world, name) for name in ADDRESSES}
+    wire(world, machines)
+    db1, db2 = servers = [Server(machines[name]) for name in ("db1", "db2")]
+    for number, server in enumerate(servers, 1):
+        install_mysql(server.machine, number)
+    for machine in machines.values():
+        machine.install_holdfast()
+        machine.boot()
+    for server in servers:
+        server.machine.run("systemctl", "enable", "--now", "mysqld")
+        wait_until(lambda: server.value("SELECT 1"), 120)
+    db1.sql(f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO repl;" + "".join(
+        line for prompt, line in printed("protect-a-source.md", "## An account for the commands") if prompt == "mysql>"))
+    db2.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'db1', SOURCE_USER = 'repl', SOURCE_PASSWORD = '{PASSWORD}', "
+            "SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1; START REPLICA")
+    processes = [server.machine.property("mysqld", "MainPID") for server in servers]
+
+    commands = [command for command in printed("getting-started.md", "## From the package to automatic failover")
+                if command.line.startswith("holdfast")]
+    assert [command.prompt for command in commands[3:-1]] == ["node1#", "db1#", "db2#"]
+    assert re.search(r"failover: +ready", Person(world, machines).follow(commands))
+    assert [server.machine.property("mysqld", "MainPID") for server in servers] == processes
+    db1.machine.cut_power()
+    wait_until(lambda: db2.sql("CREATE DATABASE shop") or True, 60)
 
 
 @pytest.mark.full
