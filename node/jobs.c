@@ -72,11 +72,11 @@ static bool add_login(struct command_line *line, const struct source_settings *l
 
 static bool start_runner(struct child *runner, enum failover_job job, const char *address)
 {
-    const char *const words[][4] = {[JOB_PROMOTE] = {"failover"},
+    const char *const words[][4] = {[JOB_FAILOVER] = {"failover"},
                                     [JOB_RESUME] = {"source", "resume"},
                                     [JOB_REOPEN] = {"source", "reopen"},
-                                    [JOB_SWITCH] = {"switchover"},
-                                    [JOB_DRY_SWITCH] = {"switchover", "--dry-run"},
+                                    [JOB_SWITCHOVER] = {"switchover"},
+                                    [JOB_DRY_SWITCHOVER] = {"switchover", "--dry-run"},
                                     [JOB_CHECK] = {"check", "--servers"},
                                     [JOB_REJOIN] = {"replica", "rejoin", address},
                                     [JOB_WATCH_REPLICAS] = {"replica", "watch"}};

@@ -5,9 +5,9 @@
 
 #include "raft/cluster.h"
 #include "raft/core/core.h"
+#include "raft/core/io.h"
 #include "raft/fetch/fetch.h"
 #include "raft/peers/formation.h"
-#include "raft/core/io.h"
 #include "raft/peers/peers.h"
 #include "storage/repair.h"
 

@@ -15,8 +15,8 @@
  * forgotten, and the next one begins wherever libraft says. */
 #include "raft/cluster_impl.h"
 
-#include "raft/core/configuration.h"
 #include "protocol/base/mutation.h"
+#include "raft/core/configuration.h"
 
 #include "protocol/base/mem.h"
 

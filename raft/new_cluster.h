@@ -16,8 +16,8 @@
 #define HOLDFAST_RAFT_NEW_CLUSTER_H
 
 #include "raft/core/configuration.h"
-#include "raft/peers/formation.h"
 #include "raft/core/io.h"
+#include "raft/peers/formation.h"
 #include "raft/state/state.h"
 
 struct recover {

@@ -6,10 +6,10 @@
 #ifndef HOLDFAST_NODE_ADMIN_CONTROL_H
 #define HOLDFAST_NODE_ADMIN_CONTROL_H
 
+#include "node/admin/archive/uploaders.h"
 #include "node/admin/config.h"
 #include "node/admin/replicas/roster.h"
 #include "node/admin/sql.h"
-#include "node/admin/archive/uploaders.h"
 #include "node/serve/serve.h"
 
 struct source;

@@ -322,7 +322,7 @@ static const struct sql_row rows[] = {
     {"ALTER SOURCE CHANGE",
      "n RUNNER n {BEGIN kind 'host:port' server_id [FORCE] | STEP step | TAKE | ABANDON}",
      SQL_ADMIN, ON_LEADER, sql_alter_source_change,
-     "record a step of a source change; only for holdfast switchover, promote and resume",
+     "record a step of a source change; only for holdfast switchover, failover and source resume",
      "ALTER SOURCE CHANGE 7 RUNNER 4711 STEP closed"},
     {"START DRILL", "[DRY RUN]", SQL_ADMIN, ON_LEADER, sql_start_drill,
      "let the leader switch to the best candidate, as a rehearsal of failover=auto",

@@ -40,7 +40,7 @@ struct failover {
         uint64_t heard_at;            /* see failover_hear_guard */
     } recovery;
     uint64_t due_since; /* since when this node finds a failover necessary and allowed; 0: not */
-    char refusal[512];  /* why the last JOB_PROMOTE failed */
+    char refusal[512];  /* why the last JOB_FAILOVER failed */
     char obstacle[800], logged[900];
 
     /* job_queue.c */
@@ -103,7 +103,7 @@ void fence_propose(struct failover *f, struct record *record);
 
 void released_forget_if_stored(struct failover *f);
 void released_store(struct failover *f); /* only on the leader */
-/* Does a member or a stored condition say that the source was released? */
+/* Does a member or a stored check say that the source was released? */
 bool released_is_known(const struct failover *f);
 
 /* ---- job_queue.c ---- */

@@ -73,7 +73,7 @@ static enum failover_job choose_source_job(struct failover *f, const struct sour
                             .failover_is_due = failover_is_due(f),
                             .reopening = choose_reopening(f, link),
                             .requested = f->wanted_switch});
-    if (job == JOB_PROMOTE) {
+    if (job == JOB_FAILOVER) {
         failover_log_decision(f);
         if (f->wanted_switch) { /* it must not move the role away from the new source */
             switch_ended(f, false, "the source was lost before the switchover began");
@@ -163,14 +163,14 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
                            : job == JOB_REJOIN ? REJOIN_RETRY_S
                                                : 0) *
                               ENV_S;
-    if (job == JOB_SWITCH || job == JOB_DRY_SWITCH) {
+    if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
         switch_ended(f, ok, result);
     } else if (ok) {
         lane->failures = 0;
     } else if (job == JOB_CHECK) {
         (void)lane_failed(lane, "check the database servers", result, 0, 0);
     } else if (job != JOB_REJOIN) {
-        snprintf(f->refusal, sizeof f->refusal, "%s", job == JOB_PROMOTE ? result : "");
+        snprintf(f->refusal, sizeof f->refusal, "%s", job == JOB_FAILOVER ? result : "");
         lane->next_at =
             now + lane_failed(lane, job == JOB_REOPEN ? "open the source after its restart" : NULL,
                               result, RETRY_FIRST_MS * ENV_MS, RETRY_DOUBLINGS);
@@ -199,7 +199,7 @@ bool failover_ask_drill(struct failover *f, bool dry)
     if (f->wanted_switch) {
         return false;
     }
-    f->wanted_switch = dry ? JOB_DRY_SWITCH : JOB_SWITCH;
+    f->wanted_switch = dry ? JOB_DRY_SWITCHOVER : JOB_SWITCHOVER;
     f->drill_state = DRILL_RUNNING;
     f->drill_result[0] = 0;
     return true;
@@ -213,10 +213,10 @@ void failover_ask_leave(struct failover *f, uint32_t server_id)
     f->leaving = server_id;
     if (failover_mode(f) != MODE_MANAGED || !failover_is_automatic(f)) {
         f->leave_state = LEAVE_NONE;
-    } else if (f->wanted_switch == JOB_DRY_SWITCH) {
+    } else if (f->wanted_switch == JOB_DRY_SWITCHOVER) {
         f->leave_state = LEAVE_FAILED;
     } else {
-        f->wanted_switch = JOB_SWITCH;
+        f->wanted_switch = JOB_SWITCHOVER;
         f->leave_state = LEAVE_RUNNING;
     }
 }

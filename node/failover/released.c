@@ -2,9 +2,9 @@
  * cluster has stored it. tools/inspect/release_mark.h tells the whole story.
  *
  * Happy path: the node writes the source's server_id to a file, and sends it with its reports. The
- * next leader stores the condition `released` for that server. The node then removes the file.
+ * next leader stores the check `released` for that server. The node then removes the file.
  *
- * Failure mode: the node returns after the source was protected again. The condition is stored all
+ * Failure mode: the node returns after the source was protected again. The check is stored all
  * the same, and the next check of the servers clears it. */
 #include "node/failover/failover_impl.h"
 

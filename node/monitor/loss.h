@@ -12,8 +12,8 @@
 #ifndef HOLDFAST_NODE_MONITOR_LOSS_H
 #define HOLDFAST_NODE_MONITOR_LOSS_H
 
-#include "protocol/policy/setting_checks.h"
 #include "protocol/binlog/gtid.h"
+#include "protocol/policy/setting_checks.h"
 #include "raft/state/records.h"
 
 /* If semi-sync is off at the source during the first seconds of our dump, that does not begin a

@@ -10,8 +10,8 @@
 #ifndef HOLDFAST_NODE_MONITOR_MONITOR_H
 #define HOLDFAST_NODE_MONITOR_MONITOR_H
 
-#include "protocol/policy/setting_checks.h"
 #include "node/source/source.h"
+#include "protocol/policy/setting_checks.h"
 
 struct monitor;
 struct problem_list;

@@ -138,7 +138,7 @@ static void advise_failover(struct problem *p, const struct state *state)
     for (size_t at = 0; (s = servers_next(state, &at));) {
         enum fitness fitness = s->address[0] ? servers_fitness(state, s->server_id, &reason)
                                              : FIT_NEVER;
-        int rank = fitness < promotion_needs(SOURCE_CHANGE_PROMOTE) ? -1 : s->candidate;
+        int rank = fitness < promotion_needs(SOURCE_CHANGE_FAILOVER) ? -1 : s->candidate;
         if (rank > best) {
             buf_reset(&hosts);
             best = rank;

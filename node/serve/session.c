@@ -13,9 +13,9 @@
 #include "node/serve/session.h"
 
 #include "node/serve/dump.h"
-#include "protocol/wire/auth_server.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/wire/auth_server.h"
 #include "protocol/wire/result.h"
 
 #include <stdio.h>

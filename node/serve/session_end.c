@@ -7,9 +7,9 @@
  * session.c frees the session. */
 #include "node/serve/dump_impl.h"
 
-#include "protocol/wire/auth_server.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/wire/auth_server.h"
 #include "protocol/wire/result.h"
 
 #include <ctype.h>

@@ -11,9 +11,9 @@
 #ifndef HOLDFAST_NODE_SOURCE_CLIENT_H
 #define HOLDFAST_NODE_SOURCE_CLIENT_H
 
+#include "protocol/base/env.h"
 #include "protocol/dialect/dialect.h"
 #include "protocol/wire/auth_client.h"
-#include "protocol/base/env.h"
 #include "protocol/wire/command.h"
 #include "protocol/wire/result.h"
 #include "raft/state/entry.h"

@@ -22,8 +22,8 @@
 #include "node/source/source_impl.h"
 #include "raft/state/settings.h"
 
-#include "protocol/binlog/gtid.h"
 #include "protocol/base/mutation.h"
+#include "protocol/binlog/gtid.h"
 
 #include <string.h>
 #include <strings.h>

@@ -9,11 +9,11 @@
 #include "node/source/client.h"
 #include "node/source/source.h"
 
+#include "protocol/binlog/event.h"
+#include "protocol/binlog/txn.h"
 #include "protocol/wire/auth_client.h"
 #include "protocol/wire/command.h"
-#include "protocol/binlog/event.h"
 #include "protocol/wire/result.h"
-#include "protocol/binlog/txn.h"
 #include "protocol/wire/wire.h"
 
 #include "raft/cluster.h"

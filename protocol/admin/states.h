@@ -10,10 +10,10 @@
 
 /* raft/state/source_change.h describes the record of a source change. */
 enum source_change_kind {
-    SOURCE_CHANGE_SWITCH,  /* a switchover: planned, while the old source is running */
-    SOURCE_CHANGE_PROMOTE, /* a failover: the source was lost, and an operator promotes another
-                              server */
-    SOURCE_CHANGE_AUTO,    /* a failover that the cluster makes by itself */
+    SOURCE_CHANGE_SWITCHOVER, /* a switchover: planned, while the old source is running */
+    SOURCE_CHANGE_FAILOVER,   /* a failover: the source was lost, and an operator promotes another
+                                server */
+    SOURCE_CHANGE_AUTO,       /* a failover that the cluster makes by itself */
     SOURCE_CHANGE_KINDS
 };
 

@@ -53,7 +53,7 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
 enum fitness promotion_needs(enum source_change_kind kind)
 {
     CHECK(kind < SOURCE_CHANGE_KINDS);
-    return kind == SOURCE_CHANGE_SWITCH ? FIT_NOW : FIT_LATER;
+    return kind == SOURCE_CHANGE_SWITCHOVER ? FIT_NOW : FIT_LATER;
 }
 
 /* ---- the old source ---- */
@@ -172,7 +172,8 @@ enum reopening decide_reopening(enum mode mode, enum server_startup startup, boo
 
 enum failover_job decide_job(const struct job_facts *f)
 {
-    CHECK(f->requested == JOB_NONE || f->requested == JOB_SWITCH || f->requested == JOB_DRY_SWITCH);
+    CHECK(f->requested == JOB_NONE || f->requested == JOB_SWITCHOVER ||
+          f->requested == JOB_DRY_SWITCHOVER);
     if (f->reopening && MUTATED(REOPEN_IN_CHANGE)) {
         return JOB_REOPEN;
     }
@@ -180,7 +181,7 @@ enum failover_job decide_job(const struct job_facts *f)
         return JOB_NONE;
     }
     if (f->failover_is_due) {
-        return JOB_PROMOTE;
+        return JOB_FAILOVER;
     }
     if (f->has_unfinished_change) {
         return MUTATED(RESUME) ? JOB_NONE : JOB_RESUME;

@@ -126,11 +126,11 @@ enum reopening decide_reopening(enum mode mode, enum server_startup startup, boo
 
 enum failover_job {
     JOB_NONE,
-    JOB_PROMOTE,
-    JOB_RESUME, /* finish or undo a source change whose runner is gone */
-    JOB_REOPEN, /* see decide_reopening */
-    JOB_SWITCH, /* to the best candidate: for a drill, or before the source is shut down */
-    JOB_DRY_SWITCH,
+    JOB_FAILOVER,
+    JOB_RESUME,     /* finish or undo a source change whose runner is gone */
+    JOB_REOPEN,     /* see decide_reopening */
+    JOB_SWITCHOVER, /* to the best candidate: for a drill, or before the source is shut down */
+    JOB_DRY_SWITCHOVER,
     JOB_CHECK, /* check all known servers, and store the results */
     JOB_REJOIN,
     JOB_WATCH_REPLICAS /* never queued: it runs all the time, on every node */

@@ -1,6 +1,6 @@
 /* setting_checks.c: evaluates the checks of checks.h that concern a server's settings.
  *
- * For each condition that is a setting, a row has the query, the value that is wanted, and how to
+ * For each check that is a setting, a row has the query, the value that is wanted, and how to
  * correct it.
  *
  * Failure modes: the server may not know a variable (error 1193). If the row is `optional`, it has

@@ -4,9 +4,9 @@
  * (docs/internals/raft.md). */
 #include "raft/core/core_impl.h"
 
+#include "protocol/base/mutation.h"
 #include "raft/core/configuration.h"
 #include "raft/core/message.h"
-#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

@@ -4,8 +4,8 @@
  * switched off alone (protocol/base/mutation.h). */
 #include "raft/core/guard.h"
 
-#include "raft/core/message.h"
 #include "protocol/base/mutation.h"
+#include "raft/core/message.h"
 
 #include "protocol/base/check.h"
 

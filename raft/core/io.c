@@ -10,9 +10,9 @@
  * Writes in progress are waited for. */
 #include "raft/core/io_impl.h"
 
+#include "protocol/base/mutation.h"
 #include "raft/core/configuration.h"
 #include "raft/core/message.h"
-#include "protocol/base/mutation.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

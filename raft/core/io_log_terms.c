@@ -8,8 +8,8 @@
  * The changes of members tell at the start whether this node is the only voter. */
 #include "raft/core/io_impl.h"
 
-#include "raft/core/configuration.h"
 #include "protocol/base/mutation.h"
+#include "raft/core/configuration.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

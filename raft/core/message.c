@@ -5,8 +5,8 @@
  * that it does not know. */
 #include "raft/core/message.h"
 
-#include "raft/core/configuration.h"
 #include "protocol/base/mutation.h"
+#include "raft/core/configuration.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"

@@ -19,9 +19,9 @@
  *   has advanced less far, but has changed further files, these are fetched too. */
 #include "raft/fetch/fetch.h"
 
+#include "protocol/base/mutation.h"
 #include "raft/fetch/fetch_disk.h"
 #include "raft/fetch/fetch_index.h"
-#include "protocol/base/mutation.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"

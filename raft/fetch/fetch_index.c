@@ -10,8 +10,8 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "storage/scan.h"
 #include "storage/install.h"
+#include "storage/scan.h"
 
 #include <stdatomic.h>
 #include <string.h>

@@ -6,8 +6,8 @@
  * helps, if there is one. */
 #include "raft/cluster_impl.h"
 
-#include "raft/core/known_logs.h"
 #include "protocol/base/mutation.h"
+#include "raft/core/known_logs.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

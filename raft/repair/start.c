@@ -8,8 +8,8 @@
  * 5. Only then does the store truncate the binlog files. */
 #include "raft/cluster_impl.h"
 
-#include "raft/level.h"
 #include "protocol/base/mutation.h"
+#include "raft/level.h"
 
 #include "protocol/base/mem.h"
 #include "storage/checkpoint.h"

@@ -9,10 +9,10 @@
 #ifndef HOLDFAST_RAFT_ENTRY_H
 #define HOLDFAST_RAFT_ENTRY_H
 
-#include "protocol/wire/auth_hash.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 #include "protocol/binlog/gtid.h"
+#include "protocol/wire/auth_hash.h"
 #include "storage/store.h"
 
 enum {

@@ -77,7 +77,7 @@ struct server_status servers_status(const struct state *s, uint32_t server_id)
     } else if (source_change_owns_source(s) && server_id == source_change_newest(s)->to_id) {
         status.state = STATE_PROMOTING;
     } else if (status.state == STATE_REJOINING && replaced &&
-               replaced->kind == SOURCE_CHANGE_SWITCH) {
+               replaced->kind == SOURCE_CHANGE_SWITCHOVER) {
         status.state = STATE_DEMOTED;
     }
     return status;

@@ -188,7 +188,7 @@ static const char *source_change_begin_obstacle(const struct state *s,
     /* A source change that has reached FINAL cannot finish if its new source has died, nor can one
      * at UNDOING without its old source. So a failover may replace such a source change. */
     if (source_change_owns_source(s) ||
-        (source_change_unfinished(s) && with->kind == SOURCE_CHANGE_SWITCH)) {
+        (source_change_unfinished(s) && with->kind == SOURCE_CHANGE_SWITCHOVER)) {
         return "another source change is not finished; see holdfast history";
     }
     if (s->members.level >= LEVEL_MODES &&
@@ -258,7 +258,7 @@ static void source_change_swap_roles(struct state *s, const struct source_change
 {
     struct record_server old = source_change_server(s, h->from_id, h->from_host, h->from_port),
                          new = servers_get(s, h->to_id);
-    enum server_event event = h->kind == SOURCE_CHANGE_SWITCH ? ON_SWITCHOVER : ON_FAILOVER;
+    enum server_event event = h->kind == SOURCE_CHANGE_SWITCHOVER ? ON_SWITCHOVER : ON_FAILOVER;
     CHECK(source_change_owns_source(s));
     old.recovery_until = 0;
     source_change_tell(s, &old, event, h->number);
@@ -270,7 +270,7 @@ static void source_change_begin(struct state *s, const struct source_change *wit
     uint32_t from_id = servers_source_id(s);
     struct record_server new = source_change_server(s, with->to_id, with->to_host, with->to_port);
     source_change_tell(s, &new, ON_CHOSEN, with->number);
-    bool stops_old = with->kind == SOURCE_CHANGE_SWITCH;
+    bool stops_old = with->kind == SOURCE_CHANGE_SWITCHOVER;
     if (source_change_unfinished(s)) {
         struct source_change *last = &s->source_changes[s->n_source_changes - 1];
         stops_old = last->step == SOURCE_CHANGE_FINAL ||

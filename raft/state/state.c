@@ -1,8 +1,8 @@
 /* state.c: applies entries to the replicated state. See state.h. */
 #include "raft/state/state.h"
 
-#include "raft/core/message.h"
 #include "protocol/base/mutation.h"
+#include "raft/core/message.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"

@@ -8,8 +8,8 @@
 #define HOLDFAST_RAFT_STATE_H
 
 #include "raft/state/entry.h"
-#include "raft/state/source_change.h"
 #include "raft/state/records.h"
+#include "raft/state/source_change.h"
 #include "raft/state/state_members.h"
 #include "storage/filelist.h"
 #include "storage/salvage.h"

@@ -5,8 +5,8 @@
  * cluster. So accounts are created only while semi-sync is off, or when it works. */
 #include "tools/account/cluster_account.h"
 
-#include "protocol/policy/setting_checks.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/setting_checks.h"
 #include "tools/db/semi_sync.h"
 #include "tools/run/revert.h"
 

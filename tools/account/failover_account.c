@@ -14,9 +14,9 @@
 
 #include "protocol/base/mem.h"
 #include "tools/account/cluster_account.h"
-#include "tools/run/known_servers.h"
 #include "tools/db/privileges.h"
 #include "tools/db/read_only.h"
+#include "tools/run/known_servers.h"
 #include "tools/run/revert.h"
 
 #include <stdio.h>

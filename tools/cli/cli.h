@@ -10,6 +10,7 @@
 #ifndef HOLDFAST_TOOLS_CLI_CLI_H
 #define HOLDFAST_TOOLS_CLI_CLI_H
 
+#include "tools/account/failover_account.h"
 #include "tools/archive/remote.h"
 #include "tools/client/clock.h"
 #include "tools/client/input.h"
@@ -17,18 +18,17 @@
 #include "tools/client/quote.h"
 #include "tools/client/redeem.h"
 #include "tools/client/status.h"
+#include "tools/clone/add.h"
+#include "tools/failover/procedures.h"
 #include "tools/gate/gate.h"
+#include "tools/gate/rewind.h"
+#include "tools/inspect/procedures.h"
 #include "tools/log/find.h"
 #include "tools/log/show.h"
 #include "tools/machine/setup.h"
-#include "tools/account/failover_account.h"
-#include "tools/clone/add.h"
-#include "tools/failover/procedures.h"
-#include "tools/gate/rewind.h"
-#include "tools/inspect/procedures.h"
 #include "tools/replica/procedures.h"
-#include "tools/source/procedures.h"
 #include "tools/restore/restore.h"
+#include "tools/source/procedures.h"
 #include "tools/tap/tap.h"
 #include "tools/undo/undo.h"
 #include "tools/upload/upload.h"
@@ -104,8 +104,8 @@ struct command_options {
     struct run_options run; /* for all procedures; dry_run and yes also for other commands */
     struct protect_options protect;
     struct candidate_options switchover;
-    struct promote_options promote;
-    struct prepare_options prepare;
+    struct failover_options failover;
+    struct manage_options manage;
     struct account_options account;
     struct rewind_options rewind;
     struct rejoin_options rejoin;

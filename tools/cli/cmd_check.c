@@ -166,7 +166,7 @@ int cmd_check(struct cli *cli)
     }
     struct run *r = procedure_begin(cli);
     if (cli->nwords) {
-        examine_server(r, cli->words[0]);
+        report_errant(r, cli->words[0]);
     } else {
         blocked = o->check.servers ? check_servers(r) : check_everything(r);
     }

@@ -7,8 +7,8 @@
 static const char *history_translate(const char *column, const char *value)
 {
     static const char *const words[SOURCE_CHANGE_KINDS] = {
-        [SOURCE_CHANGE_SWITCH] = "switchover",
-        [SOURCE_CHANGE_PROMOTE] = "failover",
+        [SOURCE_CHANGE_SWITCHOVER] = "switchover",
+        [SOURCE_CHANGE_FAILOVER] = "failover",
         [SOURCE_CHANGE_AUTO] = "automatic failover",
     };
     for (size_t i = 0; !strcmp(column, "Kind") && i < SOURCE_CHANGE_KINDS; i++) {

@@ -92,15 +92,15 @@ int cmd_switchover(struct cli *cli)
     }
     struct run *r = procedure_begin(cli);
     procedure_take_candidates(cli, &cli->options.switchover);
-    switch_source(r, &cli->options.switchover);
+    switchover_run(r, &cli->options.switchover);
     return procedure_end(cli, r);
 }
 
 int cmd_failover(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    procedure_take_candidates(cli, &cli->options.promote.candidate);
-    promote_replica(r, &cli->options.promote);
+    procedure_take_candidates(cli, &cli->options.failover.candidate);
+    failover_run(r, &cli->options.failover);
     return procedure_end(cli, r);
 }
 
@@ -114,8 +114,8 @@ int cmd_source_resume(struct cli *cli)
 int cmd_source_manage(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    cli->options.prepare.named = procedure_servers(cli);
-    manage_source(r, &cli->options.prepare);
+    cli->options.manage.named = procedure_servers(cli);
+    manage_source(r, &cli->options.manage);
     return procedure_end(cli, r);
 }
 
@@ -128,7 +128,7 @@ int cmd_source_unmanage(struct cli *cli)
 
 int cmd_replica_set(struct cli *cli)
 {
-    struct prepare_options *options = &cli->options.prepare;
+    struct manage_options *options = &cli->options.manage;
     if (options->candidate && options->no_candidate) {
         return report_usage("replica set: --candidate and --no-candidate exclude each other");
     }
@@ -216,7 +216,7 @@ int cmd_replica_rejoin(struct cli *cli)
 int cmd_replica_fill(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    fill_source(r, procedure_servers(cli));
+    fill_gtids(r, procedure_servers(cli));
     return procedure_end(cli, r);
 }
 
@@ -294,7 +294,7 @@ int cmd_gate_override(struct cli *cli)
         args_use_file(cli, s->credentials);
     }
     if (s) {
-        gate_open(r, s, cli->options.gate.writable);
+        gate_override(r, s, cli->options.gate.writable);
     }
     return procedure_end(cli, r);
 }

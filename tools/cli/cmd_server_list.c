@@ -1,8 +1,8 @@
 /* cmd_server_list.c: `holdfast server list`: the database servers that the cluster knows. */
 #include "tools/cli/cli.h"
 
-#include "tools/run/known_servers.h"
 #include "tools/db/missing_rows.h"
+#include "tools/run/known_servers.h"
 
 static void server_list_put_json(struct cli *cli, const struct result *r)
 {

@@ -7,8 +7,8 @@
  * is refused. */
 #include "tools/cli/cli.h"
 
-#include "protocol/base/mem.h"
 #include "protocol/admin/states.h"
+#include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "protocol/binlog/pattern.h"
 #include "tools/client/input.h"

@@ -200,9 +200,9 @@ int option_set_give_up_after(struct cli *cli, const struct option_row *row, cons
 int option_set_priority(struct cli *cli, const struct option_row *row, const char *value)
 {
     enum { PRIORITY_MAX = 1000 };
-    cli->options.prepare.has_priority = true;
+    cli->options.manage.has_priority = true;
     return strcmp(value, "0") != 0 &&
-                   input_read_number(value, PRIORITY_MAX, &cli->options.prepare.priority)
+                   input_read_number(value, PRIORITY_MAX, &cli->options.manage.priority)
                ? report_usage("--%s: invalid priority '%s' (0-%d)", row->name, value, PRIORITY_MAX)
                : OUTCOME_OK;
 }

@@ -43,7 +43,7 @@
 
 #define CANDIDATE_OPTIONS \
     OPTION("allow-errant", NULL, "accept errant transactions, which only HOST has", \
-           FLAG(options.prepare.allow_errant)), \
+           FLAG(options.manage.allow_errant)), \
         OPTION("waive", "CHECK,...", \
                "ignore these checks from now on; holdfast status shows the waiver", \
                TEXT(options.run.waive)), \

@@ -11,9 +11,9 @@
 #include "tools/client/conn.h"
 
 #include "build.h"
-#include "protocol/wire/auth_client.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
+#include "protocol/wire/auth_client.h"
 #include "protocol/wire/command.h"
 #include "protocol/wire/wire.h"
 

@@ -106,8 +106,8 @@ static void put_mode_and_failover(struct buf *b, const struct result *status)
 static void put_recent_change(struct buf *b, const struct result *status)
 {
     static const char *const kinds[SOURCE_CHANGE_KINDS] = {
-        [SOURCE_CHANGE_SWITCH] = "switchover",
-        [SOURCE_CHANGE_PROMOTE] = "failover",
+        [SOURCE_CHANGE_SWITCHOVER] = "switchover",
+        [SOURCE_CHANGE_FAILOVER] = "failover",
         [SOURCE_CHANGE_AUTO] = "automatic failover"};
     int kind = state_name_find(SOURCE_CHANGE_KIND_NAMES, SOURCE_CHANGE_KINDS, VALUE(change_kind));
     int step = state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, VALUE(change_step));

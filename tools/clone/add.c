@@ -15,17 +15,17 @@
 #include "tools/replica/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/run/consent.h"
 #include "tools/clone/copy.h"
 #include "tools/db/gtid_difference.h"
-#include "tools/db/scheduled_events.h"
-#include "tools/inspect/inspect.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/own_server_id.h"
 #include "tools/db/privileges.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
+#include "tools/db/scheduled_events.h"
 #include "tools/db/semi_sync.h"
+#include "tools/inspect/inspect.h"
+#include "tools/run/consent.h"
 
 #include <inttypes.h>
 #include <string.h>

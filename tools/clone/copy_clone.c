@@ -14,9 +14,9 @@
 #include "protocol/base/mem.h"
 #include "tools/client/progress.h"
 #include "tools/db/privileges.h"
-#include "tools/run/known_servers.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
+#include "tools/run/known_servers.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -21,11 +21,11 @@
 #include "tools/clone/copy.h"
 
 #include "tools/client/progress.h"
+#include "tools/compare/column_definitions.h"
 #include "tools/compare/lossless_read.h"
+#include "tools/compare/time_zone_columns.h"
 #include "tools/db/privileges.h"
 #include "tools/db/read_only.h"
-#include "tools/compare/column_definitions.h"
-#include "tools/compare/time_zone_columns.h"
 
 #include <string.h>
 

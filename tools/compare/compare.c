@@ -15,9 +15,9 @@
 #include "tools/compare/compare_impl.h"
 
 #include "protocol/base/mem.h"
+#include "tools/compare/time_zone_columns.h"
 #include "tools/db/privileges.h"
 #include "tools/db/replication.h"
-#include "tools/compare/time_zone_columns.h"
 
 #include <string.h>
 #include <strings.h>
@@ -32,8 +32,8 @@ enum { CATCH_UP_S = 3600 };
 
 enum compare_scope compare_scope_after(const struct change *replaced)
 {
-    return replaced && replaced->kind != SOURCE_CHANGE_SWITCH ? COMPARE_OLD_SOURCE
-                                                              : COMPARE_AFTER_CRASH;
+    return replaced && replaced->kind != SOURCE_CHANGE_SWITCHOVER ? COMPARE_OLD_SOURCE
+                                                                  : COMPARE_AFTER_CRASH;
 }
 
 bool compare_has_unsafe_tables(struct run *r, struct server *s)

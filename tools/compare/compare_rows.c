@@ -18,9 +18,9 @@
 #include "tools/compare/compare_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/run/consent.h"
 #include "tools/compare/lossless_read.h"
 #include "tools/db/replication.h"
+#include "tools/run/consent.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -18,10 +18,10 @@
 
 #include "protocol/admin/node_id.h"
 #include "protocol/base/mem.h"
-#include "tools/run/consent.h"
-#include "tools/run/known_servers.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/replication.h"
+#include "tools/run/consent.h"
+#include "tools/run/known_servers.h"
 
 #include <signal.h>
 #include <string.h>

@@ -9,8 +9,8 @@
 
 #include "protocol/admin/node_id.h"
 #include "protocol/base/check.h"
-#include "tools/run/node_addresses.h"
 #include "tools/db/own_server_id.h"
+#include "tools/run/node_addresses.h"
 
 #include <string.h>
 

@@ -2,13 +2,13 @@
 #include "tools/db/replication.h"
 
 #include "tools/db/channel_repair.h"
-#include "tools/db/strict_gtids.h"
-#include "tools/run/consent.h"
 #include "tools/db/gtid_difference.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/own_server_id.h"
 #include "tools/db/read_only.h"
 #include "tools/db/semi_sync.h"
+#include "tools/db/strict_gtids.h"
+#include "tools/run/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #include <string.h>
 
 enum {
-    OUR_WEIGHT = 47, /* any number that a person is unlikely to choose */
+    OUR_WEIGHT = 47, /* any number that an operator is unlikely to choose */
     RETRY_FOR_EVER = 1000000
 };
 

@@ -3,14 +3,14 @@
  * Happy path: each server is inspected now, whatever the cluster has stored about it. Of equal
  * ones, the first that was named wins.
  *
- * Failure modes: the error lists everything that speaks against each server, so that a person can
- * fix all of it at once. */
+ * Failure modes: the error lists everything that speaks against each server, so that an operator
+ * can fix all of it at once. */
 #include "tools/failover/candidate.h"
 
 #include "protocol/base/mem.h"
+#include "tools/db/gtid_difference.h"
 #include "tools/inspect/promotion.h"
 #include "tools/run/consent.h"
-#include "tools/db/gtid_difference.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -61,7 +61,8 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
         known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
     }
     enum fitness fitness = promotion_of(r, s, &in).fitness,
-                 needed = promotion_needs(planned ? SOURCE_CHANGE_SWITCH : SOURCE_CHANGE_PROMOTE);
+                 needed = promotion_needs(planned ? SOURCE_CHANGE_SWITCHOVER
+                                                  : SOURCE_CHANGE_FAILOVER);
     promotion_put_reasons(r, s, &in, needed, &against);
     /* The operator may know that nothing is missing, or may prefer a loss to an outage. */
     if (fitness == FIT_WITH_LOSS && !planned && !options->best) {

@@ -3,15 +3,15 @@
 #ifndef HOLDFAST_TOOLS_FAILOVER_CANDIDATE_H
 #define HOLDFAST_TOOLS_FAILOVER_CANDIDATE_H
 
-#include "tools/inspect/inspect.h"
 #include "tools/failover/procedures.h"
+#include "tools/inspect/inspect.h"
 
 struct candidate {
     struct server server;
     /* The facts that decide its rank, the most important first. */
-    bool has_errant; /* it has transactions of its own, which the operator has accepted */
+    bool has_errant; /* it has errant transactions, which the operator has accepted */
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
-    bool delayed;    /* a condition with CHECK_DELAYS is not met */
+    bool delayed;    /* a check with CHECK_DELAYS is not met */
     bool newer;      /* its version is newer than that of another server */
     uint32_t priority;
     uint64_t lacks; /* transactions */

@@ -15,14 +15,14 @@
 #include "tools/failover/change_runner.h"
 
 #include "protocol/base/mem.h"
-#include "tools/db/scheduled_events.h"
-#include "tools/run/known_servers.h"
-#include "tools/run/cluster_verdict.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/read_only.h"
-#include "tools/inspect/release_mark.h"
 #include "tools/db/replication.h"
+#include "tools/db/scheduled_events.h"
 #include "tools/db/semi_sync.h"
+#include "tools/inspect/release_mark.h"
+#include "tools/run/cluster_verdict.h"
+#include "tools/run/known_servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -512,7 +512,7 @@ bool change_runner_take(struct change_runner *c)
     r->change.step = record->step;
     snprintf(c->from, sizeof c->from, "%s", record->from);
     snprintf(c->to, sizeof c->to, "%s", record->to);
-    c->planned = record->kind == SOURCE_CHANGE_SWITCH;
+    c->planned = record->kind == SOURCE_CHANGE_SWITCHOVER;
     return run_ok(r);
 }
 

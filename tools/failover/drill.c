@@ -1,6 +1,6 @@
 /* drill.c: `holdfast switchover --drill` asks the leader to rehearse a failover, and waits for the
  * result. The leader runs a switchover to the best candidate with its own account and hook, so the
- * drill shows what a person's account could not. */
+ * drill shows what an operator's account could not. */
 #include "tools/failover/procedures.h"
 
 #include "protocol/base/mem.h"

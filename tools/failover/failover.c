@@ -8,13 +8,13 @@
  */
 #include "tools/failover/procedures.h"
 
-#include "tools/db/semi_sync.h"
-#include "tools/failover/candidate.h"
-#include "tools/run/consent.h"
 #include "tools/clone/copy.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
+#include "tools/db/semi_sync.h"
+#include "tools/failover/candidate.h"
 #include "tools/failover/change_runner.h"
+#include "tools/run/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,7 +29,7 @@ enum {
 
 struct failover_run {
     struct run *r;
-    const struct promote_options *options;
+    const struct failover_options *options;
     struct candidates candidates;
     struct catch_up progress[SERVERS_MAX]; /* in the order of `candidates` */
     char from[SERVER_NAME_SIZE];
@@ -40,7 +40,7 @@ struct failover_run {
 };
 
 /* Has every commit on the old source waited for the cluster, as far as the leader has seen? */
-static bool promote_source_has_waited(struct run *r)
+static bool failover_source_has_waited(struct run *r)
 {
     const char *fence = rows_find(&r->status, "", STATUS_NAMES[STATUS_source_fence]);
     return fence ? state_name_find(FENCE_NAMES, FENCES, fence) > FENCE_NONE
@@ -48,7 +48,7 @@ static bool promote_source_has_waited(struct run *r)
 }
 
 /* A source without the gate may have restarted where the nodes cannot see it. */
-static bool promote_source_commits_alone(struct failover_run *p)
+static bool failover_source_commits_alone(struct failover_run *p)
 {
     struct run *r = p->r;
     LOCAL_SERVER(s);
@@ -60,14 +60,14 @@ static bool promote_source_commits_alone(struct failover_run *p)
 }
 
 /* Needs consent unless the cluster has every commit that the old source has confirmed. */
-static void promote_confirm_unfenced(struct failover_run *p)
+static void failover_confirm_unfenced(struct failover_run *p)
 {
     struct run *r = p->r;
     run_read_status(r); /* a candidate may just have reported a release */
-    p->fenced = promote_source_has_waited(r);
+    p->fenced = failover_source_has_waited(r);
     const char *reason = run_status(r, STATUS_source_fenced_reason);
     bool may_return = p->fenced && !run_status_is_yes(r, STATUS_source_fenced);
-    if (may_return && promote_source_commits_alone(p)) {
+    if (may_return && failover_source_commits_alone(p)) {
         p->fenced = false;
         reason = "the source is running, and its commits do not wait for ACKs";
     }
@@ -84,7 +84,7 @@ static void promote_confirm_unfenced(struct failover_run *p)
 }
 
 /* Fails if the source is there, or is on its way. */
-static bool promote_check_source_is_gone(struct failover_run *p)
+static bool failover_check_source_is_gone(struct failover_run *p)
 {
     struct run *r = p->r;
     if (r->options.unattended) {
@@ -103,14 +103,14 @@ static bool promote_check_source_is_gone(struct failover_run *p)
     return run_ok(r);
 }
 
-static void promote_remove(struct failover_run *p, size_t i, struct server *to)
+static void failover_remove(struct failover_run *p, size_t i, struct server *to)
 {
     candidates_remove(&p->candidates, i, to);
     memmove(&p->progress[i], &p->progress[i + 1], (p->candidates.n - i) * sizeof *p->progress);
 }
 
 /* A candidate must also apply what it has received beyond the cluster's end. */
-static bool promote_is_ready(struct failover_run *p, size_t i)
+static bool failover_is_ready(struct failover_run *p, size_t i)
 {
     struct candidate *c = &p->candidates.all[i];
     if (!replica_has_caught_up(p->r, &c->server, &p->progress[i])) {
@@ -121,16 +121,16 @@ static bool promote_is_ready(struct failover_run *p, size_t i)
 }
 
 /* Lets every candidate go on. Returns the best one that is ready; p->candidates.n: none is. */
-static size_t promote_find_ready(struct failover_run *p)
+static size_t failover_find_ready(struct failover_run *p)
 {
     for (size_t i = 0; i < p->candidates.n && run_ok(p->r);) {
         struct attempt attempt = run_attempt(p->r);
-        if (promote_is_ready(p, i)) {
+        if (failover_is_ready(p, i)) {
             return i;
         }
         if (!run_ok(p->r) && p->candidates.n > 1) {
             run_recover(p->r, attempt, "skipping a candidate");
-            promote_remove(p, i, NULL);
+            failover_remove(p, i, NULL);
         } else {
             i++;
         }
@@ -140,7 +140,7 @@ static size_t promote_find_ready(struct failover_run *p)
 
 /* If the source was not fenced, what the best candidate has received may be commits that have
  * returned. Then no other candidate will do. */
-static bool promote_may_take(const struct failover_run *p, size_t i, double ready_since)
+static bool failover_may_take(const struct failover_run *p, size_t i, double ready_since)
 {
     const struct candidate *best = &p->candidates.all[0], *c = &p->candidates.all[i];
     return candidates_are_equal(best, c) ||
@@ -148,7 +148,7 @@ static bool promote_may_take(const struct failover_run *p, size_t i, double read
 }
 
 /* The locks of a dump can keep its donor from catching up. */
-static void promote_end_dumps(struct failover_run *p)
+static void failover_end_dumps(struct failover_run *p)
 {
     for (size_t i = 0; i < p->candidates.n; i++) {
         dump_end_all(p->r, &p->candidates.all[i].server);
@@ -157,7 +157,7 @@ static void promote_end_dumps(struct failover_run *p)
 }
 
 /* Any reader of a replica can hold a lock that its applier needs. */
-static void promote_unblock_best(struct failover_run *p)
+static void failover_unblock_best(struct failover_run *p)
 {
     bool has_advanced = p->lacked != p->progress[0].lacks || p->lacked_at <= 0;
     if (!has_advanced && clock_seconds() < p->lacked_at + STALLED_S) {
@@ -173,30 +173,30 @@ static void promote_unblock_best(struct failover_run *p)
 }
 
 /* Waits until a candidate has caught up, and moves it to *chosen. */
-static bool promote_await_candidate(struct failover_run *p, struct server *chosen)
+static bool failover_await_candidate(struct failover_run *p, struct server *chosen)
 {
     struct run *r = p->r;
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     double ready_since = 0;
     while (run_ok(r)) {
-        size_t i = promote_find_ready(p);
+        size_t i = failover_find_ready(p);
         if (run_ok(r) && i < p->candidates.n) {
             ready_since = ready_since > 0 ? ready_since : clock_seconds();
-            if (promote_may_take(p, i, ready_since)) {
-                promote_remove(p, i, chosen);
+            if (failover_may_take(p, i, ready_since)) {
+                failover_remove(p, i, chosen);
                 return true;
             }
         }
         if (i == p->candidates.n && !p->has_ended_dumps && clock_seconds() - w.began >= DUMP_S) {
-            promote_end_dumps(p);
+            failover_end_dumps(p);
         }
-        promote_unblock_best(p);
+        failover_unblock_best(p);
         const struct server *best = &p->candidates.all[0].server;
         run_wait(r, &w, "%s lacks %" PRIu64 " transactions%s%s", best->name, p->progress[0].lacks,
                  best->io_error[0] ? "; " : "", best->io_error);
         run_read_status(r);
-        promote_check_source_is_gone(p);
-        if (p->fenced && !promote_source_has_waited(r)) {
+        failover_check_source_is_gone(p);
+        if (p->fenced && !failover_source_has_waited(r)) {
             run_fail(r, "%s may now commit without the cluster, so it stays the source: %s",
                      p->from, run_status(r, STATUS_source_fenced_reason));
         }
@@ -205,14 +205,14 @@ static bool promote_await_candidate(struct failover_run *p, struct server *chose
 }
 
 /* True: the attempt has failed, and another candidate may be tried. */
-static bool promote_attempt(struct failover_run *p)
+static bool failover_attempt(struct failover_run *p)
 {
     struct run *r = p->r;
     LOCAL_CHANGE_RUNNER(c) = {.r = r, .accepts_loss = !p->fenced && !r->options.unattended};
     snprintf(c.from, sizeof c.from, "%s", p->from);
     struct attempt attempt = run_attempt(r);
-    promote_await_candidate(p, &c.new);
-    change_runner_run(&c, r->options.unattended ? SOURCE_CHANGE_AUTO : SOURCE_CHANGE_PROMOTE,
+    failover_await_candidate(p, &c.new);
+    change_runner_run(&c, r->options.unattended ? SOURCE_CHANGE_AUTO : SOURCE_CHANGE_FAILOVER,
                       p->options->force);
     if (run_ok(r) || !c.taken_back || !p->candidates.n) {
         return false;
@@ -225,10 +225,10 @@ static bool promote_attempt(struct failover_run *p)
     }
     run_read_cluster(r);
     change_runner_choose_number(r);
-    return promote_check_source_is_gone(p);
+    return failover_check_source_is_gone(p);
 }
 
-void promote_replica(struct run *r, const struct promote_options *options)
+void failover_run(struct run *r, const struct failover_options *options)
 {
     struct failover_run p = {.r = r, .options = options};
     if (!server_prepare_login(r, options->candidate.named) || !run_read_cluster(r)) {
@@ -236,7 +236,7 @@ void promote_replica(struct run *r, const struct promote_options *options)
     }
     snprintf(p.from, sizeof p.from, "%s", run_status(r, STATUS_source));
     change_runner_choose_number(r);
-    promote_check_source_is_gone(&p);
+    failover_check_source_is_gone(&p);
     if (run_ok(r) && !candidates_find(r, &options->candidate, false, &p.candidates) &&
         !r->options.unattended) {
         run_explain(
@@ -245,14 +245,14 @@ void promote_replica(struct run *r, const struct promote_options *options)
                 ? " To promote a server that has no gate, first run holdfast source unmanage."
                 : "");
     }
-    promote_confirm_unfenced(&p);
+    failover_confirm_unfenced(&p);
     for (size_t i = 0; i < p.candidates.n; i++) {
         p.progress[i].may_point = true;
     }
     if (!run_ok(r)) {
         run_explain(r, "No server was changed.");
     }
-    while (run_ok(r) && promote_attempt(&p)) {
+    while (run_ok(r) && failover_attempt(&p)) {
     }
     candidates_free(&p.candidates);
 }

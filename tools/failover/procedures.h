@@ -12,13 +12,13 @@ struct candidate_options {
     bool allow_errant;        /* accept transactions that only that server has */
 };
 
-struct promote_options {
+struct failover_options {
     struct candidate_options candidate;
     bool force; /* promote although the source answers */
 };
 
-void switch_source(struct run *r, const struct candidate_options *options);
-void promote_replica(struct run *r, const struct promote_options *options);
+void switchover_run(struct run *r, const struct candidate_options *options);
+void failover_run(struct run *r, const struct failover_options *options);
 void resume_change(struct run *r);
 void reopen_source(struct run *r);
 void drill_failover(struct run *r);

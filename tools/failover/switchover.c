@@ -5,12 +5,12 @@
  * during it, so whatever could fail or take long there is refused here. */
 #include "tools/failover/procedures.h"
 
-#include "tools/failover/candidate.h"
-#include "tools/run/consent.h"
-#include "tools/db/scheduled_events.h"
 #include "tools/db/errant.h"
 #include "tools/db/replication.h"
+#include "tools/db/scheduled_events.h"
+#include "tools/failover/candidate.h"
 #include "tools/failover/change_runner.h"
+#include "tools/run/consent.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@ enum {
     LONG_STATEMENT_S = 2 /* a statement that has run this long would delay read_only */
 };
 
-static bool switch_read_cluster(struct run *r)
+static bool switchover_read_cluster(struct run *r)
 {
     double until = clock_seconds() + CONNECT_S;
     while (run_read_cluster(r) && run_source_phase(r) != SOURCE_STREAMING &&
@@ -31,7 +31,7 @@ static bool switch_read_cluster(struct run *r)
     return run_ok(r);
 }
 
-static void switch_check_cluster(struct run *r, const char *from)
+static void switchover_check_cluster(struct run *r, const char *from)
 {
     if (run_check_no_change(r) && run_source_phase(r) != SOURCE_STREAMING) {
         run_fail(
@@ -46,12 +46,12 @@ static void switch_check_cluster(struct run *r, const char *from)
     }
 }
 
-static void switch_object(struct buf *against, const char *text)
+static void switchover_object(struct buf *against, const char *text)
 {
     buf_printf(against, "%s%s", against->len ? "; " : "", text);
 }
 
-static void switch_await_long_statements(struct run *r, struct server *s)
+static void switchover_await_long_statements(struct run *r, struct server *s)
 {
     struct waiting w = run_begin_wait(r, 0);
     LOCAL_BUF(text, RUN_TEXT_MAX);
@@ -61,7 +61,7 @@ static void switch_await_long_statements(struct run *r, struct server *s)
     }
 }
 
-static void switch_check_old(struct run *r, struct server *s)
+static void switchover_check_old(struct run *r, struct server *s)
 {
     LOCAL_BUF(against, RUN_TEXT_MAX);
     struct inspection in = {.as = OF_SOURCE, .policy = run_policy(r), .planned = true};
@@ -70,16 +70,16 @@ static void switch_check_old(struct run *r, struct server *s)
     findings_describe(&in.found, s->name, &report);
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         if (in.found.failed.has[id] && policy_effect(&in.policy, id) >= CHECK_DELAYS) {
-            switch_object(&against, report.text[id]);
+            switchover_object(&against, report.text[id]);
             buf_printf(&against, " [%s]", CHECK_ROWS[id].name);
         }
     }
     if (!server_is_source(r, s)) {
-        switch_object(&against,
-                      "from this machine, its address leads to another server than from the nodes");
+        switchover_object(
+            &against, "from this machine, its address leads to another server than from the nodes");
     }
     if (s->read_only || s->channels) {
-        switch_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
+        switchover_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
     }
     if (server_put_long_statements(r, s, LONG_STATEMENT_S, &against)) {
         buf_str(&against, ". KILL such statements, or give --wait DURATION");
@@ -91,7 +91,7 @@ static void switch_check_old(struct run *r, struct server *s)
 
 /* Direct replicas stay below the old source. They get the new source's transactions only if the old
  * source logs what it replicates, and MariaDB does not by default. */
-static void switch_confirm_direct_replicas(struct run *r, struct change_runner *c)
+static void switchover_confirm_direct_replicas(struct run *r, struct change_runner *c)
 {
     if (r->options.unattended || server_logs_updates(r, &c->old)) {
         return;
@@ -115,7 +115,7 @@ static void switch_confirm_direct_replicas(struct run *r, struct change_runner *
 
 /* Waits until the new source has nearly caught up. During the switchover, clients cannot write
  * while it applies the rest. */
-static void switch_await_caught_up(struct run *r, struct server *s)
+static void switchover_await_caught_up(struct run *r, struct server *s)
 {
     const double CLOSE_S = 0.2;
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
@@ -135,7 +135,7 @@ static void switch_await_caught_up(struct run *r, struct server *s)
 
 /* Makes the replica write to its disk. An idle replica answers queries even if its disk hangs, and
  * the switchover would then block while the source is read-only. */
-static void switch_check_disk(struct run *r, struct server *s)
+static void switchover_check_disk(struct run *r, struct server *s)
 {
     if (run_ok(r) && !r->options.dry_run && !server_ask(r, s, "FLUSH LOCAL RELAY LOGS")) {
         run_explain(r, "It cannot begin a new relay log. Does its disk hang?");
@@ -144,39 +144,39 @@ static void switch_check_disk(struct run *r, struct server *s)
 
 /* The old source must have all that the new one passes on, or the switchover could not be undone.
  * The inspection has shown that these transactions change no data. */
-static void switch_fill_harmless(struct run *r, struct change_runner *c)
+static void switchover_fill_harmless(struct run *r, struct change_runner *c)
 {
     LOCAL_GTIDS(own) = run_ok(r) && c->new.dialect.has_gtid_sets ? inspect_errant(r, &c->new)
                                                                  : NULL;
     if (own && !gtid_set_is_empty(own)) {
-        switch_await_caught_up(r, &c->new); /* if it lags, nothing may be changed */
+        switchover_await_caught_up(r, &c->new); /* if it lags, nothing may be changed */
         errant_fill(r, &c->old, own);
     }
 }
 
-void switch_source(struct run *r, const struct candidate_options *options)
+void switchover_run(struct run *r, const struct candidate_options *options)
 {
     LOCAL_CHANGE_RUNNER(c) = {.r = r, .planned = true};
     LOCAL_CANDIDATES(candidates);
     struct env_addr node;
-    if (!server_prepare_login(r, options->named) || !switch_read_cluster(r)) {
+    if (!server_prepare_login(r, options->named) || !switchover_read_cluster(r)) {
         return;
     }
     snprintf(c.from, sizeof c.from, "%s", run_status(r, STATUS_source));
     change_runner_choose_number(r);
-    switch_check_cluster(r, c.from);
+    switchover_check_cluster(r, c.from);
     server_open(r, &c.old, c.from);
-    switch_await_long_statements(r, &c.old);
+    switchover_await_long_statements(r, &c.old);
     if (candidates_find(r, options, true, &candidates)) {
         candidates_remove(&candidates, 0, &c.new);
     }
 
-    switch_check_old(r, &c.old);
-    switch_confirm_direct_replicas(r, &c);
+    switchover_check_old(r, &c.old);
+    switchover_confirm_direct_replicas(r, &c);
     replica_find_node(r, &c.old, NULL, &node);
-    switch_check_disk(r, &c.new);
-    switch_fill_harmless(r, &c);
+    switchover_check_disk(r, &c.new);
+    switchover_fill_harmless(r, &c);
     events_remember(r, &c.old);
-    switch_await_caught_up(r, &c.new);
-    change_runner_run(&c, SOURCE_CHANGE_SWITCH, false);
+    switchover_await_caught_up(r, &c.new);
+    change_runner_run(&c, SOURCE_CHANGE_SWITCHOVER, false);
 }

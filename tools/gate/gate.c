@@ -20,8 +20,8 @@
 
 #include "protocol/base/mem.h"
 #include "tools/gate/ask.h"
-#include "tools/gate/start.h"
 #include "tools/gate/rewind.h"
+#include "tools/gate/start.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
  *     wrapper.c    does all three around the server's command
  *     install.c    makes systemd do all three; systemd.c has its files
  *     enrol.c      gets the account on the nodes with a token; node_list.c knows the nodes
- *     open.c       the way out if no node answers
+ *     override.c   the way out if no node answers
  *
  * They are procedures (tools/run/run.h): the caller does run_begin before and run_end after. It
  * also does local_server_enter, except for gate_wrap and the installation, which need root. */
@@ -26,7 +26,7 @@ void gate_wrap(struct run *r, struct local_server *s);
 /* `until`: returns when this descriptor is readable; -1: never returns. */
 void gate_guard(struct run *r, const struct local_server *s, int until);
 void gate_leave(struct run *r, const struct local_server *s);
-void gate_open(struct run *r, const struct local_server *s, bool writable);
+void gate_override(struct run *r, const struct local_server *s, bool writable);
 
 /* `unit` NULL: the unit in which the server runs. */
 void gate_install(struct run *r, struct local_server *s, const struct token *token,

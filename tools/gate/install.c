@@ -15,11 +15,11 @@
 
 #include "protocol/base/mem.h"
 #include "tools/client/file.h"
+#include "tools/db/read_only.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/enrol.h"
 #include "tools/gate/start.h"
 #include "tools/gate/systemd.h"
-#include "tools/db/read_only.h"
 
 #include <errno.h>
 #include <glob.h>

@@ -8,9 +8,9 @@
  * first. If that fails, and nothing else proves that no commit can wait, it gets SIGKILL. */
 #include "tools/gate/gate.h"
 
-#include "tools/gate/ask.h"
 #include "tools/db/read_only.h"
 #include "tools/db/semi_sync.h"
+#include "tools/gate/ask.h"
 
 enum {
     SILENCE_S = 2,    /* give up on the cluster if it has not answered for this time */

@@ -14,8 +14,8 @@
 #define HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
 
 #include "protocol/admin/token.h"
-#include "tools/run/server.h"
 #include "tools/db/server_config.h"
+#include "tools/run/server.h"
 
 #include <sys/types.h>
 

@@ -12,14 +12,14 @@
  * middle, the server can start from each state, and the program can be run again. */
 #include "tools/gate/rewind.h"
 
-#include "protocol/policy/checks.h"
 #include "protocol/admin/errors.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
+#include "protocol/policy/checks.h"
 #include "tools/client/input.h"
-#include "tools/inspect/release_mark.h"
 #include "tools/db/server_config.h"
+#include "tools/inspect/release_mark.h"
 #include "tools/run/known_servers.h"
 
 #include <errno.h>

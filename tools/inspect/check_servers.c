@@ -8,11 +8,11 @@
  * something. Nothing is stored while the source is being changed. */
 #include "tools/inspect/procedures.h"
 
+#include "tools/db/errant.h"
+#include "tools/db/read_only.h"
 #include "tools/db/scheduled_events.h"
 #include "tools/db/strict_gtids.h"
 #include "tools/inspect/inspect.h"
-#include "tools/db/errant.h"
-#include "tools/db/read_only.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,24 +7,24 @@
  * unknown. */
 #include "tools/inspect/inspect.h"
 
-#include "protocol/base/check.h"
-#include "protocol/policy/setting_checks.h"
 #include "protocol/admin/errors.h"
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/db/channel_repair.h"
-#include "tools/compare/compare.h"
-#include "tools/db/gtid_difference.h"
-#include "tools/db/scheduled_events.h"
+#include "protocol/policy/setting_checks.h"
 #include "tools/account/failover_account.h"
+#include "tools/compare/compare.h"
+#include "tools/db/channel_repair.h"
+#include "tools/db/errant.h"
+#include "tools/db/gtid_difference.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/own_server_id.h"
-#include "tools/db/errant.h"
 #include "tools/db/privileges.h"
 #include "tools/db/read_only.h"
+#include "tools/db/replication.h"
+#include "tools/db/scheduled_events.h"
+#include "tools/db/semi_sync.h"
 #include "tools/db/strict_gtids.h"
 #include "tools/inspect/release_mark.h"
-#include "tools/db/replication.h"
-#include "tools/db/semi_sync.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -239,7 +239,7 @@ static void ask_errant(struct question *q)
         found(q, FOUND_HAS_CUT, "");
         return;
     }
-    /* On MariaDB only a person can tell the load of a dump from a later local write. */
+    /* On MariaDB only an operator can tell the load of a dump from a later local write. */
     bool spreads = own_would_spread(s, own);
     (void)gtid_set_parse(accepted, q->known.accepted, strlen(q->known.accepted), NULL);
     if (gtid_set_is_empty(own) || (!spreads && gtid_set_subset(own, accepted))) {
@@ -390,7 +390,7 @@ static void ask_privileges(struct question *q)
         }
         return;
     }
-    /* On MySQL a person's account can do without SUPER. */
+    /* On MySQL an operator's account can do without SUPER. */
     bool super = privileges_have(&r->rows, "SUPER");
     const struct {
         const char *name;

@@ -6,7 +6,7 @@
 #include "tools/run/server.h"
 
 bool check_servers(struct run *r);
-void examine_server(struct run *r, char *address);
+void report_errant(struct run *r, char *address);
 /* server clear */
 void clear_marks(struct run *r, uint32_t server_id);
 

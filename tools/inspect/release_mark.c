@@ -3,8 +3,8 @@
 
 #include "protocol/base/mem.h"
 #include "tools/account/cluster_account.h"
-#include "tools/inspect/inspect.h"
 #include "tools/db/read_only.h"
+#include "tools/inspect/inspect.h"
 
 #include <string.h>
 

@@ -10,7 +10,7 @@
  * = 0;
  * - on the source: the same account. Its CREATE USER is in the binlog, where rewind.c finds it.
  *
- * Each mark becomes the condition `released`. One is enough: there is no automatic failover,
+ * Each mark becomes the check `released`. One is enough: there is no automatic failover,
  * `failover` asks, and a rewind is refused. `source protect` drops the account on the source.
  * That is replicated, so a candidate loses its mark only when it has all that was committed before.
  *

@@ -10,13 +10,13 @@
 #include "tools/inspect/procedures.h"
 
 #include "protocol/base/mem.h"
+#include "tools/db/errant.h"
+#include "tools/db/gtid_difference.h"
+#include "tools/db/own_server_id.h"
+#include "tools/db/semi_sync.h"
 #include "tools/inspect/promotion.h"
 #include "tools/run/advice.h"
-#include "tools/db/gtid_difference.h"
 #include "tools/run/node_addresses.h"
-#include "tools/db/own_server_id.h"
-#include "tools/db/errant.h"
-#include "tools/db/semi_sync.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -335,7 +335,7 @@ static void examine_refuse_waiting(struct run *r, struct server *s)
     }
 }
 
-void examine_server(struct run *r, char *address)
+void report_errant(struct run *r, char *address)
 {
     LOCAL_SERVER(s);
     server_prepare_login(r, (struct server_list){&address, 1});

@@ -13,10 +13,10 @@
 #include "tools/log/find.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/binlog/pattern.h"
 #include "tools/client/progress.h"
 #include "tools/log/columns.h"
 #include "tools/log/key.h"
-#include "protocol/binlog/pattern.h"
 #include "tools/log/summary.h"
 
 #include <inttypes.h>

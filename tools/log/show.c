@@ -7,11 +7,11 @@
 #include "tools/log/show.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/binlog/pattern.h"
 #include "tools/client/progress.h"
 #include "tools/log/charset.h"
 #include "tools/log/columns.h"
 #include "tools/log/key.h"
-#include "protocol/binlog/pattern.h"
 #include "tools/log/shown.h"
 
 #include <inttypes.h>

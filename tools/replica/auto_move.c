@@ -1,4 +1,4 @@
-/* auto_move.c: the leader moves a replica whose node is gone. A person moves replicas with
+/* auto_move.c: the leader moves a replica whose node is gone. An operator moves replicas with
  * move.c.
  *
  * Happy path: the replica's node is unreachable for the leader, or its disk hangs. Its receiver is
@@ -21,8 +21,8 @@
 #include "tools/replica/auto_move.h"
 
 #include "tools/db/channel_repair.h"
-#include "tools/run/known_servers.h"
 #include "tools/db/replication.h"
+#include "tools/run/known_servers.h"
 
 #include <stdio.h>
 #include <string.h>

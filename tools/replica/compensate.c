@@ -17,14 +17,14 @@
  *   of the member. */
 #include "tools/replica/procedures.h"
 
-#include "tools/inspect/promotion.h"
-#include "tools/run/advice.h"
 #include "tools/db/channel_repair.h"
-#include "tools/run/consent.h"
 #include "tools/db/gtid_difference.h"
 #include "tools/db/own_server_id.h"
 #include "tools/db/replication.h"
 #include "tools/db/semi_sync.h"
+#include "tools/inspect/promotion.h"
+#include "tools/run/advice.h"
+#include "tools/run/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -12,7 +12,7 @@
 
 #include <inttypes.h>
 
-enum { READ_S = 600 }; /* a person waits longer than a failover does */
+enum { READ_S = 600 }; /* an operator waits longer than a failover does */
 
 static void fill_judge_server(struct run *r, const char *address, struct server *source,
                               struct gtid_set *all)
@@ -36,7 +36,7 @@ static void fill_judge_server(struct run *r, const char *address, struct server 
     (void)gtid_set_union(all, own);
 }
 
-void fill_source(struct run *r, struct server_list named)
+void fill_gtids(struct run *r, struct server_list named)
 {
     LOCAL_SERVER(source);
     LOCAL_BUF(text, RUN_TEXT_MAX);

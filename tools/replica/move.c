@@ -20,18 +20,18 @@
  * - One replica is refused. The others are moved all the same. */
 #include "tools/replica/procedures.h"
 
-#include "protocol/policy/checks.h"
 #include "protocol/base/mem.h"
-#include "tools/run/consent.h"
-#include "tools/inspect/inspect.h"
-#include "tools/run/known_servers.h"
-#include "tools/run/cluster_verdict.h"
+#include "protocol/policy/checks.h"
+#include "tools/db/errant.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/own_server_id.h"
-#include "tools/db/errant.h"
 #include "tools/db/replication.h"
-#include "tools/run/revert.h"
 #include "tools/db/semi_sync.h"
+#include "tools/inspect/inspect.h"
+#include "tools/run/cluster_verdict.h"
+#include "tools/run/consent.h"
+#include "tools/run/known_servers.h"
+#include "tools/run/revert.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -120,8 +120,8 @@ static bool moving_account_is_limited(struct moving *m, bool is_marked)
     return false;
 }
 
-/* The mark of a killed move may be old: a person may have started the replica since, and stopped it
- * on purpose. Only a receiver that fails to log in is certainly left from the trial. */
+/* The mark of a killed move may be old: an operator may have started the replica since, and stopped
+ * it on purpose. Only a receiver that fails to log in is certainly left from the trial. */
 static bool moving_was_stopped_by_us(struct moving *m)
 {
     struct server *s = m->s;
@@ -326,7 +326,7 @@ static void moving_check_not_behind(struct moving *m)
     }
 }
 
-/* Returns what the replica has got from upstream, without transactions of its own. */
+/* Returns what the replica has got from upstream, without errant transactions. */
 static struct gtid_set *moving_replicated(const struct moving *m)
 {
     const struct server *s = m->s;

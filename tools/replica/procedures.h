@@ -22,7 +22,7 @@ void rejoin_server(struct run *r, const struct rejoin_options *options);
 /* The same for a server that is open and claimed. Returns true if it differs from the source. */
 bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_options *options);
 void watch_replicas(struct run *r); /* runs until a signal ends the process */
-void fill_source(struct run *r, struct server_list named);
+void fill_gtids(struct run *r, struct server_list named);
 void compensate_servers(struct run *r, struct server_list named);
 
 #endif

@@ -8,23 +8,23 @@
  * The leader runs it by itself for an old source that has passed its gate, and for a candidate that
  * has crashed or was left behind by a source change. Such a candidate keeps its own source.
  *
- * Failure modes: a server with transactions of its own is refused before anything is changed. If
+ * Failure modes: a server with errant transactions is refused before anything is changed. If
  * its data differs, replication is stopped, and the server stays closed to clients. The cluster
  * stores such a refusal, shows it as a problem, and does not try again. */
 #include "tools/replica/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/run/known_servers.h"
-#include "tools/db/channel_repair.h"
 #include "tools/compare/compare.h"
+#include "tools/db/channel_repair.h"
+#include "tools/db/errant.h"
 #include "tools/db/gtid_difference.h"
-#include "tools/db/scheduled_events.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/own_server_id.h"
-#include "tools/db/errant.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
+#include "tools/db/scheduled_events.h"
 #include "tools/db/semi_sync.h"
+#include "tools/run/known_servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -14,10 +14,10 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
 #include "tools/client/parent.h"
-#include "tools/run/known_servers.h"
-#include "tools/replica/auto_move.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/read_only.h"
+#include "tools/replica/auto_move.h"
+#include "tools/run/known_servers.h"
 
 #include <inttypes.h>
 #include <signal.h>

@@ -21,8 +21,8 @@
 
 #include "protocol/base/mem.h"
 #include "tools/client/progress.h"
-#include "tools/run/node_addresses.h"
 #include "tools/db/replication.h"
+#include "tools/run/node_addresses.h"
 
 #include <inttypes.h>
 #include <stdio.h>

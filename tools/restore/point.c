@@ -16,9 +16,9 @@
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
+#include "tools/db/missing_rows.h"
 #include "tools/log/find.h"
 #include "tools/log/names.h"
-#include "tools/db/missing_rows.h"
 
 #include <inttypes.h>
 #include <stdio.h>

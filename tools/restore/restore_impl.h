@@ -4,8 +4,8 @@
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 
 #include "tools/log/reader.h"
-#include "tools/run/server.h"
 #include "tools/restore/restore.h"
+#include "tools/run/server.h"
 
 #include <limits.h>
 #include <unistd.h>

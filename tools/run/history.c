@@ -75,7 +75,7 @@ struct gtid_set *changes_find_cut(const struct changes *c, const struct gtid_set
 {
     for (size_t i = 0; has && i < c->n; i++) {
         LOCAL_GTIDS(cut) = gtid_find_cut(c->list[i].cut, has);
-        /* On MySQL, ignore cut GTIDs that the cluster holds: a person may have committed empty
+        /* On MySQL, ignore cut GTIDs that the cluster holds: an operator may have committed empty
          * transactions with these GTIDs on all servers. */
         if (cut && (gtid_set_flavour(cut) == FLAVOUR_MARIADB || !gtid_set_subset(cut, held))) {
             return gtid_set_copy(cut);

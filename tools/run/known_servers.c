@@ -4,8 +4,8 @@
  * an error, because an empty value would mean "not replaced" or "has not crashed". */
 #include "tools/run/known_servers.h"
 
-#include "protocol/policy/checks.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/checks.h"
 
 #include <inttypes.h>
 #include <stdio.h>

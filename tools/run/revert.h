@@ -17,7 +17,7 @@
  * NULL. */
 void revert_add(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
 /* If the run has failed, runs the stack, the newest statement first. The failure stays, and gets a
- * line for each statement that a person has to run. */
+ * line for each statement that an operator has to run. */
 void revert_if_failed(struct run *r);
 void revert_forget(struct run *r);
 

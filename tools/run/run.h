@@ -32,7 +32,7 @@ enum { RUN_TEXT_MAX = 1 << 20 }; /* bytes of a statement or a list */
 struct run_options {
     bool json;         /* print nothing but one JSON document, at the end */
     bool dry_run;      /* print the statements, and change nothing */
-    bool unattended;   /* a node has started this program, not a person */
+    bool unattended;   /* a node has started this program, not an operator */
     unsigned wait;     /* seconds that replace the timeout of each wait; 0: not given */
     const char *via;   /* the address at which database servers reach a node; NULL: not given */
     const char *waive; /* names of checks, separated by commas; NULL: not given */

@@ -4,7 +4,7 @@
  * has the hosts, and no port that can be used. So the two lists are joined where that is clear.
  *
  * Any account that may replicate can claim any address, and the move sends an administrator's
- * password there. So --yes does not accept the offer: a person has to see the addresses. */
+ * password there. So --yes does not accept the offer: an operator has to see the addresses. */
 #include "tools/source/direct_replicas.h"
 
 #include "tools/client/input.h"

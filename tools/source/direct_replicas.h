@@ -10,7 +10,7 @@ struct direct_replicas {
     size_t n;
 };
 
-/* Lists them, and moves them if a person at a terminal agrees. *left: those that were not moved.
+/* Lists them, and moves them if an operator at a terminal agrees. *left: those that were not moved.
  * `cluster_user`: the cluster's own account on the source. Never fails the run. */
 void direct_replicas_offer_move(struct run *r, struct server *source, const char *cluster_user,
                                 struct direct_replicas *left);

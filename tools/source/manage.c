@@ -106,7 +106,7 @@ static void manage_apply_profile(struct run *r, const struct preflight *p,
 }
 
 static void manage_add_candidate(struct run *r, const struct preflight *p,
-                                 struct preflight_server *e, const struct prepare_options *options)
+                                 struct preflight_server *e, const struct manage_options *options)
 {
     struct server *s = &e->server;
     struct known_server k = known_server_find(r, s->server_id);
@@ -140,7 +140,7 @@ static void manage_add_candidate(struct run *r, const struct preflight *p,
 }
 
 static void manage_add_candidates(struct run *r, struct preflight *p,
-                                  const struct prepare_options *options)
+                                  const struct manage_options *options)
 {
     manage_store_waivers(r, &p->policy);
     if (run_ok(r) && p->policy.mode == MODE_MANAGED && run_is_upgraded(r)) {
@@ -186,7 +186,7 @@ static void manage_offer_gates(struct run *r, const struct preflight *p)
 
 /* ---- the commands ---- */
 
-void manage_source(struct run *r, const struct prepare_options *options)
+void manage_source(struct run *r, const struct manage_options *options)
 {
     if (!server_prepare_login(r, options->named) || !manage_read_cluster(r) ||
         !run_check_no_change(r)) {
@@ -257,7 +257,7 @@ static const struct known_server *manage_find_known(struct run *r, const char *a
 
 /* Changes only the cluster's records, so it needs no login. `options` NULL: forgets the servers. */
 static void manage_alter_known(struct run *r, struct server_list named,
-                               const struct prepare_options *options)
+                               const struct manage_options *options)
 {
     manage_read_cluster(r);
     for (size_t i = 0; i < named.n; i++) { /* all must be known before one is changed */
@@ -280,7 +280,7 @@ static void manage_alter_known(struct run *r, struct server_list named,
     json_str(&r->json, "gate_token", NULL);
 }
 
-void set_candidates(struct run *r, const struct prepare_options *options)
+void set_candidates(struct run *r, const struct manage_options *options)
 {
     if (!options->candidate) {
         manage_alter_known(r, options->named, options);

@@ -12,7 +12,7 @@ struct protect_options {
     bool for_managed; /* a step of `source manage`, which logs in, moves the replicas and reports */
 };
 
-struct prepare_options {
+struct manage_options {
     struct server_list named;
     bool allow_errant;
     bool manual; /* source manage: without failover=auto */
@@ -25,9 +25,9 @@ void protect_source(struct run *r, const struct protect_options *options);
 /* `address`: the source as this machine reaches it; NULL: not given. */
 void release_source(struct run *r, char *address);
 void stop_following(struct run *r);
-void manage_source(struct run *r, const struct prepare_options *options);
+void manage_source(struct run *r, const struct manage_options *options);
 void unmanage_source(struct run *r);
-void set_candidates(struct run *r, const struct prepare_options *options);
+void set_candidates(struct run *r, const struct manage_options *options);
 void remove_candidates(struct run *r, struct server_list named);
 
 #endif

@@ -17,19 +17,19 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/client/progress.h"
 #include "tools/account/cluster_account.h"
-#include "tools/inspect/promotion.h"
-#include "tools/run/consent.h"
-#include "tools/source/direct_replicas.h"
-#include "tools/run/known_servers.h"
+#include "tools/client/progress.h"
 #include "tools/db/missing_rows.h"
-#include "tools/run/cluster_verdict.h"
 #include "tools/db/read_only.h"
-#include "tools/inspect/release_mark.h"
 #include "tools/db/replication.h"
 #include "tools/db/semi_sync.h"
+#include "tools/inspect/promotion.h"
+#include "tools/inspect/release_mark.h"
+#include "tools/run/cluster_verdict.h"
+#include "tools/run/consent.h"
+#include "tools/run/known_servers.h"
 #include "tools/run/revert.h"
+#include "tools/source/direct_replicas.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -13,12 +13,12 @@
  *   learns of the release from its marks (release_mark.h). */
 #include "tools/source/procedures.h"
 
-#include "tools/run/consent.h"
 #include "tools/account/failover_account.h"
-#include "tools/run/known_servers.h"
 #include "tools/db/read_only.h"
-#include "tools/inspect/release_mark.h"
 #include "tools/db/semi_sync.h"
+#include "tools/inspect/release_mark.h"
+#include "tools/run/consent.h"
+#include "tools/run/known_servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -16,8 +16,8 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "protocol/binlog/gtid.h"
 #include "protocol/base/mutation.h"
+#include "protocol/binlog/gtid.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -14,13 +14,13 @@
  * minute after the next start (or within replica_grace, if that is shorter) is ignored. */
 #include "node/admin/retention/retention.h"
 
-#include "node/serve/serve.h"
 #include "node/admin/retention/disk_budget.h"
 #include "node/admin/retention/holds.h"
+#include "node/serve/serve.h"
 #include "node/serve/session.h"
 #include "node/source/source.h"
-#include "raft/state/source_change.h"
 #include "raft/state/settings.h"
+#include "raft/state/source_change.h"
 #include "storage/filelist.h"
 
 #include "protocol/base/check.h"

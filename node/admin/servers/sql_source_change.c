@@ -1,5 +1,5 @@
-/* sql_source_change.c: the statements with which `holdfast switchover`, `promote` and `resume`
- * read and write the record of a source change (raft/state/source_change.h).
+/* sql_source_change.c: the statements with which `holdfast switchover`, `failover` and `source
+ * resume` read and write the record of a source change (raft/state/source_change.h).
  *
  * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded
  * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
@@ -103,7 +103,7 @@ static bool build_source_change(struct control *control, const void *what, struc
     if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.to_id == servers_source_id(state)) {
         obstacle = "that server is the source already";
     }
-    if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_SWITCH &&
+    if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_SWITCHOVER &&
         state_mode(state) != MODE_MANAGED) {
         obstacle = "a switchover needs managed mode; run holdfast source manage";
     }
@@ -161,7 +161,7 @@ static void read_begin(struct sql_call *call, struct source_change *with)
     memcpy(with->to_host, to.host, sizeof with->to_host);
     with->to_port = to.port;
     with->to_id = (uint32_t)to_id;
-    if (!sql_take_word(call, "FORCE") && with->kind == SOURCE_CHANGE_PROMOTE) {
+    if (!sql_take_word(call, "FORCE") && with->kind == SOURCE_CHANGE_FAILOVER) {
         refuse_if_source_lives(call);
     }
 }

@@ -4,11 +4,11 @@
 
 #include "node/admin/handler.h"
 #include "node/admin/retention/holds.h"
-#include "node/serve/session.h"
 #include "node/failover/failover.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/quorum.h"
 #include "node/monitor/verdict.h"
+#include "node/serve/session.h"
 #include "raft/state/servers.h"
 
 #include <inttypes.h>

@@ -276,13 +276,13 @@ static void begin_change(struct world w, int i, enum source_change_kind kind)
                                        [CHECK_waiting_commits] = new->tail}};
     enum fitness fitness =
         decide_promotion(&(struct policy){.mode = scenario.mode}, status_of(new), &failed).fitness;
-    if (fitness == FIT_WITH_LOSS && kind == SOURCE_CHANGE_PROMOTE) {
+    if (fitness == FIT_WITH_LOSS && kind == SOURCE_CHANGE_FAILOVER) {
         new->differs = false; /* --accept-data-loss: its rows count as the right ones */
     } else if (fitness < promotion_needs(kind)) {
         return;
     }
     /* The command tells the operator to do this. */
-    old->shunned |= kind == SOURCE_CHANGE_PROMOTE && fence_of(&w) != FENCE_HOLDS;
+    old->shunned |= kind == SOURCE_CHANGE_FAILOVER && fence_of(&w) != FENCE_HOLDS;
     tell(old, ON_REPLACING);
     tell(new, ON_CHOSEN);
     w.step = SOURCE_CHANGE_BEGUN;
@@ -310,7 +310,7 @@ static void undo_change(struct world w)
 static void run_change(struct world w)
 {
     union server *source = source_of(&w), *new = in_state(&w, STATE_PROMOTING);
-    bool planned = w.kind == SOURCE_CHANGE_SWITCH;
+    bool planned = w.kind == SOURCE_CHANGE_SWITCHOVER;
     if (!new) { /* it is decided, one way or the other */
         if (w.step == SOURCE_CHANGE_WRITABLE) {
             record_step(w, SOURCE_CHANGE_DONE, NORMAL);
@@ -387,7 +387,7 @@ static void explore_jobs(struct world w, bool seems_silent)
                                        .runner_is_gone = !w.has_runner,
                                        .failover_is_due = seems_silent && !blocker,
                                        .reopening = reopening});
-    for (int i = 0; job == JOB_PROMOTE && i < N; i++) {
+    for (int i = 0; job == JOB_FAILOVER && i < N; i++) {
         begin_change(w, i, SOURCE_CHANGE_AUTO);
     }
     if (job == JOB_RESUME) {
@@ -435,10 +435,10 @@ static void explore(struct world w)
     for (int i = 0; i < N; i++) {
         explore_server(w, i);
         if (!w.has_runner && source->state == STATE_SOURCE) {
-            begin_change(w, i, SOURCE_CHANGE_PROMOTE);
+            begin_change(w, i, SOURCE_CHANGE_FAILOVER);
         }
         if (!is_changing && scenario.mode == MODE_MANAGED && source->gate && source->writable) {
-            begin_change(w, i, SOURCE_CHANGE_SWITCH);
+            begin_change(w, i, SOURCE_CHANGE_SWITCHOVER);
         }
         if (!is_changing && source->running) {
             explore_rejoins(w, i);

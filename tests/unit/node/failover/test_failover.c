@@ -146,7 +146,7 @@ static void a_master_that_is_gone_is_replaced_after_five_seconds(void)
         }
         UNIT_TRUE(!world_until(&w, is_due, 4400 * ENV_MS));
         UNIT_TRUE(world_until(&w, is_due, 1600 * ENV_MS));
-        UNIT_INT(take_job(LANE_SOURCE), JOB_PROMOTE);
+        UNIT_INT(take_job(LANE_SOURCE), JOB_FAILOVER);
         failover_job_ended(leaders_failover(), LANE_SOURCE, false, "there is no candidate");
         status_says("not possible: there is no candidate");
         world_free(&w);
@@ -296,7 +296,7 @@ static void a_source_that_dies_during_a_switchover_is_replaced(void)
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 ABANDON", "OK");
     failover_job_ended(leaders_failover(), LANE_SOURCE, false, "the old source is dead");
     world_run(&w, 600 * ENV_MS);
-    UNIT_INT(take_job(LANE_SOURCE), JOB_PROMOTE);
+    UNIT_INT(take_job(LANE_SOURCE), JOB_FAILOVER);
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN auto 'db2' 2", "OK");
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP closed", "OK");
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP undoing", "OK");

@@ -1,4 +1,4 @@
-/* open.c: `holdfast gate override` opens the server on this machine without any node.
+/* override.c: `holdfast gate override` opens the server on this machine without any node.
  *
  * Happy path: write the marker, which a waiting gate and later ones obey if no majority answers.
  * If the server runs, open it through the local account.
@@ -7,15 +7,15 @@
  * majority answers and says that this server is not the source. */
 #include "tools/gate/gate.h"
 
+#include "tools/db/semi_sync.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/start.h"
 #include "tools/run/consent.h"
-#include "tools/db/semi_sync.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-static bool open_confirm_writable(struct run *r, const struct local_server *s)
+static bool override_confirm_writable(struct run *r, const struct local_server *s)
 {
     LOCAL_ASKER(a, r, s->server_id);
     struct standing state;
@@ -35,7 +35,7 @@ static bool open_confirm_writable(struct run *r, const struct local_server *s)
         s->server_id);
 }
 
-static void open_running(struct run *r, const struct local_server *s, bool writable)
+static void override_running(struct run *r, const struct local_server *s, bool writable)
 {
     LOCAL_SERVER(session);
     local_server_log_in(r, s, &session);
@@ -57,9 +57,9 @@ static void open_running(struct run *r, const struct local_server *s, bool writa
     }
 }
 
-void gate_open(struct run *r, const struct local_server *s, bool writable)
+void gate_override(struct run *r, const struct local_server *s, bool writable)
 {
-    if (writable && !open_confirm_writable(r, s)) {
+    if (writable && !override_confirm_writable(r, s)) {
         return;
     }
     /* Look for the server first: a waiting gate starts it as soon as the marker is there. */
@@ -69,7 +69,7 @@ void gate_open(struct run *r, const struct local_server *s, bool writable)
         local_marker_set(r, s, writable ? MARKER_WRITABLE : MARKER_READABLE);
     }
     if (running) {
-        open_running(r, s, writable);
+        override_running(r, s, writable);
     }
     json_u64(&r->json, "server_id", s->server_id);
     json_bool(&r->json, "running", running);
