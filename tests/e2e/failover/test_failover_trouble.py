@@ -247,6 +247,7 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
     old.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
     said = cluster.holdfast("failover", new.address, "--db-user", "ops", "--accept-data-loss=test").err
+    assert "gets event_scheduler = ON" in said  # it has no gate that would set it at the next start
     assert all(f"`{name}` ENABLE" in said for name in ("once", "stopped", "started"))
     assert new.sql("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'") == [("later",)]
 

@@ -262,7 +262,7 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
     copy.sql(f"STOP REPLICA; SET GLOBAL gtid_slave_pos = '{position},{last}'; START REPLICA")
     topology.refused("DELETE_DOMAIN_ID", "switchover", topology.heir, "--yes")
 
-    commit("remedy", "SET gtid_domain_id = 7, gtid_seq_no = 2;")
+    commit("remedy", "SET gtid_domain_id = 7; SET gtid_seq_no = 2;")
     commit("later")
     check_search_finds_all()
     topology.check_all_equal()

@@ -16,6 +16,8 @@ def release_and_crash(world, down=()):
     topology.enable_failover()
     cluster, source = topology.cluster, topology.source
     source.sql("CREATE DATABASE kept; CREATE TABLE kept.t (id INT PRIMARY KEY)")
+    if source.is_mariadb:  # the gates learn of managed mode a moment later, and keep that for a start without nodes
+        wait_until(lambda: all(any(server.dir.rglob("holdfast-gate.strict")) for server in topology.servers))
     for each in (cluster[2], cluster[3], *(topology.servers[n] for n in down)):
         each.kill()
     wait_until(lambda: dict(cluster[1].sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
