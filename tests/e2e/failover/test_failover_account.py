@@ -189,7 +189,7 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
     cluster.refused("managed mode needs this account", "source", "account", "--remove")
     drill(topology)
     cluster.holdfast("source", "unmanage")
-    cluster.refused("no node could open it", "source", "account", "--remove")
+    cluster.refused("gate does not work without this account", "source", "account", "--remove")
 
 
 @flavours(full=MARIADB)
