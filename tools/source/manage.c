@@ -212,7 +212,8 @@ void manage_source(struct run *r, const struct manage_options *options)
         run_set_mode(r, MODE_MANAGED);
         run_set(r, "failover", options->manual ? "off" : "auto");
         if (!r->options.dry_run) {
-            run_say(r, "\nThe cluster is in managed mode, with %s failover.",
+            run_say(r, "%s", "");
+            run_say(r, "The cluster is in managed mode, with %s failover.",
                     options->manual ? "manual" : "automatic");
         }
         manage_say_candidates(r);
