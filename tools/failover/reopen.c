@@ -84,8 +84,9 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
             run_recover(r, attempt, NULL);
             run_fail(
                 r,
-                "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: holdfast source stop && holdfast source protect %s. Otherwise remove the channel",
-                s->name, k->address, k->address);
+                "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel",
+                s->name, k->address,
+                run_mode(r) == MODE_MANAGED ? "holdfast source unmanage && " : "", k->address);
         }
     }
 }

@@ -419,6 +419,8 @@ def test_a_survivor_that_has_missed_a_source_change_does_not_open_the_old_source
     new.resume()
     assert old.read_only
 
+    assert "holdfast source unmanage && holdfast source stop && holdfast source protect" in survivor.log_text()
+    cluster.holdfast("source", "unmanage")
     cluster.holdfast("source", "stop", "--yes")
     topology.ops("protect", new, "--yes", check=False)  # one voter does not count as a protection
     new.sql("CREATE DATABASE goes_on", timeout=20)
