@@ -359,7 +359,7 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world,
     assert mark in third.replica_status()["Last_IO_Error"]
     cluster.refused("candidates need all tables", "sql", mark)
 
-    topology.ops("remove", third)
+    cluster.holdfast("replica", "remove", third.address)
     cluster.holdfast("sql", mark)
     third.replicate_from(cluster[1], "cdc")
     source.sql("INSERT INTO hf_load.commits VALUES (1, 1, 'the third server never gets this')")
@@ -387,7 +387,7 @@ def test_a_replica_of_such_a_server_never_becomes_the_source_either(world, topol
     cluster, filtered, child = topology.cluster, topology.heir, topology.third
     add_account(cluster, "repl")
     add_account(cluster, "cdc", "--tables", "shop.*")
-    topology.ops("remove", filtered)
+    cluster.holdfast("replica", "remove", filtered.address)
     cluster.holdfast("sql", f"ALTER SERVER {filtered.port} READS FILTERED")
     filtered.replicate_from(cluster[1], "cdc")
     child.replicate_from(filtered, tls=False)

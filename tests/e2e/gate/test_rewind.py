@@ -265,13 +265,13 @@ def blind(topology):
         node.pause()
 
 
-def check_noticed(topology, refusal):
+def check_noticed(topology, refusal, *words):
     """The source has committed the row without an ACK. The rewind is refused, or else rejoin notices the row."""
     topology.source.kill()
     for node in topology.cluster:
         node.resume()
     topology.cluster.leader()
-    old = lose_source(topology, "--accept-data-loss=test")
+    old = lose_source(topology, "--accept-data-loss=test", *words)
     rejoin_manually(topology)
     result = topology.rewind(old, check=False)
     if result.status == 0:
@@ -336,7 +336,7 @@ def test_leak_by_a_restart(topology):
     topology.source.kill()
     topology.rewind_refused("still the (master|source)", topology.source)
     topology.source.start()
-    check_noticed(topology, "started since its crash")
+    check_noticed(topology, "started since its crash", "--force")  # the cluster still waits for that start
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -407,6 +407,7 @@ def test_rewind_is_killed_at_each_system_call_that_changes_something(world, topo
                     topology.ops("rejoin", old)
                 old.kill()
                 restore("data")
+                topology.cluster.holdfast("sql", f"ALTER SERVER {old.port} GATE ON")  # the start has bypassed the gate
                 interrupt_rewind(call, n)
             topology.rewind(old)
             assert binlog_files() == wanted

@@ -6,6 +6,7 @@ from collections import namedtuple
 import pytest
 
 from harness import MARIADB, PASSWORD, Fleet, flavours, footprint, holds_for, limit, wait_until
+from harness.programs import built
 
 MB = 10**6
 Upstream = namedtuple("Upstream", "host port")
@@ -197,8 +198,14 @@ def test_a_failover_does_not_wait_for_room(world):
     heir = world.server("db2", config="read_only = ON")
     heir.replicate_from(source, user="ops", tls=False)
     heir.catch_up(source)
-    fleet.holdfast("busy", "replica", "rejoin", heir.address, "--db-user", "ops")
-    fleet.holdfast("busy", "source", "manage", heir.address, "--db-user", "ops")
+    token = fleet.hosts[0].json("-C", "busy", "source", "manage", heir.address, "--db-user", "ops")["gate_token"]
+    for server in (heir, source):
+        config = world.file("install.cnf",
+                            f"{server.config.read_text()}socket = {server.socket}\nserver-id = {server.port}\n")
+        world.run(built("holdfast"), "gate", "install", token, "--server-config", config, "--dir", world.dir / "gates")
+        server.gate_file = world.dir / f"gates/gate-{server.port}/gate.cnf"
+        server.restart()
+    wait_until(lambda: fleet.status("busy")["source"]["failover"] == "ready" and not source.read_only)
     fleet.holdfast("busy", "setting", "set", "disk_budget=1")
     for host in fleet.hosts:
         leave_free(host, 9)

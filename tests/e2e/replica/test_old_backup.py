@@ -78,7 +78,7 @@ def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(t
                f"SET GLOBAL gtid_slave_pos = '0-{topology.source.port}-1'")
     topology.refused("would skip them", "rejoin", server)
 
-    server.sql(f"RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}'")
+    server.sql(f"RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}', gtid_strict_mode = ON")
     topology.refused("has to be compared", "rejoin", server, "--no-checksum")
     assert "the data that was compared" in topology.ops("rejoin", server).text
     topology.ops("check", server)

@@ -503,7 +503,7 @@ def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
     source.sql("CREATE TABLE hf_load.plain (t LONGTEXT) ENGINE=MyISAM; "
                + "INSERT INTO hf_load.plain VALUES (REPEAT('x', 1000000));" * 8)
     donor.catch_up(source)
-    topology.ops("remove", new)
+    topology.cluster.holdfast("replica", "remove", new.address)
     topology.ops("manage", donor)
     topology.wait_failover_ready()
     is_copying = slow_down_dump(world, new)

@@ -203,7 +203,7 @@ def test_the_page_draws_the_tree_and_the_last_change(world, topology):
     topology.enable_failover()
     topology.switch(topology.heir)
     source, stopped, delayed, node = topology.source, topology.heir, topology.third, topology.cluster[1]
-    topology.ops("remove", delayed)
+    topology.cluster.holdfast("replica", "remove", delayed.address)
     topology.ops("rejoin", delayed)
     wait_answer(node, f"/replica/{delayed.address}", 200)
     delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
