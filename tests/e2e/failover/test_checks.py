@@ -446,7 +446,7 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
     old.restart()
     wait_until(lambda: not old.read_only)
     topology.ops("switchover", new, "--dry-run")
-    direct.lock_failover_account()  # so only the commands look at it
+    direct.lock_failover_account()  # so the leader cannot look at it
     direct.kill_sessions("USER LIKE 'holdfast_failover%'")
     direct.replicate_from(old, tls=False)
     wait_until(direct.replicates)
