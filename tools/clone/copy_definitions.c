@@ -18,7 +18,7 @@
 
 #include <string.h>
 
-enum { ER_NO_SUCH_TABLE = 1146, ER_VIEW_INVALID = 1356 };
+enum { HA_ERR_NOT_A_TABLE = 130, ER_NO_SUCH_TABLE = 1146, ER_VIEW_INVALID = 1356 };
 
 #define IS_MYSQL " = CAST('mysql' AS BINARY)"
 #define IS_COPIED(schema) \
@@ -257,8 +257,14 @@ static bool definitions_load_object(struct dumping *g, struct span statements)
     return dump_await_load(g);
 }
 
-/* A view may use another view that comes later in the script. It is postponed to the next pass, as
- * long as each pass creates something. */
+/* A view may use another view that comes later in the script. And if a power cut has emptied the
+ * files of a system table, MariaDB drops that table but returns an error. */
+static bool definitions_may_succeed_later(unsigned error)
+{
+    return error == ER_NO_SUCH_TABLE || error == ER_VIEW_INVALID || error == HA_ERR_NOT_A_TABLE;
+}
+
+/* Such an object is postponed to the next pass, as long as each pass creates something. */
 bool dump_load_script(struct run *r, struct dumping *g, struct buf *script)
 {
     for (bool may_postpone = true; dump_await_load(g) && script->len;) {
@@ -268,7 +274,7 @@ bool dump_load_script(struct run *r, struct dumping *g, struct buf *script)
             struct span what = definitions_next(&c);
             struct attempt attempt = run_attempt(r);
             if (!definitions_load_object(g, definitions_next(&c)) && may_postpone &&
-                (r->failure.number == ER_NO_SUCH_TABLE || r->failure.number == ER_VIEW_INVALID)) {
+                definitions_may_succeed_later(r->failure.number)) {
                 run_recover(r, attempt, NULL);
                 dump_send(g, (struct span){(const uint8_t *)DUMP_SETTINGS, strlen(DUMP_SETTINGS)});
                 buf_bytes(&postponed, start, (size_t)(c.p - start));
