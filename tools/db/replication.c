@@ -1,6 +1,7 @@
 /* replication.c: makes a server a replica of a node, and waits until it has caught up. */
 #include "tools/db/replication.h"
 
+#include "protocol/admin/replica_user.h"
 #include "tools/db/channel_repair.h"
 #include "tools/db/gtid_difference.h"
 #include "tools/db/missing_rows.h"
@@ -315,7 +316,7 @@ bool replica_set_password_on_nodes(struct run *r, const struct server *s, const 
 
 void replica_account_name(const struct server *s, char user[32])
 {
-    snprintf(user, 32, "replica_%" PRIu32, s->server_id);
+    snprintf(user, 32, REPLICA_USER_FORMAT, s->server_id);
 }
 
 bool replica_lift_account_limit(struct run *r, const struct server *s)

@@ -8,6 +8,7 @@
 
 #include "node/admin/handler.h"
 #include "node/admin/retention/holds.h"
+#include "protocol/admin/replica_user.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
@@ -19,6 +20,53 @@ enum {
     SIGHTING_VALID_S = 10 /* longer than an election, during which nothing is reported */
 };
 
+/* ---- absences ---- */
+
+/* A stranded replica does not count, because its node is the cause. */
+static bool roster_is_absent(const struct control *control, uint32_t server_id)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct table *t = control->roster.connections;
+    char user[32];
+    for (size_t row = 0; row < roster_connections(control); row++) {
+        if (connection_number(t, row, CONNECTION_SERVER_ID) == server_id &&
+            !connection_is(t, row, REPLICA_IS_GONE)) {
+            return false;
+        }
+    }
+    snprintf(user, sizeof user, REPLICA_USER_FORMAT, server_id);
+    return servers_status(state, server_id).state == STATE_REPLICA && state_user(state, user, "%");
+}
+
+uint64_t roster_absent_for(const struct control *control, uint32_t server_id)
+{
+    for (size_t i = 0; i < control->roster.n_absences; i++) {
+        if (control->roster.absences[i].server_id == server_id) {
+            return env_now(control->loop) - control->roster.absences[i].since;
+        }
+    }
+    return 0;
+}
+
+static void roster_renew_absences(struct control *control)
+{
+    struct absence *list = NULL;
+    size_t n = 0;
+    const struct record_server *s;
+    for (size_t at = 0; (s = roster_next_replica(control, &at));) {
+        if (roster_is_absent(control, s->server_id)) {
+            list = mem_grow(list, n + 1, sizeof *list);
+            list[n++] = (struct absence){
+                s->server_id, env_now(control->loop) - roster_absent_for(control, s->server_id)};
+        }
+    }
+    mem_free(control->roster.absences);
+    control->roster.absences = list;
+    control->roster.n_absences = n;
+}
+
+/* ---- the timer ---- */
+
 static void roster_timer_fired(struct env_timer *timer)
 {
     struct control *control = CONTAINER_OF(timer, struct control, roster.timer);
@@ -26,6 +74,7 @@ static void roster_timer_fired(struct env_timer *timer)
     nodes_store_addresses(control);
     holds_renew(control);
     replicas_renew(control);
+    roster_renew_absences(control);
 }
 
 void roster_begin(struct control *control)
@@ -43,6 +92,9 @@ void roster_close(struct control *control)
     }
     table_free(roster->connections);
     mem_free(roster->sightings);
+    mem_free(roster->absences);
+    roster->absences = NULL;
+    roster->n_absences = 0;
     roster->ticks = false;
     roster->connections = NULL;
     roster->sightings = NULL;

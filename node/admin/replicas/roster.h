@@ -31,11 +31,19 @@ struct sighting {
     char error[300];
 };
 
+/* A known replica that has its own account on the nodes, but is connected to none of them. */
+struct absence {
+    uint32_t server_id;
+    uint64_t since; /* ns of the loop's clock */
+};
+
 /* Zero at first. */
 struct roster {
     struct table *connections; /* with the columns below; NULL: there is no list yet */
     struct sighting *sightings;
     size_t n_sightings;
+    struct absence *absences;
+    size_t n_absences;
     struct env_timer timer;
     bool ticks, gathering, proposing;
 };
@@ -62,6 +70,8 @@ void roster_close(struct control *control);
 
 /* The last sighting of a server. Its state is REPLICATION_UNKNOWN if there is no recent one. */
 const struct sighting *roster_sighting(const struct control *control, uint32_t server_id);
+/* For how many nanoseconds this replica has been absent. 0: it is not. */
+uint64_t roster_absent_for(const struct control *control, uint32_t server_id);
 /* Gives one known server after the other, except the source. Begin with *at = 0. */
 const struct record_server *roster_next_replica(const struct control *control, size_t *at);
 

@@ -6,6 +6,24 @@
 
 enum { NAMED_MAX = 10 /* replicas that one problem names */, NAMES_SIZE = 8192 };
 
+/* Without a failover account the nodes cannot log in to a replica. They only see that it is gone.
+ */
+static void find_absent_replica(const struct control *control, const struct record_server *s,
+                                struct problem_list *list)
+{
+    enum { ABSENT_S = 10 };
+    const struct state *state = cluster_state(control->cluster);
+    uint64_t seconds = roster_absent_for(control, s->server_id) / ENV_S;
+    if (seconds >= ABSENT_S && state_mode(state) != MODE_COPY && !servers_account(state)) {
+        problem_advise(
+            problem_add(list, PROBLEM_replica_stopped, s->address,
+                        "%s has not been connected to any node for %" PRIu64 " s", s->address,
+                        seconds),
+            "Start the server if it is down. Unless its replication was stopped or moved on purpose, repair and restart that",
+            "holdfast replica rejoin %s --db-user USER", s->address);
+    }
+}
+
 static void find_stopped_replicas(const struct control *control, struct problem_list *list)
 {
     static const char *const what[REPLICATION_STATES] = {
@@ -15,7 +33,9 @@ static void find_stopped_replicas(const struct control *control, struct problem_
     const struct record_server *s;
     for (size_t at = 0; (s = roster_next_replica(control, &at));) {
         const struct sighting *seen = roster_sighting(control, s->server_id);
-        if (seen->state == REPLICATION_UNREACHABLE) {
+        if (seen->state == REPLICATION_UNKNOWN) {
+            find_absent_replica(control, s, list);
+        } else if (seen->state == REPLICATION_UNREACHABLE) {
             struct problem *p = problem_add(list, PROBLEM_replica_stopped, s->address,
                                             "%s is unreachable%s%s", s->address,
                                             seen->error[0] ? ": " : "", seen->error);
@@ -49,6 +69,7 @@ static void find_stranded_replicas(const struct control *control, uint64_t node,
 {
     const struct table *connections = control->roster.connections;
     LOCAL_BUF(names, NAMES_SIZE);
+    LOCAL_BUF(addresses, NAMES_SIZE);
     size_t n = 0;
     for (size_t row = 0; row < roster_connections(control); row++) {
         if (!connection_is(connections, row, REPLICA_IS_STRANDED) ||
@@ -62,6 +83,7 @@ static void find_stranded_replicas(const struct control *control, uint64_t node,
         connection_host(connections, row, host);
         buf_printf(&names, "%s%s (server_id %" PRIu32 ")", n > 1 ? ", " : "",
                    known.address[0] ? known.address : host, known.server_id);
+        buf_printf(&addresses, "%s%s", known.address[0] ? " " : "", known.address);
     }
     if (n > NAMED_MAX) {
         buf_printf(&names, " and %zu more", n - NAMED_MAX);
@@ -73,7 +95,8 @@ static void find_stranded_replicas(const struct control *control, uint64_t node,
                         n == 1 ? "its replica gets" : "its replicas get", buf_cstr(&names)),
             "Start that node, or point each replica at another one. For a database server, this "
             "command does it",
-            "holdfast replica move HOST --db-user USER");
+            "holdfast replica move%s --db-user USER",
+            addresses.len ? buf_cstr(&addresses) : " HOST");
     }
 }
 
