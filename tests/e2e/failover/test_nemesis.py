@@ -1,6 +1,7 @@
 """Random faults of servers, nodes and the network, while clients write and read on every server.
 
-A round has one to three faults that overlap. Then all of them end, and the cluster has to heal without a person.
+A round has one to three faults that overlap. Then all of them end, and the cluster has to heal: automatically in
+managed mode, and in protected mode with an operator who does what status says (harness/operator.py).
 HOLDFAST_SEED repeats the choice of faults, but not their timing. HOLDFAST_MINUTES is the length of each long run.
 HOLDFAST_CUTS is the number of machines that lose power in test_power_cuts, for each flavour.
 """
@@ -11,13 +12,14 @@ import random
 import signal
 import threading
 import time
+from datetime import datetime
 
 import pytest
 
-from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, PASSWORD, Power, SqlError,
-                     Unattended, flavours, limit, now, wait_for, wait_until)
+from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, PASSWORD, Attended, Power,
+                     SqlError, Unattended, flavours, limit, now, wait_for, wait_until)
 
-MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 7.5))  # the eight long runs take an hour
+MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 7.5))
 CUTS = int(os.environ.get("HOLDFAST_CUTS", 40))
 STEPS = ["begun", "closed", "following", "final", "writable", "done"]
 
@@ -257,6 +259,76 @@ class Faults:
             node.wait_up()
 
 
+class ProtectedFaults(Faults):
+    """Protected mode has no switchover, and no gate that makes a shutdown safe."""
+
+    def reboot(self, server, seconds):
+        """As docs/limits.md demands, a server gets no SIGTERM while commits wait."""
+        server.keep_clients_away("reboot")
+        yield 1
+        is_idle = False
+        with contextlib.suppress(SqlError, OSError):
+            is_idle = not server.sql(
+                "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'app' AND INFO LIKE 'INSERT%'", timeout=2)
+        yield from super().reboot(server, seconds) if is_idle else self.crash(server, seconds)
+        server.keep_clients_away("reboot", False)
+
+    def hit_failover(self, dice, old):
+        operator, deadline = self.topology.operator, now() + limit(12)
+        operator.failover_env = {"HOLDFAST_PAUSE_AFTER": dice.choice(STEPS)}
+        self.world.note("the next failover runs with", operator.failover_env)
+        down = self.crash(old, 0)
+        next(down, 0)
+        yield lambda: operator.is_paused or now() > deadline
+        operator.failover_env = {}
+        yield 0.1  # a command may just be starting
+        command = operator.process
+        yield lambda: operator.is_paused or not (command and command.running and "failover" in command.argv) or \
+            now() > deadline + limit(12)
+        if command and "failover" in command.argv:
+            leader = self.leader()
+            address = self.own_status(leader).get("Holdfast_change_to")
+            new = [server for server in self.servers if server.address == address]
+            victim = dice.choice([*new, leader, None]) if operator.is_paused else None
+            if not victim:
+                command.kill()
+            steps = self.alone(victim, self.crash(victim, self.seconds(dice))) if victim else iter(())
+            wait = next(steps, 0)
+            while command.running:  # it pauses again if it tries another candidate
+                command.resume()
+                yield wait
+                wait = next(steps, 0.2)
+            yield wait
+            yield from steps
+        yield from down
+
+    def failover_is_hit_at_a_step(self, dice):
+        old = self.source()
+        yield from self.alone(self.topology.operator, self.alone(old, self.hit_failover(dice, old)))
+
+    # ---- these last until another server takes writes, so the operator cannot sit them out
+
+    def is_replaced(self, old):
+        return lambda: self.source() is not old
+
+    def source_stays_down(self, dice):
+        yield from self.crash(self.source(), self.is_replaced(self.source()))
+
+    def source_stays_cut_off(self, dice):
+        yield from self.cut(self.is_replaced(self.source()), self.source(), self.nodes)
+
+    def source_stays_frozen(self, dice):
+        old = self.source()
+        old.pause()
+        yield self.is_replaced(old)
+        old.resume()
+
+    LASTING_KINDS = [source_stays_down, source_stays_cut_off, source_stays_frozen,
+                     Faults.all_lose_power_and_the_source_stays_down]
+    KINDS = [failover_is_hit_at_a_step] * 3 + [kind for kind in Faults.KINDS if kind not in (
+        Faults.operator_switches, Faults.switchover_is_hit_at_a_step, Faults.failover_is_hit_at_a_step)]
+
+
 class Clients:
     """Threads that try one statement after the other on their server, as the application's account."""
 
@@ -385,6 +457,52 @@ class Nemesis:
               f"commits, {len(self.read)} rows read, {self.rebuilds} rebuilds")
 
 
+class ProtectedNemesis:
+    """There are no readers: without the gate, a restarted old source shows its unacknowledged rows."""
+
+    def __init__(self, world, account):
+        self.world, self.power = world, Power(world)
+        self.topology = Attended(world, network=self.power.network, options=DEFAULT_RECOVERY, account=account)
+        self.power.sync()
+        self.faults = ProtectedFaults(self.topology, self.power)
+        self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
+        self.dice, self.rounds, self.windows, self.failovers = random.Random(self.seed), 0, set(), set()
+
+    def excuse_loss_windows(self):
+        for alarm in self.topology.cluster.json("alarm", "list"):
+            if alarm["kind"] == "loss_window":
+                since, until = (datetime.strptime(alarm[end], "%Y-%m-%dT%H:%M:%S%z").timestamp() - time.time() + now()
+                                for end in ("since", "until"))
+                self.world.ledger.excuse(self.topology.operator.servers[alarm["source"]], since, until + 1)
+                self.windows.add(alarm["id"])
+
+    def play_round(self, kinds):
+        topology = self.topology
+        self.rounds += 1
+        self.world.note(f"==== round {self.rounds} of HOLDFAST_SEED={self.seed}")
+        for n in range(len(topology.servers)):
+            topology.load(*topology.servers[n:], *topology.servers[:n], clients=1, pause=0.04)
+        self.faults.play_round(self.dice, kinds)
+        topology.wait_whole()
+        topology.wait_writes()
+        topology.wait_whole()  # the first answer may have been older than the last fault
+        self.excuse_loss_windows()
+        topology.check_all_equal()
+        topology.check_one_source()
+        self.failovers.update(row["Number"] for row in topology.cluster.any().rows("SHOW SOURCE CHANGES")
+                              if row["Step"] == "done")
+
+    def play(self, seconds):
+        dice, began, operator = self.dice, now(), self.topology.operator
+        lasting = itertools.cycle(dice.sample(ProtectedFaults.LASTING_KINDS, len(ProtectedFaults.LASTING_KINDS)))
+        while now() < began + seconds:
+            self.play_round(dice.choices(ProtectedFaults.KINDS, k=dice.randint(1, 3)) if self.rounds % 3
+                            else [next(lasting)])
+        print(f"HOLDFAST_SEED={self.seed}: {self.world.flavour}, {self.rounds} rounds, {self.power.cuts} power cuts, "
+              f"{len(self.failovers)} failovers, {len(self.world.ledger.commits())} commits, {len(self.windows)} loss "
+              f"windows, {sum(operator.counts.values())} commands ({operator.summary()})")
+
+
 def play(world, mixed, seconds):
     nemesis, began = Nemesis(world, mixed), now()
     while now() < began + seconds:
@@ -422,3 +540,17 @@ def test_a_minute_of_random_faults(world):
 @flavours(soak=[MYSQL_8_4, MYSQL, MARIADB, MARIADB_11])
 def test_random_faults(world, tables):
     play(world, tables == "mixed", MINUTES * 60)
+
+
+@pytest.mark.timeout(600)
+@flavours(full=MARIADB)
+def test_a_minute_of_random_faults_in_protected_mode(world):
+    ProtectedNemesis(world, account=False).play(60)
+
+
+@pytest.mark.timeout(MINUTES * 60 + 900)
+@pytest.mark.parametrize("account", [pytest.param(False, id="plain"), pytest.param(True, id="account")])
+@flavours(soak=BOTH)
+def test_random_faults_in_protected_mode(world, account):
+    """With a failover account, the leader also checks and repairs the replicas."""
+    ProtectedNemesis(world, account).play(MINUTES * 60)

@@ -4,6 +4,7 @@ from .busy_source import BusySource
 from .disk import SickDisk, SmallDisk
 from .fleet import Fleet
 from .haproxy import Clients, Haproxy
+from .operator import Attended
 from .pages import Reader, printed, printed_file, printed_line, substitute
 from .pair import Pair
 from .power import DEFAULT_RECOVERY, Power
@@ -23,7 +24,7 @@ __all__ = [
     "ALL", "BOTH", "BUILD", "Browser", "BusySource", "Clients", "CommandFailed", "Fleet", "Haproxy", "MARIADB", "MARIADB_11",
     "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "Pair", "Reader", "SOURCES",
     "DEFAULT_RECOVERY", "Power", "SickDisk", "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
-    "check_times", "flavours", "holds_for",
+    "Attended", "check_times", "flavours", "holds_for",
     "limit", "need", "need_program", "now", "printed", "printed_file", "printed_line", "rounds", "substitute",
     "wait_for", "wait_until", "with_slack",
 ]

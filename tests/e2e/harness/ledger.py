@@ -21,7 +21,7 @@ Try = namedtuple("Try", "id client target began ended outcome")  # the times are
 
 class Ledger:
     def __init__(self):
-        self.tries = []
+        self.tries, self.excused = [], set()
         self.ids = itertools.count(100_000_000)  # tests may use smaller ids for their own rows
         self.clients = itertools.count(1)
 
@@ -53,7 +53,11 @@ class Ledger:
 
     def lost(self, server):
         """The ids that returned OK and are missing on this server."""
-        return sorted({t.id for t in self.commits()} - ids_on(server))
+        return sorted({t.id for t in self.commits()} - self.excused - ids_on(server))
+
+    def excuse(self, server, since, until):
+        """Accepts the loss of the commits that this server returned between these times."""
+        self.excused.update(t.id for t in self.commits(since) if t.target is server and t.ended <= until)
 
     def check(self, server):
         """The server has every commit that returned OK, and none that was refused."""
@@ -116,7 +120,7 @@ class Load:
             try:
                 with Session(user="app", password=PASSWORD, timeout=self.timeout, **where) as session:
                     self.sessions[client] = session
-                    while not self.stopping.wait(self.pause):
+                    while not self.stopping.wait(self.pause) and not getattr(target, "unrouted", None):
                         self.commit(session, client, target)
             except (SqlError, OSError):
                 pass

@@ -17,6 +17,7 @@ from .sql import SqlEndpoint, SqlError
 from .timing import wait_until
 
 PASSWORD = "secret"  # of every account that the harness makes
+RESTART = 16  # the exit status with which MySQL asks its supervisor for a restart
 
 BEFORE_8_4 = {"SHOW BINARY LOG STATUS": "SHOW MASTER STATUS", "RESET BINARY LOGS AND GTIDS": "RESET MASTER"}
 OLD_WORDS = {
@@ -47,6 +48,7 @@ class Server(SqlEndpoint):
         self.gate_file = None  # the nodes and the gate's account; see use_gate
         self.dies_with_gate = True  # so that no server is left if pytest is killed
         self.restarts_itself = False
+        self.unrouted = set()  # the reasons why the clients of a Load avoid it
         self.starting = threading.RLock()
 
     def __repr__(self):
@@ -101,6 +103,9 @@ class Server(SqlEndpoint):
     def resume(self):
         self.database().resume()
 
+    def keep_clients_away(self, reason, applies=True):
+        (self.unrouted.add if applies else self.unrouted.discard)(reason)
+
     # ---- the gate
 
     def use_gate(self, cluster, addresses=None):
@@ -124,7 +129,7 @@ class Server(SqlEndpoint):
         def supervise():
             while not self.world.closing.wait(0.02):
                 process = self.process
-                if self.restarts_itself and not process.running and process.wait() < 0:
+                if self.restarts_itself and not process.running and (process.wait() < 0 or process.wait() == RESTART):
                     self.world.closing.wait(delay)
                     with self.starting:
                         if self.restarts_itself and self.process is process and not self.world.closing.is_set():

@@ -13,12 +13,12 @@ from .timing import wait_for, wait_until
 
 class Topology:
     def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
-                 http=True, options=()):
+                 http=True, options=(), account=True):
         """With `cables`, nodes and commands reach each server through its cable: cables[server].
 
         With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
         of its own. `config` and `options` are those of Server, for all servers. With http="tls", the nodes answer
-        HTTPS.
+        HTTPS. Without `account`, the nodes have no failover account.
         """
         def place():
             return network.place() if network else LOOPBACK
@@ -43,7 +43,8 @@ class Topology:
         self.add_accounts()
         self.ops("protect", self.source)
         self.source.sql("SET GLOBAL read_only = OFF")
-        self.ops("account")
+        if account:
+            self.ops("account")
         for replica in (self.heir, self.third):
             replica.replicate_from(self.source, tls=False)
         for replica in (self.heir, self.third):

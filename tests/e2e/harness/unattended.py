@@ -8,17 +8,8 @@ from .timing import limit, now, wait_for, wait_until
 from .topology import Topology
 
 
-class Unattended(Topology):
-    def __init__(self, world, **options):
-        """The options are those of Topology. All of Holdfast's timers keep their defaults."""
-        super().__init__(world, gates=True, **options)
-        self.ops("manage", self.heir, self.third, "--yes")
-        for cable in self.cables.values():
-            cable.passes_refusals = True  # so that the nodes can tell a dead server from a silent one
-        for server in self.servers:
-            server.restart_like_systemd()
-        self.wait_whole()
-        self.began, self.number = now(), self.change_number()
+class Supervised(Topology):
+    """What Unattended and Attended share. They set `began` and `number` when their setup is complete."""
 
     # ---- trouble
 
@@ -34,6 +25,37 @@ class Unattended(Topology):
                 server.start(wait=False)
             server.restarts_itself = True
 
+    # ---- what has to be true afterwards
+
+    def change_number(self):
+        return int(self.change()["number"] or 0)
+
+    def wait_writes(self):
+        __tracebackhide__ = True
+        self.ledger.wait_commits(10, limit(60))
+
+    def check_one_source(self):
+        """Since the last call, the server that takes commits has changed only with a source change."""
+        __tracebackhide__ = True
+        changes = [row for row in wait_until(lambda: [self.cluster.any().rows("SHOW SOURCE CHANGES")])[0]
+                   if int(row["Number"]) > self.number and row["Step"] != "undone"]
+        turns = self.ledger.turns(self.began)
+        assert len(turns) <= len(changes) + 1, f"two sources: commits went to {turns}, with the changes {changes}"
+        self.began, self.number = now(), self.change_number()
+
+
+class Unattended(Supervised):
+    def __init__(self, world, **options):
+        """The options are those of Topology. All of Holdfast's timers keep their defaults."""
+        super().__init__(world, gates=True, **options)
+        self.ops("manage", self.heir, self.third, "--yes")
+        for cable in self.cables.values():
+            cable.passes_refusals = True  # so that the nodes can tell a dead server from a silent one
+        for server in self.servers:
+            server.restart_like_systemd()
+        self.wait_whole()
+        self.began, self.number = now(), self.change_number()
+
     def kill_runners(self, *words):
         """Kills the commands that the nodes are running, if they have one of these words."""
         self.world.note("the nodes' commands get SIGKILL:", *words)
@@ -43,19 +65,10 @@ class Unattended(Topology):
                     if set(words) & set(Path(f"/proc/{pid}/cmdline").read_text().split("\0")):
                         os.kill(int(pid), signal.SIGKILL)
 
-    # ---- what has to be true afterwards
-
-    def change_number(self):
-        return int(self.change()["number"] or 0)
-
     def refusals(self):
         """The servers that the cluster has given up, each with the reason."""
         reasons = {row["address"]: row["refusal"] for row in self.cluster.json("server", "list")}
         return {server: reasons[server.address] for server in self.servers if reasons.get(server.address)}
-
-    def wait_writes(self):
-        __tracebackhide__ = True
-        self.ledger.wait_commits(10, limit(60))
 
     def what_is_missing(self, but):
         """Returns "" if there is one source, and each other server is its replica and a candidate."""
@@ -88,12 +101,3 @@ class Unattended(Topology):
         wait_for(missing, "", limit(90), "the cluster heals without a person")
         assert may_refuse or not refused, f"a rebuild is needed: {refused}"
         return refused
-
-    def check_one_source(self):
-        """Since the last call, the server that takes commits has changed only with a source change."""
-        __tracebackhide__ = True
-        changes = [row for row in wait_until(lambda: [self.cluster.any().rows("SHOW SOURCE CHANGES")])[0]
-                   if int(row["Number"]) > self.number and row["Step"] != "undone"]
-        turns = self.ledger.turns(self.began)
-        assert len(turns) <= len(changes) + 1, f"two sources: commits went to {turns}, with the changes {changes}"
-        self.began, self.number = now(), self.change_number()
