@@ -348,21 +348,25 @@ static void ask_one_ack(struct question *q)
     }
 }
 
-/* After a source change the server may still count the cluster's own connections. */
+/* The server may still count connections of an earlier leader, or from before a source change. */
+bool inspect_has_semi_sync_replicas(struct run *r, struct server *s, uint64_t expected)
+{
+    uint64_t clients = semi_sync_count(r, s).clients;
+    LOCAL_BUF(ours, RUN_TEXT_MAX);
+    if (clients <= expected || !run_sql(r, "SHOW REPLICA STATUS")) {
+        return false;
+    }
+    sql_literal(&ours, "", rows_either(&r->rows, "Source_User", "Master_User"));
+    return value_is_yes(
+        server_value(r, s,
+                     "SELECT SUM(USER <> %s) > %" PRIu64 " AND SUM(USER = %s) < %" PRIu64
+                     " FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%'",
+                     buf_cstr(&ours), expected, buf_cstr(&ours), clients - expected));
+}
+
 static void ask_semi_sync_clients(struct question *q)
 {
-    uint64_t clients = semi_sync_count(q->r, q->s).clients;
-    if (!clients) {
-        return;
-    }
-    LOCAL_BUF(ours, RUN_TEXT_MAX);
-    run_sql(q->r, "SHOW REPLICA STATUS");
-    sql_literal(&ours, "", rows_either(&q->r->rows, "Source_User", "Master_User"));
-    if (value_is_yes(
-            server_value(q->r, q->s,
-                         "SELECT SUM(USER <> %s) > 0 AND SUM(USER = %s) < %" PRIu64
-                         " FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%'",
-                         buf_cstr(&ours), buf_cstr(&ours), clients))) {
+    if (inspect_has_semi_sync_replicas(q->r, q->s, 0)) {
         found(q, FOUND_HAS_SEMI_SYNC_REPLICA, "");
     }
 }

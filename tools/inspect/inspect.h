@@ -31,6 +31,8 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in);
 /* Only the settings, for a server that is connected and has no GTIDs. */
 bool inspect_settings(struct run *r, struct server *s, struct inspection *in);
 
+/* Does the server have more semi-sync replicas than `expected`, apart from the cluster? */
+bool inspect_has_semi_sync_replicas(struct run *r, struct server *s, uint64_t expected);
 /* Returns the transactions that this server has and the cluster lacks, except those that came from
  * the source; the caller frees them. */
 struct gtid_set *inspect_errant(struct run *r, const struct server *s);

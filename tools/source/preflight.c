@@ -127,11 +127,11 @@ static void preflight_check_grants(struct run *r, struct preflight *p, struct se
 /* What the leader's monitor would report once the source is protected. */
 static void preflight_check_source(struct run *r, struct preflight *p, struct server *s)
 {
-    uint64_t expected = p->is_followed; /* semi-sync clients that are ours, or are about to move */
+    uint64_t moving = 0;
     for (const struct preflight_server *e = p->all; e < p->all + p->n; e++) {
-        expected += e->is_open && e->server.acknowledges && e->server.source_id == s->server_id;
+        moving += e->is_open && e->server.acknowledges && e->server.source_id == s->server_id;
     }
-    if (!run_status_is_yes(r, STATUS_protected) && semi_sync_count(r, s).clients > expected) {
+    if (inspect_has_semi_sync_replicas(r, s, moving)) {
         preflight_list(p, s->name, CHECK_semi_sync_clients,
                        "it has a semi-sync replica that this command does not name");
     }
@@ -211,8 +211,7 @@ bool preflight_run(struct run *r, struct preflight *p, struct server_list named)
     LOCAL_BUF(waivers, RUN_TEXT_MAX);
     p->obstacles.max = RUN_TEXT_MAX;
     p->may_waive = p->policy;
-    p->is_followed = run_source_phase(r) == SOURCE_STREAMING &&
-                     run_status(r, STATUS_gtid_executed)[0];
+    p->is_followed = run_source_phase(r) != SOURCE_OFF && run_status(r, STATUS_gtid_executed)[0];
     if (p->is_followed) {
         run_read_status_and_gtids(r);
     }

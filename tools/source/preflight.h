@@ -17,7 +17,7 @@ struct preflight {
         bool is_named, is_open;
     } all[SERVERS_MAX], *source;
     size_t n;
-    bool is_followed; /* the cluster is reading the source's binlog */
+    bool is_followed; /* the cluster follows the source, and holds GTIDs of it */
     struct buf obstacles;
     struct policy may_waive; /* with the waivers that would remove obstacles */
 };
