@@ -57,6 +57,7 @@ def test_without_gates_the_automatic_failover_ends_loudly_and_commits_stay_prote
     topology.source.start()  # read-only, as version 0.2 has configured it
     world.ledger.wait_commits()
     topology.check_all_equal()
+    cluster.refused("no node could open it", "source", "account", "--remove")
     cluster.holdfast("source", "unmanage")
     wait_for(lambda: cluster.json("status")["problems"], [])
 
