@@ -206,6 +206,7 @@ def test_a_source_that_is_promoted_by_hand_must_drop_its_old_channel(world, prot
     old.kill()
     protected.cluster.holdfast("source", "stop", "--yes")
     new.sql("STOP REPLICA; SET GLOBAL read_only = OFF")
+    protected.refused("--assume takes-writes", "protect", new, "--yes")
     protected.refused("still has its channel", "protect", new, "--assume=takes-writes")
     new.sql("RESET REPLICA ALL")
     protected.ops("protect", new, "--yes")
