@@ -37,6 +37,7 @@ bool check_may_be_waived(enum check_id id)
     /* The cluster could not acknowledge this server's commits at all. */
     case CHECK_reachable:
     case CHECK_rejoined:
+    case CHECK_log_bin:
     case CHECK_plugin:
     case CHECK_one_ack:
     case CHECK_cluster_account: return false;

@@ -16,9 +16,9 @@
 #define MEMORY_TABLES \
     "FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA
 
-static const enum check_id DONOR_CHECKS[] = {CHECK_rejoined, CHECK_replication, CHECK_skips,
-                                             CHECK_filtered, CHECK_replicates,  CHECK_errant,
-                                             CHECK_restart};
+static const enum check_id DONOR_CHECKS[] = {CHECK_rejoined, CHECK_replication,       CHECK_skips,
+                                             CHECK_filtered, CHECK_replicates,        CHECK_errant,
+                                             CHECK_restart,  CHECK_non_innodb_restart};
 
 /* No waiver applies: a copy would spread the fault. */
 static void donor_check_data(struct run *r, struct server *d)

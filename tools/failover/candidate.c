@@ -68,13 +68,16 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     if (fitness == FIT_WITH_LOSS && !planned && !options->best) {
         consent_loss(r, "%s: %s", s->name, buf_cstr(&against));
     } else if (fitness < needed) {
-        run_fail(r, "%s cannot become the source: %s", s->name, buf_cstr(&against));
+        run_fail(r, "%s cannot become the source: %s%s", s->name, buf_cstr(&against),
+                 fitness == FIT_WITH_LOSS && !planned
+                     ? ". To promote it anyway, name only this server, and give --accept-data-loss"
+                     : "");
     }
     if (!run_ok(r)) {
         return false;
     }
     s->errant_is_accepted = true;
-    if (!options->best) {
+    if (!r->options.unattended) {
         promotion_warn(s, &in);
     }
     candidate_measure(r, &in, c);

@@ -86,14 +86,14 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
         return;
     }
     known_server_check_gate(r, s);
-    if (in->as == OF_OTHER) {
+    if (!k.candidate) {
         missing_rows_note_start(r, s);
         return;
     }
     if (k.status.replaced_by || k.status.state == STATE_REFUSED || failed[CHECK_rejoined]) {
         return; /* it has not been inspected in full */
     }
-    if (!failed[CHECK_restart]) {
+    if (!failed[CHECK_restart] && !failed[CHECK_non_innodb_restart]) {
         known_server_checked(r, s);
     }
     if (failed[CHECK_harmless_errant]) {
@@ -152,14 +152,26 @@ static unsigned check_say(struct run *r, const struct known_server *k,
     return blocking;
 }
 
+/* Without candidates, an operator may promote any replica, so the command shows which ones could
+ * be. The leader does not: a delayed or filtered replica is not a problem. */
+static bool check_judges_all_replicas(struct run *r)
+{
+    for (size_t i = 0; i < r->n_servers; i++) {
+        if (r->servers[i].candidate && !known_server_is_source(r, &r->servers[i])) {
+            return false;
+        }
+    }
+    return !r->options.unattended && run_mode(r) == MODE_PROTECTED;
+}
+
 /* Returns the number of checks that block something. */
 static unsigned check_server(struct run *r, const struct known_server *k)
 {
     LOCAL_SERVER(s);
     bool is_source = known_server_is_source(r, k);
-    struct inspection in = {.as = is_source      ? OF_SOURCE
-                                  : k->candidate ? OF_CANDIDATE
-                                                 : OF_OTHER,
+    struct inspection in = {.as = is_source                                      ? OF_SOURCE
+                                  : k->candidate || check_judges_all_replicas(r) ? OF_CANDIDATE
+                                                                                 : OF_OTHER,
                             .policy = run_policy(r),
                             .measures_lag = true,
                             .advises = !r->options.unattended};
@@ -203,7 +215,7 @@ static unsigned check_say_stored(struct run *r, const struct known_server *k)
 
 bool check_servers(struct run *r)
 {
-    unsigned blocking = 0, checked = 0;
+    unsigned blocking = 0, checked = 0, unfit = 0, fit = 0;
     bool is_live = r->options.user || r->options.unattended;
     if (!(is_live ? server_prepare_login(r, (struct server_list){.n = 0}) : run_connect(r)) ||
         !run_read_cluster(r)) {
@@ -213,16 +225,27 @@ bool check_servers(struct run *r)
     json_open(&r->json, "servers", '[');
     for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
         if (r->servers[i].address[0]) {
-            blocking += (is_live ? check_server : check_say_stored)(r, &r->servers[i]);
+            unsigned n = (is_live ? check_server : check_say_stored)(r, &r->servers[i]);
+            if (known_server_is_source(r, &r->servers[i]) || !check_judges_all_replicas(r)) {
+                blocking += n;
+            } else {
+                *(n ? &unfit : &fit) += 1;
+            }
             checked++;
         }
     }
     json_close(&r->json, ']');
+    blocking += fit ? 0 : unfit;
     json_bool(&r->json, "blocked", blocking != 0);
     if (!checked) {
         run_fail(r, "the cluster knows no server. Begin with holdfast source protect");
     }
-    run_done(r, blocking ? "Correct the checks marked \"blocks\", and check again."
-                         : "No check blocks a failover.");
+    bool is_known = is_live || !check_judges_all_replicas(r);
+    run_done(r, blocking    ? "Correct the checks marked \"blocks\", and check again."
+                : !is_known ? "To see which replicas could be promoted, add --db-user USER."
+                : checked == 1
+                    ? "The cluster knows no replica; holdfast replica move makes one known."
+                : unfit ? "A failover is possible to the replicas without a check that blocks."
+                        : "No check blocks a failover.");
     return blocking != 0;
 }

@@ -1,6 +1,7 @@
 /* findings.c: turns findings into sentences, and stores those in the cluster. */
 #include "tools/inspect/findings.h"
 
+#include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/db/missing_rows.h"
@@ -91,7 +92,7 @@ bool check_report_store(struct run *r, uint32_t server_id, const struct check_re
         LOCAL_STR(words) = mem_printf("CONDITION '%s'", CHECK_ROWS[id].name);
         struct attempt attempt = run_attempt(r);
         known_server_alter_text(r, server_id, words, report->text[id]);
-        if (!run_is_upgraded(r) && CHECK_ROWS[id].effect <= CHECK_ADVISES) {
+        if (!run_is_upgraded(r) && r->failure.number && !admin_error_passes(r->failure.number)) {
             run_recover(r, attempt, NULL); /* a leader of version 0.2 does not know this check */
         }
     }

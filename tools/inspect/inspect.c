@@ -289,12 +289,28 @@ static void ask_restart(struct question *q)
     } else if (q->in->urgent && is_unwatched && q->s->dialect.gtids_can_outlive_rows &&
                server_is_relaxed(q->r, q->s)) {
         found(q, FOUND_RELAXED_UNWATCHED, "");
-    } else if (missing_rows_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
+    } else if (q->known.status.data == DATA_CRASHED && compare_has_unsafe_tables(q->r, q->s)) {
+        found(q, FOUND_UNSAFE_RESTART, "");
+    }
+}
+
+/* Most restarts are orderly, so this must not prevent a failover. */
+static void ask_non_innodb_restart(struct question *q)
+{
+    if (!has_failed(q, CHECK_restart) && missing_rows_may_have_crashed(q->r, q->s) &&
+        compare_has_unsafe_tables(q->r, q->s)) {
         found(q, FOUND_UNSAFE_RESTART, "");
     }
 }
 
 /* ---- could it be a protected source? ---- */
+
+static void ask_log_bin(struct question *q)
+{
+    if (!value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.log_bin"))) {
+        found_two(q, FOUND_WRONG_VALUE, "OFF", "ON");
+    }
+}
 
 static void ask_log_updates(struct question *q)
 {
@@ -776,7 +792,7 @@ bool inspect_settings(struct run *r, struct server *s, struct inspection *in)
         const struct check_result *c = &checks.results[i];
         if (c->state > GRADE_OK) {
             findings_add(&in->found, c->id, FOUND_WRONG_VALUE, c->value, c->wanted);
-        } else if (check_is_missing(c, ~0u)) {
+        } else if (check_is_missing(c, ~0u) && !in->found.failed.has[CHECK_log_bin]) {
             findings_add(&in->found, c->id, FOUND_UNKNOWN_VALUE, c->value, "");
         }
     }

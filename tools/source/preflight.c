@@ -144,9 +144,7 @@ static void preflight_check_source(struct run *r, struct preflight *p, struct se
             "\n%s: it is a replica of %s, and a new source would not be\n  Fix: Remove that channel, or stay in protected mode",
             s->name, s->source);
     }
-    if (!value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_bin"))) {
-        preflight_list(p, s->name, CHECK_log_updates, "it writes no binlog");
-    } else if (!server_logs_updates(r, s) && run_ok(r)) {
+    if (!server_logs_updates(r, s) && run_ok(r)) {
         report_warn("%s: %s is OFF, so after a source change it cannot become the source again",
                     s->name, s->dialect.log_replica_updates);
     }
@@ -169,8 +167,10 @@ static void preflight_judge(struct run *r, struct preflight *p, struct preflight
             p->policy.waived.has[id]) {
             continue;
         }
-        /* A stopped replica would not get the failover account. */
-        if (promotion.by_check[id] < needed || id == CHECK_replicates) {
+        /* A stopped replica would not get the failover account, and a new candidate counts as
+         * checked since its last start. */
+        if (promotion.by_check[id] < needed || id == CHECK_replicates ||
+            id == CHECK_non_innodb_restart) {
             preflight_list(p, s->name, id, report.text[id]);
         } else {
             report_warn("%s: %s (%s) [%s]", s->name, report.text[id], CHECK_ROWS[id].why,

@@ -240,7 +240,8 @@ static bool restart_is_in_doubt(const struct state *state, uint32_t server_id)
 {
     struct failed_check failed;
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
-        if (failed.server.server_id == server_id && failed.row == &CHECK_ROWS[CHECK_restart]) {
+        if (failed.server.server_id == server_id &&
+            (failed.row->id == CHECK_restart || failed.row->id == CHECK_non_innodb_restart)) {
             return true;
         }
     }

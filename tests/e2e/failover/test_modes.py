@@ -92,6 +92,22 @@ def test_a_source_that_commits_where_the_nodes_cannot_see_it_is_not_replaced_sil
     shop.cluster.refused("--accept-data-loss", "failover", shop.replicas[0].address, *AS_OPS)
 
 
+@flavours(full=MARIADB)
+def test_check_shows_beforehand_what_a_failover_will_find(world):
+    shop = Shop(world).protect()
+    without_binlog, rebooted = shop.replicas
+    shop.source.sql("CREATE TABLE hf_load.odd (id INT) ENGINE=MyISAM")
+    for replica, options in ((without_binlog, ["--skip-log-bin"]), (rebooted, [])):
+        replica.catch_up(shop.source)
+        replica.stop()
+        replica.start(*options)
+    report = shop.ops("check").out
+    assert "log_bin (blocks)" in report and "non_innodb_restart (delays)" in report and "filters" not in report
+    shop.source.kill()
+    assert "not InnoDB" in shop.obey("source_unreachable").text
+    assert shop.cluster.variable("source") == rebooted.address
+
+
 # ---- entering managed mode
 
 @flavours(default=MARIADB, full=BOTH)
