@@ -54,8 +54,9 @@ static bool failover_source_commits_alone(struct failover_run *p)
     LOCAL_SERVER(s);
     struct attempt attempt = run_attempt(r);
     r->connect_quickly = true;
-    bool is_alone = server_open(r, &s, p->from) && server_is_source(r, &s) && !s.read_only &&
-                    !semi_sync_count(r, &s).on;
+    bool is_alone = server_open(r, &s, p->from) && server_is_source(r, &s) &&
+                    !semi_sync_count(r, &s).on &&
+                    (!s.read_only || gtid_brings_more(r->held, s.has));
     return !run_recover(r, attempt, NULL) && is_alone;
 }
 

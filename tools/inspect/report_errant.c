@@ -241,7 +241,7 @@ static void examine_say_cannot_rejoin(const struct run *r, bool refused)
         "Check these transactions. Repeat those that you need on the source, and rebuild this server: holdfast replica add HOST --replace");
     run_say(
         r,
-        "While the cluster protected this server, no client was told that these committed, unless holdfast alarm list shows a loss window.");
+        "Clients may have been told that these committed if holdfast alarm list shows a loss window, or if this server has restarted without the gate.");
 }
 
 static void examine_say_may_rejoin(const struct run *r, const struct difference *d, bool harmless,

@@ -89,7 +89,9 @@ def test_a_source_that_commits_where_the_nodes_cannot_see_it_is_not_replaced_sil
     shop.source.kill()
     shop.source.start()
     shop.source.sql("CREATE DATABASE only_here")
-    shop.cluster.refused("--accept-data-loss", "failover", shop.replicas[0].address, *AS_OPS)
+    for read_only in ("OFF", "ON"):
+        shop.source.sql(f"SET GLOBAL read_only = {read_only}")
+        shop.cluster.refused("--accept-data-loss", "failover", shop.replicas[0].address, *AS_OPS)
 
 
 @flavours(full=MARIADB)
