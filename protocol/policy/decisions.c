@@ -39,11 +39,13 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
 {
     struct promotion p = {.by_state = fitness_of_state(status.state)};
     struct check_set all = *failed; /* the status may be newer than the last check */
-    all.has[CHECK_gate] = status.startup != STARTUP_GATE;
+    all.has[CHECK_gate] |= status.startup != STARTUP_GATE;
     all.has[CHECK_filtered] |= status.data == DATA_SUSPECT && !MUTATED(PROMOTE_SUSPECT);
+    all.has[CHECK_gtid_strict_mode] = false; /* the promotion sets it */
     p.fitness = p.by_state;
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         p.by_check[id] = all.has[id] ? fitness_after_failing(policy, id) : FIT_NOW;
+        p.may_differ |= all.has[id] && check_doubts_data(id);
         p.fitness = p.by_check[id] < p.fitness ? p.by_check[id] : p.fitness;
     }
     CHECK(p.fitness == FIT_NEVER || policy->mode != MODE_MANAGED || status.startup == STARTUP_GATE);

@@ -20,6 +20,7 @@ enum fitness {
 struct promotion {
     enum fitness fitness; /* the least of the following */
     enum fitness by_state, by_check[CHECK_COUNT];
+    bool may_differ; /* its data is in doubt, even if that is waived: any other server is better */
 };
 
 struct promotion decide_promotion(const struct policy *policy, struct server_status status,

@@ -17,6 +17,12 @@ bool check_is_in_profile(enum check_id id)
     return members[id];
 }
 
+bool check_doubts_data(enum check_id id)
+{
+    return CHECK_ROWS[id].dangers & DANGER_ROWS || id == CHECK_replication || id == CHECK_skips ||
+           id == CHECK_errant || id == CHECK_imported;
+}
+
 bool check_may_be_waived(enum check_id id)
 {
     switch (id) {

@@ -45,6 +45,8 @@ struct policy {
 };
 
 bool check_is_in_profile(enum check_id id);
+/* May a server that fails this check have other rows than the source? */
+bool check_doubts_data(enum check_id id);
 bool check_may_be_waived(enum check_id id);
 
 /* Adds the checks of a comma-separated list, or of "none". Returns E_INVALID if a name is unknown

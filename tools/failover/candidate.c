@@ -26,7 +26,8 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
 
     (void)gtid_set_union(received, d.errant);
     (void)gtid_set_subtract(received, own);
-    c->has_errant = in->allow_errant && !gtid_set_is_empty(own);
+    c->may_differ = promotion_of(r, s, in).may_differ ||
+                    (in->allow_errant && !gtid_set_is_empty(own));
     c->extra = gtid_lacking_count(received, r->held);
     c->delayed = promotion_of(r, s, in).fitness < FIT_NOW;
     c->newer = in->found.failed.has[CHECK_version];
@@ -90,14 +91,14 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
 
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b)
 {
-    return a->has_errant == b->has_errant && a->extra == b->extra && a->delayed == b->delayed &&
+    return a->may_differ == b->may_differ && a->extra == b->extra && a->delayed == b->delayed &&
            a->newer == b->newer && a->priority == b->priority;
 }
 
 static bool candidate_is_better(const struct candidate *a, const struct candidate *b)
 {
-    if (a->has_errant != b->has_errant) {
-        return b->has_errant;
+    if (a->may_differ != b->may_differ) {
+        return b->may_differ;
     }
     if (a->extra != b->extra) {
         return a->extra > b->extra;

@@ -9,7 +9,7 @@
 struct candidate {
     struct server server;
     /* The facts that decide its rank, the most important first. */
-    bool has_errant; /* it has errant transactions, which the operator has accepted */
+    bool may_differ; /* from the source, which the operator has accepted */
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
     bool delayed;    /* a check with CHECK_DELAYS is not met */
     bool newer;      /* its version is newer than that of another server */

@@ -145,7 +145,8 @@ static bool failover_may_take(const struct failover_run *p, size_t i, double rea
 {
     const struct candidate *best = &p->candidates.all[0], *c = &p->candidates.all[i];
     return candidates_are_equal(best, c) ||
-           (clock_seconds() - ready_since >= PREFERRED_S && (p->fenced || c->extra >= best->extra));
+           (c->may_differ == best->may_differ && clock_seconds() - ready_since >= PREFERRED_S &&
+            (p->fenced || c->extra >= best->extra));
 }
 
 /* The locks of a dump can keep its donor from catching up. */

@@ -126,7 +126,8 @@ static void ask_replication(struct question *q)
 static void ask_skips(struct question *q)
 {
     LOCAL_BUF(settings, RUN_TEXT_MAX);
-    if (!has_failed(q, CHECK_replication) && server_put_skipping(q->r, q->s, false, &settings)) {
+    if ((!has_failed(q, CHECK_replication) || q->in->policy.waived.has[CHECK_replication]) &&
+        server_put_skipping(q->r, q->s, false, &settings)) {
         found(q, FOUND_SKIPS, buf_cstr(&settings));
     }
 }
@@ -533,7 +534,7 @@ static void ask_tls(struct question *q)
 
 static void ask_gate(struct question *q)
 {
-    if (q->known.status.startup != STARTUP_GATE) {
+    if (q->known.status.startup != STARTUP_GATE || known_server_has_bypassed_gate(q->r, q->s)) {
         found(q, FOUND_NO_GATE, "");
     }
 }

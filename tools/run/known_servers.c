@@ -157,13 +157,18 @@ bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t
                            : known_server_alter(r, server_id, "SET unfinished = %" PRIu32, after);
 }
 
-void known_server_check_gate(struct run *r, struct server *s)
+bool known_server_has_bypassed_gate(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     /* A gate may have been installed on the running server. Only a later start has to pass it. */
-    if (k.status.startup == STARTUP_GATE &&
-        (k.checked_start ? server_start_time(r, s) != k.checked_start : k.starts) &&
-        !server_has_passed_gate(r, s)) {
+    return known_server_has_gate(&k) &&
+           (k.checked_start ? server_start_time(r, s) != k.checked_start : k.starts) &&
+           !server_has_passed_gate(r, s);
+}
+
+void known_server_check_gate(struct run *r, struct server *s)
+{
+    if (known_server_has_bypassed_gate(r, s)) {
         known_server_alter(r, s->server_id, "GATE OFF");
     }
 }

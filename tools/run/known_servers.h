@@ -51,6 +51,7 @@ bool known_server_compared(struct run *r, uint32_t server_id);
 /* Asks which bits of enum unfinished_work a server has; sets and clears some of them. */
 uint32_t known_server_unfinished(struct run *r, uint32_t server_id);
 bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear);
+bool known_server_has_bypassed_gate(struct run *r, struct server *s); /* at its present start */
 /* Stores that the server has no gate any more, if it has started without it. */
 void known_server_check_gate(struct run *r, struct server *s);
 /* Stores that the server is as it should be since its last start. Fails if it has passed its gate

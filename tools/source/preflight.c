@@ -19,7 +19,8 @@ static void preflight_list(struct preflight *p, const char *server, enum check_i
 {
     buf_printf(&p->obstacles, "\n%s: %s [%s]\n  Fix: ", server, text, CHECK_ROWS[id].name);
     findings_put_remedy(id, server, &p->obstacles);
-    p->may_waive.waived.has[id] = check_may_be_waived(id);
+    p->may_waive.waived.has[id] = check_is_in_profile(id) && check_may_be_waived(id) &&
+                                  !check_doubts_data(id);
 }
 
 static void preflight_list_failure(struct run *r, struct preflight *p, struct attempt attempt)
@@ -236,7 +237,8 @@ bool preflight_run(struct run *r, struct preflight *p, struct server_list named)
     }
     if (memcmp(&p->may_waive.waived, &p->policy.waived, sizeof p->policy.waived) != 0) {
         policy_put_waivers(&p->may_waive, &waivers);
-        run_explain(r, "To accept these risks instead, add --waive %s", buf_cstr(&waivers));
+        run_explain(r, "To accept a deviation from the server profile instead, add --waive %s",
+                    buf_cstr(&waivers));
     }
     CHECK(!run_ok(r) || p->source);
     return run_ok(r);

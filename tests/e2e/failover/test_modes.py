@@ -200,3 +200,15 @@ def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
     topology.source.kill()
     topology.wait_failover()
     assert topology.source is heir
+
+
+@flavours(full=MARIADB)
+def test_a_waiver_does_not_make_a_filtered_replica_the_first_choice(topology):
+    filtered, complete = topology.heir, topology.third
+    filtered.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = 'hf_load'; START REPLICA")
+    assert "--waive" not in topology.refused("with filters", "manage").text
+    topology.set("waive=replication,skips,filtered")
+    topology.cluster.holdfast("replica", "set", filtered.address, "--priority", "9")
+    topology.source.kill()
+    topology.promote()
+    assert topology.source is complete
