@@ -279,7 +279,7 @@ static bool own_is_harmless_statement(const struct event_query *q)
     /* MariaDB's ANALYZE UPDATE and ANALYZE DELETE carry out their statement. */
     return event_query_is(q, "BEGIN") || event_query_is(q, "COMMIT") || own_is_note_of_restart(q) ||
            own_take_word(&c, "FLUSH") ||
-           (own_take_word(&c, "ANALYZE") &&
+           ((own_take_word(&c, "ANALYZE") || own_take_word(&c, "OPTIMIZE")) &&
             (own_take_word(&c, "TABLE") || own_take_word(&c, "TABLES")));
 }
 

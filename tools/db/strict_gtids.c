@@ -1,9 +1,18 @@
-/* strict_gtids.c: restarts a MariaDB replica that a harmless errant transaction has stopped. */
+/* strict_gtids.c: sets gtid_strict_mode, and restarts a replica that it has stopped needlessly. */
 #include "tools/db/strict_gtids.h"
 
 #include "tools/db/replication.h"
 
 enum { ER_GTID_STRICT_OUT_OF_ORDER = 1950, PASS_S = 5 };
+
+bool strict_gtids_apply(struct run *r, struct server *s, struct policy policy)
+{
+    if (s->dialect.has_gtid_domains && policy_excludes(&policy, CHECK_gtid_strict_mode) &&
+        !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.gtid_strict_mode"))) {
+        server_change(r, s, "SET GLOBAL gtid_strict_mode = ON");
+    }
+    return run_ok(r);
+}
 
 bool strict_gtids_have_stopped(const struct server *s)
 {

@@ -8,6 +8,8 @@
 
 #include "tools/run/server.h"
 
+/* Switches the mode on if the policy requires that. */
+bool strict_gtids_apply(struct run *r, struct server *s, struct policy policy);
 /* Has the applier stopped at a GTID that is out of order? Needs server_look. */
 bool strict_gtids_have_stopped(const struct server *s);
 /* If so, lets the replica apply that one transaction, after which its binlog is in order again. The

@@ -20,6 +20,7 @@
 #include "tools/db/replication.h"
 #include "tools/db/scheduled_events.h"
 #include "tools/db/semi_sync.h"
+#include "tools/db/strict_gtids.h"
 #include "tools/inspect/release_mark.h"
 #include "tools/run/cluster_verdict.h"
 #include "tools/run/known_servers.h"
@@ -207,6 +208,7 @@ bool change_runner_open(struct run *r, struct server *s)
     semi_sync_await_cluster(r, s);
     change_log_all_domains(r, s);
     change_skip_cut_numbers(r, s);
+    strict_gtids_apply(r, s, run_policy(r));
     read_only_admit_clients(r, s);
     return read_only_allow_writes(r, s);
 }

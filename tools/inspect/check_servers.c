@@ -1,8 +1,8 @@
 /* check_servers.c: checks all known servers, and stores the results. With a failover account, the
  * leader does so every few seconds. Status and the automatic failover rely on these results.
  *
- * Only the leader's run changes servers, and only in managed mode: it resolves errant transactions
- * that change no data.
+ * Only the leader's run changes servers, and only in managed mode: it keeps gtid_strict_mode on for
+ * the candidates, and resolves errant transactions that change no data.
  *
  * Failure modes: a server that does not answer keeps those of its last answers that block
  * something. Nothing is stored while the source is being changed. */
@@ -102,6 +102,10 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
     if (r->options.unattended && in->policy.mode == MODE_MANAGED && !failed[CHECK_errant] &&
         strict_gtids_have_stopped(s) && server_claim(r, s, false)) {
         strict_gtids_pass_errant(r, s);
+    } else if (r->options.unattended && failed[CHECK_gtid_strict_mode] && s->running &&
+               policy_excludes(&in->policy, CHECK_gtid_strict_mode) && server_claim(r, s, false) &&
+               strict_gtids_apply(r, s, in->policy)) {
+        report->text[CHECK_gtid_strict_mode][0] = 0;
     }
 }
 

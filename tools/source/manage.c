@@ -13,6 +13,7 @@
 #include "tools/client/redeem.h"
 #include "tools/db/read_only.h"
 #include "tools/db/semi_sync.h"
+#include "tools/db/strict_gtids.h"
 #include "tools/replica/procedures.h"
 #include "tools/run/revert.h"
 #include "tools/source/preflight.h"
@@ -100,9 +101,7 @@ static void manage_apply_profile(struct run *r, const struct preflight *p,
     if (failed[CHECK_writable] && !waived[CHECK_writable]) {
         read_only_set(r, &e->server);
     }
-    if (failed[CHECK_gtid_strict_mode] && !waived[CHECK_gtid_strict_mode]) {
-        server_change(r, &e->server, "SET GLOBAL gtid_strict_mode = ON");
-    }
+    strict_gtids_apply(r, &e->server, p->policy);
 }
 
 static void manage_add_candidate(struct run *r, const struct preflight *p,

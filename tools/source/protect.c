@@ -23,6 +23,7 @@
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
 #include "tools/db/semi_sync.h"
+#include "tools/db/strict_gtids.h"
 #include "tools/inspect/promotion.h"
 #include "tools/inspect/release_mark.h"
 #include "tools/run/cluster_verdict.h"
@@ -438,8 +439,11 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
         known_server_checked(r, p->s);
     }
     if (run_mode(r) == MODE_COPY) {
-        run_set_mode(r, p->give_up_after ? MODE_PROTECTED
-                                         : known_servers_protected_mode(r, p->s->server_id));
+        struct policy policy = run_policy(r);
+        policy.mode = p->give_up_after ? MODE_PROTECTED
+                                       : known_servers_protected_mode(r, p->s->server_id);
+        strict_gtids_apply(r, p->s, policy);
+        run_set_mode(r, policy.mode);
         if (!p->was_on) {
             revert_add(r, NULL, "SET GLOBAL holdfast_%s",
                        run_is_upgraded(r) ? "mode = 'copy'" : "protect = 'off'");

@@ -188,7 +188,7 @@ def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
     topology.load()
     heir.restart()
     assert [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers] == [1, 1, 1]
-    heir.sql("FLUSH PRIVILEGES")
+    heir.sql("FLUSH PRIVILEGES; OPTIMIZE TABLE hf_load.commits")
     third.sql("CREATE DATABASE errant")
     wait_until(lambda: "errant" in topology.conditions(third))
     wait_for(lambda: world.ledger.lost(heir), [])
@@ -212,3 +212,16 @@ def test_a_waiver_does_not_make_a_filtered_replica_the_first_choice(topology):
     topology.source.kill()
     topology.promote()
     assert topology.source is complete
+
+
+@flavours(full=MARIADB)
+def test_a_release_and_a_repeated_setup_keep_the_mode_and_its_profile(topology):
+    topology.ops("manage")
+    assert topology.cluster.variable("failover") == "off"
+    topology.enable_failover()
+    topology.ops("release", "--yes")
+    for server in topology.servers:
+        server.sql("SET GLOBAL gtid_strict_mode = OFF")  # as a restart in copy mode does
+    topology.ops("protect", topology.source)
+    wait_for(lambda: [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers], [1, 1, 1])
+    topology.wait_failover_ready()
