@@ -23,7 +23,7 @@ const struct alias ALIASES[] = {
     {RENAMED("source check", "check --source")},
     {RENAMED("server check", "check --servers --db-user=root")},
     {RENAMED("gtid missing SET", "check --gtids=SET")},
-    {RENAMED("source prepare --auto", "source manage"), .ignored = "start-read-only"},
+    {RENAMED("source prepare --auto", "source manage --auto"), .ignored = "start-read-only"},
     {RENAMED("source prepare --start-read-only", "source manage --manual")},
     {RENAMED("source prepare --remove", "replica remove"),
      .ignored =

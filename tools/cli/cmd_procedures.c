@@ -113,6 +113,9 @@ int cmd_source_resume(struct cli *cli)
 
 int cmd_source_manage(struct cli *cli)
 {
+    if (cli->options.manage.automatic && cli->options.manage.manual) {
+        return report_usage("source manage: --auto and --manual exclude each other");
+    }
     struct run *r = procedure_begin(cli);
     cli->options.manage.named = procedure_servers(cli);
     manage_source(r, &cli->options.manage);

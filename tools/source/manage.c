@@ -196,6 +196,8 @@ void manage_source(struct run *r, const struct manage_options *options)
     }
     struct preflight *p = mem_new(sizeof *p);
     p->policy = run_policy(r);
+    bool manual = options->manual || (!options->automatic && p->policy.mode == MODE_MANAGED &&
+                                      strcmp(run_setting(r, "failover"), "auto") != 0);
     p->policy.mode = MODE_MANAGED;
     p->allow_errant = options->allow_errant;
     p->includes_candidates = true;
@@ -203,17 +205,17 @@ void manage_source(struct run *r, const struct manage_options *options)
         p->policy.waived = (struct check_set){0};
         (void)policy_waive(&p->policy, r->options.waive, NULL);
     }
-    if (run_ok(r) && preflight_run(r, p, options->named) && p->n < 2 && !options->manual) {
+    if (run_ok(r) && preflight_run(r, p, options->named) && p->n < 2 && !manual) {
         run_fail_usage(r, "source manage: name the replicas that may take over");
     }
     if (run_ok(r)) {
         manage_add_candidates(r, p, options);
         run_set_mode(r, MODE_MANAGED);
-        run_set(r, "failover", options->manual ? "off" : "auto");
+        run_set(r, "failover", manual ? "off" : "auto");
         if (!r->options.dry_run) {
             run_say(r, "%s", "");
             run_say(r, "The cluster is in managed mode, with %s failover.",
-                    options->manual ? "manual" : "automatic");
+                    manual ? "manual" : "automatic");
         }
         manage_say_candidates(r);
         manage_offer_gates(r, p);

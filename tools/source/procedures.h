@@ -15,7 +15,7 @@ struct protect_options {
 struct manage_options {
     struct server_list named;
     bool allow_errant;
-    bool manual; /* source manage: without failover=auto */
+    bool automatic, manual; /* source manage: the kind of failover */
     bool candidate, no_candidate, has_priority;
 
     unsigned long priority;

@@ -106,7 +106,7 @@ class Topology:
         return self
 
     def enable_failover(self):
-        self.ops("manage", self.heir, self.third)
+        self.ops("manage", "--auto", self.heir, self.third)
         self.wait_failover_ready()
 
     def wait_failover_ready(self):

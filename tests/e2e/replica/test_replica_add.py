@@ -504,7 +504,7 @@ def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
                + "INSERT INTO hf_load.plain VALUES (REPEAT('x', 1000000));" * 8)
     donor.catch_up(source)
     topology.cluster.holdfast("replica", "remove", new.address)
-    topology.ops("manage", donor)
+    topology.ops("manage", "--auto", donor)
     topology.wait_failover_ready()
     is_copying = slow_down_dump(world, new)
     command = start_add(topology.cluster, new, "--from", donor, "--replace", "--yes")

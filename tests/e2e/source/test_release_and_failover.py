@@ -61,7 +61,7 @@ def test_a_new_protection_does_not_rely_on_what_the_release_says_to_remove(topol
     source.gate_file = None
     source.start()
     topology.ops("protect", source, "--yes")
-    topology.ops("manage")
+    topology.ops("manage", "--auto")
     wait_until(lambda: "gate" in topology.conditions(source))
     assert topology.cluster.variable("failover") != "ready"
 
