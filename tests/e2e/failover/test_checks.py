@@ -412,7 +412,7 @@ def test_a_candidate_under_a_global_read_lock_is_promoted_last(topology):
 
 
 @flavours(full=MARIADB)
-def test_a_restarted_candidate_with_myisam_tables_has_to_be_compared(world):
+def test_a_restarted_candidate_with_myisam_tables_is_in_doubt_until_it_is_compared(world):
     topology = Topology(world)
     topology.source.sql("CREATE TABLE hf_load.old (id INT) ENGINE=MyISAM")
     topology.prepare()
@@ -420,9 +420,9 @@ def test_a_restarted_candidate_with_myisam_tables_has_to_be_compared(world):
     topology.heir.restart()
     wait_until(topology.heir.replicates)
     failover = "failover", topology.heir, "--force", "--dry-run"
-    topology.refused("not InnoDB", *failover)
+    assert "not InnoDB" in topology.ops(*failover).err
     topology.ops("rejoin", topology.heir)
-    topology.ops(*failover)
+    assert "not InnoDB" not in topology.ops(*failover).err
 
 
 @flavours(full="mariadb-10.11")
