@@ -196,9 +196,9 @@ void monitor_next_step(struct monitor *m)
         return;
     }
     uint64_t now = env_now(m->loop);
-    if (m->client && strcmp(m->address, link.address) != 0) {
+    if (m->client && (m->has_new_grants || strcmp(m->address, link.address) != 0)) {
         monitor_drop_client(m);
-        m->checking = false;
+        m->checking = m->has_new_grants = false;
     }
     if (!m->client) {
         if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) ||

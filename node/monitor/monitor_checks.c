@@ -19,6 +19,8 @@ static void note_check_changes(struct monitor *m)
         for (size_t k = 0; k < m->last.n; k++) {
             if (!strcmp(m->last.results[k].name, now->name)) {
                 before = m->last.results[k].state;
+                m->has_new_grants |= now->id == CHECK_grants && before > GRADE_OK &&
+                                     strcmp(m->last.results[k].value, now->value) != 0;
             }
         }
         if (now->state != before) {

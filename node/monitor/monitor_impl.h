@@ -28,9 +28,10 @@ struct monitor {
 
     /* the check that is under way, and the last complete one */
     struct setting_checks running, last;
-    bool checking;     /* a check is under way: `running` */
-    bool answering;    /* the check waits for the answer to a statement */
-    uint64_t check_at; /* when the next check is due, ns */
+    bool checking;       /* a check is under way: `running` */
+    bool has_new_grants; /* global privileges apply only to a new session */
+    bool answering;      /* the check waits for the answer to a statement */
+    uint64_t check_at;   /* when the next check is due, ns */
     uint64_t checked_wall;
     uint64_t link_since; /* since_wall of the link when it was checked last */
     struct monitor_request *requests;

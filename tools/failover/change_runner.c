@@ -15,6 +15,7 @@
 #include "tools/failover/change_runner.h"
 
 #include "protocol/base/mem.h"
+#include "tools/account/cluster_account.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
@@ -268,6 +269,13 @@ static void change_tidy_up(struct change_runner *c)
     run_recover(r, attempt, "the old source is not a replica");
     events_restore(r, &c->new, has_old ? &c->old : NULL);
     run_recover(r, attempt, "check the scheduled events on the new source");
+    if (c->new.conn && !r->options.unattended && !c->planned) {
+        /* The privileges that `source protect` added to an existing account were not replicated. */
+        cluster_account_complete_grants(r, &c->new, &(struct cluster_account){.is_new = false});
+        run_recover(
+            r, attempt,
+            "cannot check the privileges of the cluster's account; run holdfast source protect");
+    }
     if (c->new.conn) {
         source_list_clear(r, &c->new);
         run_recover(r, attempt, "the new source still has the nodes on its list of sources");

@@ -46,6 +46,7 @@
     F(LOGIN_FAILS, "the cluster cannot log in there: $1. Has its account been replicated yet?") \
     F(MAY_NOT_REPLICATE, "the cluster's account $1 lacks REPLICATION SLAVE there") \
     F(NO_NODE_ADDRESS, "$1") \
+    F(CANNOT_MONITOR, "the cluster's account could not check it as a source. It needs: GRANT REPLICATION CLIENT$1 ON *.* TO $2") \
     F(LOCKED_OUT, "the cluster's account could not log in while the server is closed. It needs:$1") \
     F(BACKUP_LOCK, "a backup holds LOCK INSTANCE FOR BACKUP") \
     F(READ_LOCK, "a session holds FLUSH TABLES WITH READ LOCK") \

@@ -472,10 +472,20 @@ static void ask_cluster_account(struct question *q)
 static void ask_closed_login(struct question *q)
 {
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
-    if (q->known.status.startup != STARTUP_GATE || !run_sql(q->r, "SHOW REPLICA STATUS")) {
+    if ((!known_server_has_gate(&q->known) && q->in->policy.mode != MODE_MANAGED) ||
+        !run_sql(q->r, "SHOW REPLICA STATUS")) {
         return;
     }
-    const char *account = rows_either(&q->r->rows, "Source_User", "Master_User");
+    LOCAL_STR(account) = mem_str(rows_either(&q->r->rows, "Source_User", "Master_User"));
+    LOCAL_BUF(user, RUN_TEXT_MAX);
+    sql_literal(&user, "", account);
+    const char *limited = server_value(
+        q->r, q->s,
+        "SELECT CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.user WHERE User = %s AND User <> '' AND Repl_client_priv = 'N'",
+        buf_cstr(&user));
+    if (limited[0]) {
+        found_two(q, FOUND_CANNOT_MONITOR, q->s->dialect.semi_sync_privilege, limited);
+    }
     if (read_only_check_cluster_login(q->r, q->s, account, " ", &remedy) && remedy.len) {
         found(q, FOUND_LOCKED_OUT, buf_cstr(&remedy));
     }

@@ -171,7 +171,8 @@ static void preflight_judge(struct run *r, struct preflight *p, struct preflight
         /* A stopped replica would not get the failover account, and a new candidate counts as
          * checked since its last start. */
         if (promotion.by_check[id] < needed || id == CHECK_replicates ||
-            id == CHECK_non_innodb_restart) {
+            id == CHECK_non_innodb_restart ||
+            (id == CHECK_closed_login && in->found.failed.has[CHECK_gate])) {
             preflight_list(p, s->name, id, report.text[id]);
         } else {
             report_warn("%s: %s (%s) [%s]", s->name, report.text[id], CHECK_ROWS[id].why,

@@ -22,6 +22,7 @@
 #include "tools/db/missing_rows.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
+#include "tools/db/scheduled_events.h"
 #include "tools/db/semi_sync.h"
 #include "tools/db/strict_gtids.h"
 #include "tools/inspect/promotion.h"
@@ -620,6 +621,10 @@ void protect_source(struct run *r, const struct protect_options *options)
         run_explain(r, "Run the last statement there with an account that may grant privileges");
         run_recover(r, attempt,
                     "the cluster cannot switch semi-sync on after a restart of the source");
+        if (!value_is_yes(protect_variable(&p, "read_only"))) {
+            events_remember(r, &s);
+            run_recover(r, attempt, "a failover will not know which scheduled events to enable");
+        }
         release_mark_remove(r, &s);
         run_recover(r, attempt,
                     "the mark of a release may remain, and prevent an automatic failover");

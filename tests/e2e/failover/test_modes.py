@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness import BOTH, MARIADB, OLDER, Unattended, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, OLDER, PASSWORD, Unattended, flavours, holds_for, wait_for, wait_until
 
 AS_OPS = ("--db-user", "ops")
 
@@ -108,6 +108,23 @@ def test_check_shows_beforehand_what_a_failover_will_find(world):
     shop.source.kill()
     assert "not InnoDB" in shop.obey("source_unreachable").text
     assert shop.cluster.variable("source") == rebooted.address
+
+
+@flavours(full=BOTH)
+def test_from_copy_mode_with_a_plain_replication_account_through_a_failover(world):
+    shop = Shop(world)
+    cluster, old, (new, other) = shop.cluster, shop.source, shop.replicas
+    old.sql("CREATE EVENT hf_load.e ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 DAY DO DO 1")
+    cluster.holdfast("source", "set", f"host={old.host}", f"port={old.port}", "user=repl", f"password={PASSWORD}")
+    cluster.holdfast("source", "start")
+    shop.protect()
+    old.kill()
+    cluster.wait_variable("protected", "^no")
+    assert "and is protected" in shop.ops("failover", new).out
+    assert new.value("SELECT STATUS FROM information_schema.EVENTS") == "ENABLED"
+    old.start()
+    shop.obey("server_detached")
+    cluster.refused("GRANT REPLICATION CLIENT", "source", "manage", other.address, *AS_OPS)
 
 
 # ---- entering managed mode
