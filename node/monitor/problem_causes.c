@@ -54,6 +54,8 @@ static const struct rule {
 
     /* the source does not wait for the cluster */
     {UNSAFE(semi_sync),         KIND(semi_sync_off),       SAME_SERVER,        TEXT},
+    {UNSAFE(wait_point),        KIND(semi_sync_off),       SAME_SERVER,        NOTHING},
+    {RISKY(timeout),            KIND(semi_sync_off),       SAME_SERVER,        NOTHING},
     {FAILED(semi_sync_replica), UNSAFE(other_clients),     ANY_SUBJECT,        TEXT},
     {NO_FAILOVER,               KIND(semi_sync_off),       ANY_SUBJECT,        HEADLINE},
     {NO_FAILOVER,      RISKS(unsafe_setting, TWO_SOURCES), ANY_SUBJECT,        HEADLINE},
