@@ -89,11 +89,25 @@ static size_t command_edit_distance(const char *a, const char *b)
 
 const char *command_guess(const char *typed)
 {
+    static const char *const synonyms[][2] = {{"promote", "failover"},
+                                              {"source unprotect", "source release"},
+                                              {"source status", "source show"},
+                                              {"replica status", "topology"},
+                                              {"replica attach", "replica rejoin"},
+                                              {"gate status", "server list"},
+                                              {"node", "member list"},
+                                              {"mode", "status"}};
+    for (size_t i = 0; i < sizeof synonyms / sizeof *synonyms; i++) {
+        if (!strcmp(typed, synonyms[i][0])) {
+            return synonyms[i][1];
+        }
+    }
     const char *best = NULL;
     size_t least = 3; /* smallest edit distance so far; 3 allows up to two typing errors */
     for (size_t i = 0; i < COMMANDS_COUNT; i++) {
         const char *name = COMMANDS_TABLE[i].name;
-        size_t d = command_edit_distance(typed, name);
+        const char *verb = strchr(name, ' ');
+        size_t d = verb && !strcmp(typed, verb + 1) ? 0 : command_edit_distance(typed, name);
         if (d < least && d < strlen(name) / 2) {
             least = d;
             best = name;

@@ -159,8 +159,8 @@ bool semi_sync_check_no_waiting(struct run *r, struct server *s)
             r,
             "commits on %s wait for an ACK that nobody sends.\n"
             "Do not switch semi-sync off there, and do not KILL them: their clients would hear that they succeeded.\n"
-            "End the server with SIGKILL (not SIGTERM). In managed mode, then run holdfast gate rewind on its machine.\n"
-            "In protected mode, or if it was restarted after its time as the source, start it read-only instead, and rebuild it: holdfast replica add HOST --replace",
+            "End the server with SIGKILL (not SIGTERM). If it has the gate, then start it again.\n"
+            "Otherwise start it with read_only = ON and event_scheduler = OFF, and rebuild it: holdfast replica add HOST --replace",
             s->name);
     }
     return run_ok(r);

@@ -314,8 +314,10 @@ static void change_say_result(struct change_runner *c)
         run_say(
             r, "Keep clients away from %s. If it runs with commits that hang, end it with SIGKILL.",
             c->from);
-        run_say(r, "When it has started again, make it a replica: holdfast replica rejoin %s",
-                c->from);
+        run_say(
+            r,
+            "Start it with read_only = ON and event_scheduler = OFF. Then make it a replica: holdfast replica rejoin %s --db-user %s",
+            c->from, r->options.user ? r->options.user : "root");
     }
     if (!c->demoted) {
         run_say(r,

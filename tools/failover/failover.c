@@ -72,6 +72,10 @@ static void failover_confirm_unfenced(struct failover_run *p)
         p->fenced = false;
         reason = "the source is running, and its commits do not wait for ACKs";
     }
+    if (run_mode(r) == MODE_COPY && run_ok(r)) {
+        report_warn(
+            "the new source will be protected: its commits will wait for the cluster, with sync_binlog = 1");
+    }
     if (!p->fenced) {
         consent_loss(
             r,

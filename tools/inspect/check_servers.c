@@ -110,7 +110,7 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
 }
 
 static unsigned check_say(struct run *r, const struct known_server *k,
-                          const struct check_report *report)
+                          const struct check_report *report, bool is_current)
 {
     const char *role = known_server_is_source(r, k) ? "source"
                        : k->candidate               ? "candidate"
@@ -148,7 +148,9 @@ static unsigned check_say(struct run *r, const struct known_server *k,
         json_str(&r->json, "remedy", buf_cstr(&remedy));
         json_close(&r->json, '}');
     }
-    if (!n) {
+    if (!is_current) {
+        run_say(r, "  not checked: the nodes have no failover account, so add --db-user USER");
+    } else if (!n) {
         run_say(r, "  all checks pass");
     }
     json_close(&r->json, ']');
@@ -197,7 +199,7 @@ static unsigned check_server(struct run *r, const struct known_server *k)
         check_remember(r, &s, &in, &report);
         run_recover(r, storing, "cannot store the result for a server");
     }
-    unsigned blocking = check_say(r, k, &report);
+    unsigned blocking = check_say(r, k, &report, true);
     for (enum check_id id = 0; is_source && id < CHECK_COUNT; id++) {
         if (CHECK_ROWS[id].asked == ASKED_SETTING && !policy_excludes(&in.policy, id)) {
             report.text[id][0] = 0; /* the leader's monitor has newer answers */
@@ -210,11 +212,8 @@ static unsigned check_server(struct run *r, const struct known_server *k)
 static unsigned check_say_stored(struct run *r, const struct known_server *k)
 {
     struct check_report report;
-    if (!run_status_is_yes(r, STATUS_failover_account)) {
-        run_say(r, "The nodes cannot check %s, so this result may be stale or missing.",
-                k->address);
-    }
-    return check_report_load(r, k->server_id, &report) ? check_say(r, k, &report) : 0;
+    bool is_current = run_status_is_yes(r, STATUS_failover_account);
+    return check_report_load(r, k->server_id, &report) ? check_say(r, k, &report, is_current) : 0;
 }
 
 bool check_servers(struct run *r)

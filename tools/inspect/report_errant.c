@@ -241,7 +241,7 @@ static void examine_say_cannot_rejoin(const struct run *r, bool refused)
         "Check these transactions. Repeat those that you need on the source, and rebuild this server: holdfast replica add HOST --replace");
     run_say(
         r,
-        "Clients may have been told that these committed if holdfast alarm list shows a loss window, or if this server has restarted without the gate.");
+        "Clients may have been told that these committed, and this server may have the only copy.");
 }
 
 static void examine_say_may_rejoin(const struct run *r, const struct difference *d, bool harmless,
