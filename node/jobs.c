@@ -1,7 +1,7 @@
 /* jobs.c: starts the programs with which the leader checks and changes the database servers.
  *
  * Happy path: node/failover/job_queue.c names a job. The node runs `holdfast ...` for it, with the
- * failover account, just as a person would. When a new source takes writes, the node runs the
+ * failover account, just as an operator would. When a new source takes writes, the node runs the
  * operator's hook ([failover] command), and records in the cluster that it has succeeded. The
  * output of both programs goes to the node's log.
  *

@@ -13,7 +13,7 @@ enum source_change_kind {
     SOURCE_CHANGE_SWITCHOVER, /* a switchover: planned, while the old source is running */
     SOURCE_CHANGE_FAILOVER,   /* a failover: the source was lost, and an operator promotes another
                                 server */
-    SOURCE_CHANGE_AUTO,       /* a failover that the cluster makes by itself */
+    SOURCE_CHANGE_AUTO,       /* a failover that the cluster makes automatically */
     SOURCE_CHANGE_KINDS
 };
 

@@ -1,4 +1,4 @@
-/* setting_checks.h: checks the checks (checks.h) that are settings of a server. For each it
+/* setting_checks.h: the checks (checks.h) that read a setting of a server. For each it
  * tells the value, the value that is wanted, and the statement that corrects it.
  *
  * Pure: it makes statements and takes answers. Call setting_checks_begin. Then, as long as
@@ -67,7 +67,7 @@ struct setting_checks {
     /* The source may still count connections of ours that have just ended. So extra semi-sync
      * clients in its count do not yet prove that another replica sends ACKs. */
     bool settling;
-    unsigned only; /* check the checks of these servers: OF_SOURCE unless the caller sets it */
+    unsigned only; /* run the checks for these servers: OF_SOURCE unless the caller sets it */
     struct check_set waived;
     bool has_gate; /* the server starts through the gate */
 

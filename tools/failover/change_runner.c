@@ -11,7 +11,7 @@
  *
  * Failure modes: before "final", an error or a signal undoes the change. After it, the change can
  * only be finished. If this program dies, `source resume` does the one or the other; a leader with
- * a failover account runs it by itself. */
+ * a failover account runs it automatically. */
 #include "tools/failover/change_runner.h"
 
 #include "protocol/base/mem.h"

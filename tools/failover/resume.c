@@ -1,5 +1,5 @@
 /* resume.c: `holdfast source resume` finishes or undoes a source change whose runner has died. A
- * leader with a failover account runs it by itself. */
+ * leader with a failover account runs it automatically. */
 #include "tools/failover/procedures.h"
 
 #include "tools/failover/change_runner.h"

@@ -129,7 +129,7 @@ static void gate_report_refusal(struct gate *g, struct attempt attempt)
     r->failure = refusal;
     run_explain(
         r,
-        "The server is not started, because a start would commit these transactions. To start it once all the same, closed to ordinary accounts, run this and start it again:\nholdfast gate override --data-dir %s",
+        "The server is not started, because a start would commit these transactions. To start it once anyway, closed to ordinary accounts, run this and start it again:\nholdfast gate override --data-dir %s",
         g->s->dir);
 }
 

@@ -8,7 +8,7 @@
  * Failure modes:
  * - Semi-sync cannot be switched off. Then the cluster continues to follow, because commits on the
  *   source would wait forever otherwise.
- * - The cluster has no leader. With HOST or --db-user semi-sync is switched off all the same,
+ * - The cluster has no leader. With HOST or --db-user semi-sync is switched off anyway,
  *   so that commits go on. The cluster still follows the source when it has a leader again, and
  *   learns of the release from its marks (release_mark.h). */
 #include "tools/source/procedures.h"
