@@ -48,7 +48,8 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
         p.may_differ |= all.has[id] && check_doubts_data(id);
         p.fitness = p.by_check[id] < p.fitness ? p.by_check[id] : p.fitness;
     }
-    CHECK(p.fitness == FIT_NEVER || policy->mode != MODE_MANAGED || status.startup == STARTUP_GATE);
+    CHECK(p.fitness == FIT_NEVER || !policy_excludes(policy, CHECK_gate) ||
+          status.startup == STARTUP_GATE);
     return p;
 }
 

@@ -85,7 +85,8 @@ void policy_put_waivers(const struct policy *policy, struct buf *names)
 
 bool policy_excludes(const struct policy *policy, enum check_id id)
 {
-    return policy->mode == MODE_MANAGED && check_is_in_profile(id) && !policy->waived.has[id];
+    return policy->mode == MODE_MANAGED && check_is_in_profile(id) && !policy->waived.has[id] &&
+           !(id == CHECK_gate && policy->is_upgrading);
 }
 
 enum check_effect policy_effect(const struct policy *policy, enum check_id id)

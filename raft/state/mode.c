@@ -44,6 +44,21 @@ static bool old_cluster_fits_managed(const struct state *s)
            !setting_number(s, SETTING_ID_give_up_after);
 }
 
+/* Version 0.2 warns of another binlog format, and a needless waiver would hide that warning. */
+static bool old_cluster_logs_rows(const struct state *s)
+{
+    for (size_t i = 0; i < s->records.n; i++) {
+        const struct record *r = &s->records.all[i];
+        if ((r->kind == RECORD_VARIABLE && !strcmp(r->variable.name, "binlog_format") &&
+             strcmp(r->variable.value, "ROW") != 0) ||
+            (r->kind == RECORD_CHECK && !strcmp(r->check.name, "binlog_format") &&
+             r->check.text[0])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 const char *mode_old_setting(const struct state *s, enum setting_id id)
 {
     if ((id != SETTING_ID_mode && id != SETTING_ID_waive) ||
@@ -61,7 +76,10 @@ const char *mode_old_setting(const struct state *s, enum setting_id id)
     if (id == SETTING_ID_mode) {
         return MODE_NAMES[old_cluster_fits_managed(s) ? MODE_MANAGED : MODE_PROTECTED];
     }
-    return !mode[0] && old_cluster_fits_managed(s) ? UPGRADE_WAIVERS : NULL;
+    if (mode[0] || !old_cluster_fits_managed(s)) {
+        return NULL;
+    }
+    return old_cluster_logs_rows(s) ? UPGRADE_WAIVERS : UPGRADE_WAIVERS_WITHOUT_ROWS;
 }
 
 bool mode_old_start_read_only(const struct state *s)

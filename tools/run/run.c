@@ -475,19 +475,19 @@ const char *run_setting(struct run *r, const char *name)
     return value ? value : "";
 }
 
-/* A node of version 0.2 runs this program between the upgrade of its package and its restart. */
+/* A node of version 0.2 runs this program between the upgrade of its package and its restart. It
+ * may still fail over automatically, so it must get all the checks that it relies on. */
 static struct policy run_policy_of_old_node(struct run *r)
 {
     struct policy policy = {.mode = value_is_yes(run_setting(r, "protect")) ? MODE_PROTECTED
                                                                             : MODE_COPY};
-    size_t gates = 0, candidates = 0;
+    bool changes_roles = !strcmp(run_setting(r, "failover"), "auto");
     for (size_t i = 0; i < r->n_servers; i++) {
-        candidates += r->servers[i].candidate;
-        gates += r->servers[i].candidate && known_server_has_gate(&r->servers[i]);
+        changes_roles |= known_server_has_gate(&r->servers[i]);
     }
-    if (policy.mode == MODE_PROTECTED && gates > 1 && gates == candidates) {
+    if (policy.mode == MODE_PROTECTED && changes_roles) {
         policy.mode = MODE_MANAGED;
-        (void)policy_waive(&policy, UPGRADE_WAIVERS, NULL);
+        (void)policy_waive(&policy, UPGRADE_WAIVERS_WITHOUT_ROWS, NULL);
     }
     return policy;
 }
@@ -504,6 +504,7 @@ struct policy run_policy(struct run *r)
     } else {
         policy = run_policy_of_old_node(r);
     }
+    policy.is_upgrading = !run_is_upgraded(r);
     if (r->options.waive && policy_waive(&policy, r->options.waive, &em)) {
         run_fail_usage(r, "--waive: %s", em.text);
     }

@@ -228,6 +228,9 @@ void unmanage_source(struct run *r)
 {
     manage_read_cluster(r);
     run_check_no_change(r);
+    if (run_mode(r) == MODE_MANAGED && !run_is_upgraded(r)) {
+        run_fail(r, "managed mode can be left only after all nodes have been upgraded");
+    }
     run_set(r, "failover", "off");
     if (run_mode(r) == MODE_MANAGED) {
         run_set(r, "mode", MODE_NAMES[MODE_PROTECTED]);
@@ -235,7 +238,7 @@ void unmanage_source(struct run *r)
     if (run_read_settings(r) && !r->options.dry_run) {
         run_done(
             r,
-            "The cluster is in %s mode: if the source is lost, an operator has to run holdfast failover.\nInstalled gates keep working until holdfast gate uninstall removes them.",
+            "The cluster is in %s mode: if the source is lost, an operator has to run holdfast failover.\nInstalled gates keep working until holdfast gate uninstall removes them. On MariaDB, gtid_strict_mode stays on until a server restarts; if it stops a replica, run holdfast replica rejoin.",
             MODE_NAMES[run_mode(r) == MODE_COPY ? MODE_COPY : MODE_PROTECTED]);
     }
 }

@@ -4,6 +4,7 @@ HOLDFAST_PREVIOUS is the directory with the programs of that release.
 """
 import contextlib
 import os
+import shutil
 from pathlib import Path
 
 import pytest
@@ -102,3 +103,24 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world, previous):
     impostor = Impostor(world, topology.third)
     wait_until(lambda: len(impostor.users) > 2)
     assert not impostor.passwords
+
+
+@flavours(full="mariadb-10.11")
+def test_an_old_node_keeps_its_rules_when_it_runs_the_new_command(world, previous):
+    """The package replaces the programs, and restarts no node."""
+    installed = world.dir / "bin"
+    installed.mkdir()
+    for name in ("holdfast", "holdfastd", "holdfast-watch"):
+        shutil.copy(previous / name, installed)
+    with programs_of(world, installed):
+        topology = Topology(world)
+        topology.enable_failover()
+    os.replace(shutil.copy(programs.BUILD / "holdfast", installed / "new"), installed / "holdfast")
+    topology.source.add_user("web", "ALL ON *.*")
+    topology.cluster.wait_variable("failover_reason", "web@%")
+    topology.source.sql("DROP USER web")
+    topology.wait_failover_ready()
+    topology.cluster.refused("upgraded", "source", "unmanage")
+    topology.load()
+    topology.source.kill()
+    topology.wait_failover()
