@@ -85,6 +85,7 @@ static const struct rule {
 
     /* a server fails a check */
     {RISKY(binlog_format),      FAILED(binlog_format),     SAME_SERVER,        NOTHING},
+    {RISKY(gtid_mode),          FAILED(gtid_mode),         SAME_SERVER,        NOTHING},
     {FAILED(filters),           UNSAFE(filters),           SAME_SERVER,        NOTHING},
     {NO_FAILOVER,    RISKS(server_condition, FAILOVER),    MENTIONS_CAUSE,     HEADLINE},
     {NO_FAILOVER,    RISKS(server_condition, TWO_SOURCES), MENTIONS_CAUSE,     HEADLINE},

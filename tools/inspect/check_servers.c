@@ -1,8 +1,8 @@
 /* check_servers.c: checks all known servers, and stores the results. With a failover account, the
  * leader does so every few seconds. Status and the automatic failover rely on these results.
  *
- * Only the leader's run changes servers, and only in managed mode: it keeps gtid_strict_mode on for
- * the candidates, and resolves errant transactions that change no data.
+ * Only the leader's run changes servers, and only in managed mode: it keeps gtid_strict_mode on,
+ * and resolves errant transactions that change no data.
  *
  * Failure modes: a server that does not answer keeps those of its last answers that block
  * something. Nothing is stored while the source is being changed. */
@@ -34,6 +34,20 @@ static void check_note_unreachable(struct run *r, struct attempt attempt, uint32
         }
     }
     memcpy(report->text[CHECK_reachable], why, sizeof why);
+}
+
+/* A server without GTIDs cannot be inspected, but it is certainly outside the profile. */
+static void check_note_gtid_mode(struct run *r, struct server *s, struct check_report *report)
+{
+    struct attempt attempt = run_attempt(r);
+    const char *mode = s->conn && s->dialect.has_gtid_sets
+                           ? server_value(r, s, "SELECT @@GLOBAL.gtid_mode")
+                           : "";
+    if (!run_recover(r, attempt, NULL) && mode[0] && strcmp(mode, "ON") != 0) {
+        snprintf(report->text[CHECK_gtid_mode], FINDING_SIZE, "its gtid_mode is %.20s, not ON",
+                 mode);
+        report->text[CHECK_reachable][0] = 0;
+    }
 }
 
 /* The roles that the check went by must still be true. */
@@ -75,6 +89,13 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
 {
     struct known_server k = known_server_find(r, s->server_id);
     const bool *failed = in->found.failed.has;
+    /* An operator may be repairing a replica that is stopped. */
+    if (r->options.unattended && failed[CHECK_gtid_strict_mode] &&
+        (in->as == OF_SOURCE || s->running) &&
+        policy_excludes(&in->policy, CHECK_gtid_strict_mode) && !server_is_claimed(r, s) &&
+        strict_gtids_apply(r, s, in->policy)) {
+        report->text[CHECK_gtid_strict_mode][0] = 0;
+    }
     if (in->as == OF_SOURCE) {
         bool awaits_reopen = server_start_time(r, s) != k.checked_start &&
                              decide_reopening(in->policy.mode, k.status.startup,
@@ -102,10 +123,6 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
     if (r->options.unattended && in->policy.mode == MODE_MANAGED && !failed[CHECK_errant] &&
         strict_gtids_have_stopped(s) && server_claim(r, s, false)) {
         strict_gtids_pass_errant(r, s);
-    } else if (r->options.unattended && failed[CHECK_gtid_strict_mode] && s->running &&
-               policy_excludes(&in->policy, CHECK_gtid_strict_mode) && server_claim(r, s, false) &&
-               strict_gtids_apply(r, s, in->policy)) {
-        report->text[CHECK_gtid_strict_mode][0] = 0;
     }
 }
 
@@ -191,6 +208,9 @@ static unsigned check_server(struct run *r, const struct known_server *k)
         findings_describe(&in.found, s.name, &report);
     } else {
         check_note_unreachable(r, attempt, k->server_id, &report);
+        if (is_source) {
+            check_note_gtid_mode(r, &s, &report);
+        }
         server_close(&s);
     }
     missing_rows_store(r, &in.suspects);

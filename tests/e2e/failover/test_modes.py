@@ -242,3 +242,17 @@ def test_a_release_and_a_repeated_setup_keep_the_mode_and_its_profile(topology):
     topology.ops("protect", topology.source)
     wait_for(lambda: [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers], [1, 1, 1])
     topology.wait_failover_ready()
+
+
+@flavours(full=BOTH)
+def test_the_gtid_settings_of_the_source_are_restored_or_reported(topology):
+    source = topology.source
+    topology.enable_failover()
+    if source.is_mariadb:
+        source.sql("SET GLOBAL gtid_strict_mode = OFF")
+        wait_for(lambda: int(source.value("SELECT @@gtid_strict_mode")), 1)
+    else:
+        source.sql("SET GLOBAL gtid_mode = ON_PERMISSIVE")
+        topology.cluster.wait_variable("failover_reason", "gtid_mode is ON_PERMISSIVE")
+        source.sql("SET GLOBAL gtid_mode = ON")
+    topology.wait_failover_ready()
