@@ -50,14 +50,15 @@ static bool failover_has_candidates(const struct failover *f)
     return false;
 }
 
-/* Returns the finding that puts the source outside the server profile; NULL: there is none. */
+/* Returns the finding that puts the source outside the server profile; NULL: there is none. A
+ * finding about gtid_strict_mode is stale within seconds, because the next check sets it. */
 static const char *failover_profile_fault(const struct state *state)
 {
     struct policy policy = state_policy(state);
     struct failed_check failed;
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
         if (failed.server.server_id == servers_source_id(state) &&
-            policy_excludes(&policy, failed.row->id)) {
+            policy_excludes(&policy, failed.row->id) && failed.row->id != CHECK_gtid_strict_mode) {
             return failed.text;
         }
     }
