@@ -409,7 +409,7 @@ class Nemesis:
         self.power.sync()
         topology.switch_on(server)
         server.wait_up()
-        wait_until(lambda: topology.ops("rejoin", server, "--no-checksum"), limit(30))
+        wait_until(lambda: topology.ops("rejoin", server, "--yes"), limit(30))
         topology.ops("set", server, "--candidate")
         self.rebuilds += 1
 
