@@ -171,8 +171,12 @@ static void the_documents_have_the_checks(void)
                 comma = ", ";
             }
         }
-        const char *profile = !check_is_in_profile(c->id) || c->effect == CHECK_BLOCKS ? "" : c->effect == CHECK_IGNORED ? "blocks, in managed mode only" : "; blocks in managed mode";
-buf_printf(&table, " | %s%s%s | %s | %s |\n", c->effect == CHECK_IGNORED ? "" : CHECK_EFFECT_NAMES[c->effect], profile, check_may_be_waived(c->id) ? "" : "; no waiver", c->why,
+        const char *profile = !check_is_in_profile(c->id) || c->effect == CHECK_BLOCKS ? ""
+                              : c->effect == CHECK_IGNORED ? "blocks, in managed mode only"
+                                                           : "; blocks in managed mode";
+        buf_printf(&table, " | %s%s%s | %s | %s |\n",
+                   c->effect == CHECK_IGNORED ? "" : CHECK_EFFECT_NAMES[c->effect], profile,
+                   check_may_be_waived(c->id) ? "" : "; no waiver", c->why,
                    c->remedy[0] ? c->remedy : "See holdfast check");
         UNIT_TRUE(check_find(c->name) == c && (c->asked == ASKED_SETTING || c->remedy[0]));
     }
@@ -183,12 +187,13 @@ static void the_documents_have_the_profile_and_the_states(void)
 {
 #define PROFILE_LINE(name, requirement) "| `" #name "` | " requirement " |\n"
 #define STATE_LINE(constant, name, meaning) "| `" name "` | " meaning " |\n"
-LOCAL_BUF(table, PAGE_MAX);
-buf_str(&table, "\n| check | requirement |\n|---|---|\n" SERVER_PROFILE(PROFILE_LINE));
-check_lines("modes.md", "make manual: profile -->\n", "\n<!-- end -->", &table);
-buf_reset(&table);
-buf_str(&table, "\n| state | meaning for the server |\n|---|---|\n" SERVER_STATE_ROWS(STATE_LINE));
-check_lines("modes.md", "make manual: states -->\n", "\n<!-- end -->", &table);
+    LOCAL_BUF(table, PAGE_MAX);
+    buf_str(&table, "\n| check | requirement |\n|---|---|\n" SERVER_PROFILE(PROFILE_LINE));
+    check_lines("modes.md", "make manual: profile -->\n", "\n<!-- end -->", &table);
+    buf_reset(&table);
+    buf_str(&table,
+            "\n| state | meaning for the server |\n|---|---|\n" SERVER_STATE_ROWS(STATE_LINE));
+    check_lines("modes.md", "make manual: states -->\n", "\n<!-- end -->", &table);
 }
 
 static void only_passing_errors_are_worth_a_retry(void)
@@ -212,6 +217,7 @@ static void an_unknown_state_is_not_found(void)
 
 UNIT_MAIN("admin", UNIT_TEST(the_manual_has_the_variables), UNIT_TEST(the_manual_has_the_metrics),
           UNIT_TEST(the_manual_has_the_errors), UNIT_TEST(the_documents_have_the_problem_kinds),
-          UNIT_TEST(the_documents_have_the_checks), UNIT_TEST(the_documents_have_the_profile_and_the_states),
+          UNIT_TEST(the_documents_have_the_checks),
+          UNIT_TEST(the_documents_have_the_profile_and_the_states),
           UNIT_TEST(only_passing_errors_are_worth_a_retry),
           UNIT_TEST(an_unknown_state_is_not_found))
