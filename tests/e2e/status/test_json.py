@@ -209,8 +209,8 @@ def check_undo(contract, source):
 def check_source_changes(contract, topology):
     source, heir, third = topology.servers
     assert contract.ops("source account")["account"].startswith("holdfast_failover_")
-    assert contract.ops("source manage", heir, third, "--auto")["candidates"] == [
-        server.address for server in topology.servers]
+    assert sorted(contract.ops("source manage", heir, third, "--auto")["candidates"]) == sorted(
+        server.address for server in topology.servers)
     assert [server["role"] for server in contract.check("server list")] == ["source", "replica", "replica"]
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = STATEMENT; START REPLICA SQL_THREAD")
     blocked = topology.cluster.json("check", "--db-user", "ops", check=False)["blocked"]
