@@ -187,7 +187,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(set_password) X(rename_user) X(flush_logs) X(kill) X(change_source) X(run_replica) X(reset_replica) X(create_user) X(alter_user) X(drop_user) X(grant) X(revoke) \
     X(check_source) X(release_source) X(check_logs) X(show_all_logs) X(show_events) \
     X(show_problems) X(show_alarms) X(acknowledge_alarm) X(report_loss) X(transfer_leader) X(flush_status) \
-    X(show_tokens) X(create_token) X(use_token) X(drop_token) X(expect_member) \
+    X(show_cut_rows) X(alter_cut_rows) X(show_tokens) X(create_token) X(use_token) X(drop_token) X(expect_member) \
     X(change_member) X(show_source_changes) X(show_source) X(alter_source_change) X(check_login) X(start_drill) \
     X(show_servers) X(show_checks) X(alter_server) X(show_source_events) X(alter_source_events) \
     X(alter_failover_account) X(drop_failover_account) X(check_failover_account) X(check_server) \

@@ -32,6 +32,7 @@ void tail_free(struct tail *t)
     gtid_set_free(t->first);
     gtid_set_free(t->last);
     buf_free(&t->tables);
+    cut_rows_free(&t->rows);
     buf_free(&t->sessions);
 }
 
@@ -84,6 +85,7 @@ static int tail_take_gtid(struct tail *t, const uint8_t *event, const struct eve
         t->offset = offset;
     }
     t->transactions++;
+    cut_rows_add(&t->rows, &t->format, event, h->size);
     if (g.gtid.flavour == FLAVOUR_MARIADB) {
         if (!(g.flags & GTID_TRANSACTIONAL) ||
             g.flags & (GTID_STANDALONE | GTID_DDL | GTID_PREPARED_XA | GTID_COMPLETED_XA)) {
@@ -176,6 +178,9 @@ static int tail_take_content(struct tail *t, const struct event_format *f, const
             em, E_UNSUPPORTED,
             "an event of the type %s was not acknowledged, and the server may not roll it back",
             event_type_name(h->type));
+    }
+    if (t->found) {
+        cut_rows_add(&t->rows, f, event, h->size);
     }
     return t->found && h->type == EVENT_TABLE_MAP ? tail_take_table(t, f, event, h->size, em) : 0;
 }

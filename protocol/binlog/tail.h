@@ -12,6 +12,7 @@
 #ifndef HOLDFAST_PROTOCOL_BINLOG_TAIL_H
 #define HOLDFAST_PROTOCOL_BINLOG_TAIL_H
 
+#include "protocol/binlog/cut_rows.h"
 #include "protocol/binlog/txn.h"
 
 struct tail {
@@ -24,6 +25,7 @@ struct tail {
     uint64_t transactions; /* number of transactions to cut off */
     /* tables that the transactions to cut off change: a line "database<TAB>table" for each */
     struct buf tables;
+    struct cut_rows rows;
     bool tables_unknown; /* the tail has unreadable events, so `tables` may be incomplete */
     /* called for each event to cut off; may be NULL */
     void (*list)(void *arg, const struct event_format *f, const uint8_t *event, uint64_t offset);

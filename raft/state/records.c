@@ -33,6 +33,9 @@ static const struct field record_server_fields[] = {
 #define F(type, name) FIELD(type, struct record_check, name)
 static const struct field record_check_fields[] = {F(u32, server_id), F(text, name), F(text, text)};
 #undef F
+#define F(type, name) FIELD(type, struct record_cut_rows, name)
+static const struct field record_cut_rows_fields[] = {F(u32, server_id), F(u32, part), F(u32, length), F(bytes, bytes)};
+#undef F
 #define F(type, name) FIELD(type, struct record_events, name)
 static const struct field record_events_fields[] = {F(flag, scheduler), F(text, list)};
 #undef F

@@ -12,6 +12,7 @@
 
 #include "protocol/admin/archiving.h"
 #include "protocol/admin/token.h"
+#include "protocol/binlog/cut_rows.h"
 #include "protocol/policy/server_state.h"
 #include "protocol/wire/seal.h"
 #include "protocol/wire/server_key.h"
@@ -81,6 +82,12 @@ struct record_check {
     uint32_t server_id;
     char name[48];
     char text[400]; /* what was found; "": the check has passed since */
+};
+
+/* A part of the rows that a rewind has cut from a server: see tools/compare/cut.h. */
+struct record_cut_rows {
+    uint32_t server_id, part, length;
+    uint8_t bytes[CUT_PART_BYTES];
 };
 
 /* Which scheduled events run on the source. A replica cannot tell: it has them all disabled. */
@@ -217,7 +224,8 @@ struct record_pin {
     X(PLACE, place, record_place, 1) \
     X(TOKEN, token, record_token, 1) \
     X(FAILOVER_ACCOUNT, failover_account, record_failover_account, 0) \
-    X(PIN, pin, record_pin, 1)
+    X(PIN, pin, record_pin, 1) \
+    X(CUT_ROWS, cut_rows, record_cut_rows, 2)
 
 /* clang-format off */
 enum record_kind {

@@ -447,6 +447,13 @@ int conn_query(struct conn *c, const char *sql, struct result *result, struct er
     return rv ? rv : conn_await(c, result, em);
 }
 
+int conn_send(struct conn *c, const char *sql, struct result *result, struct errmsg *em)
+{
+    int rv = conn_put_query(c, sql, strlen(sql), result, em);
+    conn_begin_step(c, c->answer_ms);
+    return rv ? rv : conn_flush(c, em);
+}
+
 int conn_await(struct conn *c, struct result *result, struct errmsg *em)
 {
     return conn_read_rows(c, result, SIZE_MAX, em);

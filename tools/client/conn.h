@@ -59,6 +59,9 @@ void conn_close(struct conn *conn);
  * server answered with an error; the connection stays usable. */
 int conn_query(struct conn *conn, const char *sql, struct result *result, struct errmsg *em);
 
+/* Only sends the statement; conn_await reads the answer. */
+int conn_send(struct conn *conn, const char *sql, struct result *result, struct errmsg *em);
+
 /* After E_TIMEOUT of conn_query or of this function: waits for the same answer once more. */
 int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
 

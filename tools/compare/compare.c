@@ -1,4 +1,4 @@
-/* compare.c: decides what has to be compared between a replica and the source; see compare.h.
+/* compare.c: the comparison that a server must pass before it rejoins.
  *
  * A crash can leave a server with the right GTIDs and other data:
  * - A table without transactions, such as MyISAM, loses its last writes or is corrupt.
@@ -7,27 +7,22 @@
  *   off, and two commits wait for their ACK. A TRUNCATE empties its table, and then waits for its
  *   turn at the binlog. db1 dies. No event tells of that TRUNCATE, so all tables are suspect.
  *
- * Happy path: list the tables on the replica, check those that are not crash-safe, and compare
- * first the lists (compare_lists.c) and then the rows (compare_rows.c). Clients go on writing on
- * the source meanwhile.
+ * Happy path: check the tables that are not crash-safe, and compare what the scope names, at full
+ * speed. Everything else is left to holdfast verify.
  *
  * Failure modes: see compare_with_source. */
-#include "tools/compare/compare_impl.h"
+#include "tools/compare/compare.h"
 
-#include "protocol/base/mem.h"
-#include "tools/compare/time_zone_columns.h"
+#include "tools/client/progress.h"
+#include "tools/compare/compare_impl.h"
 #include "tools/db/privileges.h"
 #include "tools/db/replication.h"
 
 #include <string.h>
 #include <strings.h>
 
-enum { CATCH_UP_S = 3600 };
+enum { SHOWN_MISMATCHES = 10, MAX_ROWS = 1000 };
 
-/* These engines keep no rows of their own, or lose them at each start: a rebuild would not help. */
-#define IS_COMPARED \
-    "TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND IFNULL(ENGINE, '') NOT IN ('MEMORY', 'BLACKHOLE', 'FEDERATED', 'MRG_MyISAM', 'SPIDER', 'CONNECT', 'S3')"
-#define USER_TABLES "FROM information_schema.TABLES WHERE " IS_USER_TABLE " AND " IS_COMPARED
 #define IS_UNSAFE "IFNULL(ENGINE, '') <> 'InnoDB'"
 
 enum compare_scope compare_scope_after(const struct change *replaced)
@@ -48,277 +43,249 @@ bool compare_check_privileges(struct run *r, struct server *s, enum compare_scop
                                     : privileges_need_to_see(r, s, scope >= COMPARE_OLD_SOURCE);
 }
 
-void compare_fail_different(struct comparison *c, const char *fmt, ...)
+const char *compare_find_blocking_tables(struct run *r, struct server *s)
 {
-    LOCAL_BUF(text, RUN_TEXT_MAX);
-    BUF_FORMAT(&text, fmt);
-    if (run_ok(c->r)) {
-        c->differs = true;
-        run_fail(
-            c->r,
-            "%s.\nKeep clients away from %s, and rebuild it: holdfast replica add %s --replace",
-            buf_cstr(&text), c->replica->name, c->replica->name);
+    return server_value(
+        r, s,
+        "SELECT GROUP_CONCAT(TABLE_SCHEMA, '.', TABLE_NAME SEPARATOR ', ') " USER_TABLES
+        " AND " IS_UNSAFE
+        " AND (TABLE_ROWS > %d OR DATA_LENGTH > %d) AND (TABLE_SCHEMA, TABLE_NAME) NOT IN "
+        "(SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.COLUMNS WHERE COLUMN_KEY = 'PRI' AND TABLE_SCHEMA" IS_USER_SCHEMA
+        ")",
+        SMALL_ROWS, SMALL_BYTES);
+}
+
+/* ---- results ---- */
+
+struct proof {
+    struct run *r;
+    struct server *replica;
+    struct pass pass;
+    struct comparison c;
+    struct lines omitted;
+    char *differing, *gap; /* the first of each; NULL: none */
+    unsigned n_mismatches;
+    bool is_corrupt;
+};
+
+static void proof_take_mismatch(void *arg, const struct mismatch *m)
+{
+    struct proof *p = arg;
+    if (p->n_mismatches++ < SHOWN_MISMATCHES) {
+        mismatch_say(p->r, m, p->c.source.name, p->replica->name);
+    }
+    /* A server that agrees with the log must not be refused for a fault of the source. */
+    if (m->odd != ODD_SOURCE && !p->differing) {
+        p->differing = mem_str(m->object);
+    }
+    p->c.is_stopped = p->differing && p->n_mismatches >= SHOWN_MISMATCHES;
+}
+
+static void proof_take_omission(void *arg, const struct omission *omission)
+{
+    struct proof *p = arg;
+    run_say(p->r, "  not compared: %s (%s)", omission->what, omission->why);
+    lines_add(&p->omitted, omission->what);
+    if (omission->is_gap && !p->gap) {
+        p->gap = mem_printf("%s could not be compared: %s", omission->what, omission->why);
     }
 }
 
-void compare_say_left_out(struct comparison *c, const char *what, const char *why)
+static bool proof_show_progress(void *arg, const struct pass *pass)
 {
-    run_say(c->r, "  not compared: %s (%s)", what, why);
-    buf_str_nul(&c->left_out, what);
+    const struct proof *p = arg;
+    progress_show(pass->bytes_done, pass->bytes_total, "comparing %s", pass->table);
+    return !p->differing;
 }
 
-bool compare_await(struct comparison *c, const struct gtid_set *gtids)
+static void proof_say_equal(struct comparison *c, const struct table *t, const char *which_rows)
 {
     struct run *r = c->r;
-    struct waiting w = run_begin_wait(r, CATCH_UP_S);
-    if (run_ok(r)) {
-        struct gtid_set *held = r->held;
-        LOCAL_GTIDS(target) = r->held = gtid_set_copy(gtids);
-        replica_catch_up(r, c->replica, &w, false);
-        r->held = held;
-    }
-    return run_ok(r);
-}
-
-bool compare_await_source(struct comparison *c)
-{
-    return server_look(c->r, &c->source) && compare_await(c, c->source.has);
-}
-
-/* ---- which tables ---- */
-
-/* `partition` "": the whole table. */
-static void compare_add(struct comparison *c, const char *database, const char *table,
-                        const char *partition, bool all_rows)
-{
-    LOCAL_BUF(name, RUN_TEXT_MAX);
-    c->parts = mem_grow(c->parts, c->n_parts + 1, sizeof *c->parts);
-    struct table_part *part = &c->parts[c->n_parts++];
-    sql_name(&name, "", database);
-    sql_name(&name, ".", table);
-    *part = (struct table_part){.database = mem_str(database),
-                                .table = mem_str(table),
-                                .quoted = mem_str(buf_cstr(&name)),
-                                .all_rows = all_rows};
-    if (partition[0]) {
-        sql_name(&name, " PARTITION (", partition);
-        buf_str(&name, ")");
-    }
-    part->from = mem_str(buf_cstr(&name));
-}
-
-/* Is the table among the first n parts? */
-static bool compare_is_listed(const struct comparison *c, size_t n, const char *database,
-                              const char *table)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (!strcmp(c->parts[i].table, table) && !strcmp(c->parts[i].database, database)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Adds the replica's tables that meet an SQL condition, with all their rows. */
-static void compare_add_tables(struct comparison *c, const char *condition)
-{
-    const struct result *rows = &c->r->rows;
-    server_ask(c->r, c->replica, "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES " AND %s",
-               condition);
-    for (size_t i = 0; i < rows->nrows; i++) {
-        compare_add(c, rows_cell(rows, i, "TABLE_SCHEMA"), rows_cell(rows, i, "TABLE_NAME"), "",
-                    true);
-    }
-}
-
-static void compare_add_named(struct comparison *c, const char *tables)
-{
-    LOCAL_STR(list) = mem_str(tables);
-    for (char *rest = list, *line; (line = strsep(&rest, "\n")) && strchr(line, '\t');) {
-        const char *database = strsep(&line, "\t");
-        if (!compare_is_listed(c, c->n_parts, database, line)) {
-            compare_add(c, database, line, "", true);
-        }
-    }
-}
-
-/* Adds each partition of the InnoDB tables that are not listed yet. A TRUNCATE removes the oldest
- * rows too, so the first rows show it, also after later inserts. */
-static void compare_add_first_rows(struct comparison *c)
-{
-    const struct result *rows = &c->r->rows;
-    size_t whole = c->n_parts;
-    server_ask(
-        c->r, c->replica,
-        "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(SUBPARTITION_NAME, PARTITION_NAME) AS part FROM information_schema.PARTITIONS JOIN (SELECT DISTINCT TABLE_SCHEMA AS s, TABLE_NAME AS t " USER_TABLES
-        ") u ON s = TABLE_SCHEMA AND t = TABLE_NAME WHERE TABLE_SCHEMA" IS_USER_SCHEMA);
-    for (size_t i = 0; i < rows->nrows; i++) {
-        const char *database = rows_cell(rows, i, "TABLE_SCHEMA"),
-                   *table = rows_cell(rows, i, "TABLE_NAME");
-        if (!compare_is_listed(c, whole, database, table)) {
-            compare_add(c, database, table, rows_cell(rows, i, "part"), false);
-        }
-    }
+    run_say(r, "  %s is equal in %s", t->label, which_rows);
+    json_open(&r->json, NULL, '{');
+    json_str(&r->json, "database", t->database);
+    json_str(&r->json, "table", t->name);
+    json_close(&r->json, '}');
 }
 
 /* ---- the steps ---- */
 
-/* A checksum reads only the rows. So it does not notice an index that misses some of them. */
-static void compare_check_table(struct comparison *c, const struct table_part *part)
+/* Calls `visit` for each row of a statement on the replica that lists tables or partitions. */
+static void proof_each_table(struct proof *p, const char *sql,
+                             void (*visit)(struct proof *p, struct table *t))
 {
-    const struct result *rows = &c->r->rows;
-    if (!server_ask(c->r, c->replica, "CHECK TABLE %s", part->quoted)) {
+    LOCAL_RESULT(list);
+    server_query(p->r, p->replica, sql, &list);
+    for (size_t i = 0; i < list.nrows && run_ok(p->r) && !p->differing; i++) {
+        LOCAL_TABLE(t);
+        table_init(&t, rows_cell(&list, i, "TABLE_SCHEMA"), rows_cell(&list, i, "TABLE_NAME"),
+                   result_get(&list, i, "part"));
+        visit(p, &t);
+    }
+}
+
+/* A checksum reads only the rows. So it does not notice an index that misses some of them. */
+static void proof_check_table(struct proof *p, struct table *t)
+{
+    const struct result *rows = &p->r->rows;
+    const char *name = p->replica->name;
+    if (!server_ask(p->r, p->replica, "CHECK TABLE %s", t->quoted)) {
         return;
     }
     const char *type = rows_cell(rows, rows->nrows - 1, "Msg_type"),
                *last = rows_cell(rows, rows->nrows - 1, "Msg_text"),
                *first = rows_cell(rows, 0, "Msg_text");
-    if (!strcasecmp(last, "Corrupt")) {
-        compare_fail_different(c, "%s is corrupt on %s: %s", part->quoted, c->replica->name, first);
-    } else if (!strcasecmp(type, "error") || !strcasecmp(last, "Operation failed")) {
-        run_fail(c->r, "%s: CHECK TABLE %s failed: %s", c->replica->name, part->quoted, first);
-    }
-}
-
-static void compare_check_tables(struct comparison *c, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        compare_check_table(c, &c->parts[i]);
-    }
-}
-
-static void compare_say_other_tables(struct comparison *c)
-{
-    const struct result *rows = &c->r->rows;
-    server_ask(
-        c->r, &c->source,
-        "SELECT CONCAT('the rows of ', TABLE_SCHEMA, '.', TABLE_NAME) AS what, IF(TABLE_TYPE = 'SEQUENCE', 'a sequence', CONCAT('ENGINE=', ENGINE)) AS why "
-        "FROM information_schema.TABLES WHERE TABLE_TYPE <> 'VIEW' AND TABLE_TYPE <> 'TEMPORARY' AND " IS_USER_TABLE
-        " AND NOT (" IS_COMPARED ")");
-    for (size_t i = 0; i < rows->nrows; i++) {
-        compare_say_left_out(c, rows_cell(rows, i, "what"), rows_cell(rows, i, "why"));
-    }
-}
-
-static void compare_say_zoned_indexes(struct comparison *c)
-{
-    LOCAL_BUF(names, RUN_TEXT_MAX);
-    time_zone_put_names(c->r, &c->source, false, &names);
-    for (size_t at = 0; !names.err && at < names.len; at += strlen((char *)names.data + at) + 1) {
-        compare_say_left_out(c, (char *)names.data + at,
-                             "its entries depend on the time zone of the session that wrote them");
-    }
-}
-
-static void compare_open_source(struct comparison *c)
-{
-    struct run *r = c->r;
-    if (c->replica->delay) {
+    p->is_corrupt = !strcasecmp(last, "Corrupt");
+    if (p->is_corrupt) {
         run_fail(
-            r,
-            "%s replicates with a delay, so it cannot be compared with the source. Remove the delay, or give --no-checksum",
-            c->replica->name);
+            p->r,
+            "%s is corrupt on %s: %s.\nKeep clients away from %s, and rebuild it: holdfast replica add %s --replace",
+            t->quoted, name, first, name, name);
+    } else if (!strcasecmp(type, "error") || !strcasecmp(last, "Operation failed")) {
+        run_fail(p->r, "%s: CHECK TABLE %s failed: %s", name, t->quoted, first);
     }
-    run_say(r, "Compare %s with the source:", c->replica->name);
-    if (server_open(r, &c->source, run_status(r, STATUS_source)) &&
-        c->source.server_id == c->replica->server_id) {
-        run_fail(r, "%s is the source", c->replica->name);
-    }
-    c->source.extra_time = COMPARE_SCAN_S;
 }
 
-static void compare_in_scope(struct comparison *c, enum compare_scope scope, const char *tables)
+static void proof_compare_table(struct proof *p, struct table *t)
 {
-    struct server *s = c->replica;
-    bool all_rows = scope == COMPARE_ALL || (scope == COMPARE_OLD_SOURCE && !strcmp(tables, "*")),
-         catalog = scope == COMPARE_ALL ||
-                   (scope == COMPARE_OLD_SOURCE && !s->dialect.has_atomic_ddl);
+    pass_compare_table(&p->c, t);
+}
 
-    /* When a MEMORY table is first opened after a start, the server logs that it is empty now. That
-     * would be an errant transaction. */
-    server_ask(c->r, s, "SET SESSION sql_log_bin = OFF");
-    compare_check_privileges(c->r, s, scope);
-    compare_add_tables(c, IS_UNSAFE);
-    size_t n_unsafe = c->n_parts;
+static bool proof_first_rows_step(struct comparison *c, struct table *t, void *arg)
+{
+    (void)arg;
+    if (t->n_key) {
+        ranges_compare_first_rows(c, t);
+    } else if (!keyless_first_rows_agree(c, t)) {
+        keyless_compare(c, t);
+    }
+    return true;
+}
+
+static void proof_compare_first_rows(struct proof *p, struct table *t)
+{
+    pass_run_steps(&p->c, t, proof_first_rows_step, NULL);
+}
+
+/* `tables`: see struct change. */
+static void proof_compare_old_source(struct proof *p, uint64_t change, char *tables)
+{
+    if (tables[0] && !cut_compare(&p->c, change)) {
+        if (!strcmp(tables, "*")) {
+            proof_each_table(p,
+                             "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES " AND NOT " IS_UNSAFE,
+                             proof_compare_table);
+        }
+        for (char *line; (line = strsep(&tables, "\n")) && strchr(line, '\t');) {
+            LOCAL_TABLE(t);
+            const char *database = strsep(&line, "\t");
+            table_init(&t, database, line, NULL);
+            pass_compare_table(&p->c, &t);
+        }
+    }
+    if (!p->replica->dialect.has_atomic_ddl) {
+        definitions_compare(&p->c, false);
+        proof_each_table(
+            p,
+            "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(SUBPARTITION_NAME, PARTITION_NAME) AS part FROM information_schema.PARTITIONS JOIN (SELECT DISTINCT TABLE_SCHEMA AS s, TABLE_NAME AS t " USER_TABLES
+            " AND NOT " IS_UNSAFE
+            ") u ON s = TABLE_SCHEMA AND t = TABLE_NAME WHERE TABLE_SCHEMA" IS_USER_SCHEMA,
+            proof_compare_first_rows);
+    }
+}
+
+static void proof_run(struct proof *p, enum compare_scope scope, const struct change *replaced)
+{
+    static const char list_unsafe[] = "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES
+                                      " AND " IS_UNSAFE;
+    struct run *r = p->r;
+    struct server *s = p->replica;
+    uint64_t change = replaced ? replaced->number : 0;
+    LOCAL_STR(tables) = mem_str(replaced ? replaced->tables : "");
+
+    server_ask(r, s, "SET SESSION sql_log_bin = OFF"); /* see pair_open */
+    compare_check_privileges(r, s, scope);
+    proof_each_table(p, list_unsafe, proof_check_table);
     /* A replica with a delay or with filters is meant to differ from the source. */
-    if (scope == COMPARE_AFTER_CRASH && (!n_unsafe || s->delay || s->filters)) {
-        compare_check_tables(c, n_unsafe);
+    if (!run_ok(r) || (scope == COMPARE_AFTER_CRASH &&
+                       (s->delay || s->filters || !compare_has_unsafe_tables(r, s)))) {
         return;
     }
-    if (all_rows) {
-        compare_add_tables(c, "NOT " IS_UNSAFE);
+    run_say(r, "Compare %s with the source:", s->name);
+    if (!pair_open(&p->c, r, s, &p->pass) && s->delay) {
+        run_explain(r, "Remove the delay, or give --no-checksum");
     }
-    if (scope >= COMPARE_OLD_SOURCE) {
-        compare_add_named(c, tables);
+    p->c.may_ask = true;
+    p->c.on_equal = proof_say_equal;
+    compare_check_privileges(r, &p->c.source, scope);
+    if (run_ok(r) && scope >= COMPARE_OLD_SOURCE) {
+        definitions_compare_prepared_xa(&p->c);
     }
-    if (catalog && !all_rows) {
-        compare_add_first_rows(c);
+    if (run_ok(r) && scope == COMPARE_OLD_SOURCE) {
+        proof_compare_old_source(p, change, tables);
     }
-    compare_open_source(c);
-    compare_check_privileges(c->r, &c->source, scope);
-    /* Each session is idle while the other server reads a table. */
-    server_ask(c->r, s, "SET SESSION wait_timeout = %d", COMPARE_SCAN_S);
-    server_ask(c->r, &c->source, "SET SESSION wait_timeout = %d", COMPARE_SCAN_S);
-    compare_ask_sizes(c);
-    compare_check_tables(c, n_unsafe);
-    if (scope >= COMPARE_OLD_SOURCE) {
-        compare_prepared_xa(c);
+    if (run_ok(r) && scope == COMPARE_ALL) {
+        pass_compare_all(&p->c);
+    } else {
+        proof_each_table(p, list_unsafe, proof_compare_table);
     }
-    if (catalog) {
-        compare_catalog(c, scope == COMPARE_ALL);
-    }
-    compare_rows(c);
-    if (all_rows) {
-        compare_say_other_tables(c);
-        compare_say_zoned_indexes(c);
-    }
+    progress_clear();
+    pair_close(&p->c);
 }
 
-/* After a failure: a server that differs must not go on as if it were well. Any other goes on. */
-static void compare_leave_replica(struct comparison *c)
+/* Returns whether a failure is final. */
+static bool proof_conclude(struct proof *p)
 {
-    struct run *r = c->r;
-    struct cleanup cleanup = run_cleanup_begin(r);
-    if (c->differs || c->stopped) {
-        replica_stop(r, c->replica);
+    struct run *r = p->r;
+    const char *name = p->replica->name;
+    bool differs = p->is_corrupt || (p->differing && run_ok(r));
+    if (p->differing) {
+        run_fail(
+            r,
+            "%s differs between %s and the source.\n"
+            "Either server may have the right version. Keep clients away from %s, make the two equal, and run: holdfast replica rejoin %s\n"
+            "Only if it has nothing that you need, rebuild it instead: holdfast replica add %s --replace",
+            p->differing, name, name, name, name);
+    } else if (p->gap) {
+        run_fail(r, "%s", p->gap);
+    } else if (p->n_mismatches && run_ok(r)) {
+        report_warn("the source has rows that disagree with the log; holdfast verify %s lists them",
+                    name);
     }
-    if (!c->differs && c->stopped) {
-        replica_start(r, c->replica);
+    if (differs) { /* replication could overwrite the only good version */
+        struct cleanup cleanup = run_cleanup_begin(r);
+        replica_stop(r, p->replica);
+        run_cleanup_end(r, &cleanup);
     }
-    run_cleanup_end(r, &cleanup);
+    return differs || p->c.needs_operator;
 }
 
 bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
-                         const char *tables, bool *is_final)
+                         const struct change *replaced, bool *is_final)
 {
-    struct comparison c = {.r = r, .replica = s, .left_out.max = RUN_TEXT_MAX};
-    unsigned extra_time = s->extra_time;
+    struct proof *p = MEM_NEW(struct proof, .r = r, .replica = s);
+    p->pass = (struct pass){.rate = 100,
+                            .max_rows = MAX_ROWS,
+                            .arg = p,
+                            .on_mismatch = proof_take_mismatch,
+                            .on_omission = proof_take_omission,
+                            .on_progress = proof_show_progress};
     json_open(&r->json, "equal_tables", '[');
     if (run_ok(r) && scope != COMPARE_NOTHING) {
-        s->extra_time = COMPARE_SCAN_S;
-        compare_in_scope(&c, scope, tables ? tables : "");
-        s->extra_time = extra_time;
+        s->extra_time += COMPARE_SCAN_S;
+        proof_run(p, scope, replaced);
+        s->extra_time -= COMPARE_SCAN_S;
     }
     json_close(&r->json, ']');
     json_open(&r->json, "not_compared", '[');
-    for (size_t at = 0; !c.left_out.err && at < c.left_out.len;
-         at += strlen((char *)c.left_out.data + at) + 1) {
-        json_str(&r->json, NULL, (char *)c.left_out.data + at);
+    for (size_t i = 0; i < p->omitted.n; i++) {
+        json_str(&r->json, NULL, p->omitted.all[i]);
     }
     json_close(&r->json, ']');
-    buf_free(&c.left_out);
-    if (!run_ok(r)) {
-        compare_leave_replica(&c);
-    }
-    for (size_t i = 0; i < c.n_parts; i++) {
-        mem_free(c.parts[i].database);
-        mem_free(c.parts[i].table);
-        mem_free(c.parts[i].quoted);
-        mem_free(c.parts[i].from);
-        mem_free(c.parts[i].source_sum);
-    }
-    mem_free(c.parts);
-    server_close(&c.source);
-    *is_final = c.differs || c.needs_person;
+    *is_final = proof_conclude(p);
+    lines_free(&p->omitted);
+    mem_free(p->differing);
+    mem_free(p->gap);
+    mem_free(p);
     return run_ok(r);
 }

@@ -11,25 +11,24 @@ enum compare_scope {
     /* Any replica that may have crashed. Each table that is not crash-safe gets CHECK TABLE and a
      * full checksum. Without such a table, the source is not needed. */
     COMPARE_AFTER_CRASH,
-    /* A source that a failover has replaced: also the tables of its cut tail, and the prepared XA
+    /* A source that a failover has replaced: also the rows of its cut tail, and the prepared XA
      * transactions. On MariaDB and MySQL 5.7 also the catalog, and the first rows of each table. */
     COMPARE_OLD_SOURCE,
     COMPARE_ALL /* also every row of every table, and the catalog */
 };
 
 /* Compares a server (server_open) that replicates and has caught up. Needs run_read_cluster.
- * `tables`: a line "database<TAB>table" for each table of the cut tail, or "*" for all; may be
- * NULL.
+ * `replaced`: see changes_that_replaced; may be NULL. The function reads r->changes again.
  *
  * True: the server equals the source, and replicates. Otherwise the run has failed:
- * - *is_final: trying again will not help. Either the server differs and needs a rebuild; its
- *   replication is stopped then. Or a person has to confirm that a large table is locked.
+ * - *is_final: trying again will not help. Either the server differs, and its replication is
+ *   stopped, or an operator has to confirm that a large table is locked.
  * - not *is_final: nothing is known, and a later try may succeed.
  *
  * Adds the lists `equal_tables` and `not_compared` to r->json. Leaves sql_log_bin off in the
  * server's session. */
 bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
-                         const char *tables, bool *is_final);
+                         const struct change *replaced, bool *is_final);
 
 /* Does COMPARE_AFTER_CRASH have anything to do on this server? Opens no table. Fails if our
  * account does not see all tables. */

@@ -8,13 +8,20 @@
 
 enum { QUIET_MOMENT_S = 2 /* time to look for a moment at which no commit is under way */ };
 
+/* `row` is the column's row in `columns`, or beyond the end if the catalog does not list it. */
 static void lossless_add(struct exact_table *t, const char *name, enum exact_kind kind,
-                         bool is_computed)
+                         const struct result *columns, size_t row)
 {
     LOCAL_BUF(quoted, RUN_TEXT_MAX);
     sql_name(&quoted, "", name);
     t->columns = mem_grow(t->columns, t->n + 1, sizeof *t->columns);
-    t->columns[t->n++] = (struct exact_column){mem_str(buf_cstr(&quoted)), kind, is_computed};
+    t->columns[t->n++] =
+        (struct exact_column){.name = mem_str(buf_cstr(&quoted)),
+                              .plain_name = mem_str(name),
+                              .type = mem_str(rows_cell(columns, row, "DATA_TYPE")),
+                              .charset = mem_str(rows_cell(columns, row, "CHARACTER_SET_NAME")),
+                              .collation = mem_str(rows_cell(columns, row, "COLLATION_NAME")),
+                              .kind = kind};
 }
 
 bool lossless_describe(struct run *r, struct server *s, const char *database, const char *table,
@@ -26,7 +33,7 @@ bool lossless_describe(struct run *r, struct server *s, const char *database, co
     sql_literal(&where, " AND TABLE_NAME = ", table);
     server_ask(
         r, s,
-        "SELECT COLUMN_NAME, DATA_TYPE, GENERATION_EXPRESSION, CASE "
+        "SELECT COLUMN_NAME, DATA_TYPE, CHARACTER_SET_NAME, COLLATION_NAME, GENERATION_EXPRESSION, CASE "
         "WHEN DATA_TYPE IN ('enum', 'set', 'bit') THEN %d WHEN DATA_TYPE IN ('float', 'double') THEN %d "
         "WHEN DATA_TYPE = 'json' THEN %d "
         "WHEN DATA_TYPE REGEXP 'char|text|binary|blob|geom|point|linestring|polygon|vector' THEN %d ELSE %d END AS kind "
@@ -39,13 +46,14 @@ bool lossless_describe(struct run *r, struct server *s, const char *database, co
         if (!is_end && strcmp(expression, "ROW START") != 0) {
             lossless_add(t, name,
                          (enum exact_kind)strtoul(rows_cell(&r->rows, i, "kind"), NULL, 10),
-                         expression[0]);
+                         &r->rows, i);
+            t->columns[t->n - 1].is_computed = expression[0];
             continue;
         }
         names_period = true;
         t->has_history = !strcmp(rows_cell(&r->rows, i, "DATA_TYPE"), "timestamp");
         if (t->has_history) {
-            lossless_add(t, name, is_end ? EXACT_ROW_END : EXACT_TEXT, false);
+            lossless_add(t, name, is_end ? EXACT_ROW_END : EXACT_TEXT, &r->rows, i);
         }
     }
     /* Unless the table's definition names these two columns, the catalog does not list them. */
@@ -54,8 +62,8 @@ bool lossless_describe(struct run *r, struct server *s, const char *database, co
             r, s, "SELECT 1 FROM information_schema.TABLES %s AND TABLE_TYPE = 'SYSTEM VERSIONED'",
             buf_cstr(&where))[0]) {
         t->has_history = true;
-        lossless_add(t, "row_start", EXACT_TEXT, false);
-        lossless_add(t, "row_end", EXACT_ROW_END, false);
+        lossless_add(t, "row_start", EXACT_TEXT, &r->rows, r->rows.nrows);
+        lossless_add(t, "row_end", EXACT_ROW_END, &r->rows, r->rows.nrows);
     }
     return run_ok(r);
 }
@@ -64,6 +72,10 @@ void lossless_table_free(struct exact_table *t)
 {
     for (size_t i = 0; i < t->n; i++) {
         mem_free(t->columns[i].name);
+        mem_free(t->columns[i].plain_name);
+        mem_free(t->columns[i].type);
+        mem_free(t->columns[i].charset);
+        mem_free(t->columns[i].collation);
     }
     mem_free(t->columns);
 }

@@ -1,5 +1,5 @@
 /* lossless_read.h: how to read a table exactly: each value without loss, with its history, at a
- * moment whose GTIDs are known. The copy (copy_rows.c) and the comparison (compare_rows.c) use it.
+ * moment whose GTIDs are known. The copy (copy_rows.c) and the comparison (table.c) use it.
  */
 #ifndef HOLDFAST_TOOLS_COMPARE_LOSSLESS_READ_H
 #define HOLDFAST_TOOLS_COMPARE_LOSSLESS_READ_H
@@ -16,7 +16,8 @@ enum exact_kind {
 };
 
 struct exact_column {
-    char *name; /* quoted */
+    char *name;                                    /* quoted */
+    char *plain_name, *type, *charset, *collation; /* as in information_schema.COLUMNS */
     enum exact_kind kind;
     bool is_computed; /* a stored generated column */
 };

@@ -18,6 +18,7 @@
 #include "protocol/binlog/tail.h"
 #include "protocol/policy/checks.h"
 #include "tools/client/input.h"
+#include "tools/compare/cut.h"
 #include "tools/db/server_config.h"
 #include "tools/inspect/release_mark.h"
 #include "tools/run/known_servers.h"
@@ -455,7 +456,7 @@ static void rewind_cut(struct rewind *w)
     LOCAL_BUF(sql, TEXT_MAX);
     tail_print_gtids(&w->tail, &gtids);
     sql_literal(&sql, "CUT ", buf_cstr(&gtids));
-    /* "*" makes the rejoin compare all tables */
+    /* The rejoin needs the tables only if the rows cannot be stored. "*" means all tables. */
     sql_literal(&sql, " TABLES ",
                 w->tail.tables_unknown || w->tail.tables.len > TABLES_MAX
                     ? "*"
@@ -463,6 +464,7 @@ static void rewind_cut(struct rewind *w)
     if (!run_sql(w->r, "ALTER SERVER %" PRIu32 " %s", w->change->server_id, buf_cstr(&sql))) {
         w->unanswered = !w->r->failure.number || admin_error_passes(w->r->failure.number);
     }
+    cut_store(w->r, w->change, &w->tail.rows.list);
     rewind_save(w, &w->files[at], buf_cstr(&gtids));
     /* With its old UUID, MySQL would give the GTIDs of the cut transactions to new ones. */
     if (!access(identity, F_OK)) {

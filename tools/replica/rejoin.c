@@ -15,6 +15,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/compare/compare.h"
+#include "tools/compare/cut.h"
 #include "tools/db/channel_repair.h"
 #include "tools/db/errant.h"
 #include "tools/db/gtid_difference.h"
@@ -269,7 +270,7 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
                                       : NULL;
     bool rewound = change && change->cut[0];
     if (run_ok(r)) {
-        compare_with_source(r, s, j->scope, change ? change->tables : NULL, &j->differs);
+        compare_with_source(r, s, j->scope, change, &j->differs);
     }
     if (!keeps_source) {
         rejoin_check_gtids(r, s, &j->differs);
@@ -329,6 +330,9 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     read_only_admit_clients(r, s);
     known_server_checked(r, s);
     known_server_alter(r, s->server_id, "REJOINED");
+    if (j.known.status.replaced_by) {
+        cut_erase(r, s->server_id);
+    }
     if (j.is_filtered) {
         own_id_accept(r, s);
         known_server_compared(r, s->server_id);

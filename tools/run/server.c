@@ -80,6 +80,29 @@ bool server_query(struct run *r, struct server *s, const char *sql, struct resul
     return server_is_usable(r, s) && server_send(r, s, sql, answer);
 }
 
+bool server_begin(struct run *r, struct server *s, const char *sql, struct result *answer)
+{
+    struct errmsg em;
+    result_reset(answer);
+    if (!server_is_usable(r, s)) {
+        return false;
+    }
+    int rv = conn_send(s->conn, sql, answer, &em);
+    return !rv || server_failed(r, s, rv, answer, &em);
+}
+
+bool server_poll(struct run *r, struct server *s, unsigned ms, struct result *answer)
+{
+    struct errmsg em;
+    conn_set_timeout(s->conn, ms);
+    int rv = conn_await(s->conn, answer, &em);
+    conn_set_timeout(s->conn, r->node->timeout * 1000);
+    if (rv && rv != E_TIMEOUT) {
+        server_failed(r, s, rv, answer, &em);
+    }
+    return rv != E_TIMEOUT;
+}
+
 bool server_ask(struct run *r, struct server *s, const char *fmt, ...)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -428,11 +451,11 @@ bool server_has_readers(struct run *r, struct server *s)
 
 bool server_put_long_statements(struct run *r, struct server *s, unsigned seconds, struct buf *text)
 {
-    server_ask(
-        r, s,
-        "SELECT ID, TIME, LEFT(INFO, 60) AS Info FROM information_schema.PROCESSLIST "
-        "WHERE INFO IS NOT NULL AND TIME >= %u AND USER <> 'system user' ORDER BY TIME DESC LIMIT 3",
-        seconds);
+    server_ask(r, s,
+               "SELECT ID, TIME, LEFT(INFO, 60) AS Info FROM information_schema.PROCESSLIST "
+               "WHERE INFO NOT LIKE '" YIELDING_STATEMENT
+               "%%' AND TIME >= %u AND USER <> 'system user' ORDER BY TIME DESC LIMIT 3",
+               seconds);
     for (size_t i = 0; i < r->rows.nrows; i++) {
         buf_printf(text, "%sa statement has been running for %s s (id %s: %s)",
                    text->len ? "; " : "", rows_cell(&r->rows, i, "TIME"),
@@ -590,35 +613,4 @@ bool server_check_clients_go_on(struct run *r, struct server *s, const char *tab
             work, table);
     }
     return run_ok(r);
-}
-
-bool server_scan(struct run *r, struct server *s, const char *sql, const char *table,
-                 const char *work, struct buf *value)
-{
-    LOCAL_SERVER(second);
-    struct errmsg em;
-    unsigned long id = strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), NULL, 10);
-    LOCAL_RESULT(answer);
-    if (!server_connect(r, &second, s->name) || !server_limit_lock_waits(r, &second, 1)) {
-        return false;
-    }
-    double end = clock_seconds() + r->node->timeout + s->extra_time;
-    conn_set_timeout(s->conn, LOCK_MS);
-    int rv = conn_query(s->conn, sql, &answer, &em);
-    while (rv == E_TIMEOUT && clock_seconds() < end &&
-           server_check_clients_go_on(r, &second, table, work)) {
-        rv = conn_await(s->conn, &answer, &em);
-    }
-    conn_set_timeout(s->conn, r->node->timeout * 1000);
-    if (rv == E_TIMEOUT) { /* the server would go on reading for a closed connection */
-        struct cleanup cleanup = run_cleanup_begin(r);
-        server_ask(r, &second, "KILL %lu", id);
-        run_cleanup_end(r, &cleanup);
-    }
-    if (rv) {
-        return server_failed(r, s, rv, &answer, &em);
-    }
-    const char *text = result_value(&answer, 0, 0, NULL);
-    buf_str(value, text ? text : "");
-    return true;
 }

@@ -122,6 +122,10 @@ bool server_ask(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LI
 const char *server_value(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
 /* For a statement of any length. It is not printed, and its answer goes to `answer`. */
 bool server_query(struct run *r, struct server *s, const char *sql, struct result *answer);
+/* The same in two steps. After a successful server_begin, call server_poll until it returns true,
+ * which means that the statement has ended or failed. */
+bool server_begin(struct run *r, struct server *s, const char *sql, struct result *answer);
+bool server_poll(struct run *r, struct server *s, unsigned ms, struct result *answer);
 /* Prints a statement, and runs it unless this is a dry run. `shown` is the statement without its
  * secret. A statement with a secret stays out of MariaDB's general log and slow log. */
 bool server_change(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
@@ -140,10 +144,6 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql);
  * message. */
 bool server_check_clients_go_on(struct run *r, struct server *s, const char *table,
                                 const char *work);
-/* Runs a long SELECT on a table, and appends its first value. Kills the connection if that check
- * fails meanwhile. */
-bool server_scan(struct run *r, struct server *s, const char *sql, const char *table,
-                 const char *work, struct buf *value);
 
 /* ---- server_claim.c ---- */
 
@@ -188,6 +188,8 @@ bool server_put_skipping(struct run *r, struct server *s, bool is_tuned, struct 
 /* Fails if there is such a setting. */
 bool server_check_skips_nothing(struct run *r, struct server *s, bool is_tuned);
 bool server_has_readers(struct run *r, struct server *s); /* does anybody read its binlog? */
+/* The beginning of a long read that is cancelled as soon as a source change begins. */
+#define YIELDING_STATEMENT "/* holdfast verify */ "
 /* Describes a few clients' statements that have run for so long. False: there is none. */
 bool server_put_long_statements(struct run *r, struct server *s, unsigned seconds,
                                 struct buf *text);

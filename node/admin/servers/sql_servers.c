@@ -506,6 +506,58 @@ void sql_note_release(struct sql_call *call)
     }
 }
 
+/* ---- the rows that a rewind has cut ---- */
+
+void sql_show_cut_rows(struct sql_call *call)
+{
+    const struct records *records = &cluster_state(call->control->cluster)->records;
+    struct record key = {.kind = RECORD_CUT_ROWS};
+    if (!read_u32(call, &key.cut_rows.server_id) || !sql_expect_end(call)) {
+        return;
+    }
+    struct table *table = table_of("Part");
+    for (const struct record *found;
+         (found = records_find(records, &key)) && found->cut_rows.length &&
+         found->cut_rows.length <= CUT_PART_BYTES;
+         key.cut_rows.part++) {
+        char hex[2 * CUT_PART_BYTES + 1];
+        hex_write(hex, found->cut_rows.bytes, found->cut_rows.length);
+        TABLE_ROW(table, hex);
+    }
+    reply_rows(call->reply, table);
+}
+
+static bool build_cut_rows(struct control *control, const void *what, struct reply *reply,
+                           struct buf *entry)
+{
+    const struct record *record = what;
+    if (record->cut_rows.length &&
+        !servers_status(cluster_state(control->cluster), record->cut_rows.server_id).replaced_by) {
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "that server is not a replaced source");
+    }
+    entry_put_record(entry, record);
+    return true;
+}
+
+void sql_alter_cut_rows(struct sql_call *call)
+{
+    struct record record = {.kind = RECORD_CUT_ROWS, .cut_rows.length = 0};
+    struct record_cut_rows *rows = &record.cut_rows;
+    char hex[2 * CUT_PART_BYTES + 1];
+    if (!read_u32(call, &rows->server_id) || !may_speak_for(call, rows->server_id, SQL_ADMIN) ||
+        !sql_need_word(call, "PART") || !read_u32(call, &rows->part) ||
+        !sql_read_text(call, "PART", hex, sizeof hex) || !sql_expect_end(call) ||
+        !sql_require_level(call, LEVEL_CUT_ROWS)) {
+        return;
+    }
+    rows->length = (uint32_t)strlen(hex) / 2;
+    if (rows->part >= CUT_PARTS || !hex_read(hex, rows->bytes, rows->length)) {
+        sql_fail(call, "invalid part of the cut rows");
+        return;
+    }
+    sql_propose(call, build_cut_rows, &record, sizeof record);
+}
+
 /* ---- the scheduled events of the source ---- */
 
 void sql_show_source_events(struct sql_call *call)
