@@ -32,6 +32,7 @@
 #include "tools/tap/tap.h"
 #include "tools/undo/undo.h"
 #include "tools/upload/upload.h"
+#include "tools/verify/verify.h"
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
 
@@ -111,6 +112,7 @@ struct command_options {
     struct rejoin_options rejoin;
     struct move_options move;
     struct add_options add;
+    struct verify_options compare;
     struct undo_options undo;
     struct restore_options restore;
     struct {

@@ -196,6 +196,16 @@ int cmd_replica_add(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+int cmd_verify_replicas(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    cli->options.compare.named = procedure_servers(cli);
+    bool is_equal = verify_replicas(r, &cli->options.compare);
+    int rv = procedure_end(cli, r);
+    cli->keep_output = !rv;
+    return rv || is_equal ? rv : OUTCOME_FAILED;
+}
+
 int cmd_gate_rewind(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);

@@ -207,6 +207,16 @@ int option_set_priority(struct cli *cli, const struct option_row *row, const cha
                : OUTCOME_OK;
 }
 
+int option_set_percent(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return option_set_number(row, "percentage", value, 100, &cli->options.compare.rate);
+}
+
+int option_set_max_rows(struct cli *cli, const struct option_row *row, const char *value)
+{
+    return option_set_number(row, "number", value, INT_MAX, &cli->options.compare.max_rows);
+}
+
 int option_set_result_fd(struct cli *cli, const struct option_row *row, const char *value)
 {
     return option_set_number(row, "file descriptor", value, INT_MAX, &cli->options.result_fd);

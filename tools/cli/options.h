@@ -38,7 +38,8 @@ struct option_row {
 option_setter option_set_text, option_set_flag, option_set_seconds, option_set_time,
     option_set_min_rows, option_set_tls_mode, option_add_fact, option_set_loss_reason,
     option_set_from, option_set_limit, option_set_batch, option_set_workers, option_set_era,
-    option_set_rate, option_set_give_up_after, option_set_priority, option_set_result_fd;
+    option_set_rate, option_set_give_up_after, option_set_priority, option_set_percent,
+    option_set_max_rows, option_set_result_fd;
 
 /* Options on the command line that only some commands have. They are checked after all arguments
  * were read, because the command may come after its options. */

@@ -1,0 +1,16 @@
+/* verify.h: `holdfast verify`: compares replicas with the source. */
+#ifndef HOLDFAST_TOOLS_VERIFY_VERIFY_H
+#define HOLDFAST_TOOLS_VERIFY_VERIFY_H
+
+#include "tools/run/server.h"
+
+struct verify_options {
+    struct server_list named;     /* none: all known replicas */
+    const char *tables;           /* NULL: everything */
+    unsigned long rate, max_rows; /* 0: not given */
+};
+
+/* True: every replica equals the source. A difference does not fail the run. */
+bool verify_replicas(struct run *r, const struct verify_options *options);
+
+#endif
