@@ -17,7 +17,9 @@ enum {
 static void mismatch_put_column(const struct comparison *c, const struct exact_column *column,
                                 struct buf *sql)
 {
-    const char *name = column->name;
+    /* String functions refuse a VECTOR. */
+    LOCAL_STR(name) = mem_printf(strcmp(column->type, "vector") != 0 ? "%s" : "CAST(%s AS BINARY)",
+                                 column->name);
     buf_str(sql, "CAST(CONCAT(CRC32(");
     table_put_value(c, column, sql);
     buf_str(sql, "), ',', CRC32(");

@@ -140,6 +140,16 @@ static void pair_cancel(struct comparison *c, enum side side, struct server *s)
     run_cleanup_end(r, &cleanup);
 }
 
+static void pair_end_snapshot(struct comparison *c, enum side side)
+{
+    if (c->in_snapshot) {
+        struct cleanup cleanup = run_cleanup_begin(c->r);
+        server_ask(c->r, c->servers[side], "ROLLBACK");
+        server_ask(c->r, c->servers[side], "SET SESSION wait_timeout = %d", SERVER_IDLE_S);
+        run_cleanup_end(c->r, &cleanup);
+    }
+}
+
 /* DDL waits for our read, and all other users of the table queue up behind the DDL. The guard's
  * statement joins that queue, and then fails. It also notices a server that no longer answers. */
 static void pair_check_others(struct comparison *c, const struct table *t, unsigned sides)
@@ -181,7 +191,8 @@ bool pair_read(struct comparison *c, const struct table *t, unsigned sides, cons
         if (busy & 1u << side) {
             pair_cancel(c, side, c->servers[side]);
         }
-        if (!run_ok(r)) {
+        if (!run_ok(r)) { /* the source must not wait until the replica has answered */
+            pair_end_snapshot(c, side);
             result_reset(&c->answers[side]);
         }
     }
@@ -356,12 +367,8 @@ void pair_release(struct comparison *c)
     if (c->is_locked) {
         pair_unlock(c);
     }
-    for (enum side side = SOURCE; c->in_snapshot && side < SIDES; side++) {
-        struct cleanup cleanup = run_cleanup_begin(c->r);
-        server_ask(c->r, c->servers[side], "ROLLBACK");
-        server_ask(c->r, c->servers[side], "SET SESSION wait_timeout = %d", SERVER_IDLE_S);
-        run_cleanup_end(c->r, &cleanup);
-    }
+    pair_end_snapshot(c, SOURCE);
+    pair_end_snapshot(c, REPLICA);
     c->in_snapshot = false;
 }
 
