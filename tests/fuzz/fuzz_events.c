@@ -170,6 +170,24 @@ static void check_all_readers(struct event_format *f, struct txn *t, uint8_t *ev
     check_txn(t, f, event, n);
 }
 
+/* The rejoin reads a list that a gate has made, or any bytes if the gate is compromised. */
+static bool check_cut_rows(enum flavour flavour, const uint8_t *list, size_t n)
+{
+    struct cur c = cur_of(list, n);
+    struct table_map map;
+    bool is_valid = true;
+    for (struct span table = {0}, row; is_valid && cut_rows_next(&c, &table, &row);) {
+        is_valid = !table_map_read_body(flavour, table, &map, NULL);
+        if (is_valid) {
+            struct cell *cells = calloc(map.n + 1, sizeof *cells);
+            is_valid = cut_rows_read(row, &map, cells);
+            free(cells);
+            table_map_free(&map);
+        }
+    }
+    return is_valid && cur_done(&c);
+}
+
 static void check_tail(enum flavour flavour, const struct buf *file)
 {
     LOCAL_GTIDS(held) = gtid_set_new(flavour);
@@ -180,6 +198,8 @@ static void check_tail(enum flavour flavour, const struct buf *file)
     tail_init(&tail, held);
     MUST(!tail_read_file(&tail, bytes, file->len, EVENT_MAGIC_SIZE, &em) || em.text[0]);
     MUST(tail.offset < file->len);
+    MUST(tail.rows.list.err ||
+         check_cut_rows(tail.format.flavour, tail.rows.list.data, tail.rows.list.len));
     uint64_t end;
     MUST(tail_find_intact_end(bytes, file->len, EVENT_MAGIC_SIZE, &end, NULL) ||
          (end >= EVENT_MAGIC_SIZE && end <= file->len));
@@ -192,6 +212,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct cur in = cur_of(data, size);
     unsigned flags = cur_u8(&in);
+    (void)check_cut_rows(flags & 1 ? FLAVOUR_MYSQL : FLAVOUR_MARIADB, in.p, cur_left(&in));
     struct event_format f;
     struct txn t;
     event_format_init(&f, flags & MARIADB ? FLAVOUR_MARIADB : FLAVOUR_MYSQL, CHECKSUM_CRC32);

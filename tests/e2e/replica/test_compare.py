@@ -160,7 +160,7 @@ def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
     hang(topology, "INSERT INTO big VALUES (NULL)")
     old = rewound(topology)
 
-    topology.refused("m. is not InnoDB, so writes to it would wait", "rejoin", old)
+    topology.refused("m. is not InnoDB and has no key, so writes to it would wait", "rejoin", old)
     wait_until(old.replicates)
     writer = Repeating(topology.source, "INSERT INTO big VALUES (NULL)", "DO SLEEP(0.01)")
     assert "big` is equal" in topology.ops("rejoin", old, "--yes").text
@@ -243,7 +243,7 @@ def test_a_comparison_outlasts_a_short_wait_timeout(world):
     topology = Topology(world, cables=True, config="wait_timeout = 2")
     source, replica = topology.source, topology.heir
     source.sql("CREATE TABLE hf_load.plain (id INT) ENGINE=MyISAM; INSERT INTO hf_load.plain VALUES (1)")
-    scan = topology.cables[source].hold(1, matching="rows, checksum", user="ops")
+    scan = topology.cables[source].hold(1, matching="SUM.CRC32", user="ops")
     rejoin = world.background(topology.ops, "rejoin", replica)
     wait_until(lambda: scan.statement)
     time.sleep(4)
@@ -263,3 +263,29 @@ def test_two_rows_that_have_swapped_a_value_are_found(protected):
     protected.cluster.holdfast("check", "--servers", "--db-user", "ops", check=False)
     replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = ''; START REPLICA")
     protected.refused("`swap` differs", "rejoin", replica)
+
+
+@flavours(full=BOTH, soak=ALL)
+def test_a_rejoin_reads_only_the_rows_that_were_cut(topology):
+    topology.source.sql("USE hf_load; CREATE TABLE big (note TEXT, shop CHAR(3), id INT UNSIGNED AUTO_INCREMENT, v INT,"
+                        "PRIMARY KEY (id, shop)) AUTO_INCREMENT = 4000000000; INSERT INTO big (shop) VALUES ('ü');"
+                        + "INSERT INTO big (shop) SELECT shop FROM big;" * 17)
+    first, second, third = [row[0] for row in topology.source.sql("SELECT id FROM hf_load.big ORDER BY id DESC LIMIT 3")]
+    changes = {f"UPDATE big SET v = 1 WHERE id = {first} AND shop = 'ü'": f"UPDATE big SET v = NULL WHERE id = {first}",
+               f"UPDATE big SET shop = 'x' WHERE id = {second} AND shop = 'ü'": f"UPDATE big SET shop = 'ü' WHERE id = {second}",
+               f"DELETE FROM big WHERE id = {third} AND shop = 'ü'": f"INSERT INTO big VALUES (NULL, 'ü', {third}, NULL)"}
+    topology.heir.catch_up(topology.source)
+    hang(topology, f"BEGIN; {';'.join(changes)}; UPDATE big SET v = 2 ORDER BY id LIMIT 30000; COMMIT")
+    old = rewound(topology)
+    for leak, back in changes.items():
+        old.locally(f"USE hf_load; {leak}")
+        assert "Either server may have the right version" in topology.refused("big. differs", "rejoin", old).text
+        old.locally(f"USE hf_load; {back}")
+
+    def rows_read():
+        return sum(int(value) for _, value in old.sql("SHOW GLOBAL STATUS LIKE 'Handler_read_%next'"))
+
+    before = rows_read()
+    assert "big` is equal in the cut rows" in topology.ops("rejoin", old).text
+    assert rows_read() - before < 2 ** 16
+    assert not topology.cluster.any().sql(f"SHOW CUT ROWS {old.port}")
