@@ -8,6 +8,7 @@
  * row says that this error means "no". */
 #include "node/source/source_impl.h"
 #include "node/source/login_policy.h"
+#include "protocol/dialect/dialect.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
@@ -418,7 +419,7 @@ static void take_fact(struct source *s, enum source_fact fact)
     case LOG_SLAVE_UPDATES: peer->logs_own_only = off; break;
     case READ_ONLY:
         peer->writable = off;
-        peer->read_only = on;
+        peer->read_only = dialect_is_read_only(value);
         break;
     }
 }

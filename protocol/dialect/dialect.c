@@ -41,6 +41,11 @@ struct dialect dialect_of_data_directory(bool has_mysql_ibd, bool has_aria_log_c
                                   : dialect_of(FLAVOUR_MYSQL, 50700);
 }
 
+bool dialect_is_read_only(const char *value)
+{
+    return value && value[0] && strcmp(value, "0") != 0 && strcasecmp(value, "OFF") != 0;
+}
+
 bool dialect_is_same_series(const struct dialect *a, const struct dialect *b)
 {
     return a->version / 100 == b->version / 100;

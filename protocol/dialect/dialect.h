@@ -29,6 +29,9 @@ struct dialect dialect_of_greeting(const char *version);
  * and later, so the result is the dialect of the oldest version in that group. */
 struct dialect dialect_of_data_directory(bool has_mysql_ibd, bool has_aria_log_control);
 
+/* Does this value of @@read_only stop ordinary accounts? False for NULL and "". */
+bool dialect_is_read_only(const char *value);
+
 /* ---- two servers of the same flavour ---- */
 
 /* A release series is, for example, 8.4 or 10.11. */

@@ -29,6 +29,30 @@ bool read_only_set(struct run *r, struct server *s)
            server_lock_quickly(r, s, sql);
 }
 
+bool read_only_can_be_raised(struct run *r, struct server *s)
+{
+    const char *level = s->dialect.has_read_only_levels
+                            ? server_value(r, s, "SELECT @@GLOBAL.read_only")
+                            : "";
+    return dialect_is_read_only(level) && strcmp(level, "NO_LOCK_NO_ADMIN") != 0;
+}
+
+bool read_only_raise(struct run *r, struct server *s)
+{
+    struct attempt attempt = run_attempt(r);
+    if (read_only_can_be_raised(r, s)) {
+        server_lock_quickly(r, s, SET_READ_ONLY_LEVEL("NO_LOCK_NO_ADMIN"));
+    }
+    run_recover(r, attempt, "read_only does not stop administrators yet");
+    return run_ok(r);
+}
+
+bool read_only_lower(struct run *r, struct server *s)
+{
+    return s->dialect.has_read_only_levels ? server_lock_quickly(r, s, SET_READ_ONLY_LEVEL("ON"))
+                                           : run_ok(r);
+}
+
 bool read_only_stop_all_writes(struct run *r, struct server *s)
 {
     events_stop_scheduler(r, s);
@@ -156,7 +180,7 @@ bool read_only_stop_administrators(struct run *r, struct server *s)
 {
     if (known_server_unfinished(r, s->server_id) & UNFINISHED_WRITES) {
         /* It may have become the source since an interrupted command. */
-        if (value_is_yes(server_value(r, s, "SELECT @@GLOBAL.read_only")) &&
+        if (dialect_is_read_only(server_value(r, s, "SELECT @@GLOBAL.read_only")) &&
             !server_is_source(r, s)) {
             read_only_set(r, s);
         }

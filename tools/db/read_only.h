@@ -5,7 +5,14 @@
 
 #include "tools/run/server.h"
 
+/* On MariaDB 12 this sets the level ON, also from a higher one: procedures need table locks. */
 bool read_only_set(struct run *r, struct server *s);
+/* MariaDB 12: move a read-only server to the level NO_LOCK_NO_ADMIN when a procedure has finished
+ * with it, or back to ON. They do nothing on other servers. A failure to raise is only a warning.
+ */
+bool read_only_can_be_raised(struct run *r, struct server *s);
+bool read_only_raise(struct run *r, struct server *s);
+bool read_only_lower(struct run *r, struct server *s);
 /* Kills some idle clients if the server is close to max_connections. */
 bool read_only_free_connections(struct run *r, struct server *s);
 /* Kills the clients of a replica if its applier waits for a lock. */

@@ -135,7 +135,7 @@ static void change_decide(struct change_runner *c)
     semi_sync_await_cluster(r, &c->new);
     /* Somebody may have made the old source writable again. */
     if (c->planned && !r->options.dry_run && server_ask(r, &c->old, "SELECT @@GLOBAL.read_only")) {
-        if (!value_is_yes(result_value(&r->rows, 0, 0, NULL)) ||
+        if (!dialect_is_read_only(result_value(&r->rows, 0, 0, NULL)) ||
             (server_look(r, &c->old) && gtid_brings_more(r->held, c->old.has))) {
             run_fail(r, "%s has not stayed read-only", c->from);
         }
@@ -249,6 +249,7 @@ static void change_demote_old(struct change_runner *c)
     events_disable_on_old_source(r, s); /* the new source may lack one */
     missing_rows_mark_replicas_of(r, s);
     replica_await_running(r, s, REPLICATES_S);
+    read_only_raise(r, s);
     if (!read_only_is_closed(r, s)) { /* otherwise it has restarted, and a rejoin checks it */
         known_server_alter(r, s->server_id, "REJOINED");
     }

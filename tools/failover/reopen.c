@@ -25,7 +25,7 @@
 
 static bool reopen_is_read_only(struct run *r, struct server *s)
 {
-    return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.read_only"));
+    return dialect_is_read_only(server_value(r, s, "SELECT @@GLOBAL.read_only"));
 }
 
 /* Needs no privilege on the server. */

@@ -172,6 +172,13 @@ bool start_write(struct run *r, const struct local_server *s, struct start start
                              ? server_config_is_on(s->config.super_read_only, false)
                              : start.mode != START_WRITABLE);
     }
+    if (start.mode == START_REPLICA) {
+        buf_str(&sql, s->dialect.set_highest_read_only);
+    } else if (start.mode == START_CONFIGURED &&
+               (!strcasecmp(s->config.read_only, "NO_LOCK") ||
+                !strcasecmp(s->config.read_only, "NO_LOCK_NO_ADMIN"))) {
+        buf_printf(&sql, "SET GLOBAL read_only = %s;\n", s->config.read_only);
+    }
     start_put_semi_sync(s, start, &sql);
     start_put_switch(&sql, "event_scheduler",
                      start.mode >= START_REPLICA && start_user_wants_events(s));

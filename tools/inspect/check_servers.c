@@ -117,6 +117,11 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
     if (!failed[CHECK_restart] && !failed[CHECK_non_innodb_restart]) {
         known_server_checked(r, s);
     }
+    if (r->options.unattended && policy_guards_writes(&in->policy) && s->running &&
+        read_only_can_be_raised(r, s) && !server_is_claimed(r, s) && server_claim(r, s, false) &&
+        check_roles_are_unchanged(r)) {
+        read_only_raise(r, s);
+    }
     if (failed[CHECK_harmless_errant]) {
         check_settle_harmless(r, s, report);
     }

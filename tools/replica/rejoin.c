@@ -315,6 +315,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     }
     bool keeps_source = r->options.unattended && !j.known.status.replaced_by && s->channels;
     if (keeps_source) {
+        read_only_lower(r, s);
         rejoin_restore_replica(&j);
     } else {
         rejoin_replicate(&j);
@@ -327,6 +328,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         return j.differs;
     }
     json_str(&r->json, "reads_from", s->source);
+    read_only_raise(r, s);
     read_only_admit_clients(r, s);
     known_server_checked(r, s);
     known_server_alter(r, s->server_id, "REJOINED");

@@ -142,6 +142,33 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
     run_cleanup_end(r, &cleanup);
 }
 
+/* MariaDB 12 at its highest level of read_only also refuses Holdfast's own changes, such as that of
+ * gtid_slave_pos. Lowers the level to ON for such a statement. The conditions leave a server alone
+ * that has become writable meanwhile. */
+static bool server_send_change(struct run *r, struct server *s, const char *sql)
+{
+    enum { ER_OPTION_PREVENTS_STATEMENT = 1290 };
+    LOCAL_RESULT(answer);
+    struct attempt attempt = run_attempt(r);
+    if (server_send(r, s, sql, &r->rows)) {
+        return true;
+    }
+    if (!s->dialect.has_read_only_levels || r->failure.number != ER_OPTION_PREVENTS_STATEMENT) {
+        return false;
+    }
+    run_recover(r, attempt, NULL);
+    bool is_lowered = !strcmp(server_value(r, s, "SELECT @@GLOBAL.read_only"),
+                              "NO_LOCK_NO_ADMIN") &&
+                      server_ask(r, s, SET_READ_ONLY_LEVEL("ON"));
+    bool has_run = server_query(r, s, sql, &r->rows);
+    if (is_lowered) {
+        struct cleanup cleanup = run_cleanup_begin(r);
+        server_query(r, s, SET_READ_ONLY_LEVEL("NO_LOCK_NO_ADMIN"), &answer);
+        run_cleanup_end(r, &cleanup);
+    }
+    return has_run;
+}
+
 bool server_change_secret(struct run *r, struct server *s, const char *sql, const char *shown)
 {
     bool sends = !r->options.dry_run && server_is_usable(r, s);
@@ -151,7 +178,7 @@ bool server_change_secret(struct run *r, struct server *s, const char *sql, cons
         server_switch_logs(r, s, false);
         sends = run_ok(r);
     }
-    r->may_have_run = sends && (server_send(r, s, sql, &r->rows) || !s->conn);
+    r->may_have_run = sends && (server_send_change(r, s, sql) || !s->conn);
     if (hides && s->conn) {
         server_switch_logs(r, s, true);
     }
@@ -209,7 +236,7 @@ static bool server_look_at_gtids(struct run *r, struct server *s)
     const char *has = result_value(&answer, 0, 0, NULL),
                *read_only = result_value(&answer, 0, 1, NULL),
                *third = result_value(&answer, 0, 2, NULL);
-    s->read_only = read_only && strcmp(read_only, "0") != 0 && strcasecmp(read_only, "OFF") != 0;
+    s->read_only = dialect_is_read_only(read_only);
     if (server_read_gtids(s, has, &s->has, &em) ||
         (s->dialect.has_gtid_domains && server_read_gtids(s, third, &s->applied, &em))) {
         return run_fail(r, "%s: its GTIDs cannot be read: %s", s->name, em.text);

@@ -116,6 +116,10 @@ bool server_limit_lock_waits(struct run *r, struct server *s, unsigned seconds);
 
 /* ---- statements; the answer is in r->rows ---- */
 
+/* MariaDB 12: changes the level of read_only, unless the server is writable. */
+#define SET_READ_ONLY_LEVEL(level) \
+    "SET GLOBAL read_only = IF(@@GLOBAL.read_only = 'OFF', 'OFF', '" level "')"
+
 /* server_ask is for statements that change nothing. server_value returns the first value of the
  * answer, or "". */
 bool server_ask(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);

@@ -330,7 +330,7 @@ static void protect_switch_on(struct protection *p)
     char timeout[sizeof trial.variables->value] = "";
     /* Look again: while the cluster caught up, it may have protected the server by itself. */
     protect_read_variables(p);
-    bool read_only = value_is_yes(protect_variable(p, "read_only"));
+    bool read_only = dialect_is_read_only(protect_variable(p, "read_only"));
     p->was_on = value_is_yes(protect_variable(p, enabled));
     p->stays_protected = p->cluster_protects && (p->was_on || read_only);
     if (p->was_on) {
@@ -368,7 +368,7 @@ static void protect_watch_acks(struct protection *p)
     double began = clock_seconds();
     bool has_committed = false;
     /* read-only: probably a replica that is being promoted, so no client commits */
-    bool idle = value_is_yes(protect_variable(p, "read_only"));
+    bool idle = dialect_is_read_only(protect_variable(p, "read_only"));
     if (r->options.dry_run) {
         return;
     }
@@ -432,7 +432,7 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     server_identify(r, p->s);
 
     bool awaits_opening =
-        value_is_yes(protect_variable(p, "read_only")) &&
+        dialect_is_read_only(protect_variable(p, "read_only")) &&
         (server_has_passed_gate(r, p->s) ||
          (p->cluster_protects &&
           known_server_find(r, p->s->server_id).status.startup == STARTUP_READ_ONLY));
@@ -621,7 +621,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         run_explain(r, "Run the last statement there with an account that may grant privileges");
         run_recover(r, attempt,
                     "the cluster cannot switch semi-sync on after a restart of the source");
-        if (!value_is_yes(protect_variable(&p, "read_only"))) {
+        if (!dialect_is_read_only(protect_variable(&p, "read_only"))) {
             events_remember(r, &s);
             run_recover(r, attempt, "a failover will not know which scheduled events to enable");
         }

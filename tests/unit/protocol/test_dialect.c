@@ -97,6 +97,18 @@ static void versions_are_compared(void)
     UNIT_TRUE(dialect_is_older_series(&b, &c) && !dialect_is_older_series(&a, &b));
 }
 
-UNIT_MAIN("dialect", UNIT_TEST(servers_are_identified), UNIT_TEST(capabilities_begin_and_end),
+static void read_only_has_levels_in_mariadb_12(void)
+{
+    UNIT_TRUE(dialect_of_greeting("12.0.1-MariaDB").has_read_only_levels);
+    UNIT_TRUE(!dialect_of_greeting("11.8.9-MariaDB").has_read_only_levels);
+    UNIT_TRUE(!dialect_of_greeting("26.7.0").has_read_only_levels);
+    UNIT_TRUE(dialect_is_read_only("1") && dialect_is_read_only("ON"));
+    UNIT_TRUE(dialect_is_read_only("NO_LOCK") && dialect_is_read_only("NO_LOCK_NO_ADMIN"));
+    UNIT_TRUE(!dialect_is_read_only("0") && !dialect_is_read_only("OFF"));
+    UNIT_TRUE(!dialect_is_read_only("") && !dialect_is_read_only(NULL));
+}
+
+UNIT_MAIN("dialect", UNIT_TEST(read_only_has_levels_in_mariadb_12),
+          UNIT_TEST(servers_are_identified), UNIT_TEST(capabilities_begin_and_end),
           UNIT_TEST(words_change), UNIT_TEST(mariadb_is_not_a_newer_mysql),
           UNIT_TEST(lists_grow_with_the_version), UNIT_TEST(versions_are_compared))
