@@ -92,7 +92,7 @@ bool policy_guards_writes(const struct policy *policy)
 bool policy_excludes(const struct policy *policy, enum check_id id)
 {
     return policy->mode == MODE_MANAGED && check_is_in_profile(id) && !policy->waived.has[id] &&
-           !(id == CHECK_gate && policy->is_upgrading);
+           !(id == CHECK_gate && policy->is_upgrading) && id != CHECK_administrators;
 }
 
 enum check_effect policy_effect(const struct policy *policy, enum check_id id)
@@ -101,6 +101,10 @@ enum check_effect policy_effect(const struct policy *policy, enum check_id id)
     if (policy->waived.has[id]) {
         CHECK(check_may_be_waived(id));
         return CHECK_IGNORED;
+    }
+    /* Only `source manage` insists on it: one GRANT must not end the automatic failover. */
+    if (id == CHECK_administrators && policy->mode == MODE_MANAGED) {
+        return CHECK_WARNS;
     }
     return policy_excludes(policy, id) ? CHECK_BLOCKS : CHECK_ROWS[id].effect;
 }

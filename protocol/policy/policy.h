@@ -32,7 +32,7 @@ extern const char *const MODE_NAMES[MODES];
     P(replication, "candidates have one channel, without a filter or a delay") \
     P(skips, "candidates skip no errors") \
     P(upstream, "candidates replicate directly from a node; Holdfast moves them there") \
-    P(administrators, "MariaDB: no application account can bypass read_only")
+    P(administrators, "MariaDB: no unlisted remote account bypasses both read_only and offline mode; required only to enter the mode")
 /* clang-format on */
 
 /* The parts of the profile that version 0.2 did not require. An upgrade waives them, because it

@@ -57,7 +57,7 @@
     F(SEVERAL_DOMAINS, "its binlog has several GTID domains ($1)") \
     F(NOT_FROM_NODE, "it replicates from $1, which is not a node") \
     F(LARGE_NON_INNODB, "it has large tables that are not InnoDB: $1") \
-    F(ADMINISTRATORS, "read_only does not stop these accounts: $1. Revoke $2 from applications; list operators in the setting administrators") \
+    F(ADMINISTRATORS, "neither read_only nor offline mode stops these accounts: $1. Revoke $2 from applications; list operators in the setting administrators") \
     F(DEFINERS, "read_only does not stop these stored routines, because their definer is an administrator: $1") \
     F(READ_ONLY_TRANSACTIONS, "it runs with $1 = ON") \
     F(RELEASED, RELEASED_FINDING) \

@@ -618,26 +618,42 @@ static void ask_semi_sync_replica(struct question *q)
     }
 }
 
-/* Appends a query for the User and Host of each account that read_only does not stop. On MariaDB,
- * `can_log_in` leaves out locked accounts and roles. */
-static void put_administrators(const struct server *s, bool can_log_in, struct buf *sql)
+/* MariaDB 10.5 and later: appends a recursive table of the accounts and roles that have the
+ * privilege with this bit. Before the version `split`, SUPER (bit 15) includes it. */
+static void put_holders(const char *table, unsigned bit, unsigned split, struct buf *sql)
 {
+    buf_printf(
+        sql,
+        "%s AS (SELECT User, Host FROM mysql.global_priv "
+        "WHERE CAST(JSON_VALUE(Priv, '$.access') AS UNSIGNED) & (1 << %u | IF(JSON_VALUE(Priv, '$.version_id') >= %u, 0, 1 << 15)) "
+        "UNION SELECT m.User, m.Host FROM mysql.roles_mapping m JOIN %s h ON m.Role = h.User AND h.Host = '')",
+        table, bit, split, table);
+}
+
+/* Appends a query for the User and Host of each account that read_only does not stop. With
+ * `bypasses_offline`, it selects only those that can also log in to a closed server. */
+static void put_administrators(const struct server *s, bool bypasses_offline, struct buf *sql)
+{
+    enum { CONNECTION_ADMIN = 32, READ_ONLY_ADMIN = 33 };
     if (!s->dialect.has_admin_privileges) {
         buf_str(sql, "SELECT User, Host FROM mysql.user WHERE Super_priv = 'Y'");
         return;
     }
-    /* Bit 33 is READ_ONLY ADMIN. Before 10.11 bit 15, SUPER, includes it. A role has no host. */
+    buf_str(sql, "WITH RECURSIVE ");
+    put_holders("writers", READ_ONLY_ADMIN, 101100, sql);
+    if (!bypasses_offline) {
+        buf_str(sql, " SELECT User, Host FROM writers");
+        return;
+    }
+    buf_str(sql, ", ");
+    put_holders("admitted", CONNECTION_ADMIN, 110000, sql);
+    /* A role has no host. The role PUBLIC applies to every account. */
     buf_str(
         sql,
-        "WITH RECURSIVE strong AS (SELECT User, Host FROM mysql.global_priv "
-        "WHERE CAST(JSON_VALUE(Priv, '$.access') AS UNSIGNED) & (1 << 33 | IF(JSON_VALUE(Priv, '$.version_id') >= 101100, 0, 1 << 15)) "
-        "UNION SELECT m.User, m.Host FROM mysql.roles_mapping m JOIN strong ON m.Role = strong.User AND strong.Host = '') "
-        "SELECT User, Host FROM strong JOIN mysql.global_priv USING (User, Host) ");
-    if (can_log_in) {
-        buf_str(
-            sql,
-            "WHERE NOT IFNULL(JSON_VALUE(Priv, '$.account_locked') IN ('1', 'true'), 0) AND (Host <> '' OR User = 'PUBLIC')");
-    }
+        " SELECT User, Host FROM writers w JOIN mysql.global_priv USING (User, Host) "
+        "WHERE User = 'PUBLIC' OR Host <> '' AND NOT IFNULL(JSON_VALUE(Priv, '$.account_locked') IN ('1', 'true'), 0) "
+        "AND (JSON_VALUE(Priv, '$.max_user_connections') > 0 OR "
+        "EXISTS (SELECT 1 FROM admitted d WHERE d.User = 'PUBLIC' OR d.User = w.User AND d.Host = w.Host))");
 }
 
 /* Accounts that can log in only on the server's own machine are not those of an application. */
@@ -669,8 +685,7 @@ static void ask_administrators(struct question *q)
     }
 }
 
-/* The server checks read_only against the privileges of a routine's definer, not of its caller. A
- * routine counts as writing if its text has the keyword of a statement that may write. */
+/* The server checks read_only against the privileges of a routine's definer, not of its caller. */
 static void ask_definers(struct question *q)
 {
     LOCAL_BUF(accounts, RUN_TEXT_MAX);
@@ -681,9 +696,7 @@ static void ask_definers(struct question *q)
     const char *routines = server_value(
         q->r, q->s,
         "SELECT GROUP_CONCAT(db, '.', name ORDER BY db, name SEPARATOR ', ') FROM mysql.proc "
-        "WHERE security_type = 'DEFINER' AND db <> 'sys' AND UPPER(CONVERT(body USING latin1)) REGEXP "
-        "'[[:<:]](INSERT|UPDATE|DELETE|REPLACE|TRUNCATE|CREATE|ALTER|DROP|RENAME|GRANT|REVOKE|CALL|EXECUTE"
-        "|ANALYZE|OPTIMIZE|REPAIR|FLUSH)[^(_[:alnum:]]|NEXTVAL|SETVAL|NEXT[[:space:]]+VALUE|SET[[:space:]]+PASSWORD' "
+        "WHERE security_type = 'DEFINER' AND db <> 'sys' "
         "AND BINARY TRIM(TRAILING '@' FROM definer) IN "
         "(SELECT BINARY CONCAT_WS('@', User, NULLIF(Host, '')) FROM (%s) a)",
         buf_cstr(&accounts));

@@ -97,8 +97,8 @@ static void manage_protect_and_move(struct run *r, struct preflight *p)
 static void manage_apply_profile(struct run *r, const struct preflight *p,
                                  struct preflight_server *e)
 {
-    const bool *failed = e->inspection.found.failed.has, *waived = p->policy.waived.has;
-    if (failed[CHECK_writable] && !waived[CHECK_writable]) {
+    /* Also if it is read-only already, because MySQL's super_read_only may still be off. */
+    if (e != p->source && !p->policy.waived.has[CHECK_writable]) {
         read_only_set(r, &e->server);
     }
     strict_gtids_apply(r, &e->server, p->policy);

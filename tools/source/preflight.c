@@ -172,6 +172,7 @@ static void preflight_judge(struct run *r, struct preflight *p, struct preflight
          * checked since its last start. */
         if (promotion.by_check[id] < needed || id == CHECK_replicates ||
             id == CHECK_non_innodb_restart ||
+            (id == CHECK_administrators && p->includes_candidates) ||
             (id == CHECK_closed_login && in->found.failed.has[CHECK_gate])) {
             preflight_list(p, s->name, id, report.text[id]);
         } else {

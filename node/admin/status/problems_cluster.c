@@ -373,6 +373,13 @@ static void find_server_problems(const struct state *state, struct problem_list 
                 "holdfast check %s --db-user USER", failed.server.address);
             continue;
         }
+        if (failed.row->id == CHECK_administrators) {
+            problem_advise(
+                problem_add(list, PROBLEM_privileged_account, "cluster", "%s", failed.text),
+                "Revoke the privilege on the source. If the accounts belong to operators, add them to the present list",
+                "holdfast setting set administrators=NAME,...");
+            continue;
+        }
         snprintf(subject, sizeof subject, "%s %s", failed.server.address, failed.row->name);
         problem_advise(problem_add(list, PROBLEM_server_condition, subject, "%s: %s",
                                    failed.server.address, failed.text),
