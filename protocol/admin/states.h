@@ -83,14 +83,17 @@ enum unfinished_work {
     UNFINISHED_BUILD = UNFINISHED_COPY | UNFINISHED_PROOF
 };
 
-/* The higher bits of the same field: what a replica may forget about its channel in a power cut
+/* An old source is still offline: see tools/db/demotion.h. */
+#define UNFINISHED_DEMOTION 0x80000000u
+
+/* The other bits of the same field: what a replica may forget about its channel in a power cut
  * (tools/db/channel_repair.c). Version 0.2 keeps them, but could not read a new field. */
 enum channel_note {
     CHANNEL_IS_STANDARD = 128, /* it reads from a node, with the options that Holdfast sets */
     CHANNEL_IS_STOPPED = 256,  /* an operator has stopped a thread */
-    CHANNEL_DELAY_UNIT = 512   /* the remaining bits are its delay in seconds, up to 97 days */
+    CHANNEL_DELAY_UNIT = 512   /* the next 22 bits are its delay in seconds, up to 48 days */
 };
-#define CHANNEL_NOTES (~(CHANNEL_IS_STANDARD - 1u))
+#define CHANNEL_NOTES (UNFINISHED_DEMOTION - CHANNEL_IS_STANDARD)
 
 /* The switchover that a source has asked for before its shutdown: Leaving in SHOW SERVERS. */
 enum leave_state { LEAVE_NONE, LEAVE_RUNNING, LEAVE_DONE, LEAVE_FAILED, LEAVE_STATES };

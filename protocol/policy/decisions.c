@@ -99,6 +99,19 @@ enum failover_blocker decide_failover(const struct failover_facts *f)
     return f->is_outside_profile ? BLOCKER_PROFILE : BLOCKER_NONE;
 }
 
+/* ---- only the source takes writes ---- */
+
+enum offline_reason decide_offline(const struct policy *policy, bool hook_is_pending,
+                                   bool has_prepared_xa)
+{
+    if (policy->mode != MODE_MANAGED || policy->is_upgrading || policy->waived.has[CHECK_offline]) {
+        return OFFLINE_NOT_NEEDED;
+    }
+    return hook_is_pending   ? OFFLINE_FOR_HOOK
+           : has_prepared_xa ? OFFLINE_FOR_XA
+                             : OFFLINE_NOT_NEEDED;
+}
+
 /* ---- a start ---- */
 
 enum server_role decide_role(enum mode mode, struct server_status status, bool has_account)
@@ -144,7 +157,8 @@ struct start decide_start(const struct start_facts *f)
     }
     switch (f->role) {
     case SERVER_UNMANAGED: return (struct start){.mode = START_CONFIGURED};
-    case SERVER_REPLICA: return (struct start){.mode = START_REPLICA};
+    case SERVER_REPLICA:
+        return (struct start){.mode = f->stays_offline ? START_CLOSED : START_REPLICA};
     case SERVER_SOURCE:
         /* No client may read the last transactions before the cluster has them. */
         return (struct start){.mode = f->crashed || f->had_crashed ? START_CLOSED : START_READABLE,

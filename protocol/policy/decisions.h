@@ -73,6 +73,14 @@ struct failover_facts {
 
 enum failover_blocker decide_failover(const struct failover_facts *facts);
 
+/* ---- only the source takes writes ---- */
+
+enum offline_reason { OFFLINE_NOT_NEEDED, OFFLINE_FOR_HOOK, OFFLINE_FOR_XA };
+
+/* Why does an old source have to stay closed to clients? */
+enum offline_reason decide_offline(const struct policy *policy, bool hook_is_pending,
+                                   bool has_prepared_xa);
+
 /* ---- how does a server start? ---- */
 
 /* The part of a server's state that its gate needs. Gates of all versions understand it. */
@@ -95,6 +103,7 @@ struct start_facts {
     bool has_majority;
     enum server_role role; /* the majority's answer */
     bool had_crashed;      /* earlier, and the cluster has not opened the server since */
+    bool stays_offline;    /* the cluster keeps this replica closed to clients */
     bool has_waited_long;  /* for a majority */
     bool crashed;
     bool ends_with_own; /* the server itself has written the last transaction of its binlog */

@@ -54,7 +54,7 @@ static struct known_server channel_record(struct run *r, const struct server *s)
 
 static uint32_t channel_delay_note(unsigned long seconds)
 {
-    const uint32_t most = UINT32_MAX / CHANNEL_DELAY_UNIT;
+    const uint32_t most = CHANNEL_NOTES / CHANNEL_DELAY_UNIT;
     return (seconds < most ? (uint32_t)seconds : most) * CHANNEL_DELAY_UNIT;
 }
 
@@ -229,7 +229,7 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
         return run_ok(r);
     }
     bool has_lost_delay = was_replica && !s->delay && (is_resumed || !s->has_relay_position);
-    s->delay = has_lost_delay ? k.unfinished / CHANNEL_DELAY_UNIT : s->delay;
+    s->delay = has_lost_delay ? (k.unfinished & CHANNEL_NOTES) / CHANNEL_DELAY_UNIT : s->delay;
     s->has_lost_channel = was_replica && !s->channels;
     if (is_damaged) {
         run_say(r, "The relay log or the info files of %s are damaged:", s->name);

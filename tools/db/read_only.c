@@ -7,12 +7,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-enum {
-    SESSIONS_TEXT_MAX = 16 << 20, /* max bytes of the ids of all sessions */
-    KILL_S = 3                    /* how long to keep trying to kill sessions */
-};
+enum { SESSIONS_TEXT_MAX = 16 << 20 }; /* max bytes of the ids of all sessions */
+enum { ER_NO_SUCH_THREAD = 1094 };
 
 #define CLIENT_SESSIONS \
     "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() " \
@@ -76,7 +75,8 @@ static bool kill_listed(struct run *r, struct server *s, const char *which)
     for (char *rest = ids, *id; !r->options.dry_run && run_ok(r) && (id = strsep(&rest, ","));) {
         struct attempt attempt = run_attempt(r);
         if (id[0] && !server_ask(r, s, "KILL %s", id) && s->conn) {
-            run_recover(r, attempt, NULL); /* that client has just left */
+            bool has_left = r->failure.number == ER_NO_SUCH_THREAD;
+            run_recover(r, attempt, has_left ? NULL : "cannot end a session");
         }
     }
     return run_ok(r);
@@ -118,27 +118,13 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
     return kill_listed(r, s, "client, because the applier waits for a lock");
 }
 
-static bool list_open_writers(struct run *r, struct server *s)
+/* Holdfast's own sessions stay: a check that loses its session reports an unreachable server. */
+bool read_only_end_clients(struct run *r, struct server *s)
 {
-    return server_ask(
-               r, s,
-               CLIENT_SESSIONS
-               " AND COMMAND <> 'Killed' AND ID IN "
-               "(SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0)") &&
-           r->rows.nrows;
-}
-
-bool read_only_end_open_writes(struct run *r, struct server *s)
-{
-    struct waiting w = {.began = clock_seconds(), .timeout = KILL_S};
-    while (list_open_writers(r, s) && kill_listed(r, s, "client with uncommitted changes") &&
-           !r->options.dry_run) {
-        run_wait(
-            r, &w,
-            "%s has open transactions that KILL does not end; information_schema.INNODB_TRX lists them",
-            s->name);
-    }
-    return run_ok(r);
+    server_ask(r, s,
+               CLIENT_SESSIONS " AND USER <> '" GATE_LOCAL_USER
+                               "' AND INSTR(USER, 'holdfast_failover') <> 1");
+    return kill_listed(r, s, "client");
 }
 
 bool read_only_unlock(struct run *r, struct server *s)
@@ -194,6 +180,25 @@ bool read_only_stop_administrators(struct run *r, struct server *s)
 bool read_only_is_closed(struct run *r, struct server *s)
 {
     return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.%s", s->dialect.offline_test));
+}
+
+bool read_only_close(struct run *r, struct server *s)
+{
+    if (read_only_is_closed(r, s)) {
+        return run_ok(r);
+    }
+    if (s->dialect.has_offline_mode) {
+        return server_change(r, s, "SET GLOBAL offline_mode = ON");
+    }
+    unsigned long limit = strtoul(server_value(r, s, "SELECT @@GLOBAL.max_user_connections"), NULL,
+                                  10);
+    known_server_alter(r, s->server_id, "CLOSES MAX_USER_CONNECTIONS %lu", limit);
+    struct attempt attempt = run_attempt(r);
+    if (!server_change(r, s, "SET GLOBAL max_user_connections = -1") && s->conn) {
+        run_recover(r, attempt,
+                    "the server cannot be closed until it has restarted through its gate");
+    }
+    return run_ok(r);
 }
 
 bool read_only_admit_clients(struct run *r, struct server *s)

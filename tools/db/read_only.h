@@ -22,8 +22,8 @@ bool read_only_unblock_applier(struct run *r, struct server *s);
 bool read_only_stop_all_writes(struct run *r, struct server *s);
 /* Kills the client sessions that have been in their present state for at least `seconds`. */
 bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds);
-/* Kills the client sessions that have uncommitted changes. */
-bool read_only_end_open_writes(struct run *r, struct server *s);
+/* Kills all client sessions. No commit may be waiting for an ACK: it would take effect. */
+bool read_only_end_clients(struct run *r, struct server *s);
 bool read_only_unlock(struct run *r, struct server *s);
 bool read_only_allow_writes(struct run *r, struct server *s);
 
@@ -35,8 +35,11 @@ bool read_only_is_opened_by_cluster(struct run *r, const struct server *s);
 bool read_only_admit_administrators(struct run *r, struct server *s);
 bool read_only_stop_administrators(struct run *r, struct server *s);
 
-/* Was it started so that only administrators can log in, by the gate or after a rewind? */
+/* Is it offline, so that only administrators can log in? */
 bool read_only_is_closed(struct run *r, struct server *s);
+/* Closes the server. MariaDB refuses that if it was started with max_user_connections = 0, as it
+ * may have been before it got its gate. That is only a warning. Needs s->server_id. */
+bool read_only_close(struct run *r, struct server *s);
 bool read_only_admit_clients(struct run *r, struct server *s);
 /* Appends the statements that would let the cluster's own account into the server while it is
  * closed; nothing if it gets in. Each has a `separator` before it. */

@@ -3,6 +3,7 @@
 
 #include "protocol/admin/replica_user.h"
 #include "tools/db/channel_repair.h"
+#include "tools/db/demotion.h"
 #include "tools/db/gtid_difference.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/own_server_id.h"
@@ -348,8 +349,9 @@ bool replica_follow_node(struct run *r, struct server *s)
     read_only_set(r, s);
     /* A read-only server still lets an open XA transaction be prepared, and on MySQL also
      * committed. On a former source only semi-sync prevents that, and it is switched off next. */
-    if (!s->channels && s->semi_sync_on && semi_sync_check_no_waiting(r, s)) {
-        read_only_end_open_writes(r, s);
+    if (!s->channels &&
+        (s->semi_sync_on || known_server_find(r, s->server_id).status.replaced_by)) {
+        demotion_end_sessions(r, s);
     }
     semi_sync_check_no_waiting(r, s);
     semi_sync_switch_off(r, s);

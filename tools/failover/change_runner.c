@@ -16,6 +16,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/account/cluster_account.h"
+#include "tools/db/demotion.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
@@ -38,6 +39,8 @@ enum {
     LAST_BIT_S = 3,
     /* failover: the same; the new source had caught up before, unless the change was forced */
     CATCH_UP_S = 10,
+    HOOK_S =
+        1, /* switchover: seconds to wait for the hook; later the leader opens the old source */
     XA_MS = 300, /* switchover: for prepared XA transactions to end, after writes have stopped */
     REPLICATES_S = 5 /* switchover: seconds for the old source to connect to a node */
 };
@@ -235,11 +238,9 @@ static void change_demote_old(struct change_runner *c)
         gtid_brings_more(r->held, s->has)) {
         run_fail(r, "it has transactions of its own: holdfast check %s", s->name);
     }
-    /* MariaDB's read_only does not stop administrators. Their writes wait for our lock, and would
-     * run as soon as it is released. */
-    if (s->locked) {
-        read_only_end_sessions(r, s, 0);
-    }
+    bool has_restarted = read_only_is_closed(r, s); /* a rejoin then has to check it */
+    /* On MariaDB, writes of administrators wait for our lock, and would run once it is released. */
+    demotion_end_sessions(r, s);
     if (r->options.dry_run) {
         run_say(r, "  as holdfast replica rejoin %s does", s->name);
         return;
@@ -250,7 +251,8 @@ static void change_demote_old(struct change_runner *c)
     missing_rows_mark_replicas_of(r, s);
     replica_await_running(r, s, REPLICATES_S);
     read_only_raise(r, s);
-    if (!read_only_is_closed(r, s)) { /* otherwise it has restarted, and a rejoin checks it */
+    if (!has_restarted) {
+        demotion_finish(r, s, HOOK_S);
         known_server_alter(r, s->server_id, "REJOINED");
     }
 }

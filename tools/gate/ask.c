@@ -115,12 +115,14 @@ bool ask_state(struct asker *a, struct standing *state)
     if (role < 0 || leaving < 0) {
         return ask_failed(a, true, "cannot understand the node; does it have the same version?");
     }
-    *state = (struct standing){.role = (enum server_role)role,
-                               .leaving = (enum leave_state)leaving,
-                               .gate = value_is_yes(rows_cell(&answer, 0, "Gate")),
-                               .crashed = value_is_yes(rows_cell(&answer, 0, "Crashed")),
-                               .strict_gtids = value_is_yes(rows_cell(&answer, 0, "Strict_gtids")),
-                               .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
+    *state =
+        (struct standing){.role = (enum server_role)role,
+                          .leaving = (enum leave_state)leaving,
+                          .gate = value_is_yes(rows_cell(&answer, 0, "Gate")),
+                          .crashed = value_is_yes(rows_cell(&answer, 0, "Crashed")),
+                          .strict_gtids = value_is_yes(rows_cell(&answer, 0, "Strict_gtids")),
+                          .stays_offline = value_is_yes(rows_cell(&answer, 0, "Stays_offline")),
+                          .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
     snprintf(state->acked_file, sizeof state->acked_file, "%s",
              rows_cell(&answer, 0, "Acked_file"));
     state->acked_position = strtoull(rows_cell(&answer, 0, "Acked_position"), NULL, 10);

@@ -145,6 +145,7 @@ static bool gate_ask_cluster(struct gate *g)
         .has_majority = true,
         .role = state.role,
         .had_crashed = state.crashed,
+        .stays_offline = state.stays_offline,
         .crashed = g->crashed,
         /* this may read whole files, and matters only for a rewind */
         .ends_with_own = state.role == SERVER_REPLACED && g->crashed && gate_ends_with_own(g),

@@ -24,7 +24,6 @@
 #define GATE_MARKER_FILE GATE_NAME ".open"
 #define GATE_NEWS_FILE GATE_NAME ".news"
 #define GATE_STRICT_FILE GATE_NAME ".strict"
-#define GATE_LOCAL_USER "holdfast_gate"
 
 /* NULL: not given. */
 struct local_options {

@@ -2,12 +2,14 @@
  * leader does so every few seconds. Status and the automatic failover rely on these results.
  *
  * Only the leader's run changes servers, and only in managed mode: it keeps gtid_strict_mode on,
- * and resolves errant transactions that change no data.
+ * raises read_only, opens an old source (demotion.h), and resolves errant transactions that change
+ * no data.
  *
  * Failure modes: a server that does not answer keeps those of its last answers that block
  * something. Nothing is stored while the source is being changed. */
 #include "tools/inspect/procedures.h"
 
+#include "tools/db/demotion.h"
 #include "tools/db/errant.h"
 #include "tools/db/read_only.h"
 #include "tools/db/scheduled_events.h"
@@ -107,6 +109,10 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
         return;
     }
     known_server_check_gate(r, s);
+    if (r->options.unattended && k.unfinished & UNFINISHED_DEMOTION &&
+        k.status.state == STATE_REPLICA && !failed[CHECK_offline]) {
+        demotion_finish(r, s, 0);
+    }
     if (!k.candidate) {
         missing_rows_note_start(r, s);
         return;

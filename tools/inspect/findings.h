@@ -62,6 +62,7 @@
     F(READ_ONLY_TRANSACTIONS, "it runs with $1 = ON") \
     F(RELEASED, RELEASED_FINDING) \
     F(SECOND_SOURCE, "it was replaced as the source, but is writable, and its commits wait for no ACK") \
+    F(OFFLINE, "it stays offline until $1") \
     F(WRITABLE, "it is writable beside the source") \
     F(PREPARED_XA, "it has prepared XA transactions, which prevent a switchover") \
     F(PERSISTED_READ_ONLY, "its persisted variables make it read-only at each start") \

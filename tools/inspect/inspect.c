@@ -14,6 +14,7 @@
 #include "tools/account/failover_account.h"
 #include "tools/compare/compare.h"
 #include "tools/db/channel_repair.h"
+#include "tools/db/demotion.h"
 #include "tools/db/errant.h"
 #include "tools/db/gtid_difference.h"
 #include "tools/db/missing_rows.h"
@@ -74,7 +75,7 @@ static void ask_rejoined(struct question *q)
     if (q->known.unfinished & UNFINISHED_BUILD) {
         found(q, FOUND_NOT_BUILT, "");
     } else if (!q->known.status.replaced_by && q->known.status.state != STATE_REFUSED &&
-               read_only_is_closed(q->r, q->s)) {
+               !(q->known.unfinished & UNFINISHED_DEMOTION) && read_only_is_closed(q->r, q->s)) {
         found(q, FOUND_CLOSED, "");
     }
 }
@@ -734,21 +735,21 @@ static void ask_writable(struct question *q)
     }
 }
 
-/* A transaction manager prepares and commits all the time. Only what stays prepared is in the way.
- */
+static void ask_offline(struct question *q)
+{
+    const char *obstacle = q->known.unfinished & UNFINISHED_DEMOTION && !q->in->urgent &&
+                                   read_only_is_closed(q->r, q->s)
+                               ? demotion_obstacle(q->r, q->s)
+                               : NULL;
+    if (obstacle) {
+        found(q, FOUND_OFFLINE, obstacle);
+    }
+}
+
 static void ask_prepared_xa(struct question *q)
 {
-    LOCAL_STR(first) = server_ask(q->r, q->s, "XA RECOVER") && q->r->rows.nrows
-                           ? mem_str(rows_cell(&q->r->rows, 0, "data"))
-                           : NULL;
-    if (first) {
-        clock_nap();
-        server_ask(q->r, q->s, "XA RECOVER");
-    }
-    for (size_t i = 0; first && i < q->r->rows.nrows && !has_failed(q, q->check); i++) {
-        if (!strcmp(first, rows_cell(&q->r->rows, i, "data"))) {
-            found(q, FOUND_PREPARED_XA, "");
-        }
+    if (demotion_has_prepared_xa(q->r, q->s)) {
+        found(q, FOUND_PREPARED_XA, "");
     }
 }
 

@@ -17,6 +17,7 @@
 #include "tools/compare/compare.h"
 #include "tools/compare/cut.h"
 #include "tools/db/channel_repair.h"
+#include "tools/db/demotion.h"
 #include "tools/db/errant.h"
 #include "tools/db/gtid_difference.h"
 #include "tools/db/missing_rows.h"
@@ -329,7 +330,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     }
     json_str(&r->json, "reads_from", s->source);
     read_only_raise(r, s);
-    read_only_admit_clients(r, s);
+    demotion_finish(r, s, 0);
     known_server_checked(r, s);
     known_server_alter(r, s->server_id, "REJOINED");
     if (j.known.status.replaced_by) {

@@ -37,6 +37,7 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
         .status = known_server_parse_status(&in),
         .candidate = row_is_yes(&in, "Candidate"),
         .relaxed = row_is_yes(&in, "Relaxed"),
+        .hook_is_pending = value_is_yes(rows_cell(&r->rows, row, "Hook_pending")),
         .leaving = (enum leave_state)row_state(&in, "Leaving", LEAVE_STATE_NAMES, LEAVE_STATES),
         .priority = (uint32_t)row_number(&in, "Priority"),
         .version = (uint32_t)row_number(&in, "Version"),

@@ -11,6 +11,7 @@ struct known_server {
     enum server_role role;
     struct server_status status;
     bool candidate, relaxed;
+    bool hook_is_pending; /* the failover hook has not announced the present source yet */
     enum leave_state leaving;
     uint32_t priority, version, max_user_connections;
     uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */

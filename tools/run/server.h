@@ -12,6 +12,8 @@
 enum { SERVERS_MAX = 16, SERVER_PORT = 3306, SERVER_NAME_SIZE = 300 };
 enum { SERVER_IDLE_S = 86400 }; /* wait_timeout of a new session */
 
+#define GATE_LOCAL_USER "holdfast_gate" /* the account of a gate on its own server */
+
 /* Servers that the operator has named, each as HOST or HOST:PORT. */
 struct server_list {
     char *const *addresses;
@@ -34,7 +36,8 @@ struct server {
     char uuid[UUID_TEXT_SIZE]; /* set with server_id; MariaDB: "" */
     bool lacks_tls; /* set by server_open: it cannot speak a version of TLS that nodes accept */
     bool locked;    /* this connection holds FLUSH TABLES WITH READ LOCK */
-    uint64_t claim_term; /* the Raft term in which a node's job has claimed it; 0: none has */
+    bool has_lost_clients; /* demotion_end_sessions has run */
+    uint64_t claim_term;   /* the Raft term in which a node's job has claimed it; 0: none has */
 
     /* set by server_find_plugin */
     const char *plugin; /* rpl_semi_sync_source or rpl_semi_sync_master; NULL: not installed */

@@ -73,6 +73,8 @@ static void put_server(struct table *table, const struct control *control,
     bool has_profile = s->candidate || role == SERVER_SOURCE;
     TABLE_3(table, SERVER_STATE_NAMES[status.state], SERVER_DATA_NAMES[status.data],
             yes_no(has_profile && policy_excludes(&policy, CHECK_gtid_strict_mode)));
+    TABLE_2(table, yes_no(control->config->failover_command[0] && source_change_untold(state)),
+            yes_no(s->unfinished & UNFINISHED_DEMOTION));
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -93,7 +95,7 @@ void sql_show_servers(struct sql_call *call)
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
-        "#Acked_position State Data Strict_gtids");
+        "#Acked_position State Data Strict_gtids Hook_pending Stays_offline");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -181,6 +183,7 @@ enum server_verb {
     VERB_GATE,
     VERB_REFUSED,
     VERB_CUT,
+    VERB_CLOSES,
     VERB_SET,
     VERB_READS_FILTERED,
     VERB_CHECKED,
@@ -337,6 +340,7 @@ static bool build_server(struct control *control, const void *what, struct reply
         }
         break;
     case VERB_GATE: break;
+    case VERB_CLOSES: s->max_user_connections = change->with.max_user_connections; break;
     case VERB_REFUSED: memcpy(s->refusal, change->with.refusal, sizeof s->refusal); break;
     case VERB_CUT: return build_cut(state, change, reply, entry);
     case VERB_SET:
@@ -453,6 +457,9 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         sql_read_text(call, "CUT", change->cut.with.cut, sizeof change->cut.with.cut);
         sql_need_word(call, "TABLES");
         sql_read_text(call, "TABLES", change->cut.with.tables, sizeof change->cut.with.tables);
+    } else if (sql_match(call, "CLOSES MAX_USER_CONNECTIONS")) {
+        change->verb = VERB_CLOSES;
+        read_u32(call, &with->max_user_connections);
     } else if (sql_take_word(call, "SET")) {
         change->verb = VERB_SET;
         do {
