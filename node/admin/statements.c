@@ -318,7 +318,7 @@ static const struct sql_row rows[] = {
      "look for a lock of GET_LOCK on the server with this server_id; a gate proves with it that its server is that one",
      "CHECK SERVER 7 HAS LOCK '5c1e07a2'"},
     {"ALTER SERVER",
-     "server_id {STARTS|STARTED [AFTER CRASH] [WITH NEW DATA] [MAX_USER_CONNECTIONS n] | LEAVES | GATE ON|OFF | REFUSED [TO START] 'why' | CUT 'gtids' TABLES 'tables' | CLOSES MAX_USER_CONNECTIONS n | "
+     "server_id {STARTS|STARTED [AFTER CRASH] [WITH NEW DATA] [MAX_USER_CONNECTIONS n] | LEAVES | GATE ON|OFF | REFUSED [TO START] 'why' | CUT 'gtids' TABLES 'tables' | WROTE 'gtid' 'what' | CLOSES MAX_USER_CONNECTIONS n | "
      "SET name = value, ... | CHECKED started AFTER starts | REJOINED | CLEAR MARKS|CUTS | READS FILTERED | CONDITION 'name' 'text'}",
      SQL_ADMIN | ROLE_GATE, ON_LEADER, sql_alter_server,
      "record a fact about a database server; only for holdfast's own commands. The account gate_N may use the forms before SET, for server N",

@@ -66,6 +66,7 @@ static const struct rule {
     {NO_FAILOVER,               KIND(server_refused),      MENTIONS_CAUSE,     HEADLINE},
 
     /* an old source waits for an operator */
+    {FAILED(offline),           KIND(failover_hook_failed), ANY_SUBJECT,       TEXT},
     {KIND(replica_stopped),     KIND(server_detached),     SAME_SERVER,        NOTHING},
     {KIND(server_condition),    KIND(server_detached),     SAME_SERVER,        TEXT},
     {NO_FAILOVER,               KIND(server_detached),     MENTIONS_CAUSE,     HEADLINE},

@@ -57,6 +57,7 @@ enum problem_scope {
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has not synced its redo log for six seconds or more; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can go on") \
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and waits for no ACK, so clients can commit on two servers") \
+    K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; stays until it is acknowledged") \
     K(privileged_account, URGENT, CLUSTER, 0, "an unlisted remote account bypasses both read_only and offline mode, so it can write on any server; failover stays on") \
     K(failover_ended, URGENT, CLUSTER, 0, "failover=auto is set, but the cluster is only in protected mode, as after an upgrade from version 0.2 without gates") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \

@@ -101,6 +101,20 @@ enum failover_blocker decide_failover(const struct failover_facts *f)
 
 /* ---- only the source takes writes ---- */
 
+bool decide_guarding(const struct policy *policy, const struct guard_facts *f)
+{
+    switch (f->state) {
+    case STATE_SOURCE:
+    case STATE_PROMOTING:
+    case STATE_DEMOTING:
+    case STATE_DEPOSED: /* it is killed and rewound instead */
+    case STATE_DETACHED: return false;
+    default:
+        return policy_guards_writes(policy) && f->is_known && !f->is_being_built &&
+               f->has_one_source;
+    }
+}
+
 enum offline_reason decide_offline(const struct policy *policy, bool hook_is_pending,
                                    bool has_prepared_xa)
 {

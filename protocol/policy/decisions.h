@@ -75,6 +75,16 @@ enum failover_blocker decide_failover(const struct failover_facts *facts);
 
 /* ---- only the source takes writes ---- */
 
+struct guard_facts {
+    enum server_state state;
+    bool is_known;       /* the cluster has its address */
+    bool is_being_built; /* by `replica add` */
+    bool has_one_source; /* the cluster follows one address, so no other tool chooses the source */
+};
+
+/* Does a local data change make the gate close this server? */
+bool decide_guarding(const struct policy *policy, const struct guard_facts *facts);
+
 enum offline_reason { OFFLINE_NOT_NEEDED, OFFLINE_FOR_HOOK, OFFLINE_FOR_XA };
 
 /* Why does an old source have to stay closed to clients? */

@@ -34,7 +34,7 @@ enum { LEVEL_REPAIR = 2 };   /* has REFUSAL_SHORT_LOG and ALARM_COMMITS_LOST */
 enum {
     LEVEL_TRUST = 2
 }; /* has ALARM_LOSS_ACCEPTED, ALARM_KEY_CHANGED, SOURCE_CHANGE_CLEAR_CUTS and RECORD_PIN */
-enum { LEVEL_MODES = 2 }; /* has ENTRY_SERVER, and the settings mode and waive */
+enum { LEVEL_MODES = 2 }; /* has ENTRY_SERVER, ALARM_LOCAL_WRITE, and the settings mode and waive */
 
 enum {
     /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot

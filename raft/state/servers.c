@@ -100,6 +100,30 @@ enum rejoining_by servers_rejoining(const struct state *s, const struct record_s
                               : REJOIN_BY_NOBODY;
 }
 
+bool servers_is_guarded(const struct state *s, const struct record_server *server)
+{
+    struct policy policy = state_policy(s);
+    return s->members.level >= LEVEL_MODES &&
+           decide_guarding(
+               &policy, &(struct guard_facts){
+                            .state = servers_status(s, server->server_id).state,
+                            .is_known = server->address[0],
+                            .is_being_built = server->unfinished & UNFINISHED_BUILD,
+                            .has_one_source = source_change_unfinished(s) ||
+                                              (s->source.running && !strchr(s->source.host, ','))});
+}
+
+bool servers_has_write_alarm(const struct state *s, const char *address)
+{
+    for (size_t i = 0; i < s->n_alarms; i++) {
+        const struct alarm *a = &s->alarms[i];
+        if (a->kind == ALARM_LOCAL_WRITE && !a->acknowledged && !strcmp(a->source, address)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool servers_check_applies(const struct state *s, const struct failed_check *failed)
 {
     struct policy policy = state_policy(s);

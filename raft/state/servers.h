@@ -25,6 +25,9 @@ uint32_t servers_source_id(const struct state *s);
 enum server_role servers_role(const struct state *s, uint32_t server_id);
 
 enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server);
+bool servers_is_guarded(const struct state *s, const struct record_server *server);
+/* Is there an unacknowledged ALARM_LOCAL_WRITE for the server with this address? */
+bool servers_has_write_alarm(const struct state *s, const char *address);
 /* Can `cut` (see struct source_change) be the unacknowledged tail of this replaced server? */
 bool servers_cut_is_plausible(const struct state *s, uint32_t server_id, const char *cut);
 

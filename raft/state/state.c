@@ -876,7 +876,9 @@ static int state_apply_alarm(struct state *s, struct cur *body, struct state_eff
         return rv;
     }
     if (e.verb == ALARM_BEGIN) {
-        bool repeats = e.alarm.kind == ALARM_KEY_CHANGED && pins_alarm(s, e.alarm.source);
+        bool repeats = (e.alarm.kind == ALARM_KEY_CHANGED && pins_alarm(s, e.alarm.source)) ||
+                       (e.alarm.kind == ALARM_LOCAL_WRITE &&
+                        servers_has_write_alarm(s, e.alarm.source));
         if (!repeats && !state_alarm_open(s, e.alarm.kind)) {
             state_begin_alarm(s, &e.alarm);
         }

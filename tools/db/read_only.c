@@ -127,6 +127,14 @@ bool read_only_end_clients(struct run *r, struct server *s)
     return kill_listed(r, s, "client");
 }
 
+bool read_only_end_gate_sessions(struct run *r, struct server *s)
+{
+    if (server_ask(r, s, CLIENT_SESSIONS " AND USER = '" GATE_LOCAL_USER "'") && r->rows.nrows) {
+        kill_listed(r, s, "session of the gate");
+    }
+    return run_ok(r);
+}
+
 bool read_only_unlock(struct run *r, struct server *s)
 {
     if (s->locked) {

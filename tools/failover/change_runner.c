@@ -96,6 +96,7 @@ static void change_await_xa(struct run *r, struct server *s)
 static void change_close_era(struct change_runner *c)
 {
     struct run *r = c->r;
+    read_only_end_gate_sessions(r, &c->new);
     read_only_set(r, &c->new);
     semi_sync_install(r, &c->new);
     if (c->planned) {

@@ -122,6 +122,7 @@ bool ask_state(struct asker *a, struct standing *state)
                           .crashed = value_is_yes(rows_cell(&answer, 0, "Crashed")),
                           .strict_gtids = value_is_yes(rows_cell(&answer, 0, "Strict_gtids")),
                           .stays_offline = value_is_yes(rows_cell(&answer, 0, "Stays_offline")),
+                          .is_guarded = value_is_yes(rows_cell(&answer, 0, "Guarded")),
                           .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
     snprintf(state->acked_file, sizeof state->acked_file, "%s",
              rows_cell(&answer, 0, "Acked_file"));

@@ -3,7 +3,7 @@
  *
  *     gate.c       before the start: asks the cluster, rewinds, decides
  *     start.c      turns that decision into the server's options and its init file
- *     guard.c      while it runs: ends a source that was replaced
+ *     guard.c      while it runs: ends a replaced source, and closes a replica that takes a write
  *     leave.c      before an orderly stop
  *     wrapper.c    does all three around the server's command
  *     install.c    makes systemd do all three; systemd.c has its files

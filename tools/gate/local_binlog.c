@@ -82,10 +82,9 @@ static struct binlog_walk walk_begin(const struct local_server *s)
 }
 
 /* Returns false if no file is left. */
-static bool walk_to_older_file(struct binlog_walk *w)
+static bool walk_to_older_name(struct binlog_walk *w)
 {
     struct buf *index = &w->index;
-    struct stat st;
     walk_unmap(w);
     while (index->len && index->data[index->len - 1] == '\n') {
         index->len--;
@@ -97,6 +96,16 @@ static bool walk_to_older_file(struct binlog_walk *w)
     mem_free(w->path);
     w->path = server_config_path(w->server->dir, newline ? newline + 1 : all, "");
     index->len = newline ? (size_t)(newline - all) : 0;
+    return true;
+}
+
+/* The same, and maps that file. */
+static bool walk_to_older_file(struct binlog_walk *w)
+{
+    struct stat st;
+    if (!walk_to_older_name(w)) {
+        return false;
+    }
     int fd = open(w->path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return true;
@@ -118,6 +127,22 @@ static bool walk_read_head(const struct binlog_walk *w, struct event_header *h)
     const uint8_t *magic = cur_bytes(&c, EVENT_MAGIC_SIZE);
     return cur_ok(&c) && !memcmp(magic, EVENT_MAGIC, EVENT_MAGIC_SIZE) &&
            !event_peek(c.p, cur_left(&c), h, NULL);
+}
+
+char *local_binlog_file_after(const struct local_server *s, const char *path)
+{
+    LOCAL_WALK(w, s);
+    LOCAL_STR(newest) = NULL;
+    LOCAL_STR(next) = NULL;
+    while ((path[0] || !newest) && walk_to_older_name(&w)) {
+        if (!strcmp(w.path, path)) {
+            return mem_str(next);
+        }
+        mem_free(next);
+        next = mem_str(w.path);
+        newest = newest ? newest : mem_str(w.path);
+    }
+    return mem_str(newest);
 }
 
 uint32_t local_binlog_server_id(const struct local_server *s)

@@ -120,6 +120,9 @@ void local_news_put(struct start_news news, struct buf *words);
 
 /* ---- local_binlog.c ---- */
 
+/* Returns the path of the next binlog file, which the caller frees; NULL if there is none yet. If
+ * the index does not list `path`, returns that of the newest file. */
+char *local_binlog_file_after(const struct local_server *s, const char *path);
 /* The server_id in the newest binlog file. 0: unknown. */
 uint32_t local_binlog_server_id(const struct local_server *s);
 /* Was the newest binlog file left open? Also true if it cannot be read. */

@@ -73,8 +73,10 @@ static void put_server(struct table *table, const struct control *control,
     bool has_profile = s->candidate || role == SERVER_SOURCE;
     TABLE_3(table, SERVER_STATE_NAMES[status.state], SERVER_DATA_NAMES[status.data],
             yes_no(has_profile && policy_excludes(&policy, CHECK_gtid_strict_mode)));
-    TABLE_2(table, yes_no(control->config->failover_command[0] && source_change_untold(state)),
-            yes_no(s->unfinished & UNFINISHED_DEMOTION));
+    bool has_written = status.state == STATE_REFUSED && servers_has_write_alarm(state, s->address);
+    TABLE_3(table, yes_no(control->config->failover_command[0] && source_change_untold(state)),
+            yes_no(s->unfinished & UNFINISHED_DEMOTION || has_written),
+            yes_no(servers_is_guarded(state, s)));
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -95,7 +97,7 @@ void sql_show_servers(struct sql_call *call)
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
-        "#Acked_position State Data Strict_gtids Hook_pending Stays_offline");
+        "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -183,6 +185,7 @@ enum server_verb {
     VERB_GATE,
     VERB_REFUSED,
     VERB_CUT,
+    VERB_WROTE,
     VERB_CLOSES,
     VERB_SET,
     VERB_READS_FILTERED,
@@ -212,6 +215,7 @@ struct server_change {
     bool by_admin;
     struct record_check check;
     struct entry_source_change cut;
+    char gtid[GTID_TEXT_SIZE], written[300]; /* VERB_WROTE */
 };
 
 /* A start voids the last check of a server. */
@@ -300,6 +304,32 @@ static bool build_cut(const struct state *state, const struct server_change *cha
     return true;
 }
 
+/* The commit of this entry is the majority's permission for the gate to close its server. */
+static bool build_write_alarm(const struct control *control, const struct server_change *change,
+                              struct reply *reply, struct buf *entry)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct record_server s = servers_get(state, change->with.server_id);
+    uint64_t now = env_wall(control->loop);
+    struct entry_alarm e = {.verb = ALARM_BEGIN,
+                            .alarm = {.kind = ALARM_LOCAL_WRITE, .since = now, .until = now}};
+    struct gtid gtid;
+    if (!servers_is_guarded(state, &s) || !state->executed) {
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "this server may take writes");
+    }
+    if (!gtid_parse(&gtid, gtid_set_flavour(state->executed), change->gtid, NULL) &&
+        gtid_set_contains(state->executed, &gtid)) {
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "the cluster holds this transaction");
+    }
+    snprintf(e.alarm.source, sizeof e.alarm.source, "%.299s", s.address);
+    snprintf(e.alarm.from, sizeof e.alarm.from, "%s", change->gtid);
+    snprintf(e.alarm.text, sizeof e.alarm.text,
+             "%.100s is not the source, but has committed the transaction %.100s: %.250s",
+             s.address, change->gtid, change->written);
+    entry_put_alarm(entry, &e);
+    return true;
+}
+
 static bool has_room(const struct state *state, const struct record *record)
 {
     size_t n = 0;
@@ -340,6 +370,7 @@ static bool build_server(struct control *control, const void *what, struct reply
         }
         break;
     case VERB_GATE: break;
+    case VERB_WROTE: return build_write_alarm(control, change, reply, entry);
     case VERB_CLOSES: s->max_user_connections = change->with.max_user_connections; break;
     case VERB_REFUSED: memcpy(s->refusal, change->with.refusal, sizeof s->refusal); break;
     case VERB_CUT: return build_cut(state, change, reply, entry);
@@ -457,6 +488,11 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         sql_read_text(call, "CUT", change->cut.with.cut, sizeof change->cut.with.cut);
         sql_need_word(call, "TABLES");
         sql_read_text(call, "TABLES", change->cut.with.tables, sizeof change->cut.with.tables);
+    } else if (sql_take_word(call, "WROTE")) {
+        change->verb = VERB_WROTE;
+        sql_read_text(call, "WROTE", change->gtid, sizeof change->gtid);
+        sql_read_text(call, "WROTE", change->written, sizeof change->written);
+        sql_require_level(call, LEVEL_MODES);
     } else if (sql_match(call, "CLOSES MAX_USER_CONNECTIONS")) {
         change->verb = VERB_CLOSES;
         read_u32(call, &with->max_user_connections);

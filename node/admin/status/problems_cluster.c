@@ -422,6 +422,11 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             "Look at what the transactions contain, and acknowledge the alarm afterwards "
             "(holdfast alarm list). HOST is the replica's address",
             "holdfast check HOST --db-user USER");
+    } else if (a->kind == ALARM_LOCAL_WRITE) {
+        problem_advise(
+            p,
+            "No other server has this change. Repeat it on the source if you need it, rebuild the server, and acknowledge the alarm. First list its errant transactions",
+            "holdfast check %s --db-user USER", a->source);
     } else if (a->kind == ALARM_ARCHIVE_GAP) {
         problem_advise(p,
                        "Repair the archive, take a new base backup, and then acknowledge the alarm",
