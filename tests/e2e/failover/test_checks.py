@@ -160,8 +160,8 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     source.add_user("web", "ALL ON *.*")
     source.add_user("shop", "USAGE ON *.*")
     source.sql("GRANT inherits TO shop; CREATE USER locked ACCOUNT LOCK; GRANT ALL ON *.* TO locked")
-    topology.refused(r"accounts: shop@%, web@%[. ]", "manage")
-    topology.refused("web@%", "switchover", topology.heir, "--yes")
+    source.add_user("report", "READ_ONLY ADMIN ON *.*")  # offline mode stops it
+    topology.refused(r"(?s)accounts: shop@%, web@%[. ].*--waive administrators", "manage")
 
     source.sql("REVOKE READ_ONLY ADMIN ON *.* FROM web")
     topology.set("administrators=ops,shop")
@@ -169,7 +169,13 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     topology.third.catch_up(source)
     topology.enable_failover()
     source.sql("GRANT READ_ONLY ADMIN ON *.* TO web")
-    wait_no_failover(topology, "web@%")
+    source.sql("ALTER USER report WITH MAX_USER_CONNECTIONS 5")
+    wait_until(lambda: [p for p in topology.cluster.json("status")["problems"]
+                        if p["severity"] == "critical" and "report@%, web@%" in p["text"]])
+    topology.wait_failover_ready()
+    topology.load()
+    source.kill()
+    topology.wait_failover()
 
 
 @flavours(full=MYSQL, soak=MYSQL_8_4)
@@ -234,8 +240,7 @@ def test_a_routine_that_ignores_read_only_is_reported(topology):
         return "definer is an administrator: hf_load.put" in topology.ops("check", "--servers", check=False).out
 
     old = topology.source
-    old.sql("CREATE FUNCTION hf_load.tidy(updated TEXT) RETURNS TEXT DETERMINISTIC RETURN REPLACE(updated, ' ', ''); "
-            "CREATE USER locked ACCOUNT LOCK; CREATE ROLE strong; GRANT ALL ON *.* TO locked, strong")
+    old.sql("CREATE USER locked ACCOUNT LOCK; CREATE ROLE strong; GRANT ALL ON *.* TO locked, strong")
     topology.enable_failover()
     assert "definers" not in topology.conditions(old)
     old.sql("CREATE SEQUENCE hf_load.ids; CREATE PROCEDURE hf_load.put() SELECT NEXTVAL(hf_load.ids)")

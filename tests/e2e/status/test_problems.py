@@ -432,6 +432,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     cluster = outputs.new_cluster()
     candidate = manage(world, cluster)
 
+    cluster.holdfast("setting", "set", "waive=writable")  # or the gate would answer the write first
     candidate.sql("CREATE DATABASE only_here")
     assert candidate.address in outputs.expect("server_condition")["text"]
     outputs.expect_consequence("failover_not_possible", "server_condition", "a failover is not possible")
@@ -439,6 +440,20 @@ def test_a_failover_that_would_not_work(world, outputs):
     outputs.expect("server_refused", command=f"holdfast replica add {candidate.address} --replace")
     cluster.holdfast("replica", "remove", candidate.address)
     outputs.expect("failover_not_possible", command="holdfast ")
+
+
+@flavours(full=MARIADB)
+@raises("privileged_account", "local_write")
+def test_a_privileged_account_that_writes_on_a_replica(world, outputs):
+    cluster = outputs.new_cluster()
+    candidate = manage(world, cluster)
+    world.servers[0].add_admin("web")
+    outputs.expect("privileged_account", command="holdfast setting set administrators=")
+    cluster.wait_variable("failover", "^ready$")
+    candidate.sql("CREATE DATABASE only_here", user="web", password=PASSWORD)
+    alarm = outputs.expect("local_write", candidate.address, f"holdfast check {candidate.address}")
+    cluster.holdfast("alarm", "ack", alarm["alarm"])
+    outputs.expect_end("local_write")
 
 
 @flavours(full=MARIADB)

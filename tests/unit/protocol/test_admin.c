@@ -172,6 +172,8 @@ static void the_documents_have_the_checks(void)
             }
         }
         const char *profile = !check_is_in_profile(c->id) || c->effect == CHECK_BLOCKS ? ""
+                              : c->id == CHECK_administrators
+                                  ? "prevents entering managed mode; critical in it"
                               : c->effect == CHECK_IGNORED ? "blocks, in managed mode only"
                                                            : "; blocks in managed mode";
         buf_printf(&table, " | %s%s%s | %s | %s |\n",

@@ -1,0 +1,195 @@
+"""Only the source takes writes: the gate closes a replica that logs a change, and an old source stays offline."""
+import os
+
+import pytest
+
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_4, PASSWORD, SqlError, Topology, flavours,
+                     holds_for, wait_for, wait_until)
+from harness.programs import need
+from harness.timing import check_times, now
+
+INSERT = "INSERT INTO hf_load.commits VALUES (1, 0, REPEAT('confidential', 100))"
+
+
+def alarms(topology):
+    return [p for p in topology.cluster.json("status")["problems"] if p["kind"] == "local_write"]
+
+
+def wait_guarded(server, is_guarded=True):
+    wait_for(lambda: server.log.read_text().rpartition("Local data changes ")[2].startswith("now"), is_guarded)
+
+
+def as_root(server, text):
+    if not server.is_mariadb:
+        server.sql("SET GLOBAL super_read_only = OFF")
+    server.sql(text)
+
+
+def has_ended(session):
+    try:
+        session.sql("DO 1")
+        return False
+    except SqlError:
+        return True
+
+
+def check_write_closes(topology, server, text, shown):
+    with server.connect("app", password=PASSWORD) as client, server.connect() as root:
+        as_root(server, text)
+        began = now()
+        wait_until(lambda: has_ended(client) and has_ended(root), 20)
+        check_times("sessions end after a local write", [now() - began], 1)
+    with pytest.raises(SqlError):
+        server.connect("app", password=PASSWORD)
+    alarm, = (p for p in alarms(topology) if p["subject"] == server.address)
+    assert alarm["severity"] == "critical" and shown in alarm["text"] and "confidential" not in alarm["text"]
+    assert (f"0-{server.port}-" if server.is_mariadb else server.value("SELECT @@server_uuid")) in alarm["text"]
+    assert topology.state(server) == "refused"
+    return alarm
+
+
+@flavours(default=MARIADB, full=BOTH, soak=[MARIADB_11, MYSQL_8_4, MYSQL_5_7])
+def test_a_write_on_a_replica_takes_it_offline(topology):
+    wait_guarded(topology.third)
+    topology.load(topology.source)
+    topology.third.sql("FLUSH BINARY LOGS; FLUSH BINARY LOGS")
+    check_write_closes(topology, topology.third, INSERT, "rows of hf_load.commits")
+    topology.ledger.wait_commits()
+    assert not topology.heir.closed
+
+
+@flavours(full=BOTH)
+def test_the_replica_stays_offline_until_it_is_rebuilt(topology):
+    replica = topology.third
+    topology.source.add_admin("builder")
+    topology.set("administrators=ops,builder")
+    replica.catch_up(topology.source)
+    wait_guarded(replica)
+    compress = "GLOBAL log_bin_compress = ON" if replica.is_mariadb else "binlog_transaction_compression = ON"
+    alarm = check_write_closes(topology, replica, f"SET {compress}; {INSERT}", "rows of hf_load.commits")
+    topology.world.env["MYSQLD_PARENT_PID"] = str(os.getpid())  # so that CLONE can restart the server
+    replica.restart()
+    topology.refused("Rebuild it", "rejoin", replica)
+    assert replica.closed
+
+    replica.use_dump_programs()
+    replica.restart_like_systemd()
+    topology.cluster.holdfast("replica", "add", replica.address, "--replace", "--db-user", "builder", "--yes",
+                              "--accept-data-loss=test")
+    assert not replica.closed
+    topology.cluster.holdfast("alarm", "ack", alarm["alarm"])
+    wait_guarded(replica)
+    as_root(replica, "TRUNCATE hf_load.commits")  # after a dump the guard has no login, but it still reports
+    wait_until(lambda: "TRUNCATE statement on hf_load.commits" in str(alarms(topology)))
+
+
+@flavours(full=[*BOTH, MYSQL_5_7], soak=[MARIADB_11, MYSQL_8_4])
+def test_harmless_and_generated_statements_do_not_count(topology):
+    replica = topology.third
+    topology.source.sql("CREATE TABLE hf_load.cache (a INT) ENGINE=MEMORY")
+    replica.catch_up(topology.source)
+    replica.restart()
+    wait_guarded(replica)
+    before = replica.gtids()
+    as_root(replica, "SET GLOBAL read_only = OFF; SELECT * FROM hf_load.cache; FLUSH TABLES; FLUSH PRIVILEGES; "
+                     "ANALYZE TABLE hf_load.commits; OPTIMIZE TABLE hf_load.commits; "
+                     "CREATE TEMPORARY TABLE hf_load.t (a INT); INSERT INTO hf_load.t VALUES (1); DROP TABLE hf_load.t")
+    assert replica.gtids() != before
+    holds_for(lambda: not replica.closed, 3)
+    check_write_closes(topology, replica, "CREATE DATABASE mine", "CREATE statement on mine")
+
+
+@flavours(full=MARIADB)
+def test_a_write_is_found_in_an_encrypted_binlog(world):
+    topology = Topology(world, gates=True, options=[
+        f"--plugin-dir={need(f'plugins-{world.flavour}')}/root/usr/lib/mysql/plugin", "--encrypt-binlog=ON",
+        "--plugin-load-add=file_key_management",
+        f"--loose-file-key-management-filename={world.file('keys', '1;' + 'a7' * 32)}"]).prepare()
+    wait_guarded(topology.third)
+    topology.third.sql("FLUSH TABLES")
+    holds_for(lambda: not topology.third.closed, 2)
+    check_write_closes(topology, topology.third, INSERT, "rows of hf_load.commits")
+
+
+@flavours(full=MARIADB)
+def test_the_gate_acts_only_in_managed_mode_and_with_a_majority(topology):
+    heir, third, followers = topology.heir, topology.third, topology.cluster.followers()
+    wait_guarded(heir)
+    wait_guarded(third)
+    for node in followers:
+        node.stop()
+    as_root(third, INSERT)
+    holds_for(lambda: not third.closed, 3)
+    for node in followers:
+        node.start()
+    wait_until(lambda: third.closed)
+
+    topology.cluster.holdfast("source", "unmanage")
+    as_root(heir, INSERT)
+    wait_guarded(heir, False)
+    assert not heir.closed
+
+
+@flavours(full=BOTH)
+def test_writes_as_the_source_never_count(topology):
+    topology.load(pause=0.002)
+    for _ in range(4):
+        topology.switch(topology.heir)
+        topology.ledger.wait_commits()
+    topology.check_all_equal()
+    wait_until(lambda: not any(server.closed for server in topology.servers))
+
+    gate = {"user": f"gate_{topology.source.port}", "password": PASSWORD}
+    for server, error in (topology.source, "may take writes"), (topology.heir, "denied|role"):
+        with pytest.raises(SqlError, match=error):
+            topology.cluster.leader().sql(f"ALTER SERVER {server.port} WROTE '' 'rows'", **gate)
+    assert not alarms(topology)
+
+
+@flavours(full=BOTH)
+def test_a_promotion_ends_the_session_of_a_stalled_guard(topology):
+    password = (topology.heir.dir / "data/holdfast-gate.last").read_text().splitlines()[0].removeprefix("password=")
+    with topology.heir.connect("holdfast_gate", password=password) as guard:
+        topology.switch(topology.heir)
+        assert has_ended(guard)
+
+
+# ---- an old source
+
+@flavours(full=BOTH, soak=[MARIADB_11, MYSQL_5_7])
+def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):
+    first, second, hook = topology.source, topology.heir, topology.hook.path.read_text()
+    topology.hook.path.write_text("#!/bin/sh\nexit 1\n")
+    second.sql("SET GLOBAL max_user_connections = 77")
+    with first.connect("app", password=PASSWORD) as idle:
+        assert "stays offline until the failover hook" in topology.switch(second).unwrapped
+        assert has_ended(idle) and first.closed
+    first.restart()
+    wait_until(first.replicates)
+    wait_for(lambda: topology.conditions(first), ["offline"])
+    assert first.closed
+
+    topology.switch(first)  # it is still a candidate
+    assert second.closed and not first.closed
+    topology.cluster.leader().kill()
+    topology.hook.path.write_text(hook)
+    wait_until(lambda: not second.closed)
+    topology.wait_announced()
+    assert second.value("SELECT @@GLOBAL.max_user_connections") == 77
+
+
+@flavours(full=BOTH)
+def test_an_old_source_stays_offline_until_its_xa_transactions_are_resolved(topology):
+    old = topology.source
+    old.sql(f"XA START 'x'; {INSERT}; XA END 'x'; XA PREPARE 'x'")
+    topology.wait_rewindable()
+    old.kill()
+    topology.promote()
+    topology.wait_announced()
+    topology.bring_back(old)
+    wait_for(lambda: topology.conditions(old), ["offline"])
+    assert old.closed
+
+    topology.source.sql("XA COMMIT 'x'")
+    wait_until(lambda: not old.closed)
+    topology.check_all_equal()
