@@ -1,6 +1,4 @@
 """Only the source takes writes: the gate closes a replica that logs a change, and an old source stays offline."""
-import os
-
 import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_4, PASSWORD, SqlError, Topology, flavours,
@@ -67,15 +65,17 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(topology):
     wait_guarded(replica)
     compress = "GLOBAL log_bin_compress = ON" if replica.is_mariadb else "binlog_transaction_compression = ON"
     alarm = check_write_closes(topology, replica, f"SET {compress}; {INSERT}", "rows of hf_load.commits")
-    topology.world.env["MYSQLD_PARENT_PID"] = str(os.getpid())  # so that CLONE can restart the server
     replica.restart()
     topology.refused("Rebuild it", "rejoin", replica)
     assert replica.closed
 
     replica.use_dump_programs()
-    replica.restart_like_systemd()
-    topology.cluster.holdfast("replica", "add", replica.address, "--replace", "--db-user", "builder", "--yes",
-                              "--accept-data-loss=test")
+    rebuild = topology.world.background(topology.cluster.holdfast, "replica", "add", replica.address, "--replace",
+                                        "--db-user", "builder", "--yes", "--accept-data-loss=test")
+    if not replica.is_mariadb:  # CLONE shuts it down
+        wait_until(lambda: not replica.process.running, 100)
+        replica.start()
+    rebuild.result(120)
     assert not replica.closed
     topology.cluster.holdfast("alarm", "ack", alarm["alarm"])
     wait_guarded(replica)

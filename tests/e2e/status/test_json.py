@@ -256,7 +256,7 @@ def check_source_changes(contract, topology):
     # A replica gets an errant transaction.
     source.catch_up(third)
     source.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (8, 0, 'errant')")
-    assert contract.ops("check HOST", source)["events"]
+    assert wait_until(lambda: contract.ops("check HOST", source))["events"]  # the gate may end its session
     assert contract.ops("replica fill", third)["filled"] == ""
     return third
 
