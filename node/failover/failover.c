@@ -243,7 +243,7 @@ void failover_log_decision(void *failover)
 static void failover_ticked(struct env_timer *timer)
 {
     struct failover *f = CONTAINER_OF(timer, struct failover, tick);
-    bool hurry = silence_is_watched(f) && silence_probe(f);
+    bool hurry = silence_is_watched(f) && silence_ping(f);
     env_timer_start(timer, (hurry ? HURRIED_TICK_MS : TICK_MS) * ENV_MS);
     if (!cluster_leading(f->cluster)) {
         return;
@@ -303,5 +303,5 @@ void failover_stop(struct failover *f)
     f->ticking = false;
     source_set_fence(f->source, NULL, NULL);
     env_timer_close(&f->tick);
-    client_end(&f->probe);
+    client_end(&f->ping);
 }

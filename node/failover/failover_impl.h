@@ -17,9 +17,9 @@ struct failover {
     bool ticking;
 
     /* silence.c */
-    struct client *probe; /* the connection that tests whether the source answers */
+    struct client *ping; /* the connection that tests whether the source answers */
     struct env_addr address;
-    uint64_t heard_at, opened_at; /* when the source last answered, and when `probe` was opened */
+    uint64_t heard_at, opened_at; /* when the source last answered, and when `ping` was opened */
     uint64_t link_counts_from;    /* what the link heard before may be from another server */
     bool was_changing;            /* a source change decided where the link connects */
     uint64_t closed_at;           /* when the source closed our connection; 0: it has not */
@@ -88,8 +88,8 @@ void failover_log_decision(void *failover);
 
 bool silence_is_watched(const struct failover *f);
 void silence_settings_changed(struct failover *f);
-/* Sends the next probe. True: the source may have just died, so call it again very soon. */
-bool silence_probe(struct failover *f);
+/* Sends the next ping. True: the source may have just died, so call it again very soon. */
+bool silence_ping(struct failover *f);
 /* True if the source is gone for a majority of the voters, and no voter reaches it. */
 bool silence_has_majority(const struct failover *f);
 

@@ -24,7 +24,7 @@
 enum {
     ANSWER_S = 10,        /* time limit of the query that tests whether the source answers */
     REPORT_AGE_MAX_S = 3, /* a member's report that is older than this is ignored */
-    HURRY_S = 2,          /* probe often for this long after the source has closed a connection */
+    HURRY_S = 2,          /* ping often for this long after the source has closed a connection */
     PAUSE_FACTOR = 6      /* during failover_pause, silence has to last 6x failover_after */
 };
 
@@ -46,7 +46,7 @@ static uint64_t silence_heard_at(const struct failover *f)
 {
     struct source_status link;
     source_get_status(f->source, &link);
-    uint64_t at = f->probe ? client_heard_at(f->probe) : 0;
+    uint64_t at = f->ping ? client_heard_at(f->ping) : 0;
     if (!f->was_changing && link.heard_at > f->link_counts_from && link.heard_at > at) {
         at = link.heard_at;
     }
@@ -57,7 +57,7 @@ static bool silence_process_has_ended(const struct failover *f)
 {
     struct source_status link;
     source_get_status(f->source, &link);
-    return f->closed_at && f->refused && !(f->probe && client_heard_at(f->probe)) &&
+    return f->closed_at && f->refused && !(f->ping && client_heard_at(f->ping)) &&
            (f->was_changing || link.phase != SOURCE_STREAMING);
 }
 
@@ -89,41 +89,41 @@ bool failover_is_silent(const struct failover *f)
     return env_now(f->loop) - silence_heard_at(f) >= factor * failover_after_ns(f);
 }
 
-/* ---- the probe ---- */
+/* ---- the ping ---- */
 
-static void probe_close(struct failover *f)
+static void ping_close(struct failover *f)
 {
-    if (f->probe && client_heard_at(f->probe)) {
+    if (f->ping && client_heard_at(f->ping)) {
         f->closed_at = 0;
         f->refused = false;
     }
     f->heard_at = silence_heard_at(f);
-    client_free(&f->probe);
+    client_free(&f->ping);
 }
 
-static void probe_logged_in(void *owner)
+static void ping_logged_in(void *owner)
 {
     struct failover *f = owner; /* the next tick sends the query */
     f->closed_at = 0;
     f->refused = false;
 }
 
-static void probe_answered(void *owner, int status, const struct result *result)
+static void ping_answered(void *owner, int status, const struct result *result)
 {
     /* only the time of the answer matters: see client_heard_at */
     (void)owner, (void)status, (void)result;
 }
 
-static void probe_failed(void *owner, uint16_t code, const char *why)
+static void ping_failed(void *owner, uint16_t code, const char *why)
 {
     struct failover *f = owner;
-    int end = client_stream_error(f->probe);
-    bool closed = client_heard_at(f->probe) && end && end != E_TIMEOUT;
+    int end = client_stream_error(f->ping);
+    bool closed = client_heard_at(f->ping) && end && end != E_TIMEOUT;
     (void)code, (void)why; /* the link to the source reports the same error */
-    if (!client_has_tried(f->probe)) {
+    if (!client_has_tried(f->ping)) {
         f->heard_at = env_now(f->loop);
     }
-    probe_close(f);
+    ping_close(f);
     f->refused = end == E_REFUSED;
     if (closed) {
         f->closed_at = env_now(f->loop);
@@ -133,22 +133,22 @@ static void probe_failed(void *owner, uint16_t code, const char *why)
     }
 }
 
-bool silence_probe(struct failover *f)
+bool silence_ping(struct failover *f)
 {
-    static const struct client_handler handler = {.ready = probe_logged_in, .failed = probe_failed};
+    static const struct client_handler handler = {.ready = ping_logged_in, .failed = ping_failed};
     uint64_t now = env_now(f->loop), quiet_ns = failover_after_ns(f) / 3;
     bool quiet = now - silence_heard_at(f) >= quiet_ns, old = now - f->opened_at >= quiet_ns;
     /* A single connection may hang although the source is alive. So try a new connection before
      * failover_after is over. */
-    if (f->probe && quiet && old && !failover_is_silent(f)) {
-        probe_close(f);
+    if (f->ping && quiet && old && !failover_is_silent(f)) {
+        ping_close(f);
     }
-    if (f->probe && client_idle(f->probe)) {
-        client_query(f->probe, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, probe_answered);
-    } else if (!f->probe && (quiet || old || f->closed_at)) {
+    if (f->ping && client_idle(f->ping)) {
+        client_query(f->ping, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, ping_answered);
+    } else if (!f->ping && (quiet || old || f->closed_at)) {
         f->opened_at = now;
-        f->probe = client_open(f->loop, &failover_state(f)->source, f->cluster, &f->address,
-                               &handler, f);
+        f->ping = client_open(f->loop, &failover_state(f)->source, f->cluster, &f->address,
+                              &handler, f);
     }
     return f->closed_at && now - f->closed_at < HURRY_S * ENV_S;
 }
@@ -171,7 +171,7 @@ void silence_settings_changed(struct failover *f)
     f->heard_at = silence_heard_at(f);
     f->was_changing = h != NULL;
     if (address.port != f->address.port || strcmp(address.host, f->address.host) != 0) {
-        probe_close(f);
+        ping_close(f);
         f->address = address;
         f->heard_at = env_now(f->loop);
         f->closed_at = f->opened_at = 0;

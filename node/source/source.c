@@ -3,7 +3,7 @@
  * Happy path: this node leads, and a source is set and started. The leader commits a NOOP entry:
  * that proves its leadership, settles its earlier proposals and cuts off an unfinished transaction.
  * Then it connects, logs in, asks queries (source_ask.c), compares the histories in short dumps
- * (source_probe.c), and reads the binlog (source_stream.c).
+ * (source_short_dump.c), and reads the binlog (source_stream.c).
  *
  * Failure modes:
  * - Anything that goes wrong on a connection ends it with a reason. The link tries again, soon at
@@ -75,7 +75,7 @@ static void source_take_packets(struct source *s)
     while ((rv = wire_next(s->link.wire, &p, &em)) == 1) {
         switch (s->status.phase) {
         case SOURCE_ASKING: source_ask_packet(s, &p); break;
-        case SOURCE_PROVING: source_probe_packet(s, &p); break;
+        case SOURCE_PROVING: source_short_dump_packet(s, &p); break;
         case SOURCE_STREAMING: source_stream_packet(s, &p); break;
         case SOURCE_OFF:
         case SOURCE_WAITING:
@@ -217,8 +217,8 @@ static void source_prepare(struct source *s)
 {
     LOCAL_BUF(b, ENTRY_MAX);
     source_disconnect(s);
-    source_set_probe(s, PROBE_NONE); /* gives up a probe that is under way */
-    source_set_probe(s, source_probe_first(s));
+    source_set_short_dump(s, SHORT_DUMP_NONE); /* gives up a short dump that is under way */
+    source_set_short_dump(s, source_short_dump_first(s));
     s->found_file[0] = s->successor[0] = 0;
     s->found_is_final = s->skip_logs = s->skip_base_name = s->skip_current_file = false;
     source_phase(s, SOURCE_PREPARING);

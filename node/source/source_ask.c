@@ -77,7 +77,7 @@ static bool may_be_far_behind(const struct source *s)
     uint64_t now = s->peer.clock ? s->peer.clock : env_wall(s->loop) / 1000000;
     bool old = newest + (uint64_t)SOURCE_RECENT_S < now || source_newest_file_is_torn(s) ||
                source_is_another(s);
-    return s->probe == PROBE_NONE && !s->skip_logs && old;
+    return s->short_dump == SHORT_DUMP_NONE && !s->skip_logs && old;
 }
 
 /* The size of a file in SHOW BINARY LOGS, as a position. For an encrypted file MySQL adds the size
@@ -93,22 +93,22 @@ static uint64_t binlog_size(const struct result *r, size_t row)
                : size;
 }
 
-/* The source has named the file in which our dump should begin (PROBE_FIND). Must the files before
- * it be searched as well?
+/* The source has named the file in which our dump should begin (SHORT_DUMP_FIND). Must the files
+ * before it be searched as well?
  *
  * A MySQL server chooses that file by the GTID sets at the heads of its files. The head of a file
  * may lack the last transactions of the file before it, for example a commit that still waits for
  * an ACK. If we lack that transaction, a dump that begins after it would skip it and acknowledge
  * it. Holdfast nodes choose the file by the transactions that they really have, so they need no
  * search. */
-static bool must_probe_before(const struct source *s)
+static bool must_short_dump_before(const struct source *s)
 {
     return s->found_file[0] && !s->found_is_final && !s->peer.node_era &&
            s->peer.origin.flavour == FLAVOUR_MYSQL;
 }
 
-/* Uses this connection for PROBE_BEFORE, which searches the files before row `found` of SHOW BINARY
- * LOGS for transactions that we lack. Chooses the file in which that search begins. The next
+/* Uses this connection for SHORT_DUMP_BEFORE, which searches the files before row `found` of SHOW
+ * BINARY LOGS for transactions that we lack. Chooses the file in which that search begins. The next
  * connection makes the real dump. */
 static void choose_before_file(struct source *s, size_t found)
 {
@@ -124,7 +124,7 @@ static void choose_before_file(struct source *s, size_t found)
     s->found_is_final = row == found || MUTATED(LOOK_BEFORE); /* there is no file before it */
     if (!s->found_is_final && name) {
         snprintf(s->peer.before_file, sizeof s->peer.before_file, "%s", name);
-        source_set_probe(s, PROBE_BEFORE);
+        source_set_short_dump(s, SHORT_DUMP_BEFORE);
     }
 }
 
@@ -143,7 +143,7 @@ static void take_binary_logs(struct source *s)
         if (!name) {
             continue;
         }
-        if (must_probe_before(s) && !strcmp(name, s->found_file)) {
+        if (must_short_dump_before(s) && !strcmp(name, s->found_file)) {
             choose_before_file(s, row);
         }
         if (next) {
@@ -183,7 +183,7 @@ static const char *first_file(const struct source *s)
 
 static bool is_nearly_caught_up(const struct source *s)
 {
-    return s->probe == PROBE_NONE && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP &&
+    return s->short_dump == SHORT_DUMP_NONE && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP &&
            !source_newest_file_is_torn(s) && !source_has_old_name(s, first_file(s)) &&
            !source_file_may_be_torn(s, first_file(s));
 }
@@ -217,7 +217,7 @@ static bool starts_at_source_end(const struct source *s)
 
 static bool needs_gtid_start(const struct source *s)
 {
-    return s->probe == PROBE_FIND || (source_is_another(s) && !s->found_file[0]);
+    return s->short_dump == SHORT_DUMP_FIND || (source_is_another(s) && !s->found_file[0]);
 }
 
 /* An invalid text gives an empty set: then every transaction counts as missing. */
@@ -255,7 +255,7 @@ static bool must_ask_read_only(const struct source *s)
 
 static void build_connect_state(struct source *s, struct buf *sql)
 {
-    LOCAL_GTIDS(set) = source_probe_set(s, FLAVOUR_MARIADB);
+    LOCAL_GTIDS(set) = source_short_dump_set(s, FLAVOUR_MARIADB);
     buf_str(sql, "SET @slave_connect_state='");
     if (set) {
         gtid_set_print_position(set, sql);
@@ -351,7 +351,7 @@ static void build_era(struct source *s, struct buf *sql)
 
 static bool must_ask_base_name(const struct source *s)
 {
-    return s->probe == PROBE_NONE && !s->skip_base_name && !s->peer.node_era;
+    return s->short_dump == SHORT_DUMP_NONE && !s->skip_base_name && !s->peer.node_era;
 }
 
 /* Stores the file name in log_bin_basename, up to its first dot. MySQL and MariaDB differ in how
@@ -368,7 +368,7 @@ static void take_base_name(struct source *s, const char *path)
 /* A first dump rarely meets a torn file, so it asks only after it has failed once. */
 static bool must_ask_current_file(const struct source *s)
 {
-    return s->probe == PROBE_NONE && !s->skip_current_file && !s->peer.node_era &&
+    return s->short_dump == SHORT_DUMP_NONE && !s->skip_current_file && !s->peer.node_era &&
            !source_is_another(s) && (!is_first_dump(s) || s->status.error[0]);
 }
 
@@ -579,18 +579,18 @@ static void choose_start(struct source *s)
 }
 
 /* Sets the file and the position that a short dump begins with. */
-static void choose_probe(struct source *s)
+static void choose_short_dump(struct source *s)
 {
     const struct state *state = cluster_state(s->cluster);
     s->position = EVENT_MAGIC_SIZE;
     s->file[0] = 0;
-    if (s->probe == PROBE_BEFORE) {
+    if (s->short_dump == SHORT_DUMP_BEFORE) {
         snprintf(s->file, sizeof s->file, "%s", s->peer.before_file);
-    } else if (s->probe == PROBE_NEXT) {
+    } else if (s->short_dump == SHORT_DUMP_NEXT) {
         snprintf(s->file, sizeof s->file, "%s", s->successor);
-    } else if (s->probe != PROBE_FIND) {
+    } else if (s->short_dump != SHORT_DUMP_FIND) {
         snprintf(s->file, sizeof s->file, "%s", state_file(state)->name);
-        s->position = s->probe == PROBE_TAIL ? state->proof.last_start : EVENT_MAGIC_SIZE;
+        s->position = s->short_dump == SHORT_DUMP_TAIL ? state->proof.last_start : EVENT_MAGIC_SIZE;
     }
 }
 
@@ -602,11 +602,12 @@ static void source_request_dump(struct source *s)
                                .flags = mariadb ? DUMP_ANNOTATE_ROWS : DUMP_HEARTBEAT_V2};
     LOCAL_BUF(set, 1 << 20);
     snprintf(dump.file, sizeof dump.file, "%s", s->file);
-    bool by_set = (s->probe == PROBE_FIND && !mariadb) || s->probe == PROBE_BEFORE;
+    bool by_set = (s->short_dump == SHORT_DUMP_FIND && !mariadb) ||
+                  s->short_dump == SHORT_DUMP_BEFORE;
     if (s->position > UINT32_MAX || by_set) {
         /* use COM_BINLOG_DUMP_GTID: COM_BINLOG_DUMP has only 32 bits for the position, and no GTID
          * set */
-        LOCAL_GTIDS(start) = by_set ? source_probe_set(s, FLAVOUR_MYSQL)
+        LOCAL_GTIDS(start) = by_set ? source_short_dump_set(s, FLAVOUR_MYSQL)
                                     : gtid_set_new(FLAVOUR_MYSQL);
         if (mariadb) {
             source_refused(
@@ -628,10 +629,10 @@ static void source_request_dump(struct source *s)
     wire_set_max_packet(s->link.wire, SOURCE_EVENT_MAX);
     wire_seq_separate(s->link.wire, true);
     event_format_init(&s->format, s->peer.origin.flavour, s->peer.checksum);
-    if (s->probe != PROBE_NONE) {
+    if (s->short_dump != SHORT_DUMP_NONE) {
         source_phase(s, SOURCE_PROVING);
-        s->probe_crc = 0;
-        s->probe_got = 0;
+        s->short_dump_crc = 0;
+        s->short_dump_got = 0;
     } else {
         env_log(s->loop, ENV_INFO,
                 "source: dump from file=%s position=%llu behind=%llu semi_sync=%s",
@@ -649,7 +650,7 @@ static void source_request_dump(struct source *s)
 static bool query_is_optional(const struct source *s)
 {
     enum source_fact fact = source_queries[s->step].fact;
-    return fact == CURRENT_FILE || (fact == BINARY_LOGS && !must_probe_before(s));
+    return fact == CURRENT_FILE || (fact == BINARY_LOGS && !must_short_dump_before(s));
 }
 
 bool source_ask_give_up(struct source *s)
@@ -681,9 +682,9 @@ static void ask_next_query(struct source *s)
         if (!check_follow_rule(s)) {
             return;
         }
-        if (s->probe != PROBE_NONE) {
-            choose_probe(s);
-        } else if (must_probe_before(s)) {
+        if (s->short_dump != SHORT_DUMP_NONE) {
+            choose_short_dump(s);
+        } else if (must_short_dump_before(s)) {
             source_failed(
                 s, 0,
                 "it did not list the binlog files before %s, which may have transactions that the cluster lacks; grant the cluster's account there REPLICATION CLIENT for SHOW BINARY LOGS",

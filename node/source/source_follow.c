@@ -4,7 +4,7 @@
  * Happy path: the source was lost, a replica was promoted, and the operator names it. By its GTIDs
  * it has executed every transaction that we hold. Then its own files become a new era, beginning
  * with the first file that has something we lack. The server itself tells which file that is
- * (PROBE_FIND in source_probe.c). The files are copied whole. The state machine
+ * (SHORT_DUMP_FIND in source_short_dump.c). The files are copied whole. The state machine
  * (raft/state/state.c) accepts the first one only if no transaction is missing between what we hold
  * and the head of that file.
  *
@@ -178,13 +178,13 @@ bool source_follow_rule(struct source *s)
     }
     if (!s->found_file[0]) {
         const struct state *state = cluster_state(s->cluster);
-        /* The new source of a source change needs no search of its older files (PROBE_BEFORE): it
-         * is read-only, and has nothing that we lack. During a source change the search could make
-         * clients wait for seconds. */
+        /* The new source of a source change needs no search of its older files (SHORT_DUMP_BEFORE):
+         * it is read-only, and has nothing that we lack. During a source change the search could
+         * make clients wait for seconds. */
         s->found_is_final = source_change_owns_source(state) &&
                             source_change_newest(state)->step == SOURCE_CHANGE_FOLLOWING &&
                             !s->peer.writable && gtid_set_subset(s->peer.has, state->executed);
-        source_set_probe(s, PROBE_FIND);
+        source_set_short_dump(s, SHORT_DUMP_FIND);
         env_log(
             s->loop, ENV_INFO,
             "source: another server, which has all transactions held here source=%s server_id=%u uuid=%s",

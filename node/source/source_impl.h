@@ -25,7 +25,7 @@ enum {
      * paused. */
     SOURCE_SILENCE_S = 5,
     /* Time limits in seconds, after the login: for the answer to a query, and for each pause in a
-     * short dump (enum source_probe). */
+     * short dump (enum source_short_dump). */
     SOURCE_ANSWER_S = 10,
     /* Interval in seconds at which a server that lacks transactions is tried again: `holdfast
      * compensate` may have brought them. */
@@ -52,20 +52,20 @@ enum {
 };
 
 /* The real dump is preceded by short dumps on separate connections. Each answers one question. */
-enum source_probe {
-    PROBE_NONE, /* this connection makes the real dump */
+enum source_short_dump {
+    SHORT_DUMP_NONE, /* this connection makes the real dump */
     /* Are the format description of our newest file, and the GTID state after it, the same at the
      * source? */
-    PROBE_HEAD,
-    PROBE_TAIL, /* Is the last transaction that we hold the same at the source? */
+    SHORT_DUMP_HEAD,
+    SHORT_DUMP_TAIL, /* Is the last transaction that we hold the same at the source? */
     /* The source has purged our newest file. Does its next file begin with exactly our GTIDs? */
-    PROBE_NEXT,
+    SHORT_DUMP_NEXT,
     /* In which file must the dump begin, given a GTID set? The set is the setting `start`, or, if
      * the source is another server than before, everything that we hold. */
-    PROBE_FIND,
-    /* MySQL only: do the files before the one that PROBE_FIND found contain a transaction that we
-     * lack? */
-    PROBE_BEFORE,
+    SHORT_DUMP_FIND,
+    /* MySQL only: do the files before the one that SHORT_DUMP_FIND found contain a transaction that
+     * we lack? */
+    SHORT_DUMP_BEFORE,
 };
 
 /* Where the real dump is. */
@@ -97,7 +97,7 @@ struct source_peer {
     bool past_damage; /* an event had a bad checksum, so nothing more is stored from this dump */
     /* The source's file after our newest one; "": there is none, or unknown. */
     char next_file[FILE_NAME_SIZE];
-    /* the file in which PROBE_BEFORE begins, older than found_file; "": none, or unknown */
+    /* the file in which SHORT_DUMP_BEFORE begins, older than found_file; "": none, or unknown */
     char before_file[FILE_NAME_SIZE];
     /* The end of the source's binlog when SHOW BINARY LOGS was answered: file and position. "":
      * unknown. */
@@ -177,13 +177,14 @@ struct source {
     bool unguarded, found_off;
     struct gtid_set *unguarded_held;
     uint32_t caps;
-    size_t step;             /* the query under way, as a row in the table of source_ask.c */
-    enum source_probe probe; /* changed only by source_set_probe */
+    size_t step; /* the query under way, as a row in the table of source_ask.c */
+    enum source_short_dump short_dump; /* changed only by source_set_short_dump */
     bool skip_logs;      /* SHOW BINARY LOGS got no answer, so the next connection leaves it out */
     bool skip_base_name; /* log_bin_basename has turned out not to be the name of the files */
     bool skip_current_file; /* the link is past all files that may be torn, or got no answer */
-    char found_file[FILE_NAME_SIZE]; /* the file to begin with, from PROBE_FIND and PROBE_BEFORE */
-    bool found_is_final;             /* PROBE_BEFORE is done, or not needed */
+    char found_file[FILE_NAME_SIZE]; /* the file to begin with, from SHORT_DUMP_FIND and
+                                        SHORT_DUMP_BEFORE */
+    bool found_is_final;             /* SHORT_DUMP_BEFORE is done, or not needed */
     struct entry_origin found_at;    /* the server on which found_file was found */
     /* A file that the source cannot read to its end ("torn"): see source_torn.c. "": none. */
     char torn_file[FILE_NAME_SIZE];
@@ -191,11 +192,11 @@ struct source {
     uint64_t unreadable_at;                     /* position of the last damaged event */
     bool (*holds_all_commits)(const void *arg); /* see source_set_fence; may be NULL */
     const void *fence_arg;
-    /* The file after our newest one, if the source has purged that one (PROBE_NEXT). "": it has
-     * not. */
+    /* The file after our newest one, if the source has purged that one (SHORT_DUMP_NEXT). "": it
+     * has not. */
     char successor[FILE_NAME_SIZE];
-    uint32_t probe_crc;
-    uint64_t probe_got; /* bytes compared so far */
+    uint32_t short_dump_crc;
+    uint64_t short_dump_got; /* bytes compared so far */
     struct source_peer peer;
 
     struct source_early_ack early_ack;
@@ -231,7 +232,7 @@ bool source_refuse(struct source *s, bool lacks, const char *fmt, ...)
 /* Refuses to follow the source for now: it is tried again after some seconds. */
 #define source_refused_for_now(s, ...) source_refuse(s, true, __VA_ARGS__)
 void source_phase(struct source *s, enum source_phase phase);
-void source_set_probe(struct source *s, enum source_probe probe);
+void source_set_short_dump(struct source *s, enum source_short_dump short_dump);
 /* The link works: forgets the last error, and the next failure begins with the shortest delay
  * again. */
 void source_reset_backoff(struct source *s);
@@ -267,9 +268,9 @@ bool source_follows_by_itself(const struct source *s);
 void source_mark_unlogged(const struct source *s, struct gtid_set *before);
 void source_forget_peer(struct source *s);
 
-/* source_probe.c, source_stream.c */
-enum source_probe source_probe_first(const struct source *s);
-void source_probe_packet(struct source *s, const struct packet *p);
+/* source_short_dump.c, source_stream.c */
+enum source_short_dump source_short_dump_first(const struct source *s);
+void source_short_dump_packet(struct source *s, const struct packet *p);
 /* Reads the header of an event from the source and checks the event's checksum. */
 int source_check_event(const struct source *s, const uint8_t *event, size_t n,
                        struct event_header *h, struct errmsg *em);
@@ -289,7 +290,7 @@ bool source_has_old_name(const struct source *s, const char *file);
 bool source_permanent(const struct stream_packet *error);
 /* The GTID set after which a dump has to begin: everything that we hold, if the source is another
  * server, else the setting `start`. NULL if `start` is not a GTID set of that flavour. */
-struct gtid_set *source_probe_set(const struct source *s, enum flavour flavour);
+struct gtid_set *source_short_dump_set(const struct source *s, enum flavour flavour);
 
 /* source_torn.c */
 /* Is this a file that a MariaDB source has finished, possibly by crashing? */

@@ -1,4 +1,4 @@
-/* source_link.c: what every part of the link to the source needs: its phases and probes, its
+/* source_link.c: what every part of the link to the source needs: its phases and short dumps, its
  * addresses, and the end of a connection, with the reason and the next attempt. The phases are
  * driven by source.c. */
 #include "node/source/source_impl.h"
@@ -54,21 +54,22 @@ void source_phase(struct source *s, enum source_phase phase)
     }
 }
 
-/* For each probe, the probes that may follow it, as bits. Besides these, each probe may end with
- * PROBE_NONE. PROBE_FIND may follow PROBE_HEAD, PROBE_TAIL or PROBE_NEXT, because each connection
- * may reach another server than the last one did. */
-static const unsigned next_probes[] = {
-    [PROBE_NONE] = 1u << PROBE_HEAD | 1u << PROBE_FIND | 1u << PROBE_BEFORE,
-    [PROBE_HEAD] = 1u << PROBE_TAIL | 1u << PROBE_NEXT | 1u << PROBE_FIND,
-    [PROBE_NEXT] = 1u << PROBE_FIND,
-    [PROBE_TAIL] = 1u << PROBE_FIND,
-    [PROBE_FIND] = 0,
-    [PROBE_BEFORE] = 0};
+/* For each short dump, the short dumps that may follow it, as bits. Besides these, each short dump
+ * may end with SHORT_DUMP_NONE. SHORT_DUMP_FIND may follow SHORT_DUMP_HEAD, SHORT_DUMP_TAIL or
+ * SHORT_DUMP_NEXT, because each connection may reach another server than the last one did. */
+static const unsigned next_short_dumps[] = {
+    [SHORT_DUMP_NONE] = 1u << SHORT_DUMP_HEAD | 1u << SHORT_DUMP_FIND | 1u << SHORT_DUMP_BEFORE,
+    [SHORT_DUMP_HEAD] = 1u << SHORT_DUMP_TAIL | 1u << SHORT_DUMP_NEXT | 1u << SHORT_DUMP_FIND,
+    [SHORT_DUMP_NEXT] = 1u << SHORT_DUMP_FIND,
+    [SHORT_DUMP_TAIL] = 1u << SHORT_DUMP_FIND,
+    [SHORT_DUMP_FIND] = 0,
+    [SHORT_DUMP_BEFORE] = 0};
 
-void source_set_probe(struct source *s, enum source_probe probe)
+void source_set_short_dump(struct source *s, enum source_short_dump short_dump)
 {
-    CHECK(probe == s->probe || probe == PROBE_NONE || next_probes[s->probe] >> probe & 1);
-    s->probe = probe;
+    CHECK(short_dump == s->short_dump || short_dump == SHORT_DUMP_NONE ||
+          next_short_dumps[s->short_dump] >> short_dump & 1);
+    s->short_dump = short_dump;
 }
 
 void source_disconnect(struct source *s)

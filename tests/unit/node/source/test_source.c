@@ -88,20 +88,21 @@ static void phases_have_an_order(void)
 
 static void compare_the_tail(void *link)
 {
-    source_set_probe(link, PROBE_TAIL);
+    source_set_short_dump(link, SHORT_DUMP_TAIL);
 }
 
 /* The last transaction is compared only after the head of its file. */
-static void probes_have_an_order(void)
+static void short_dumps_have_an_order(void)
 {
-    static const enum source_probe others[] = {PROBE_NONE, PROBE_FIND, PROBE_BEFORE};
-    struct source link = {.probe = PROBE_HEAD};
+    static const enum source_short_dump others[] = {SHORT_DUMP_NONE, SHORT_DUMP_FIND,
+                                                    SHORT_DUMP_BEFORE};
+    struct source link = {.short_dump = SHORT_DUMP_HEAD};
     compare_the_tail(&link);
-    UNIT_INT(link.probe, PROBE_TAIL);
+    UNIT_INT(link.short_dump, SHORT_DUMP_TAIL);
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
-        source_set_probe(&link, PROBE_NONE);
-        source_set_probe(&link, others[i]);
-        UNIT_CHECK_FAILS(compare_the_tail, &link, "next_probes");
+        source_set_short_dump(&link, SHORT_DUMP_NONE);
+        source_set_short_dump(&link, others[i]);
+        UNIT_CHECK_FAILS(compare_the_tail, &link, "next_short_dumps");
     }
 }
 
@@ -127,5 +128,5 @@ static void an_empty_pem_file_is_refused(void)
 }
 
 UNIT_MAIN("source", UNIT_TEST(candidates_are_read), UNIT_TEST(a_long_list_ends),
-          UNIT_TEST(phases_have_an_order), UNIT_TEST(probes_have_an_order),
+          UNIT_TEST(phases_have_an_order), UNIT_TEST(short_dumps_have_an_order),
           UNIT_TEST(an_empty_pem_file_is_refused))
