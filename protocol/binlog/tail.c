@@ -8,6 +8,7 @@
  * would not roll one of them back. Each error below names one sign of these two cases. */
 #include "protocol/binlog/tail.h"
 
+#include "protocol/binlog/probe.h"
 #include "protocol/binlog/table_map.h"
 #include "protocol/dialect/dialect.h"
 
@@ -156,6 +157,9 @@ static int tail_take_table(struct tail *t, const struct event_format *f, const u
     LOCAL_BUF(line, LIST_MAX);
     if (table_map_read_head(f, event, n, &body, &db, &table, em) || !cur_ok(&body)) {
         return event_malformed(event, n, em);
+    }
+    if (probe_may_have_event(f, event, n)) {
+        return 0; /* a probe leaves no row that could differ */
     }
     buf_printf(&line, "\n%.*s\t%.*s\n", (int)cur_left(&db), (const char *)db.p,
                (int)cur_left(&table), (const char *)table.p);

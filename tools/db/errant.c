@@ -14,6 +14,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/harmless.h"
+#include "protocol/binlog/probe.h"
 #include "protocol/binlog/txn.h"
 
 #include <stdio.h>
@@ -248,7 +249,9 @@ static bool own_judge_event(void *arg, const struct own_event *e)
     uint8_t type = e->header->type;
     bool is_statement = type == EVENT_QUERY &&
                         !event_query_read(e->format, e->bytes, e->header->size, &q, NULL);
-    if (event_is_gtid(type) || type == EVENT_XID || (is_statement && harmless_statement(&q))) {
+    if (event_is_gtid(type) || type == EVENT_XID ||
+        probe_may_have_event(e->format, e->bytes, e->header->size) ||
+        (is_statement && harmless_statement(&q))) {
         return true;
     }
     LOCAL_BUF(shown, RUN_TEXT_MAX);

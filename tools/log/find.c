@@ -279,6 +279,9 @@ static void begin_transaction(struct search *s, const struct log_txn *txn)
 
 static void end_transaction(struct search *s, const struct log_txn *txn)
 {
+    if (txn->has_probe_row && !s->summary.kinds && !s->summary.is_incident) {
+        return;
+    }
     s->first_time = s->searched++ ? s->first_time : txn->time;
     s->last_time = txn->time;
     if (s->options->text && s->lacks_statement && !s->matches && !s->without_statement++) {

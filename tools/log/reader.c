@@ -14,6 +14,7 @@
 #include "protocol/base/units.h"
 #include "protocol/binlog/deflated.h"
 #include "protocol/binlog/payload.h"
+#include "protocol/binlog/probe.h"
 #include "protocol/binlog/txn.h"
 #include "tools/client/progress.h"
 #include "tools/log/stream.h"
@@ -176,6 +177,11 @@ static int take_rows(struct log_reader *reader, const struct event_format *f, st
     struct kept_table *kept = *find_table(reader, item->rows.table_id);
     if (!kept) {
         return err_set(em, E_MALFORMED, "rows of a table that no event has described");
+    }
+    if (probe_is_row(item->rows.rows) &&
+        probe_is_table(f->flavour, kept->table.map.db, kept->table.map.table)) {
+        reader->txn.has_probe_row = true;
+        return 0;
     }
     item->kind = LOG_ROWS;
     item->table = &kept->table;

@@ -29,6 +29,7 @@ struct log_txn {
     /* It is the first part of an XA transaction in two phases; another one commits it or rolls it
      * back. Known at LOG_END. */
     bool is_xa_prepare;
+    bool has_probe_row; /* the reader omits that row (protocol/binlog/probe.h); known at LOG_END */
 };
 
 /* Negative, 0 or positive: is `a` before, at or after `b` in the log? */
