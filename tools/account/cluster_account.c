@@ -141,10 +141,8 @@ bool cluster_account_check_commits_return(struct run *r, struct server *s)
     return false;
 }
 
-/* Appends the part of SHOW CREATE USER after the name: the hash of the password, and the account's
- * options. */
-static void account_put_options(struct run *r, struct server *s, const char *user, const char *host,
-                                struct buf *sql)
+void cluster_account_put_options(struct run *r, struct server *s, const char *user,
+                                 const char *host, struct buf *sql)
 {
     LOCAL_BUF(name, RUN_TEXT_MAX);
     sql_literal(&name, "", user);
@@ -199,7 +197,7 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
         buf_printf(&sql, "CREATE USER IF NOT EXISTS %s", name);
         buf_printf(&shown, "%s IDENTIFIED ... (the password of '%s'@'%s')", buf_cstr(&sql), a->user,
                    from);
-        account_put_options(r, s, a->user, from, &sql);
+        cluster_account_put_options(r, s, a->user, from, &sql);
         server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown));
         revert_add(r, s, "DROP USER IF EXISTS %s", name);
     } else {
@@ -327,7 +325,7 @@ static void account_find_expiring(struct run *r, struct server *s, struct accoun
     }
     for (size_t i = 0; i < all.n; i++) {
         LOCAL_SECRET(options, RUN_TEXT_MAX);
-        account_put_options(r, s, OWN_USER, all.patterns[i], &options);
+        cluster_account_put_options(r, s, OWN_USER, all.patterns[i], &options);
         if (setting_checks_password_days(buf_cstr(&options), lifetime)) {
             memcpy(expiring->patterns[expiring->n++], all.patterns[i], ACCOUNT_HOST_SIZE);
         }

@@ -45,6 +45,10 @@ void cluster_account_find_hosts(struct run *r, struct server *s, struct account_
  * without IF NOT EXISTS. The password must be from password_make. */
 void cluster_account_create_user(struct run *r, struct server *s, const char *verb,
                                  const char *name, const char *password, const char *options);
+/* Appends the part of SHOW CREATE USER after the name: the hash of the password, and the account's
+ * options. */
+void cluster_account_put_options(struct run *r, struct server *s, const char *user,
+                                 const char *host, struct buf *sql);
 /* Fails if CREATE USER would wait for an ACK that nobody sends. Needs server_find_plugin. */
 bool cluster_account_check_commits_return(struct run *r, struct server *s);
 

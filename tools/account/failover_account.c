@@ -13,7 +13,9 @@
 #include "tools/account/failover_account.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/binlog/probe.h"
 #include "tools/account/cluster_account.h"
+#include "tools/account/probe_account.h"
 #include "tools/db/privileges.h"
 #include "tools/db/read_only.h"
 #include "tools/run/known_servers.h"
@@ -308,9 +310,14 @@ static void account_drop_old(struct run *r, struct server *source, const char *o
         return;
     }
     sql_literal(&user, "", old);
-    server_ask(r, source, "SELECT Host FROM mysql.user WHERE User = %s", buf_cstr(&user));
+    char probe_user[PROBE_NAME_SIZE];
+    probe_account_name(old, probe_user);
+    server_ask(r, source,
+               "SELECT User, Host FROM mysql.user WHERE User IN (%s, '%s') ORDER BY User",
+               buf_cstr(&user), probe_user);
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        LOCAL_STR(name) = account_name(old, rows_cell(&r->rows, i, "Host"));
+        LOCAL_STR(name) = account_name(rows_cell(&r->rows, i, "User"),
+                                       rows_cell(&r->rows, i, "Host"));
         buf_printf(&sql, "%s%s", i ? ", " : "DROP USER IF EXISTS ", name);
     }
     if (run_read_changes(r) && run_read_status(r) &&
@@ -348,6 +355,7 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
         LOCAL_STR(name) = account_name(user, hosts.patterns[i]);
         cluster_account_create_user(r, source, "CREATE USER", name, password, options);
         account_grant(r, source, name, NULL);
+        probe_account_create(r, source, user, hosts.patterns[i], password, options);
     }
     for (size_t i = 0; i < all->n && !r->options.dry_run; i++) {
         account_await(r, &all->replicas[i], source, user, &hosts);
@@ -394,6 +402,8 @@ bool failover_account_provide(struct run *r, struct server_list named, bool rene
             r,
             "the leader cannot log in to the source with its failover account: %s\nCorrect the account %s, or replace it: holdfast source account --renew",
             r->node->error, old);
+    } else {
+        probe_account_provide(r, &all.source, old, false);
     }
     return run_ok(r);
 }
@@ -420,6 +430,7 @@ static void account_take_existing(struct run *r)
         strcmp(old, operator_user(r)) != 0) {
         run_say(r, "The cluster no longer uses the account %s. Drop it on the source.", old);
     }
+    probe_account_provide(r, &all.source, operator_user(r), true);
 }
 
 void failover_account_say_left(struct run *r)

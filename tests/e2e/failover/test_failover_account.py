@@ -135,7 +135,7 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     topology.cables[topology.third].mend()
 
     # Both accounts exist, and the cluster has the new one.
-    held = topology.cables[topology.source].hold(matching="DROP USER", user="ops")
+    held = topology.cables[topology.source].hold(matching="DROP USER.*holdfast_failover", user="ops")
     renewal = world.background(topology.ops, "account", "--renew", "--timeout", "100")
     wait_until(lambda: held.statement)
     assert password_of(cluster[2], f"{name}_2") != old_password
