@@ -169,7 +169,8 @@ bool failover_awaits_recovery(struct failover *f)
 /* As far as this node can tell without the other members. */
 static bool failover_is_necessary(struct failover *f)
 {
-    bool necessary = cluster_leading(f->cluster) && failover_is_silent(f) &&
+    bool necessary = cluster_leading(f->cluster) &&
+                     (failover_is_silent(f) || failover_is_stalled(f)) &&
                      !failover_awaits_recovery(f) && !failover_obstacle(f).text;
     f->due_since = !necessary ? 0 : f->due_since ? f->due_since : env_now(f->loop);
     return necessary;
@@ -177,7 +178,7 @@ static bool failover_is_necessary(struct failover *f)
 
 bool failover_is_due(struct failover *f)
 {
-    return failover_is_necessary(f) && silence_has_majority(f);
+    return failover_is_necessary(f) && (failover_is_stalled(f) || silence_has_majority(f));
 }
 
 bool failover_is_imminent(struct failover *f)
@@ -188,8 +189,8 @@ bool failover_is_imminent(struct failover *f)
 
 void failover_get_report(struct failover *f, struct failover_report *report)
 {
-    bool silent = failover_is_silent(f);
-    struct failover_obstacle obstacle = silent ? failover_obstacle(f) : failover_unready(f);
+    bool stalled = failover_is_stalled(f), lost = stalled || failover_is_silent(f);
+    struct failover_obstacle obstacle = lost ? failover_obstacle(f) : failover_unready(f);
     const char *reason = "";
     *report = (struct failover_report){.drill = f->drill_state, .drill_result = f->drill_result};
     if (!failover_is_automatic(f)) {
@@ -204,9 +205,9 @@ void failover_get_report(struct failover *f, struct failover_report *report)
         reason = obstacle.text;
         report->action = obstacle.action;
         report->command = obstacle.command;
-    } else if (!silent) {
+    } else if (!lost) {
         report->state = FAILOVER_READY;
-    } else if (!silence_has_majority(f)) {
+    } else if (!stalled && !silence_has_majority(f)) {
         report->state = FAILOVER_WAITING;
         reason = "the source does not answer the leader, but may answer other members";
     } else if (f->refusal[0]) {
@@ -216,7 +217,8 @@ void failover_get_report(struct failover *f, struct failover_report *report)
         report->command = "holdfast failover HOST --db-user USER";
     } else {
         report->state = FAILOVER_PROMOTING;
-        reason = "the source does not answer a majority";
+        reason = stalled ? "the source cannot write to its disk"
+                         : "the source does not answer a majority";
     }
     snprintf(report->reason, sizeof report->reason, "%s", reason);
 }
@@ -254,7 +256,9 @@ static void failover_ticked(struct env_timer *timer)
     if (failover_is_silent(f)) {    /* do not wait for the members' next regular reports */
         cluster_poll(f->cluster, failover_log_decision, f);
     } else {
-        f->refusal[0] = 0;
+        if (!failover_is_stalled(f)) {
+            f->refusal[0] = 0;
+        }
         failover_log_decision(f);
     }
 }

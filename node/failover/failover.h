@@ -29,6 +29,9 @@ void failover_settings_changed(struct failover *f);
 
 /* Is the source gone, as far as this node can tell? */
 bool failover_is_silent(const struct failover *f);
+/* Does the source answer, but has been unable to write for so long that a ready candidate should
+ * replace it? The evidence comes from the source itself, so no other member has to confirm it. */
+bool failover_is_stalled(const struct failover *f);
 
 /* ---- fence.c ---- */
 

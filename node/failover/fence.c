@@ -153,6 +153,7 @@ static struct record_fence fence_judge(const struct failover *f)
         : strcmp(r.cluster, cluster_name(f->cluster)) != 0
             ? "the cluster went through --force-new-cluster, and may lack acknowledged commits"
         : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"
+        : monitor_get_proof(f->monitor).returns_early ? "a probe had returned before its ACK"
         : state_alarm_open(state, ALARM_OTHER_CLIENT) ? "it had another semi-sync replica"
                                                       : NULL;
     if (why) {

@@ -17,6 +17,7 @@
 #include "node/failover/failover_impl.h"
 
 #include "node/source/client.h"
+#include "protocol/policy/proof.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -87,6 +88,22 @@ bool failover_is_silent(const struct failover *f)
      * refuses connections is not a stall. */
     uint64_t factor = !f->refused && silence_is_in_pause(f) ? PAUSE_FACTOR : 1;
     return env_now(f->loop) - silence_heard_at(f) >= factor * failover_after_ns(f);
+}
+
+bool failover_is_stalled(const struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    uint64_t stalled_s = silence_is_watched(f) ? monitor_get_proof(f->monitor).stalled_s : 0;
+    uint64_t factor = silence_is_in_pause(f) ? PAUSE_FACTOR : 1;
+    const struct record_server *s;
+    const char *reason;
+    bool has_ready = false;
+    for (size_t at = 0; stalled_s && (s = servers_next(state, &at));) {
+        has_ready |= s->candidate && s->server_id != servers_source_id(state) &&
+                     servers_fitness(state, s->server_id, &reason) == FIT_NOW;
+    }
+    return decide_stall_failover(
+        stalled_s, factor * setting_number(state, SETTING_ID_failover_stall), has_ready);
 }
 
 /* ---- the ping ---- */

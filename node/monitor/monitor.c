@@ -30,8 +30,7 @@ enum {
     RETRY_S = 5,           /* seconds until a failed connection is opened again */
     /* seconds after which waiting commits are reported; shorter waits are normal while the link
      * reconnects */
-    HANGING_S = 3,
-    DISK_HANGS_S = 5 /* seconds after which a sync of the source's redo log is overdue */
+    HANGING_S = 3
 };
 
 struct source_status monitor_link(const struct monitor *m)
@@ -248,6 +247,8 @@ static void monitor_ticked(struct env_timer *timer)
     measure_catch_up(m);
     monitor_verdict(m, reason, sizeof reason, &since);
     monitor_end_stale_window(m);
+    monitor_tend_probe(m);
+    monitor_tend_stall(m);
     monitor_next_step(m);
     if (!m->client || !monitor_link_streams(m)) {
         monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_WAITS,
@@ -274,11 +275,10 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
     if (m->counters.waiting && m->stuck_since && m->answered_at > m->stuck_since) {
         report->waiting_s = (m->answered_at - m->stuck_since) / ENV_S;
     }
-    /* Changes that nobody commits are synced only once in each interval. */
-    if (monitor_link_streams(m) && m->redo_wait_s >= DISK_HANGS_S &&
-        m->redo_wait_s - DISK_HANGS_S >= m->redo_interval_s) {
-        report->disk_hangs_s = m->redo_wait_s;
-    }
+    report->proof = monitor_get_proof(m);
+    report->disk_hangs_s = monitor_redo_hangs(m)                  ? m->redo_wait_s
+                           : report->proof.stalled_s >= HANGING_S ? report->proof.stalled_s
+                                                                  : 0;
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);
     report->error_code = m->error_code;
@@ -349,6 +349,8 @@ static void monitor_begin_anew(struct monitor *m)
     m->error[0] = 0;
     m->others_for = m->alone_for = 0;
     m->off_seen = m->moving_in = false;
+    monitor_forget_proof(m);
+    client_free(&m->stall.client);
     monitor_forget_window_target(m);
     m->loss = (struct loss){0};
     m->address[0] = 0; /* so the counters in `loss` are read again from the replicated state */
@@ -395,6 +397,9 @@ void monitor_stop(struct monitor *m)
     m->stopped = true;
     env_timer_close(&m->tick);
     client_end(&m->client);
+    client_end(&m->probe.client);
+    client_end(&m->stall.client);
+    monitor_forget_proof(m);
     monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, "the node is shutting down");
     monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_ANY, "the node is shutting down");
     monitor_fail_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_ANY, "the node is shutting down");

@@ -16,6 +16,18 @@
 struct monitor;
 struct problem_list;
 
+/* What the probes have shown. Only the leader knows it, except for returns_early. */
+struct proof_report {
+    bool is_enabled;
+    bool returns_early; /* commits return before the cluster's ACK */
+    bool has_proof;
+    uint64_t age_s;       /* of the last proof */
+    uint64_t unproved_s;  /* for how long the leader has tried in vain to get a new one */
+    const char *obstacle; /* why the newest probe has proved nothing */
+    bool lacks_account;
+    uint64_t stalled_s; /* for how long there has been evidence that the source cannot write */
+};
+
 struct monitor_report {
     /* results of the last check of this source; checks->n is 0 before the first one */
     const struct setting_checks *checks;
@@ -31,8 +43,9 @@ struct monitor_report {
     uint64_t hanging_s;
     uint64_t waiting_s;    /* seconds for which commits have been seen to wait, without any ACK */
     uint64_t disk_hangs_s; /* seconds for which the source's disk has hung; 0: it does not */
-    char error[512];       /* why the monitor is not connected to the source; "": no error */
-    uint16_t error_code;   /* MySQL's number of that error */
+    struct proof_report proof;
+    char error[512];     /* why the monitor is not connected to the source; "": no error */
+    uint16_t error_code; /* MySQL's number of that error */
 };
 
 /* `serve` is the address at which replicas reach this node. The source shows it in SHOW
@@ -48,6 +61,7 @@ void monitor_leading(struct monitor *monitor, bool leading);
 void monitor_settings_changed(struct monitor *monitor);
 
 void monitor_get_report(const struct monitor *monitor, struct monitor_report *report);
+struct proof_report monitor_get_proof(const struct monitor *monitor);
 
 /* The verdict (node/monitor/verdict.h) from everything that this node knows. *since gets the time
  * when the verdict last changed between yes and no, by this node's wall clock. It is kept in memory

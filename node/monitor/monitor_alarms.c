@@ -56,7 +56,7 @@ static void monitor_propose_alarm(struct monitor *m, enum alarm_verb verb, struc
 {
     LOCAL_BUF(b, ENTRY_MAX);
     if (verb == ALARM_BEGIN) {
-        alarm->since = env_wall(m->loop);
+        alarm->since = alarm->since ? alarm->since : env_wall(m->loop);
         snprintf(alarm->source, sizeof alarm->source, "%s", m->address);
         print_held(m, held, alarm->from, sizeof alarm->from);
     } else {
@@ -93,6 +93,24 @@ static void begin_loss_window(struct monitor *m)
     }
     monitor_propose_alarm(m, ALARM_BEGIN, &a,
                           before ? before : cluster_state(m->cluster)->executed);
+}
+
+void monitor_begin_probe_window(struct monitor *m)
+{
+    const struct state *state = cluster_state(m->cluster);
+    const struct monitor_probe *p = &m->probe;
+    if (m->proposals || !monitor_returns_early(m) || !m->address[0] ||
+        state_alarm_open(state, ALARM_LOSS_WINDOW)) {
+        return;
+    }
+    struct alarm a = {.kind = ALARM_LOSS_WINDOW, .since = p->proved_wall};
+    snprintf(a.text, sizeof a.text,
+             "transactions commit without protection: a probe returned before its ACK%s",
+             p->proved_at
+                 ? ""
+                 : "; this leader has seen no good probe, so the window may have begun earlier");
+    m->loss.lost = 0;
+    monitor_propose_alarm(m, ALARM_BEGIN, &a, p->proved_held ? p->proved_held : state->executed);
 }
 
 static void end_loss_window(struct monitor *m, const struct alarm *open)
@@ -215,7 +233,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
                             .expected = state_mode(cluster_state(m->cluster)) != MODE_COPY,
                             .read_only = m->last.read_only,
                             .open = open != NULL,
-                            .caught_up = caught_up};
+                            .caught_up = caught_up && !monitor_returns_early(m)};
     /* Skip the sample while a proposed entry may still open or close a loss window. Never skip the
      * first one: later counters are compared with it, so a commit without an ACK could be missed.
      */
@@ -229,7 +247,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     uint64_t lost = m->loss.lost;
     enum loss_step step = loss_take(&m->loss, &s);
     bool guarded = m->counters.known && m->counters.on && s.streaming && (caught_up || s.unguarded);
-    if (!m->counters.on || m->loss.lost != lost) {
+    if (!m->counters.on || m->loss.lost != lost || monitor_returns_early(m)) {
         /* the source may have committed more without our ACK: ask for its GTIDs again */
         monitor_forget_window_target(m);
     }

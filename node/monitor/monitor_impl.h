@@ -6,10 +6,49 @@
 
 #include "node/monitor/loss.h"
 #include "node/source/client.h"
+#include "protocol/binlog/probe.h"
 
 /* REQUEST_SENT: the statement, or the check, that answers the request is under way. REQUEST_ANY:
  * either of the two states. */
 enum request_state { REQUEST_WAITS = 1, REQUEST_SENT = 2, REQUEST_ANY = 3 };
+
+/* The statement that is under way, in the order in which they are sent. */
+enum probe_step {
+    STEP_IDLE,
+    STEP_LOGIN,
+    STEP_SESSION,
+    STEP_REQUIREMENTS,
+    STEP_BEGIN,
+    STEP_INSERT,
+    STEP_DELETE,
+    STEP_SAVEPOINT,
+    STEP_COMMIT,
+    STEP_RETURNED /* COMMIT has returned, and the probe is not in the stream yet */
+};
+
+/* Times are ns of the loop's clock; 0: never. */
+struct monitor_probe {
+    struct client *client;
+    char user[PROBE_NAME_SIZE], savepoint[PROBE_NAME_SIZE];
+    uint64_t session;    /* the source's id of the connection */
+    uint64_t link_since; /* since_wall of the link when the connection was opened */
+    enum probe_step step;
+    uint64_t sent_at, next_at, round_trip;
+    uint64_t wanted_since, proved_at, proved_wall;
+    struct gtid_set *proved_held; /* what we held at proved_at, or else before the first probe */
+    unsigned good_in_a_row;
+    char obstacle[300];
+    bool lacks_account;
+};
+
+struct monitor_stall {
+    struct client *client;
+    uint64_t next_at;     /* of the next login, or of the next statement while no probe is stuck */
+    uint64_t asked_about; /* sent_at of the probe's statement */
+    uint64_t link_bytes, quiet_since; /* the link has received no event since then */
+    uint64_t since, confirmed_at;     /* the first and the last of uninterrupted evidence */
+    unsigned absences; /* answers in a row in which the source was not running that statement */
+};
 
 struct monitor {
     struct env *loop;
@@ -40,6 +79,9 @@ struct monitor {
     struct gtid_set *purged;
     uint64_t purged_era;
     uint32_t purged_held_crc; /* of the last gtid_purged of which the cluster held everything */
+
+    struct monitor_probe probe;
+    struct monitor_stall stall;
 
     struct source_counters counters;
     uint64_t answered_at; /* when the last sample or check was answered, ns */
@@ -123,6 +165,23 @@ void monitor_begin_sample(struct monitor *m);
 /* Takes the answer to SOURCE_VARIABLES_QUERY, and replicates the values that have changed. */
 void monitor_store_variables(struct monitor *m, const struct result *r);
 
+/* ---- monitor_probe.c */
+
+void monitor_tend_probe(struct monitor *m); /* each second */
+/* Gives up the probe that is under way, without a verdict. The next one begins after `pause_s`. */
+void monitor_cancel_probe(struct monitor *m, unsigned pause_s, const char *why);
+void monitor_forget_proof(struct monitor *m);
+bool monitor_returns_early(const struct monitor *m);
+/* Connects to the source with the failover account's password. `user` NULL: as that account. */
+struct client *monitor_connect_as(struct monitor *m, const char *user,
+                                  const struct client_handler *handler);
+
+/* ---- monitor_stall.c */
+
+void monitor_tend_stall(struct monitor *m); /* each second */
+uint64_t monitor_stalled_s(const struct monitor *m);
+bool monitor_redo_hangs(const struct monitor *m);
+
 /* ---- monitor_imported.c */
 
 /* Does nothing unless the connection is idle. */
@@ -138,5 +197,8 @@ void monitor_forget_window_target(struct monitor *m);
 /* Ends the alarm about commits without our ACK (a loss window) if its source was forgotten or
  * replaced. Nobody watches that server any more, so the alarm would never end. */
 void monitor_end_stale_window(struct monitor *m);
+
+/* Opens a loss window from the last good probe on, if commits return early and none is open. */
+void monitor_begin_probe_window(struct monitor *m);
 
 #endif

@@ -57,6 +57,12 @@ static const struct rule {
     {UNSAFE(wait_point),        KIND(semi_sync_off),       SAME_SERVER,        NOTHING},
     {RISKY(timeout),            KIND(semi_sync_off),       SAME_SERVER,        NOTHING},
     {FAILED(semi_sync_replica), UNSAFE(other_clients),     ANY_SUBJECT,        TEXT},
+    {KIND(commits_return_early), KIND(semi_sync_off),      SAME_SERVER,        NOTHING},
+    {KIND(commits_return_early), UNSAFE(other_clients),    SAME_SERVER,        NOTHING},
+    {KIND(no_proof),            KIND(semi_sync_off),       SAME_SERVER,        NOTHING},
+    {KIND(no_proof),            KIND(source_disk_hangs),   SAME_SERVER,        NOTHING},
+    {KIND(no_proof),            KIND(commits_stalled),     SAME_SERVER,        NOTHING},
+    {NO_FAILOVER,               KIND(commits_return_early), ANY_SUBJECT,       HEADLINE},
     {NO_FAILOVER,               KIND(semi_sync_off),       ANY_SUBJECT,        HEADLINE},
     {NO_FAILOVER,      RISKS(unsafe_setting, TWO_SOURCES), ANY_SUBJECT,        HEADLINE},
 

@@ -71,6 +71,15 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
     }
 }
 
+static void find_early_commits(struct problem_list *list, const struct source_status *link)
+{
+    problem_advise(
+        problem_add(list, PROBLEM_commits_return_early, link->address,
+                    "a probe on %s returned before the cluster had acknowledged it", link->address),
+        "Disconnect any other semi-sync client from the source. Then switch semi-sync off and on again there, which discards a stray ACK. To check the settings",
+        "holdfast check");
+}
+
 static void find_unsafe_settings(struct problem_list *list, const struct source_status *link,
                                  const struct monitor_report *report)
 {
@@ -194,6 +203,9 @@ static void find_link_problems(struct problem_list *list, const struct state *st
         find_catching_up(list, link, report);
     }
     find_semi_sync_off(list, link, report);
+    if (report && report->proof.returns_early) {
+        find_early_commits(list, link);
+    }
     if (report) {
         find_unsafe_settings(list, link, report);
     }

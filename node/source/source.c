@@ -266,6 +266,7 @@ void source_settings_changed(struct source *s)
 {
     source_ready_look(s->ready);
     if (!source_is_wanted(s)) {
+        source_forget_probe(s); /* do not leave it waiting for a delayed ACK */
         source_disconnect(s);
         source_phase(s, SOURCE_OFF);
         return;
@@ -372,6 +373,7 @@ struct source *source_new(struct env *loop, struct cluster *cluster)
     result_init(&s->result, SOURCE_RESULT_MAX);
     env_timer_open(loop, &s->timer, source_timer_fired);
     source_early_ack_open(s);
+    source_probe_open(s);
     source_phase(s, SOURCE_OFF);
     return s;
 }
@@ -392,6 +394,7 @@ void source_free(struct source *s)
     source_ready_free(s->ready);
     env_timer_close(&s->timer);
     env_timer_close(&s->early_ack.timer);
+    env_timer_close(&s->probe.timer);
     buf_free(&s->batch.bytes);
     buf_free(&s->batch.txns);
     result_free(&s->result);

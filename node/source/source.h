@@ -63,6 +63,7 @@ struct source_status {
     uint64_t stalled;
     bool waits_for_room; /* see source_wait_for_room */
     uint64_t heard_at;   /* when the last bytes came from a source, ns */
+    uint64_t data_end;   /* while streaming: `file` has only probes after this offset */
 };
 
 struct source *source_new(struct env *loop, struct cluster *cluster);
@@ -117,5 +118,22 @@ void source_set_address(struct source_status *status, const char *host, uint16_t
 extern const char *const SOURCE_STAGES[STAGES]; /* the names of the stages */
 const struct latency *source_latency(const struct source *source, enum source_stage stage);
 void source_latency_reset(struct source *source);
+
+/* ---- source_probe.c: the ACK of a probe ---- */
+
+enum probe_progress {
+    PROBE_UNKNOWN, /* none is expected, or the link has reconnected, which may have acknowledged it
+                    */
+    PROBE_EXPECTED,
+    PROBE_RECEIVED, /* it is in the binlog, and nothing that we have sent acknowledges it */
+    PROBE_ACKNOWLEDGED
+};
+
+/* Call it before the probe's COMMIT is sent. The arguments are the name of its savepoint, and those
+ * of decide_ack_delay_us. */
+void source_expect_probe(struct source *source, const char *name, uint64_t round_trip_us,
+                         bool is_suspect);
+enum probe_progress source_probe_progress(const struct source *source);
+void source_forget_probe(struct source *source); /* sends a delayed ACK at once */
 
 #endif

@@ -10,6 +10,7 @@
 #include "node/source/source.h"
 
 #include "protocol/binlog/event.h"
+#include "protocol/binlog/probe.h"
 #include "protocol/binlog/txn.h"
 #include "protocol/wire/auth_client.h"
 #include "protocol/wire/command.h"
@@ -126,6 +127,7 @@ struct source_batch {
     uint64_t offset;    /* offset of bytes[0] in the binlog file */
     uint64_t boundary;  /* end of the last transaction at or below offset + bytes.len */
     uint64_t ack;       /* end of the last event that asked for an ACK; 0: none did */
+    uint64_t probe;     /* the number of the probe that `ack` covers; 0: none */
     uint64_t asked_at;  /* when the first event that asked for an ACK was read */
     uint32_t timestamp; /* of the last event, by the source's clock */
     bool complete;      /* a transaction, or an event between transactions, ended in this batch */
@@ -144,6 +146,21 @@ struct source_early_ack {
     uint32_t server_id;
     char file[FILE_NAME_SIZE];
     uint64_t wanted; /* position to acknowledge; 0: nothing new */
+};
+
+/* The probe that the monitor has announced (source_probe.c). */
+struct source_probe {
+    enum probe_progress progress;
+    uint64_t number; /* counts the probes */
+    char name[PROBE_NAME_SIZE];
+    uint64_t expected_at, round_trip_us, delay_us;
+    bool is_suspect;
+    bool is_arriving; /* the open transaction is the probe */
+    struct env_timer timer;
+    bool is_delay_over;
+    /* the newest delayed ACK; position 0: none */
+    char ack_file[FILE_NAME_SIZE];
+    uint64_t ack_position;
 };
 
 struct source {
@@ -200,6 +217,7 @@ struct source {
     struct source_peer peer;
 
     struct source_early_ack early_ack;
+    struct source_probe probe;
     struct event_format format;
     struct txn txn;
     char file[FILE_NAME_SIZE];
@@ -313,8 +331,17 @@ void source_early_ack_send(struct source *s, const char *file, uint64_t position
 void source_early_ack_end(struct source *s);
 void source_early_ack_open(struct source *s);
 
+/* source_probe.c */
+void source_probe_open(struct source *s);
+/* Takes each event of the file. True: it has ended the probe. */
+bool source_probe_take_event(struct source *s, const uint8_t *event, size_t n, bool ends_txn);
+/* True: this ACK, which covers the probe `number`, will be sent later. */
+bool source_probe_delay_ack(struct source *s, uint64_t number, const char *file, uint64_t position);
+
 /* source_stream.c */
 void source_stream_begin(struct source *s);
+/* The position must be committed. */
+void source_stream_ack(struct source *s, const char *file, uint64_t position);
 void source_stream_packet(struct source *s, const struct packet *p);
 /* All packets of one read have been handled: proposes what is complete. */
 void source_stream_flush(struct source *s);

@@ -35,7 +35,7 @@ struct inflight_entry { /* an entry that was proposed and is not applied yet */
     struct source *source;
     uint64_t connection;
     char file[FILE_NAME_SIZE];
-    uint64_t ack, asked_at;
+    uint64_t ack, asked_at, probe; /* as in struct source_batch */
     size_t bytes;
     uint64_t transactions;
     /* False: the entry has only a part of a transaction, which is cut off again if the connection
@@ -49,7 +49,7 @@ static void batch_begin(struct source *s)
 {
     buf_reset(&s->batch.bytes);
     buf_reset(&s->batch.txns);
-    s->batch.offset = s->position;
+    s->batch.offset = s->status.data_end = s->position;
     s->batch.last = (struct store_txn){.end = s->position};
     s->batch.ack = s->batch.asked_at = 0;
     s->batch.complete = false;
@@ -67,6 +67,20 @@ static void record_ack_latency(struct source *s, const struct inflight_entry *f)
     latency_add(&s->latency[STAGE_TOTAL], now - f->asked_at);
 }
 
+void source_stream_ack(struct source *s, const char *file, uint64_t position)
+{
+    if (semisync_ack_put(s->link.wire, file, position)) {
+        return; /* the next read reports the error */
+    }
+    source_send(s);
+    source_early_ack_send(s, file, position);
+    s->status.acks++;
+    s->status.acked = position;
+    snprintf(s->status.acked_file, sizeof s->status.acked_file, "%s", file);
+    env_log(s->loop, ENV_DEBUG, "source: acknowledged file=%s position=%llu", file,
+            (unsigned long long)position);
+}
+
 static void source_send_ack(struct source *s, const struct inflight_entry *f)
 {
     if (!f->ack || s->connection != f->connection || s->status.phase != SOURCE_STREAMING ||
@@ -75,17 +89,10 @@ static void source_send_ack(struct source *s, const struct inflight_entry *f)
     }
     const struct state_file *committed = state_file(cluster_state(s->cluster));
     CHECK(committed && (strcmp(committed->name, f->file) != 0 || f->ack <= committed->size));
-    if (semisync_ack_put(s->link.wire, f->file, f->ack)) {
-        return; /* the next read reports the error */
+    if (!source_probe_delay_ack(s, f->probe, f->file, f->ack)) {
+        source_stream_ack(s, f->file, f->ack);
+        record_ack_latency(s, f);
     }
-    source_send(s);
-    record_ack_latency(s, f);
-    source_early_ack_send(s, f->file, f->ack);
-    s->status.acks++;
-    s->status.acked = f->ack;
-    snprintf(s->status.acked_file, sizeof s->status.acked_file, "%s", f->file);
-    env_log(s->loop, ENV_DEBUG, "source: acknowledged file=%s position=%llu", f->file,
-            (unsigned long long)f->ack);
 }
 
 struct failed_proposal {
@@ -142,10 +149,10 @@ static void inflight_entry_applied(void *arg, int status)
 static void propose_entry(struct source *s, struct buf *entry, size_t bytes, uint64_t transactions,
                           bool progress)
 {
-    struct inflight_entry *f = MEM_NEW(struct inflight_entry, .source = s,
-                                       .connection = s->connection, .ack = s->batch.ack,
-                                       .asked_at = s->batch.asked_at, .bytes = bytes,
-                                       .transactions = transactions, .progress = progress);
+    struct inflight_entry *f =
+        MEM_NEW(struct inflight_entry, .source = s, .connection = s->connection,
+                .ack = s->batch.ack, .probe = s->batch.probe, .asked_at = s->batch.asked_at,
+                .bytes = bytes, .transactions = transactions, .progress = progress);
     snprintf(f->file, sizeof f->file, "%s", s->file);
     s->in_flight += bytes;
     s->moved_at = s->flights++ ? s->moved_at : env_now(s->loop);
@@ -346,6 +353,9 @@ static void add_event(struct source *s, const struct event_header *h, const uint
     s->status.events++;
     s->status.bytes += n;
     s->status.behind -= s->status.behind < n ? s->status.behind : n;
+    if (!source_probe_take_event(s, event, n, place == TXN_END) && place != TXN_INSIDE) {
+        s->status.data_end = end;
+    }
     if (place != TXN_INSIDE) {
         s->batch.boundary = end;
         s->batch.complete = true;
@@ -356,6 +366,7 @@ static void add_event(struct source *s, const struct event_header *h, const uint
     }
     if (wants_ack && !source_has_old_name(s, s->file)) {
         s->batch.ack = end;
+        s->batch.probe = s->probe.progress == PROBE_RECEIVED ? s->probe.number : 0;
         s->batch.asked_at = s->batch.asked_at ? s->batch.asked_at : s->read_at;
         s->status.semi_sync = true; /* it may have been off when we connected */
     }

@@ -51,10 +51,11 @@ enum problem_scope {
     K(semi_sync_off, UNPROTECTED, SOURCE, 10, "the source commits without waiting for an ACK") \
     K(settings_unchecked, UNPROTECTED, LINK, 15, "a setting of the source that protects commits is unknown") \
     K(unsafe_setting, UNPROTECTED, SOURCE, 10, "a setting of the source lets a commit return before the cluster has it") \
+    K(commits_return_early, UNPROTECTED, SOURCE, 0, "a probe returned before the cluster's ACK, so commits do not wait for it, whatever the settings say") \
     K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits wait for an ACK, and no semi-sync replica is registered at the source") \
     K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
     K(commits_stalled, URGENT, CLUSTER, 0, "commits have been waiting for an ACK for three seconds or more, although the cluster reads the binlog") \
-    K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has not synced its redo log for six seconds or more; its commits wait") \
+    K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has been unable to write its redo log or binlog for several seconds; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can go on") \
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and waits for no ACK, so clients can commit on two servers") \
     K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; stays until it is acknowledged") \
@@ -71,6 +72,7 @@ enum problem_scope {
     K(archive_paused, URGENT, CLUSTER, 0, "the cluster was recovered from one node, and only reads its archive until that is set again") \
     K(archive_stalled, URGENT, CLUSTER, 0, "the archive lacks transactions, and has got nothing for ten minutes, or for 60 times archive_interval if that is shorter") \
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
+    K(no_proof, WEAKENED, SOURCE, 0, "no probe has succeeded for 30 seconds, so only the source's settings and counters show that commits wait") \
     K(disk_hangs, WEAKENED, CLUSTER, 0, "a write to a member's disk has not returned for two seconds or more; the member stores no commits") \
     K(disk_slow, WEAKENED, CLUSTER, 15, "small writes to a member's disk usually take 50 ms or more; so does each commit that needs this member") \
     K(member_behind, WEAKENED, CLUSTER, 15, "a voter has not kept up with the binlog for five seconds or more; a commit that needs it has to wait") \

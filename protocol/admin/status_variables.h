@@ -16,6 +16,8 @@
     V(protected_but, "", true, "the problems that weaken this protection") \
     V(protected_reason, "", true, "the problems because of which commits are not protected") \
     V(protected_since, "", true, "since when that has been so") \
+    V(probe, "holdfast_probe_enabled", true, "does the leader commit probes on the source?") \
+    V(proof_age_seconds, "holdfast_proof_age_seconds", true, "seconds since a probe last proved that commits wait for the cluster; empty: this leader has no proof") \
     V(version, "", false, "version of this node's program") \
     V(cluster_id, "", false, "UUID that the cluster got when it was formed") \
     V(node_id, "", false, "number of this node") \
@@ -60,6 +62,7 @@
     V(source_server_id, "", false, "server_id of the server from which the newest binlog file comes") \
     V(era_server_id, "", false, "server_id of the server that the newest binlog file comes from") \
     V(source_starting, "", false, "has the gate let the source start, and does the cluster wait for it?") \
+    V(source_stalled, "", true, "has the source's disk been hung or full for failover_stall seconds, with a candidate ready?") \
     V(source_registered, "", true, "would the cluster acknowledge a commit of the source now?") \
     V(source_fenced, "", true, "is the source unable to commit without the cluster, so that it could not commit beside a new source?") \
     V(source_fenced_reason, "", true, "why the source is not fenced") \

@@ -19,6 +19,9 @@ static const struct field record_fence_fields[] = {
     F(u64, era), F(text, cluster), F(u64, seen), F(u64, timeout), F(text, no_failover), F(text, no_rewind),
     F(text, rewind_risk)};
 #undef F
+#define F(type, name) FIELD(type, struct record_proof, name)
+static const struct field record_proof_fields[] = {F(u32, early_server_id)};
+#undef F
 #define F(type, name) FIELD(type, struct record_counters, name)
 static const struct field record_counters_fields[] = {F(text, source), F(u64, yes_tx), F(u64, no_tx)};
 #undef F

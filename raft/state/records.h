@@ -206,6 +206,11 @@ struct record_pin {
     bool by_operator; /* false: by a first contact */
 };
 
+/* The result of the probes: see node/monitor/monitor_probe.c. */
+struct record_proof {
+    uint32_t early_server_id; /* the source whose commits return before our ACK; 0: none */
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -225,7 +230,8 @@ struct record_pin {
     X(TOKEN, token, record_token, 1) \
     X(FAILOVER_ACCOUNT, failover_account, record_failover_account, 0) \
     X(PIN, pin, record_pin, 1) \
-    X(CUT_ROWS, cut_rows, record_cut_rows, 2)
+    X(CUT_ROWS, cut_rows, record_cut_rows, 2) \
+    X(PROOF, proof, record_proof, 0)
 
 /* clang-format off */
 enum record_kind {

@@ -64,6 +64,8 @@ enum setting_kind {
       "what the cluster does for its source; changed by holdfast source protect, release, manage and unmanage") \
     X(waive, SETTING_TEXT, 0, 0, "CHECK,...", "", \
       "checks of the database servers whose failure is ignored; holdfast status shows them") \
+    X(probe, SETTING_CHOICE, 0, 0, "auto|on|off", "auto", \
+      "commit a test transaction on the source every three seconds, to prove that commits wait; auto: only in managed mode") \
     X(give_up_after, SETTING_SECONDS, 0, 4294967, NULL, "0", \
       "seconds after which a commit on a protected source returns without an ACK; 0: never") \
     X(administrators, SETTING_TEXT, 0, 0, "USER,...", "", \
@@ -72,6 +74,8 @@ enum setting_kind {
       "auto: the cluster promotes the best candidate when the source is gone; needs managed mode") \
     X(failover_after, SETTING_SECONDS, 3, 86400, NULL, "5", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
+    X(failover_stall, SETTING_SECONDS, 0, 86400, NULL, "60", \
+      "seconds for which the probe must show that the source's disk is hung or full before a failover; 0: never") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
       "for this many seconds after a failover, the next one needs six times as long a silence") \
     X(recovery_wait, SETTING_SECONDS, 1, 86400, NULL, "120", \

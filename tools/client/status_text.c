@@ -90,6 +90,11 @@ static void put_mode_and_failover(struct buf *b, const struct result *status)
                *waivers = rows_find(status, "Holdfast_", "waivers");
     const char *failover = VALUE(failover), *reason = VALUE(failover_reason);
     bool is_off = !strcmp(failover, FAILOVER_STATE_NAMES[FAILOVER_OFF]);
+    if (VALUE(proof_age_seconds)[0]) {
+        put_line(b, "proof: a commit waited for the cluster %s s ago", VALUE(proof_age_seconds));
+    } else if (value_is_yes(VALUE(probe))) {
+        put_line(b, "proof: none yet");
+    }
     if (mode) {
         put_line(b, "mode: %s", mode);
     }

@@ -222,8 +222,8 @@ void sql_report_archive(struct sql_call *call)
         "Next_file Expired #Interval #Rate #Expire #Untimed_era Untimed_file #Trial #Trial_step "
         "Trial_url Trial_cluster Trial_credentials_file Trial_ca_file Trial_key_file");
     TABLE_ROW(t, a->epoch, a->running ? "yes" : "no", chosen == node ? "yes" : "no",
-              uploaders_have_work(state) ? "yes" : "no", a->url, a->cluster, a->credentials_file,
-              a->ca_file, a->key_file, a->next_era, a->next_file, a->expired);
+              uploaders_have_work(call->control) ? "yes" : "no", a->url, a->cluster,
+              a->credentials_file, a->ca_file, a->key_file, a->next_era, a->next_file, a->expired);
     table_number(t, setting_number(state, SETTING_ID_archive_interval));
     table_number(t, setting_number(state, SETTING_ID_archive_rate));
     table_number(t, setting_number(state, SETTING_ID_archive_expire));

@@ -9,6 +9,7 @@
 
 #include "node/admin/control.h"
 #include "node/monitor/lag.h"
+#include "node/source/source.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -120,15 +121,26 @@ void uploaders_progressed(struct control *control)
     uploaders_current(control)->progress_at = env_now(control->loop);
 }
 
-bool uploaders_have_work(const struct state *state)
+/* Probes are uploaded only together with a later transaction, so that an idle archive rests. */
+static bool lacks_only_probes(const struct control *control, const struct record_archive *a)
 {
+    struct source_status link;
+    source_get_status(control->source, &link);
+    return link.phase == SOURCE_STREAMING && !strcmp(link.file, a->next_file) &&
+           link.data_end <= a->next_offset;
+}
+
+bool uploaders_have_work(const struct control *control)
+{
+    const struct state *state = cluster_state(control->cluster);
     const struct record_archive *a = state_archive(state);
     const struct state_file *newest = state_file(state);
     if (!a->running || !newest) {
         return false;
     }
     return a->next_era != newest->era || strcmp(a->next_file, newest->name) != 0 ||
-           (state->boundary > a->next_offset && state->boundary > STORE_MAGIC);
+           (state->boundary > a->next_offset && state->boundary > STORE_MAGIC &&
+            !lacks_only_probes(control, a));
 }
 
 struct archive_lag uploaders_lag(const struct control *control)
@@ -136,7 +148,7 @@ struct archive_lag uploaders_lag(const struct control *control)
     const struct state *state = cluster_state(control->cluster);
     const struct record_archive *a = state_archive(state);
     struct filelist_file from;
-    if (!uploaders_have_work(state)) {
+    if (!uploaders_have_work(control)) {
         return (struct archive_lag){0};
     }
     size_t next = state_archive_next(state), local = filelist_first_local(state->files);

@@ -55,7 +55,7 @@ void uploaders_progressed(struct control *control);
 
 /* Does the archive lack committed bytes? Unlike uploaders_lag, it does not read the list of files.
  */
-bool uploaders_have_work(const struct state *state);
+bool uploaders_have_work(const struct control *control);
 struct archive_lag {
     uint64_t bytes, seconds; /* what the archive lacks, and the age of the oldest part of it */
 };

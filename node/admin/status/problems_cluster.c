@@ -225,7 +225,7 @@ static void find_stalled_commits(const struct control *control, const struct sou
                     " s, so its commits wait",
                     link->address, report.disk_hangs_s)
             ->action =
-            "Check the storage of that machine. The source still answers, so it is not replaced; for a failover, switch its machine off";
+            "Check whether the storage of that machine is hung or full. Automatic failover waits for failover_stall seconds, and needs the probe; to fail over sooner, switch the machine off";
     }
     if (link->waits_for_room && link->phase == SOURCE_STREAMING) {
         const struct state_file *file = state_file(cluster_state(control->cluster));
@@ -246,6 +246,27 @@ static void find_stalled_commits(const struct control *control, const struct sou
                        "A very large transaction does this while it is copied. Otherwise look for "
                        "members that are slow or behind",
                        "holdfast member list");
+    }
+}
+
+static void find_missing_proof(const struct control *control, const char *address,
+                               struct problem_list *list)
+{
+    enum { OVERDUE_S = 30 };
+    struct proof_report proof = monitor_get_proof(control->monitor);
+    if (!proof.is_enabled || proof.returns_early || proof.unproved_s < OVERDUE_S) {
+        return;
+    }
+    struct problem *p = problem_add(list, PROBLEM_no_proof, address,
+                                    "there is no recent proof that commits wait: %s",
+                                    proof.obstacle);
+    if (proof.lacks_account) {
+        problem_advise(p, "Create the probe account", "holdfast source account --db-user USER");
+    } else {
+        problem_advise(
+            p,
+            "This is expected while a backup locks the source. Otherwise remove the cause, or disable the probe",
+            "holdfast setting set probe=off");
     }
 }
 
@@ -496,6 +517,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     struct source_status link;
     source_get_status(control->source, &link);
     find_stalled_commits(control, &link, list);
+    find_missing_proof(control, link.address, list);
     find_risky_settings(control, link.address, list);
     find_failover_problems(control, list);
     find_change_problems(control, list);

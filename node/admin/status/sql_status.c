@@ -85,6 +85,13 @@ static void put_protection(const struct status_facts *f, struct table *t)
     }
     TABLE_ROW(t, NAME(protected_reason), reason);
     put_time(t, NAME(protected_since), since);
+    struct proof_report proof = monitor_get_proof(f->control->monitor);
+    TABLE_ROW(t, NAME(probe), proof.is_enabled ? "yes" : "no");
+    if (proof.has_proof) {
+        TABLE_ROW(t, NAME(proof_age_seconds), proof.age_s);
+    } else {
+        TABLE_ROW(t, NAME(proof_age_seconds), "");
+    }
 }
 
 /* ---- the cluster ---- */
@@ -243,6 +250,7 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(era_server_id), era ? era->origin.server_id : 0);
     TABLE_ROW(t, NAME(source_registered), f->source.registered ? "yes" : "no");
     TABLE_ROW(t, NAME(source_starting), failover_awaits_recovery(control->failover) ? "yes" : "no");
+    TABLE_ROW(t, NAME(source_stalled), failover_is_stalled(control->failover) ? "yes" : "no");
     const char *fault;
     enum fence fence = failover_fence(control->failover, &fault);
     TABLE_ROW(t, NAME(source_fenced), fence == FENCE_HOLDS ? "yes" : "no");

@@ -129,6 +129,7 @@ def test_an_event_that_the_new_source_lacks_is_named_and_does_not_run_on_the_old
 
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
+    topology.set("probe=off")  # the errant transaction has to remain the newest one
     heir = topology.heir
     topology.set("waive=gtid_strict_mode,writable")  # the checks must not rely on the gate's report
     if heir.is_mariadb:  # in strict mode its replication would stop
@@ -240,6 +241,7 @@ def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, 
 
 @flavours(full=MYSQL)
 def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, topology):
+    topology.set("probe=off")  # the source's GTIDs have to stand still
     source, heir, _ = topology.servers
     heir.locally("SET sql_log_bin = 1; FLUSH PRIVILEGES")
     with heir.connect() as blocker:

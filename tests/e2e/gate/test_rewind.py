@@ -22,6 +22,7 @@ def has_row(server):
 def hang(topology, statement):
     """The statement is in the source's binlog, and waits for an ACK that does not come. Returns its Future."""
     topology.wait_rewindable()
+    topology.set("probe=off")  # the statement has to be the only one in the tail
     topology.cluster.holdfast("source", "stop", "--yes")
     hung = topology.world.background(topology.source.sql, f"USE hf_load; {statement}")
     wait_for(lambda: topology.source.semi_sync()["wait_sessions"], 1, 20)

@@ -28,6 +28,9 @@ class SickDisk:
     def hang(self):
         self.set(-1, "hangs")
 
+    def fill_binlog(self):
+        self.set(-2, "has no room for the binlog")
+
     def heal(self):
         self.set(0, "is healthy")
 

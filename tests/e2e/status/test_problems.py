@@ -11,6 +11,7 @@ import pytest
 from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
                      flavours, holds_for, wait_for, wait_until)
 from harness.damage import damage_end_of_log, flip
+from harness.probe import probed_source, stray_ack
 
 raises = pytest.mark.raises_problems
 
@@ -294,6 +295,24 @@ def test_the_disk_of_the_source_hangs(world, outputs):
     disk.heal()
     waiting.result(30)
     outputs.expect_end("source_disk_hangs")
+
+
+@flavours(full=BOTH)
+@raises("commits_return_early", "no_proof")
+def test_a_probe_returns_early_or_cannot_log_in(world, outputs):
+    cluster = outputs.new_cluster()
+    source = probed_source(world, cluster)
+    wait_until(lambda: "A probe last proved" in outputs.browser.text(cluster.any()))
+    with stray_ack(world, cluster, source):
+        outputs.expect("commits_return_early", source.address)
+    outputs.expect_end("commits_return_early")
+
+    for user, host in source.sql("SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_probe%'"):
+        source.sql(f"DROP USER {user}@'{host}'")  # as after an upgrade from version 0.2
+    problem = outputs.expect("no_proof", source.address, "holdfast source account")
+    assert cluster.json("status")["protected"]
+    obey(cluster, problem)
+    outputs.expect_end("no_proof")
 
 
 @flavours(full=MARIADB, soak=BOTH)

@@ -1,0 +1,129 @@
+"""A source that answers but cannot commit is replaced only if its disk is the cause."""
+import contextlib
+import os
+import time
+
+import pytest
+
+from harness import BOTH, SickDisk, Topology, flavours, holds_for, now, wait_until
+from harness.bench import Sysbench, room_for_load
+from harness.probe import kinds, wait_proofs
+
+MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 20))
+
+
+def managed(topology, stall=8):
+    topology.enable_failover()
+    topology.set(f"failover_stall={stall}")
+    wait_proofs(topology.cluster)
+    return topology
+
+
+@contextlib.contextmanager
+def backup_lock(source):
+    with source.connect(timeout=600) as session:
+        session.sql("BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT" if source.is_mariadb
+                    else "FLUSH TABLES WITH READ LOCK")
+        yield
+
+
+def is_calm(topology):
+    return not topology.change()["number"] and not kinds(topology.cluster) & {"loss_window", "commits_return_early"}
+
+
+@flavours(full=BOTH)
+def test_a_hung_disk_causes_a_failover_and_a_backup_lock_does_not(world):
+    topology = Topology(world, gates=True)
+    old = topology.source
+    old.stop()
+    disk = SickDisk(world, old)
+    old.start()
+    managed(topology).load()
+    with backup_lock(old):
+        holds_for(lambda: is_calm(topology) and "source_disk_hangs" not in kinds(topology.cluster), 16)
+    wait_proofs(topology.cluster)
+
+    disk.hang()
+    topology.wait_failover()
+    old.kill()
+    disk.heal()
+    topology.bring_back(old)
+    topology.check_all_equal()
+
+
+@flavours(full=BOTH)
+def test_a_full_binlog_disk_of_an_idle_source_causes_a_failover(world):
+    topology = Topology(world, gates=True)
+    old = topology.source
+    old.stop()
+    disk = SickDisk(world, old)
+    old.start()
+    managed(topology)
+    disk.fill_binlog()
+    wait_until(lambda: topology.change()["step"] == "done", 90)
+    assert "the source cannot write to its disk" in topology.cluster.log_text()
+    wait_proofs(topology.cluster)
+    old.kill()
+
+
+@flavours(full=BOTH)
+def test_an_unacknowledged_probe_is_rewound(world):
+    topology = managed(Topology(world, gates=True, cables=True))
+    old, cluster = topology.source, topology.cluster
+    commit = topology.cables[old].hold(matching="^COMMIT$")
+    wait_until(lambda: commit.statement)
+    leader = cluster.leader()
+    for node in cluster:
+        node.pause()
+    commit.release()
+    wait_until(lambda: old.semi_sync()["wait_sessions"])
+    old.kill()
+    leader.kill()
+    for node in set(cluster) - {leader}:
+        node.resume()
+    leader.start()
+    wait_until(lambda: topology.change()["step"] == "done")
+    topology.update_roles()
+    topology.bring_back(old)
+    change = cluster.any().rows("SHOW SOURCE CHANGES")[0]
+    assert change["Cut"] and not change["Tables"] and not cluster.json("alarm", "list")
+    topology.check_all_equal()
+
+
+@flavours(soak=BOTH)
+@pytest.mark.alone
+@pytest.mark.timeout(MINUTES * 60 + 1200)
+def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover(world):
+    topology = managed(Topology(world, gates=True, options=room_for_load(world.flavour)), stall=20)
+    source, cluster = topology.source, topology.cluster
+    topology.set("max_binlog_total_size=1G")
+    sysbench = Sysbench(world, source)
+    source.sql("CREATE TABLE bench.big (id INT PRIMARY KEY, n INT, filler LONGBLOB);" + ";".join(
+        f"INSERT INTO bench.big VALUES ({n}, 0, REPEAT('x', 1 << 20))" for n in range(16)))
+
+    def huge_transaction():  # each UPDATE logs 32 MB
+        source.sql("BEGIN;" + "UPDATE bench.big SET n = n + 1;" * 32 + "COMMIT", timeout=900)
+
+    def backup():
+        with backup_lock(source):
+            time.sleep(25)
+
+    def purge():
+        for server in (topology.heir, topology.third):
+            server.catch_up(source, 600)
+        for server in topology.servers:
+            server.sql(f"PURGE BINARY LOGS TO '{server.position()[0]}'")
+
+    end = now() + MINUTES * 60
+    while now() < end:
+        for trouble in (huge_transaction, backup):
+            work = [world.background(sysbench.run, 128, 30), world.background(trouble)]
+            while not all(each.done() for each in work):
+                assert is_calm(topology)
+                time.sleep(1)
+            for each in work:
+                each.result()
+        purge()
+    wait_proofs(cluster)
+    assert is_calm(topology) and not cluster.json("alarm", "list")
+    assert "the source cannot write to its disk" not in cluster.log_text()

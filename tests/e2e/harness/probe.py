@@ -1,0 +1,57 @@
+"""Steps that the tests of the probe share."""
+import contextlib
+import struct
+import time
+
+from .timing import now, wait_until
+
+COM_BINLOG_DUMP = 18
+
+
+def kinds(cluster):
+    return {problem["kind"] for problem in cluster.leader().status()["problems"]}
+
+
+def wait_proofs(cluster):
+    """Waits for a proof that is newer than this call."""
+    began = now()
+
+    def is_proved():
+        waited, status = now() - began, cluster.leader().status()
+        assert status["proof_age_seconds"] is not None and status["proof_age_seconds"] + 1 < waited, status["problems"]
+        return True
+
+    wait_until(is_proved)
+
+
+def probed_source(world, cluster, cable=False, **options):
+    """Starts a source in protected mode, with the probe switched on."""
+    source = world.server("source", **options)
+    if cable:
+        source.cable = world.cable(source)
+    source.add_admin("ops")
+    world.ledger.prepare(source)
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
+    cluster.holdfast("source", "account", "--db-user", "ops")
+    assert not cluster.json("status")["probe"]
+    cluster.holdfast("setting", "set", "probe=on")
+    wait_proofs(cluster)
+    return source
+
+
+@contextlib.contextmanager
+def stray_ack(world, cluster, source):
+    """A client acknowledges a later file and disconnects. At the end, the operator follows the advice."""
+    file, position = source.position()
+    with source.connect() as session:
+        session.sql("SET @rpl_semi_sync_slave = 1, @rpl_semi_sync_replica = 1, @mariadb_slave_capability = 4, "
+                    "@master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', "
+                    "@master_heartbeat_period = 100000000")
+        session.connection._execute_command(COM_BINLOG_DUMP, struct.pack("<IHI", position, 0, 77) + file.encode())
+        session.connection._read_packet()
+        ack = b"\xef" + struct.pack("<Q", 4) + b"mysql-bin.999999"
+        session.connection._sock.sendall(struct.pack("<I", len(ack)) + ack)
+        time.sleep(2)  # MySQL looks for new semi-sync clients once a second
+        session.interrupt()
+    yield
+    source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; SET GLOBAL rpl_semi_sync_source_enabled = ON")
