@@ -4,6 +4,7 @@
 #include "protocol/binlog/cut_rows.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/binlog/probe.h"
 #include "protocol/wire/packet.h"
 
 #include <string.h>
@@ -14,6 +15,7 @@ struct cut_table {
     uint64_t id;
     struct span body;
     bool has_row;
+    bool is_for_probes;
 };
 
 static void cut_rows_forget_tables(struct cut_rows *cut)
@@ -56,7 +58,9 @@ static int cut_rows_add_table(struct cut_rows *cut, const struct event_format *f
         cut->current = NULL;
         cut->tables = mem_grow(cut->tables, cut->n_tables + 1, sizeof *cut->tables);
         cut->tables[cut->n_tables++] =
-            (struct cut_table){.id = id, .body = {mem_dup(body.data, body.len), body.len}};
+            (struct cut_table){.id = id,
+                               .is_for_probes = probe_may_have_event(f, event, n),
+                               .body = {mem_dup(body.data, body.len), body.len}};
     }
     return 0;
 }
@@ -109,7 +113,8 @@ static int cut_rows_add_rows(struct cut_rows *cut, const struct event_format *f,
         return rv;
     }
     struct cut_table *table = cut_rows_find_table(cut, rows.table_id);
-    if (!table || !cut_rows_wants(cut, table)) {
+    if (!table || !cut_rows_wants(cut, table) ||
+        (table->is_for_probes && probe_is_row(rows.rows))) {
         return table ? 0 : E_MALFORMED;
     }
     rv = table_map_read_body(f->flavour, table->body, &map, NULL);
